@@ -10,7 +10,8 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// ContactSheet returns a contact sheet of the first n images of a dataset, augmented if a job says how. j may be nil.
+// ContactSheet returns a contact sheet of the first n images of a dataset, augmented as the job j specifies. j may be
+// nil.
 func ContactSheet(d dataset.Dataset, j *job.Job, n int) (image.Image, error) {
 	images, err := firstImages(d, n)
 	if err == nil && j != nil && j.Augment != nil {

@@ -35,7 +35,8 @@ func SaveFigure(figure *Figure, path string) (paths []string, err error) {
 	return paths, err
 }
 
-// SaveRun draws the curves of a finished run into its directory, as [Optional] does.
+// SaveRun saves the learning curves of a finished run in its directory. Like [Optional], it returns a panic as an
+// error.
 func SaveRun(dir rundir.Dir) error {
 	return Optional("the learning curves", func() error {
 		h, err := observe.Open(string(dir))
@@ -46,7 +47,8 @@ func SaveRun(dir rundir.Dir) error {
 	})
 }
 
-// Optional draws a chart that accompanies a result. It returns a panic of draw as an error: a missing chart must not cost the result.
+// Optional calls draw, and returns its panic as an error, so that a failing chart does not lose the result of a
+// command.
 func Optional(what string, draw func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -24,7 +24,7 @@ var hidden = []report.EventKind{report.EventViewRejected, report.EventStandbySyn
 // Output merges what all nodes report into one sequence of lines:
 //
 //   - The end of an epoch is shown once, by the first report.
-//   - Progress comes from one node, the reporter. Another one takes over when the reporter dies, is
+//   - Progress comes from one node, the reporter. Another node takes over when the reporter dies, is
 //     silent, or leaves the view.
 //   - An event that several nodes report is shown once. An event that concerns a single node gets
 //     its name.

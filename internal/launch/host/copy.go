@@ -48,7 +48,7 @@ func CopyCheckpoint(ctx context.Context, from *pipe.Conn, dir string, run [32]by
 	return path, nil
 }
 
-// list returns the entries of a directory of the other store. Its name is "", or ends in a slash.
+// list returns the entries of a directory in the remote checkpoint store. dir is "", or ends in a slash.
 func list(ctx context.Context, from *pipe.Conn, dir string) ([]string, error) {
 	text, err := from.Call(ctx, pipe.Request{Name: pull.Checkpoints.Join(dir).Name})
 	names := strings.Fields(string(text))
@@ -58,7 +58,8 @@ func list(ctx context.Context, from *pipe.Conn, dir string) ([]string, error) {
 	return names, err
 }
 
-// copyDir replaces target by a directory of the other store. Until that is complete, it has a name that a store ignores.
+// copyDir replaces target by a copy of a directory in the remote checkpoint store. The incomplete copy has a name that
+// stores ignore.
 func copyDir(ctx context.Context, from *pipe.Conn, dir, target string, show func(Transfer)) error {
 	names, err := list(ctx, from, dir+"/")
 	if err != nil {
@@ -85,10 +86,11 @@ func copyDir(ctx context.Context, from *pipe.Conn, dir, target string, show func
 
 const (
 	partBytes     = 1 << 20
-	partsInFlight = 8 // enough for a far link
+	partsInFlight = 8 // enough for a link with high latency
 )
 
-// CopyFile appends to the file at path what it lacks of a file that the other end serves as in pull.ReadPart.
+// CopyFile downloads a file that the other end serves as in pull.ReadPart. It resumes after the bytes that path already
+// has.
 func CopyFile(ctx context.Context, from *pipe.Conn, name, path string, progress func(done, total int64)) (err error) {
 	text, err := from.Call(ctx, pipe.Request{Name: name})
 	if err != nil {

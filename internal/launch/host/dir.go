@@ -19,7 +19,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
-// A Dir holds all that a machine has of one run, except the weights that it keeps for later runs. Only its owner can enter it.
+// A Dir is the directory with a machine's files of one run, except the weights that are cached for later runs. Only its
+// owner can enter it.
 type Dir string
 
 func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
@@ -29,13 +30,13 @@ func (d Dir) stateFile() string  { return d.path("state.json") }
 func (d Dir) linesFile() string  { return d.path("lines.jsonl") }
 func (d Dir) logFile() string    { return d.path("log") }
 func (d Dir) seededMark() string { return d.path("seeded") }
-func (d Dir) pieces() string     { return d.path("pieces") } // of weights that are not kept, while they are copied
+func (d Dir) pieces() string     { return d.path("pieces") } // temporary pieces of weights that are not cached
 func (d Dir) run() rundir.Dir    { return rundir.Dir(d.path("run")) }
 
-// orders returns nil if there are none.
+// orders reads the orders, or returns nil if the directory has none.
 func (d Dir) orders() (*Orders, error) { return jsonfile.ReadOptional[*Orders](d.ordersFile()) }
 
-// ordersOf is like orders, but fails if they are not those of the run with an ID.
+// ordersOf is like orders, but fails unless the orders belong to the run with the given ID.
 func (d Dir) ordersOf(id string) (*Orders, error) {
 	o, err := d.orders()
 	if o != nil && o.ID != id {
@@ -44,10 +45,11 @@ func (d Dir) ordersOf(id string) (*Orders, error) {
 	return o, err
 }
 
-// state returns the zero State if there is none, or if that of an earlier attempt has failed.
+// state reads the node's state. It returns the zero State if there is no state, or if the node failed in an earlier
+// attempt.
 func (d Dir) state(o *Orders) (State, error) {
 	s, err := jsonfile.ReadOptional[State](d.stateFile())
-	if errors.As(err, new(*json.SyntaxError)) { // a power failure has cut it off
+	if errors.As(err, new(*json.SyntaxError)) { // a power failure has truncated the file
 		return State{}, nil
 	}
 	if o != nil && s.Phase == Failed && !s.Fatal && s.Attempt != o.Attempt {
@@ -56,7 +58,8 @@ func (d Dir) state(o *Orders) (State, error) {
 	return s, err
 }
 
-// lock takes the lock that Keep holds while it carries out orders. It returns files.ErrLocked if that is held until ctx ends.
+// lock takes the lock that Keep holds while it carries out orders. It returns files.ErrLocked if another process holds
+// the lock until ctx ends.
 func (d Dir) lock(ctx context.Context) (io.Closer, error) {
 	for {
 		lock, err := files.Lock(d.path("lock"), os.O_CREATE)
@@ -66,7 +69,7 @@ func (d Dir) lock(ctx context.Context) (io.Closer, error) {
 	}
 }
 
-// isKept reports whether Keep carries out orders.
+// isKept reports whether a Keep process is carrying out the orders.
 func (d Dir) isKept() (bool, error) {
 	lock, err := files.Lock(d.path("lock"), os.O_CREATE)
 	if errors.Is(err, files.ErrLocked) {
@@ -78,13 +81,14 @@ func (d Dir) isKept() (bool, error) {
 	return false, errors.Join(err, lock.Close())
 }
 
-// pollInterval is the time between two looks at a file of the other process.
+// pollInterval is the time between two reads of a file that the other process writes.
 const pollInterval = 50 * time.Millisecond
 
-// allData is the limit of a node's copy of the data. There is none, since the client may leave.
+// allData is the size limit for a node's copy of the data. It is practically unlimited, since the client may
+// disconnect.
 const allData = math.MaxInt64 / 2
 
-// basesCache returns the cache of the weights that a machine keeps for later runs. dir is "" if it keeps none.
+// basesCache returns the cache of the weights that a machine keeps for later runs. dir is "" if it keeps no weights.
 func basesCache(dir string, o *Orders) swarm.Cache {
 	if dir == "" || !o.KeepBase {
 		return swarm.Cache{}

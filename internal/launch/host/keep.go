@@ -28,13 +28,13 @@ import (
 // Config describes a machine.
 type Config struct {
 	Dir   Dir
-	Bases string         // the directory that keeps published weights for later runs; "" is none
-	Node  runner.Options // those of the process; the orders have the others
+	Bases string         // the directory that caches published weights for later runs, or ""
+	Node  runner.Options // the node's options that come from this process; the rest come from the orders
 	Log   *slog.Logger
 
 	// Stay makes Keep wait for orders, also after it has carried them out. It is for a process that a supervisor would restart.
 	Stay bool
-	// Keeper returns the command that calls Keep. It is nil if a supervisor runs that.
+	// Keeper returns the command that calls Keep. It is nil if a supervisor starts that command.
 	Keeper func() *exec.Cmd
 	// Reached is the IP address at which the client has reached this machine, if that is known.
 	Reached string
@@ -62,7 +62,7 @@ func Keep(ctx context.Context, cfg Config) (err error) {
 	}
 }
 
-// keeper is a call of Keep. It is the runner.Reporter of its nodes.
+// keeper holds the state of one call of Keep. It is the runner.Reporter of the nodes that it starts.
 type keeper struct {
 	Config
 	probes *train.Health
@@ -72,7 +72,7 @@ type keeper struct {
 	state State
 }
 
-// carryOut runs a node if the orders ask for one.
+// carryOut runs a node if the orders require it.
 func (k *keeper) carryOut(ctx context.Context) error {
 	if o, _, err := k.pending(); o == nil {
 		return err
@@ -80,7 +80,7 @@ func (k *keeper) carryOut(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, time.Second) // Serve takes the lock for a moment, to test it
 	defer cancel()
 	lock, err := k.Dir.lock(waiting)
-	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // another process keeps the directory, or has removed it
+	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // another process holds the directory's lock, or has removed the directory
 		return nil
 	} else if err != nil {
 		return err
@@ -113,7 +113,7 @@ func (k *keeper) carryOut(ctx context.Context) error {
 	}))
 }
 
-// pending returns the orders, or nil if they ask for no node, and the state of the last one.
+// pending returns the orders, or nil if they require no node, and the state of the last node.
 func (k *keeper) pending() (*Orders, State, error) {
 	o, err := k.Dir.orders()
 	if o == nil {
@@ -126,17 +126,17 @@ func (k *keeper) pending() (*Orders, State, error) {
 	return o, s, nil
 }
 
-// needNode reports whether a machine has to start a node, if it has none.
+// needNode reports whether the orders require a running node, given the state of the last node.
 func (o *Orders) needNode(last State) bool { return !o.Hold && !last.Phase.Ended() }
 
 // followInterval is the time between two reads of the orders, and between two writes of the progress.
 const followInterval = 250 * time.Millisecond
 
-// follow obeys changes of the orders, and saves the progress, until ctx ends. leave ends the node.
+// follow applies changes of the orders and saves the progress, until ctx ends. It calls leave to end the node.
 func (k *keeper) follow(ctx context.Context, leave func()) {
 	for notify.Wait(ctx, nil, followInterval) {
 		o, err := k.Dir.orders()
-		if err != nil { // the last ones apply
+		if err != nil { // the previous orders stay in effect
 			k.Config.Log.Debug("cannot read the orders", "error", err)
 			continue
 		}
@@ -204,7 +204,7 @@ func (k *keeper) train(ctx context.Context, o *Orders, last State) (_ Phase, err
 	return Failed, err
 }
 
-// score stores the scores of a finished run. Without them, the client computes them.
+// score computes and stores the scores of a finished run. If that fails, the client computes them.
 func (k *keeper) score(ctx context.Context, result runner.Result) {
 	if result.Saved == nil || result.Saved.HeldOut == "" {
 		return

@@ -13,7 +13,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// commit changes the state, and saves it. It doesn't wait for the disk: a node that starts again finds out where it was.
+// commit changes the state, and saves it. It doesn't sync the file, since a restarted node recovers its position from
+// its checkpoints.
 func (k *keeper) commit(change func(*State)) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -29,7 +30,7 @@ func (k *keeper) commit(change func(*State)) error {
 	return files.Rename(temp, k.Dir.stateFile())
 }
 
-// update is commit for a change that the next one may save instead.
+// update is like commit, but only logs an error, since the next change saves the state again.
 func (k *keeper) update(change func(*State)) {
 	if err := k.commit(change); err != nil {
 		k.Config.Log.Warn("cannot save the state", "error", err)

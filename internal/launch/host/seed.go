@@ -35,12 +35,12 @@ func (s *session) seed(ctx context.Context, seed Seed) (err error) {
 	if err != nil {
 		return err
 	}
-	lock, err := s.Dir.lock(ctx) // the node has left, and none starts
+	lock, err := s.Dir.lock(ctx) // waits until the node has left, and keeps a new node from starting
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
-	defer debug.FreeOSMemory() // the node needs it
+	defer debug.FreeOSMemory() // the node's process needs this memory
 	defer s.transfer.Store(nil)
 
 	train, test, err := s.copyData(ctx, j.Data.(dataset.Spec))
@@ -62,7 +62,7 @@ func (s *session) seed(ctx context.Context, seed Seed) (err error) {
 	return files.Replace(s.Dir.seededMark(), nil)
 }
 
-// beginSeed stores the orders of a Seed. A stop or the removal calls abort.
+// beginSeed stores the orders of a Seed. abort is called if the run is stopped or removed during the copy.
 func (s *session) beginSeed(o *Orders, abort func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +71,8 @@ func (s *session) beginSeed(o *Orders, abort func()) error {
 	return err
 }
 
-// copyLedger copies the ledger of a run that may start from another run. A node can compute only the part that follows from the data.
+// copyLedger copies the ledger of a run that may have started from another run. A node can compute only its own run's
+// part of the ledger, from the data.
 func (s *session) copyLedger(ctx context.Context, o *Orders) error {
 	dir := s.Dir.run().Checkpoints()
 	path := filepath.Join(dir, ledger.Name)
@@ -116,7 +117,7 @@ func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoin
 	if err != nil {
 		return err
 	}
-	t, err := fork(start) // which knows the tensors that later checkpoints share
+	t, err := fork(start) // the task knows which tensors later checkpoints share
 	if err != nil {
 		return err
 	}
@@ -138,7 +139,7 @@ func (s *session) copyData(ctx context.Context, spec dataset.Spec) (train, test 
 	return train, test, err
 }
 
-// clientData is the dataset.Source of a machine that is seeded.
+// clientData is a dataset.Source that reads from the client, for a machine that is being seeded.
 type clientData struct {
 	*session
 	received atomic.Int64

@@ -44,7 +44,7 @@ func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	return nil
 }
 
-// session is a call of Serve.
+// session holds the state of one call of Serve.
 type session struct {
 	Config
 	client   *pipe.Conn
@@ -54,8 +54,8 @@ type session struct {
 	mu        sync.Mutex // held by a poll, and by the removal
 	abortSeed func()
 	removed   bool          // the directory must not be created again
-	exited    chan struct{} // closed when the keeper that this session has started last exits; nil if it has started none
-	crashes   atomic.Int32  // of those keepers
+	exited    chan struct{} // closed when this session's latest keeper exits; nil if it has started no keeper
+	crashes   atomic.Int32  // how many of this session's keepers have died
 }
 
 func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
@@ -92,7 +92,7 @@ func answerJSON[T any](r pipe.Request, answer func(T) (any, error)) ([]byte, err
 	return json.Marshal(result)
 }
 
-// poll stores new orders, starts the keeper if they need one, and returns a Report.
+// poll stores new orders, starts the keeper if they require a node, and returns a Report.
 func (s *session) poll(ctx context.Context, p Poll) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,8 +125,8 @@ func (s *session) poll(ctx context.Context, p Poll) (any, error) {
 	return r, err
 }
 
-// replaceOrders stores orders, and returns them, or nil after the removal. A stop is never taken back, since another command may have
-// asked for it.
+// replaceOrders stores orders and returns them, or returns nil if the run was removed. It never cancels a stop, since
+// another command may have requested it.
 func (s *session) replaceOrders(o *Orders) (*Orders, error) {
 	old, err := s.Dir.ordersOf(o.ID)
 	if err != nil || s.removed {
@@ -147,9 +147,9 @@ func (s *session) replaceOrders(o *Orders) (*Orders, error) {
 	return o, files.ReplaceAs(s.Dir.ordersFile(), text, 0o600, -1)
 }
 
-// liveState returns the state, without what a process that has died has left in it.
+// liveState returns the node's state, or the zero State if the node has not ended and is not running, as after a crash.
 func (s *session) liveState(o *Orders) (State, error) {
-	kept, err := s.Dir.isKept() // before the state, which a keeper writes before it lets go
+	kept, err := s.Dir.isKept() // first, since a keeper writes its state before it unlocks
 	if err != nil {
 		return State{}, err
 	}
@@ -160,10 +160,10 @@ func (s *session) liveState(o *Orders) (State, error) {
 	return state, err
 }
 
-// maxCrashes is how often a session starts a keeper that dies.
+// maxCrashes is how often a session restarts a keeper that dies.
 const maxCrashes = 3
 
-// startKeeper starts the process that outlives this one, unless it is starting.
+// startKeeper starts the Keep process, which outlives this process, unless it is already starting.
 func (s *session) startKeeper() error {
 	if s.exited != nil && !notify.Closed(s.exited) {
 		return nil
@@ -175,7 +175,7 @@ func (s *session) startKeeper() error {
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the keeper has its own
+	defer log.Close() // the keeper has its own descriptor
 	keeper, exited := s.Keeper(), make(chan struct{})
 	keeper.Stderr = log
 	proc.Detach(keeper)
@@ -192,7 +192,8 @@ func (s *session) startKeeper() error {
 	return nil
 }
 
-// addresses returns where other machines may reach a node. Before its first contact, it can only guess which of its networks they share.
+// addresses returns the addresses at which other machines may reach a node. Before the node's first contact, it can
+// only guess which network the machines share.
 func (s *session) addresses(o *Orders, gossip string) []string {
 	_, port, err := net.SplitHostPort(gossip)
 	reached, parseErr := netip.ParseAddr(s.Reached)
@@ -202,7 +203,7 @@ func (s *session) addresses(o *Orders, gossip string) []string {
 	return slices.Compact([]string{gossip, net.JoinHostPort(reached.Unmap().String(), port)})
 }
 
-// status returns the status of the node, as far as there is one.
+// status returns the status of the node, if there is a node.
 func (s *session) status(ctx context.Context) (*train.Status, error) {
 	o, err := s.Dir.orders()
 	if o == nil {
@@ -238,7 +239,7 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 // removeLimit is how long a node may take to leave.
 const removeLimit = 2 * time.Minute
 
-// remove ends the node, and deletes all that this machine has of the run.
+// remove ends the node, and deletes this machine's files of the run.
 func (s *session) remove(ctx context.Context, id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -265,7 +266,7 @@ func (s *session) remove(ctx context.Context, id string) error {
 // maxLines limits Report.Lines, in bytes.
 const maxLines = 4 << 20
 
-// wholeLines returns the complete lines of a file from an offset on.
+// wholeLines returns the complete lines of a file, starting at a byte offset.
 func wholeLines(path string, offset int64) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() <= offset {

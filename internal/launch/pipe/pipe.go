@@ -21,7 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
-// A Request names something, or a part of it. Its Handler defines what the other fields mean.
+// A Request names a resource, or a part of it. The Handler defines what the other fields mean.
 type Request struct {
 	Name   string
 	Offset int64           `json:",omitempty"`
@@ -29,8 +29,8 @@ type Request struct {
 	Body   json.RawMessage `json:",omitempty"`
 }
 
-// A Handler answers a request. Its context ends with the connection. The caller gets the text of its error, and whether that matches
-// fs.ErrNotExist.
+// A Handler answers a request. Its context ends with the connection. The remote caller gets the text of its error, and
+// whether the error matches fs.ErrNotExist.
 type Handler func(context.Context, Request) ([]byte, error)
 
 // ErrLost matches the error of a call whose connection has ended.
@@ -69,8 +69,8 @@ type Conn struct {
 	waiting map[uint32]chan frame
 }
 
-// Open starts a connection that ends when the other end sends nothing for the given time, which must be the same on both. The caller
-// closes the streams once it has ended.
+// Open starts a connection, which ends when the other end sends nothing for the duration silence. Both ends must use
+// the same duration. The caller closes the streams after the connection has ended.
 func Open(ctx context.Context, r io.Reader, w io.Writer, silence time.Duration, handle Handler) *Conn {
 	c := &Conn{handle: handle, out: make(chan frame), waiting: map[uint32]chan frame{}}
 	c.ctx, c.end = context.WithCancelCause(ctx)
@@ -92,7 +92,8 @@ func (c *Conn) Done() <-chan struct{} { return c.ctx.Done() }
 // Close ends the connection.
 func (c *Conn) Close() { c.end(nil) }
 
-// CallLimit is how long a call may take, although the other end lives. It may wait behind the parts of a copy on a slow link.
+// CallLimit is how long a call may take while the connection is alive. A call may queue behind the parts of a copy on a
+// slow link.
 const CallLimit = 3 * time.Minute
 
 // Call returns the answer to a request. It waits at most for CallLimit.
@@ -142,7 +143,7 @@ func (c *Conn) CallJSON(ctx context.Context, name string, body, result any) erro
 	return json.Unmarshal(text, result)
 }
 
-// take returns where the answer to a call goes, or nil if nobody waits for it. It does so once.
+// take removes and returns the channel for the answer to a call, or returns nil if nobody waits for that answer.
 func (c *Conn) take(number uint32) chan frame {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -224,7 +225,7 @@ type remoteError struct {
 func (e *remoteError) Error() string        { return e.text }
 func (e *remoteError) Is(target error) bool { return e.missing && target == fs.ErrNotExist }
 
-// watchedReader reports each read that brings bytes, so that a large frame on a slow link is no silence.
+// watchedReader reports each read that brings bytes, so that a large frame on a slow link does not count as silence.
 type watchedReader struct {
 	io.Reader
 	heard func()

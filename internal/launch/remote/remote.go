@@ -1,4 +1,5 @@
-// Package remote finds checkpoints in buckets, and uploads those of a run. The public packages don't import it, so they link no S3 client.
+// Package remote finds checkpoints in buckets, and uploads a run's checkpoints. The public packages don't import it, so
+// they link no S3 client.
 package remote
 
 import (
@@ -20,7 +21,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// TransientError reports a failure of a bucket that may not occur again.
+// TransientError reports a failure of a bucket that a retry may resolve.
 type TransientError struct{ error }
 
 // Unwrap returns the cause.
@@ -43,7 +44,7 @@ func classify(err error) error {
 	return TransientError{err}
 }
 
-// storeIn is like mirror.Store, but classifies the errors of failed.
+// storeIn is like mirror.Store, but the function failed returns errors that have passed through classify.
 func storeIn(ctx context.Context, objects *bucket.Bucket) (store *checkpoint.Store, failed func() error, err error) {
 	store, transport, err := mirror.Store(ctx, objects)
 	return store, func() error { return classify(transport()) }, err
@@ -75,7 +76,7 @@ func Find(url string) (*locate.Checkpoints, error) {
 	return found, nil
 }
 
-// A Place is where a node keeps its checkpoints. An empty field stands for what the job says.
+// A Place is where a node keeps its checkpoints. An empty field defaults to the job's setting.
 type Place struct{ Dir, Bucket string }
 
 // Of returns the place for a job and a run directory. Its Bucket is empty if nothing is uploaded.
@@ -87,7 +88,7 @@ func (p Place) Of(j *job.Job, runDir string) Place {
 	return Place{dir, cmp.Or(p.Bucket, address)}
 }
 
-// Uploads are the checkpoints of a run in a bucket. Without a bucket, its methods do nothing.
+// Uploads copies the checkpoints of a run to a bucket. Without a bucket, its methods do nothing.
 type Uploads struct {
 	objects *bucket.Bucket
 	Mirror  *mirror.Mirror
@@ -127,7 +128,7 @@ func (u Uploads) Close(ctx context.Context, finished bool, log *slog.Logger) err
 	return err
 }
 
-// Resuming returns a loader that also looks for the run of a job in the bucket.
+// Resuming returns a copy of the loader that also searches the bucket for a run to resume.
 func (u Uploads) Resuming(l run.Loader) run.Loader {
 	if u.objects != nil {
 		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return storeIn(ctx, u.objects) }

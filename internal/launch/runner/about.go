@@ -38,7 +38,8 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 	}
 }
 
-// ReadAbout reads what a node of a run has written. The directory is that of a launch or of a node. Runs of earlier releases have nothing.
+// ReadAbout reads the description of a run that its nodes have stored for the live page. dir belongs to a launch or to
+// a single node. Runs of earlier releases have no description.
 func ReadAbout(dir rundir.Dir) (observe.Run, error) {
 	dirs, err := dir.WithNodes()
 	for _, d := range append(dirs[1:], dirs[0]) {

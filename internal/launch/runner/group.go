@@ -20,16 +20,16 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A Group is a node's part in a shared run directory. It is nil if the node has a directory of its own.
+// A Group is a node's membership in a shared run directory. A nil Group means that the node has its own directory.
 type Group struct {
 	member *rendezvous.Member
 	lock   *rundir.Lock
 	note   func(text string) // prints even if the node does not lead
 }
 
-// Enter enters a shared run directory, and waits until the run is prepared or this node has to prepare it. It returns the options of the
-// node in that group. Call it only if the node [Options.Shares] its directory, whose default is usual, and call Leave on the Group even
-// after an error. The job file need not exist yet.
+// Enter registers the node in a shared run directory, and waits until the run is prepared or this node has to prepare
+// it. It returns the node's options with Group set. usual is the default directory. Call Enter only if [Options.Shares]
+// is true, and call Group.Leave even after an error. The job file need not exist yet.
 func (o Options) Enter(ctx context.Context, usual rundir.Dir, note func(text string)) (Options, error) {
 	dir, err := o.openShared(usual)
 	if err != nil {
@@ -112,15 +112,15 @@ func (n *node) joinGroup() {
 // Leads reports whether the node prints, and writes the files of the run as a whole, such as its curves and scores.
 func (g *Group) Leads() bool { return g == nil || g.member.Leads() }
 
-// Leave leaves the directory. err is the result of the command, which is nil if the run has ended. permanent says that a restart would
-// fail in the same way.
+// Leave removes the node from the shared directory. err is the result of the command, and nil if the run has ended.
+// permanent is true if a restart would fail in the same way.
 func (g *Group) Leave(err error, permanent bool) {
 	if g == nil {
 		return
 	}
 	if err == nil {
 		g.warn(g.member.Complete(rendezvous.Ended))
-	} else if permanent { // the others are likely to fail too, and need not do so in turn
+	} else if permanent { // the other nodes would probably fail in the same way, one after another
 		g.warn(g.member.Complete(rendezvous.Prepared))
 	}
 	g.warn(errors.Join(g.member.Close(), g.lock.Release()))

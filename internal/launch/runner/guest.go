@@ -10,12 +10,13 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// A Guest is a node that has only an invitation to its run. It gets the data and the weights from other nodes. Its functions are optional.
+// A Guest is a node that has only an invitation to its run. It gets the data and the weights from other nodes. The
+// function fields are optional.
 type Guest struct {
 	agent.Invitation
-	Parent rundir.Dir    // of its default directory
-	Bases  swarm.Cache   // keeps pretrained weights for later runs; its default limit is that of the data
-	Memory view.Memory   // of its last process
+	Parent rundir.Dir    // parent of its default run directory
+	Bases  swarm.Cache   // caches pretrained weights for later runs; by default with the limit of the data cache
+	Memory view.Memory   // from the node's previous process
 	Probes *train.Health // answers health checks between runs too; may be nil
 
 	Claimed  func(dir string)  // receives its run directory

@@ -8,11 +8,12 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
-// usualMachines is the number of machines for which a job needs no remark.
+// usualMachines is the number of machines from which ReportIdleMachines considers a job parallel enough.
 const usualMachines = 8
 
-// ReportIdleMachines says how many machines have work, if they are few. It warns if that is only this one, or
-// fewer than are expected. A job never depends on --listen, because the model is a function of the job.
+// ReportIdleMachines logs how many machines the job has work for, if that is fewer than usualMachines. The message is a
+// warning if the job has work for only one machine, or for fewer than are expected. The job is not adapted to --listen,
+// because the model is a function of the job.
 func (o Options) ReportIdleMachines(log *slog.Logger) {
 	units := o.Job.Units()
 	if units >= max(usualMachines, o.Expect) {

@@ -31,14 +31,14 @@ type JoinOptions struct {
 	Addr       string  // host:port of the gRPC server that invites this node
 	Runs       rundir.Joins
 	Persists   bool // after a run, the node waits for the next one at Addr
-	Resume     bool // it resumes a stopped run even if no node answers at Addr
-	SaveSecret bool // Node.Access.Secret becomes the user's once the cluster has accepted it
+	Resume     bool // resume a stopped run even if no node answers at Addr
+	SaveSecret bool // save Node.Access.Secret as the user's secret once the cluster has accepted it
 
 	// Finished is called with the result of each finished run, before its copy of the data is deleted. It is optional.
 	Finished func(context.Context, Result)
 }
 
-// joiner is a call of Join.
+// joiner holds the state of one call of Join.
 type joiner struct {
 	JoinOptions
 	newReporter func() Reporter
@@ -57,7 +57,8 @@ const (
 	retryAfter  = 10 * time.Second // pause of a node with --stay after a failure
 )
 
-// Join trains the run at an address or, with Persists, one after another until ctx ends. Each run gets a new reporter.
+// Join trains the run at an address or, with Persists, one run after another until ctx ends. Each run gets a new
+// reporter.
 func Join(ctx context.Context, o JoinOptions, newReporter func() Reporter) error {
 	out := newReporter()
 	if err := out.Close(); err != nil { // only its log is used
@@ -155,7 +156,7 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 	return nil, ErrLeft
 }
 
-// stoppedHint says how to resume the last run, which may be nil, if that was stopped.
+// stoppedHint returns advice on resuming the last run, if that run was stopped. last may be nil.
 func (j *joiner) stoppedHint(last *joinedRun) string {
 	if last == nil || !last.Stopped || j.Persists {
 		return ""

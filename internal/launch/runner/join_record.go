@@ -23,7 +23,7 @@ type joinedRun struct {
 	Stopped bool `json:",omitempty"` // by dlnode stop
 
 	over     bool // it is finished or has failed, and has no joinRecord
-	replaced bool // the node has left it for another run at its address
+	replaced bool // the node has left this run for another run at the same address
 	resumed  bool // it comes from a joinRecord, since the inviting node does not respond
 }
 

@@ -66,7 +66,8 @@ func (n *Network) findPorts() {
 	n.Bind = cmp.Or(n.Bind, usualOrFree("", access.GossipPort))
 }
 
-// PreferPortOf replaces the port 0 of Bind by that of an earlier address if it is free, since other nodes look for a restarted one there.
+// PreferPortOf replaces port 0 in Bind by the port of an earlier address, if that port is free. Other nodes look for a
+// restarted node there.
 func (n *Network) PreferPortOf(earlier string) {
 	_, port, err := net.SplitHostPort(earlier)
 	if _, own, _ := net.SplitHostPort(cluster.Bracket(n.Bind)); err == nil && cmp.Or(own, "0") == "0" {
@@ -97,7 +98,8 @@ func usualOrFree(host, port string) string {
 // invites reports whether the node is the first machine of a run.
 func (n *node) invites() bool { return n.Listen && n.joined == nil }
 
-// rememberPeers lets the node learn from its last process, and tell the next one, that other machines have a later state.
+// rememberPeers makes the first machine of a run keep its peers in a file, so that after a restart it knows which
+// machines have a later state.
 func (n *node) rememberPeers() {
 	if n.invites() {
 		file := rundir.Dir(n.Dir).Peers()
@@ -114,7 +116,8 @@ func (n *node) rememberPeers() {
 	n.hidden.Earlier, n.hidden.Met = n.earlier, n.met
 }
 
-// forgetPeers follows the end or the stop of a run, after which no other machine is ahead.
+// forgetPeers deletes the file of rememberPeers once the run has ended or stopped, since no other machine is ahead
+// then.
 func (n *node) forgetPeers() {
 	if !n.invites() {
 		return

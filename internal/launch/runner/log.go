@@ -37,7 +37,8 @@ func (n *node) announce(ctx context.Context) (stop func()) {
 	}
 }
 
-// logReady logs the addresses of a node. A Solo node has only that of its page here: see narrator.
+// logReady logs the addresses of a node. For a Solo node, it logs only the address of the live page; narrator logs the
+// rest.
 func (n *node) logReady(r *train.Ready) {
 	operated := n.Mode != Solo
 	if operated {

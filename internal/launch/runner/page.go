@@ -52,7 +52,7 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	if cfg.Health == nil {
 		cfg.Health = train.NewHealth()
 	}
-	dir := cfg.Dir // the page must not refer to the node, whose memory it outlasts
+	dir := cfg.Dir // the page outlives the node, and must not keep its memory alive
 	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log}
 	p.node = web.NewNode(web.NodeConfig{
 		Dir: dir, Open: func() (web.History, error) { return observe.Open(dir) }, Status: peers.NodeStatus, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,

@@ -13,7 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Shares reports whether the node meets others in its run directory, whose default is usual. note receives a warning.
+// Shares reports whether the node shares its run directory with other nodes. usual is the default directory, and note
+// receives a warning.
 func (o Options) Shares(usual rundir.Dir, note func(text string)) bool {
 	t := o.Slurm
 	switch {
@@ -34,7 +35,7 @@ func (o Options) Shares(usual rundir.Dir, note func(text string)) bool {
 	return t.InJob && wasShared || t.Requeued && namedAfterHost
 }
 
-// inArray keeps the default directories of an array's jobs apart, unless they are meant to share one.
+// inArray gives each job of a Slurm array its own default directory, unless the jobs are meant to share a directory.
 func (o Options) inArray(usual rundir.Dir) rundir.Dir {
 	if o.Slurm.ArrayIndex == "" || o.Shared != nil && *o.Shared {
 		return usual
@@ -42,8 +43,8 @@ func (o Options) inArray(usual rundir.Dir) rundir.Dir {
 	return usual.ForArrayTask(o.Slurm.ArrayIndex)
 }
 
-// openShared opens Dir, or the directory in which a single node has begun the job, or else the first of usual, usual-2, ... that no other
-// job has taken.
+// openShared opens the shared run directory. That is Dir if it is set, or the directory in which a single node has
+// begun this job, or else the first of usual, usual-2, ... that no other job has taken.
 func (o Options) openShared(usual rundir.Dir) (rendezvous.Dir, error) {
 	open := func(path string) (rendezvous.Dir, error) { return rendezvous.Open(path, o.JobFile, access.NewSecret()) }
 	if o.Dir != "" {

@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// fakes stand in for the programs that train.sbatch calls. srun starts a task for each word of $TASKS, and returns 1, as it does after one
-// has run out of memory. That word is the exit code of dlnode, or says what happens to the task.
+// fakes stand in for the programs that train.sbatch calls. srun starts a task for each word of $TASKS, and returns 1,
+// as the real srun does after a task has run out of memory. Each word is the exit code of dlnode, or says what happens
+// to the task.
 const fakes = `
 srun() {
 	while [ "$1" != sh ]; do shift; done

@@ -33,8 +33,8 @@ func read(getenv func(string) string, pid int, hasTerminal func() bool) Task {
 		InJob: true, Requeued: number("RESTART_COUNT") > 0, ArrayIndex: getenv("SLURM_ARRAY_TASK_ID"), Tasks: number("STEP_NUM_TASKS"),
 		OnHost: max(1, countAt(getenv("SLURM_STEP_TASKS_PER_NODE"), number("NODEID"))),
 	}
-	// The shell of srun --pty has the variables of all tasks, but the others have exited. A step that is started from that shell
-	// inherits PTY_PORT, but not the terminal.
+	// The shell of srun --pty has the variables of all tasks, but the other tasks have exited. A step that is started
+	// from that shell inherits PTY_PORT, but not the terminal.
 	if number("PTY_PORT") > 0 && number("TASK_PID") != pid && hasTerminal() {
 		t.Tasks, t.OnHost = 0, 1
 	}

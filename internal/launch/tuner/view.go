@@ -19,7 +19,7 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// View is a search as a page shows it. It follows the trials that are trained on this machine.
+// View is a search as the live page shows it. It follows the trials that are trained on this machine.
 type View struct {
 	dir    Dir
 	values map[int]map[string]any   // of the trials that have no result yet

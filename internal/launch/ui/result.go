@@ -12,8 +12,9 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// BestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation loss, or
-// else by the training loss. The log may have skipped that epoch's line. It returns "" if there is none.
+// BestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation
+// loss, or else by the training loss. The log may have skipped that epoch's line. It returns "" if there is no best
+// epoch.
 func BestEpoch(j *job.Job, r train.Result) string {
 	monitor, maximize, warmup := "loss", false, 0
 	if len(r.History) > 0 && r.History[0].Validation != nil { // the job need not say so: data may name their validation samples

@@ -71,8 +71,8 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 	return s.Tick(now, width)
 }
 
-// EndEpoch writes a line with the metrics of an epoch. A plain one waits until the last line is old enough or an
-// event follows, and is replaced if another epoch ends before.
+// EndEpoch writes a line with the metrics of an epoch. In plain output, the line is delayed until the previous line is
+// old enough or an event follows, and is replaced if another epoch ends first.
 func (s *Screen) EndEpoch(now time.Time, e report.EpochEnd, width int) []byte {
 	if s.closed {
 		return nil
@@ -200,7 +200,8 @@ func isControl(r rune) bool {
 	return unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069
 }
 
-// Escape writes the control characters of a message as Go does, such as \x1b, since it may quote any file. It keeps tabs and line ends.
+// Escape replaces the control characters of a message by Go's escapes, such as \x1b, since a message may quote any
+// file. It keeps tabs and line ends.
 func Escape(text string) string {
 	var b strings.Builder
 	for i, r := range text {
