@@ -17,7 +17,7 @@ const (
 	firstRetry = 100 * time.Millisecond // pause after the first round that found no node; then twice as long each time
 	lastRetry  = 2 * time.Second        // the longest of these pauses before the first node is found
 	maxSeeds   = 16                     // addresses of seeds that are tried in one round, drawn at random
-	firstSeeds = 2                      // of these, how many are tried first
+	firstSeeds = 2                      // how many of these seeds are tried first
 	maxRetried = 8                      // lost nodes that are tried in one round
 )
 
@@ -182,7 +182,7 @@ func (s *search) resolve(ctx context.Context, seed seed) ([]netip.AddrPort, erro
 // attempt. That spares the seeds of a large cluster: memberlist rejects joins while 128 are in progress.
 func (s *search) attempt(targets []Try) (failed []Try) {
 	var first, rest sync.WaitGroup
-	headStart, end := context.WithTimeout(context.Background(), s.cfg.ProbeInterval) // the first ones may be stale
+	headStart, end := context.WithTimeout(context.Background(), s.cfg.ProbeInterval) // the first targets may be stale
 	defer end()
 	for i := range targets {
 		t := &targets[i]

@@ -113,7 +113,7 @@ type Node struct {
 	Lag    float64            `json:"lag_seconds,omitempty"` // age of the state of a standby node
 	Self   bool               `json:"self,omitempty"`        // the node that serves the page
 
-	Holding *report.Holding `json:"holding,omitempty"` // what it has, and whether it may be turned off; nil for a single node
+	Holding *report.Holding `json:"holding,omitempty"` // what the node has, and whether it may be turned off; nil for a single node
 }
 
 // Speedup compares the cluster with its fastest node alone, in the sentences of train.Speedup. Both are empty for a single node.

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Deal distributes microbatches whose costs differ, such as those of texts, so that the slowest rank finishes early. Costs are positive,
-// in any unit. It returns the microbatches in the order of their ranks, and the range of that order that each rank computes. Those of a
-// rank ascend.
+// Deal distributes microbatches whose costs differ, such as those of texts, so that the slowest rank finishes early.
+// Costs are positive, in any unit. It returns the microbatches in the order of their ranks, and the range of that order
+// that each rank computes. Each rank's microbatches are in ascending order.
 //
 // The most costly microbatch goes first, to the rank that would finish it earliest. Then the slowest rank trades with the others as long
 // as that helps. Ties go to the lowest rank, so every node computes the same deal. rotation is as in [Assign].
@@ -38,20 +38,21 @@ func Deal(costs []uint16, speeds []Speed, rotation int) (order []int, ranges []R
 	return order, rotate(ranges, rotation)
 }
 
-// Deal is the function [Deal] for the speeds of the last few steps. Unlike [Pace.Assign], it follows them at once, since a rank has other
-// microbatches in every step anyway.
+// Deal calls the function [Deal] with the speeds of the last few steps. Unlike [Pace.Assign], it follows a change of
+// speed at once, since a rank gets other microbatches in every step anyway.
 func (p *Pace) Deal(costs []uint16, rotation int) (order []int, ranges []Range) {
 	return Deal(costs, p.measured(paceWindow), rotation)
 }
 
-// manyEach is the number of microbatches per rank above which the last ones even out the ranks without trading.
+// manyEach is the number of microbatches per rank above which Deal skips trading, since the cheapest microbatches
+// already even out the ranks.
 const manyEach = 16
 
 // dealing is the state of Deal.
 type dealing struct {
 	costs  []uint16
 	speeds []Speed
-	owners []int // by microbatch
+	owners []int // the rank of each microbatch
 	loads  []int // by rank: the sum of its costs
 }
 
@@ -70,8 +71,8 @@ func (d *dealing) give(mb int) {
 	d.loads[best] += cost
 }
 
-// trade exchanges a microbatch of the slowest rank for a cheaper one of another, such that the later of the two finishes as early as
-// possible. It reports whether any exchange helps.
+// trade exchanges a microbatch of the slowest rank for a cheaper microbatch of another rank, such that the later of the
+// two ranks finishes as early as possible. It reports whether any exchange helps.
 func (d *dealing) trade() bool {
 	slowest := 0
 	for rank := range d.loads {

@@ -9,7 +9,7 @@ import (
 // baseResults holds the validation of the initial state, in schedules with Options.Base.
 type baseResults struct {
 	scalars []float64       // as they were first reported
-	knownTo map[string]bool // the nodes that have them in their journals
+	knownTo map[string]bool // the nodes that have these results in their journals
 }
 
 // base returns what a process knows of the base when it starts.

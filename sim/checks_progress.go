@@ -2,8 +2,8 @@ package sim
 
 import "slices"
 
-// declaredSafe checks a node that says that it may be turned off: the node that it names has every step that it has, and keeps them by the
-// check regress. Some other node has all data.
+// declaredSafe checks a node's claim that it may be turned off. The node named holder must have every step that p has,
+// which the check regress then protects. Some other node must have all data.
 func (k *checks) declaredSafe(p *process, holder string, step uint64) {
 	if k.flipped != nil { // a rollback takes steps back
 		return

@@ -66,7 +66,7 @@ type process struct {
 	saving         bool
 	nextSaveHangs  time.Duration // is added to the time of the next checkpoint
 
-	diskHangsIn int  // the disk answers one operation fewer than this; 0 means all
+	diskHangsIn int  // the disk operation, counted from now, that hangs; 0 means none
 	copiesData  bool // it does not have all data yet
 	doomsDonor  bool // the first node that serves it a state fails or leaves
 
@@ -82,7 +82,7 @@ type process struct {
 	viewName            view.Name // of that view
 	acknowledged        uint64    // the newest generation that it knew after its last event, if it waited for a view to start; else 0
 	donorVersion        uint64    // greatest version that a donor has reported to its copy in the background; 0 without one
-	heard, heardAtOpen  uint64    // greatest version that gossip has brought it, and that when it opened its group; 0 after a commit in it
+	heard, heardAtOpen  uint64    // greatest version heard by gossip, and its value when the group opened; 0 after a commit
 	saveFailed          bool      // a checkpoint could not be written
 	warned              bool      // it has reported that it recomputes steps
 	closedGracefully    bool      // its last group ended gracefully

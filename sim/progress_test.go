@@ -210,7 +210,8 @@ func (f *follower) poll(there *Cluster) {
 	}
 }
 
-// A run ends by a stop, or by the failure of all its machines. The follower is started again some seconds before a second run is.
+// A run ends by a stop, or by the failure of all its machines. The follower is started again some seconds before a
+// second run starts.
 func TestAJoinedMachineFollowsTheSecondRunAtItsAddress(t *testing.T) {
 	forSeeds(t, 8, func(t *testing.T, seed uint64) {
 		stopped, lead := seed%2 == 0, 1+int(seed)

@@ -15,7 +15,8 @@ const stopLimit = 3 * time.Minute
 // stateWait replaces the minutes for which nodes wait for a later state.
 const stateWait = 4 * time.Second
 
-// stopRun asks some nodes to stop the run, as dlnode stop does with those that it reaches. The disk of one node may hang meanwhile.
+// stopRun asks some nodes to stop the run, as dlnode stop asks the nodes that it reaches. The disk of one node may hang
+// meanwhile.
 func (c *Cluster) stopRun() {
 	if p := c.victim(); p != nil && c.chance(0.6) {
 		p.hangDisk(c.rnd.IntN(3))
@@ -70,7 +71,7 @@ func (p *process) Fetch(addr string, done func(version, step uint64, err error))
 		newest, err = from.storedState()
 		answer(nil, err)
 	}, func(_ []byte, err error) {
-		if err != nil || newest.Transition == 0 { // that of the other node may be corrupt
+		if err != nil || newest.Transition == 0 { // the other node's checkpoint may be corrupt
 			list(cmp.Or(err, checkpoint.ErrNone))
 			return
 		}
@@ -95,7 +96,7 @@ func (k *checks) stoppedAlike() {
 	}
 }
 
-// loseDonor starts a node. The first one that serves it a state fails or leaves then.
+// loseDonor starts a node, and makes the first donor that serves it a state fail or leave.
 func (c *Cluster) loseDonor() {
 	c.join()
 	late := c.processes[len(c.processes)-1]

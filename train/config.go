@@ -68,8 +68,8 @@ type Config struct {
 	// ExpectFor is how long to wait for Expect nodes, and for an answer from Gossip.Join, before training starts without them. 0 means
 	// 10 s, except that the first step of a run then waits indefinitely for Gossip.Join, since the addresses may be incorrect.
 	ExpectFor time.Duration
-	// WaitForState is how long to wait for a node that is known to have a later state than all available ones, before the steps are
-	// recomputed. 0 means 10 minutes, and a negative value no wait.
+	// WaitForState is how long to wait for a node that is known to have a later state than all available nodes, before
+	// the steps are recomputed. 0 means 10 minutes, and a negative value no wait.
 	WaitForState time.Duration
 	// NoStandby makes all nodes train. By default, stragglers go on standby: they leave the all-reduce, keep a recent state, and take
 	// over when needed. A node with NoStandby never goes on standby, and never puts another node on standby.

@@ -52,7 +52,7 @@ type DataCopy uint8
 const (
 	OwnData     DataCopy = iota // it reads the data from a source outside the cluster
 	CopiedData                  // it has copied all data from other nodes
-	CopyingData                 // it is doing so
+	CopyingData                 // it is still copying the data from other nodes
 	RemoteData                  // it keeps reading from other nodes
 )
 

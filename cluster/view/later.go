@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A view starts from the latest state of its members. A node that is not among them may have announced a later one, as when the only
-// member fails while a joining node copies from it. The steps in between are never dropped in silence:
+// A view starts from the latest state of its members. A node that is not among them may have announced a later state,
+// as when the only member fails while a joining node copies from it. The steps in between are never dropped silently:
 //
 //   - No view is proposed for Config.StateWait, since that node may return. There is no wait if it has returned with an older state, or
 //     if recomputing is known to take less time, as it usually does for a node on standby.
@@ -17,7 +17,7 @@ import (
 
 // Memory is what a restarted node needs in order to know that its checkpoint is not the latest state.
 type Memory struct {
-	Ahead       Fact          // of the other node with the latest state; zero if none is known
+	Ahead       Fact          // the fact of the other node with the latest state; zero if unknown
 	VersionTime time.Duration // estimated time for one state change on a single node; 0 if unknown
 }
 
@@ -27,7 +27,7 @@ func (m *Machine) Memory() Memory {
 	return Memory{ahead, m.member.versionTime}
 }
 
-// remember adds the node of a Memory as one that is gone.
+// remember adds the node of earlier.Ahead to the peers, marked as gone.
 func (m *member) remember(earlier Memory) {
 	m.versionTime = earlier.VersionTime
 	if f := earlier.Ahead; f.ID != "" && f.Trajectory == m.self.Trajectory {
@@ -78,7 +78,8 @@ func (m *member) awaitLaterState() string {
 	return fmt.Sprintf("the state of step %d, which %s has, for at most %s", ahead.Step, ahead.ID, m.cfg.StateWait)
 }
 
-// laterState returns the unavailable node with the latest state, and by how many versions it is ahead of the available ones.
+// laterState returns the unavailable node with the latest state, and by how many versions it is ahead of the available
+// nodes.
 func (m *member) laterState() (ahead Fact, missing uint64) {
 	ps, have := m.peers, m.self.Transition
 	if m.final || ps.newest <= have+1 {
@@ -101,7 +102,7 @@ func (m *member) laterState() (ahead Fact, missing uint64) {
 	return ahead, ahead.Transition - have
 }
 
-// forgoLaterState warns if a view starts without a later state. No later view waits for the nodes that have it.
+// forgoLaterState warns if a view starts without a later state. No later view waits for the nodes that have that state.
 func (m *member) forgoLaterState(v *View, s Start) {
 	ps := m.peers
 	m.missingSince = time.Time{}

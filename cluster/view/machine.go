@@ -101,8 +101,8 @@ type Config struct {
 	Retry     time.Duration // between retransmissions of an unanswered message
 	PingAfter time.Duration // how long a ping may take before a node counts as lost
 	Patience  time.Duration // how long an exchange may go without progress
-	StateWait time.Duration // how long to wait for a node that has a later state than all available ones
-	Earlier   Memory        // of an earlier process of this node; may be zero
+	StateWait time.Duration // how long to wait for a node that has a later state than all available nodes
+	Earlier   Memory        // from this node's previous process; may be zero
 	Follow    bool          // this node starts as a learner, until Caught: see Fact.Following
 }
 

@@ -41,7 +41,7 @@ type peer struct {
 	fact  Fact
 	marks marks
 
-	furthest Fact // of its newest generation, the one with the highest state version: facts may arrive out of order
+	furthest Fact // its fact with the highest state version in its newest generation, since facts may arrive out of order
 	gone     bool // left, or found dead; any later sign of life clears it
 	left     bool // gossip delivered its announcement to leave only together with its exit
 	down     bool // gossip lost it while it was in the group, and this node left it to the coordinator to verify that
@@ -253,7 +253,7 @@ func (ps *peers) learn(f Fact) {
 	}
 }
 
-// hear notes the generation and the state version in a fact of p.
+// hear records the generation and the state version that a fact of p announces.
 func (ps *peers) hear(p *peer, f Fact) {
 	ps.hearGeneration(f.Generation)
 	ps.newest = max(ps.newest, f.Transition)

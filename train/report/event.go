@@ -40,7 +40,7 @@ const (
 	EventIncompatible EventKind = "stranger"    // a node with a different job, dataset or program tried to join
 	EventRecompute    EventKind = "recompute"   // a later state is not available, so steps are computed again
 	EventSafe         EventKind = "safe"        // this machine may be turned off; Node has the data and the state
-	EventNeeded       EventKind = "needed"      // that no longer holds, or this node leaves although no other has its state
+	EventNeeded       EventKind = "needed"      // the run depends on this machine again, or this node leaves although no other has its state
 	EventStuck        EventKind = "stuck"       // the node makes no progress
 )
 

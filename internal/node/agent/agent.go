@@ -55,8 +55,8 @@ type Config struct {
 	ExpectFor, WaitForState   time.Duration
 	Stay, NoStandby           bool
 
-	// Earlier is what the last process of this node has passed to Met. Met is called from time to time, on a goroutine of its own, once
-	// there are other nodes. Both are optional.
+	// Earlier is the last value that the previous process of this node passed to Met. Met is called periodically, on
+	// its own goroutine, once there are other nodes. Both are optional.
 	Earlier Peers
 	Met     func(Peers)
 

@@ -18,8 +18,9 @@ import (
 // assessTimeout limits the assessment of the final model, which usually takes less than a second.
 const assessTimeout = time.Minute
 
-// startAssessment assesses the model of a finished run in the background, once, and writes the result to the log and the journal. The
-// state no longer changes. A node that lacks some of the data makes no assessment, since the others may have exited.
+// startAssessment assesses the model of a finished run in the background, once, and writes the result to the log and
+// the journal. The state no longer changes. A node that lacks some of the data makes no assessment, since the nodes
+// that have the data may have exited.
 func (a *agent) startAssessment(ctx context.Context) {
 	if a.assessed != nil {
 		return

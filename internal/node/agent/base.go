@@ -17,7 +17,8 @@ import (
 
 // base is the validation of the initial weights of a fine-tuning. Its results are in the journals, and never in the state.
 //
-// The members of the first view compute it together: see replica.Base. A node that comes later asks for the results after its first step.
+// The members of the first view compute the results together: see replica.Base. A node that comes later asks for the
+// results after its first step.
 type base struct {
 	missing bool                           // the run should have results, and this node has neither got them nor asked for them
 	values  atomic.Pointer[[]report.Value] // nil until they are known
@@ -50,7 +51,7 @@ func (a *agent) loadBase(s *step.State) {
 	}
 }
 
-// state returns what the replica needs to know.
+// state returns whether the run validates its base, and whether this node has the results.
 func (b *base) state() replica.Base {
 	switch {
 	case b.missing:

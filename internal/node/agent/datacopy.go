@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A run that machines join without data depends on the node that has the data. Each joined node therefore copies all of it in the
-// background, and announces when that is done.
+// A run that machines join without data depends on the node that has the data. Each joined node therefore copies all
+// data in the background, and announces when its copy is complete.
 
 // firstDataCopy returns how much of the data the node has when it starts.
 func (a *agent) firstDataCopy() view.DataCopy {
@@ -26,7 +26,7 @@ func (a *agent) firstDataCopy() view.DataCopy {
 
 // replicateData takes this node's part in copying the data, until that is done or ctx ends.
 func (a *agent) replicateData(ctx context.Context) {
-	if a.joined() == nil && !notify.Wait(ctx, a.server.invited, 0) { // then it needs all blocks, since it serves only those that it has
+	if a.joined() == nil && !notify.Wait(ctx, a.server.invited, 0) { // once it has invited a machine, it needs all blocks in order to serve them
 		return
 	}
 	err := dataset.Fetch(ctx, a.task.AllData)

@@ -67,7 +67,7 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	}
 	if err == nil {
 		a.setState("starting", "the "+from.wanted()+" to be copied")
-		a.self.Data = view.CopyingData // a node that leaves waits for this one
+		a.self.Data = view.CopyingData // so that a leaving node waits for this node's copy
 		a.gossip.Update(a.self)
 		defer a.remindOf(a.peers.waiting)()
 		opening, opened := context.WithCancel(ctx)
@@ -143,7 +143,7 @@ func (a *agent) findData(ctx context.Context) error {
 		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
 			text := fmt.Sprintf("still looking for a node that has the %s: %v", a.cfg.FromPeers.wanted(), reason)
-			if a.joined() == nil || a.cfg.Gossip.Discover == nil { // otherwise a client starts the nodes
+			if a.joined() == nil || a.cfg.Gossip.Discover == nil { // otherwise the client of --hosts or --kubernetes starts the nodes
 				text += ". To continue, start a node that has the " + a.cfg.FromPeers.wanted()
 			}
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})

@@ -10,15 +10,16 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
-// Peers is what a node knows of the others, so that its next process can find them, and can tell that they have a later state.
+// Peers is what a node knows of the other nodes. After a restart, the node uses it to find them, and to tell whether
+// they have a later state.
 type Peers struct {
-	Addrs  []string    `json:",omitempty"` // gossip addresses of the live ones
+	Addrs  []string    `json:",omitempty"` // gossip addresses of the live nodes
 	Memory view.Memory `json:",omitzero"`
 }
 
 const (
-	metInterval   = time.Second      // between two looks at the other nodes
-	progressAfter = 10 * time.Second // between two calls of Config.Met that only report their progress
+	metInterval   = time.Second      // between two checks of the other nodes
+	progressAfter = 10 * time.Second // between two calls of Config.Met if only the peers' state version has changed
 )
 
 // reportPeers calls Config.Met until ctx ends.

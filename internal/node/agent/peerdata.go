@@ -36,7 +36,7 @@ type peerData struct {
 
 	pending  int       // requests for data or for pieces of the model
 	received uint64    // bytes, as of the last call of waiting
-	movedAt  time.Time // when these last grew, or the first of the pending requests began
+	movedAt  time.Time // when received last grew, or the oldest pending request began
 }
 
 var _ dataset.Source = (*peerData)(nil)
@@ -56,7 +56,7 @@ const (
 	maxBackoff   = 5 * time.Second
 	minPause     = 50 * time.Millisecond // between two rounds in which no node had the data
 	maxPause     = 2 * time.Second
-	stallAfter   = 5 * time.Second // without a byte, a copy counts as stalled
+	stallAfter   = 5 * time.Second // a copy that receives no byte for this long counts as stalled
 	warnAfter    = time.Second     // a read that waits longer is logged
 )
 

@@ -32,7 +32,7 @@ type callback struct {
 	Seen    netip.Addr // source address of the request; invalid within a machine
 	Failed  string     // the address that did not answer; "" if both did
 	Reason  string     // why
-	Small   bool       // small packets arrive from the node, but large ones don't
+	Small   bool       // small packets arrive from the node, but large packets don't
 	Members []string   // gRPC addresses of the other members, at most allreduce.MaxMesh
 }
 
@@ -69,13 +69,14 @@ func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
 
 var largePayload = make([]byte, replica.LargePacket)
 
-// dropsLargePackets reports whether a node that has just answered fails to get a large packet to this one.
+// dropsLargePackets reports whether large packets from the node at addr are lost, although that node has just answered
+// a small request.
 func (a *agent) dropsLargePackets(ctx context.Context, addr string) bool {
 	_, err := pull.Large.Get(ctx, a.client, addr, 0, 0)
 	return wire.KindOf(err) == wire.Timeout
 }
 
-// MTUAdvice follows the finding that data does not arrive on a working connection.
+// MTUAdvice is appended to messages about data that does not arrive on a working connection.
 const MTUAdvice = "the MTU of the machines is probably larger than that of a switch or a VPN between them; lower it on both, as with 'ip link set eth0 mtu 1280'"
 
 // reachCheck repeats the callbacks of a node that is looking for data, less and less often. The zero value is ready.

@@ -84,7 +84,7 @@ func (s *server) onStatus(ctx context.Context) ([]byte, error) {
 		return nil, errStarting
 	}
 	own := *status
-	if own.State == "starting" { // no loop renews it
+	if own.State == "starting" { // the loop, which updates the status, is not running yet
 		own.Progress.Waiting = cmp.Or(s.agent.peers.waiting(), own.Progress.Waiting)
 	}
 	return json.Marshal(s.completeStatus(ctx, own))

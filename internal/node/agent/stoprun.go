@@ -39,12 +39,12 @@ type StopReply struct {
 	Done    bool   // it has left the cluster
 	Stays   bool   // it idles instead of exiting
 	Step    uint64 // of its newest checkpoint; 0 if it has none
-	Waiting string // what it waits for until it is done
+	Waiting string // what the node still waits for
 	Error   string // why its last state, or the newer one of another node, is not saved
 }
 
-// RequestStop stops the node at addr if that trains the given run, and returns when the node has exited or idles. It calls
-// remind while the node waits for something.
+// RequestStop stops the node at addr if it trains the given run, and returns when the node has exited or is idle. It
+// calls remind while the node waits for something.
 func RequestStop(ctx context.Context, client *rpc.Client, addr string, run [32]byte, remind func(text string)) (reply StopReply, err error) {
 	var w wait
 	for ; !reply.Stays; notify.Wait(ctx, nil, stopPoll) {
@@ -94,7 +94,7 @@ func (a *agent) completeStop(ctx context.Context) {
 	reply := StopReply{Done: true, Stays: a.cfg.Stay}
 	if s := a.host.Node().Stopping(); s != nil {
 		reply.Step, reply.Error = s.Step, s.Failure
-	} else { // the run has finished first
+	} else { // the run finished before the stop
 		reply.Step = a.host.Node().State().Step
 	}
 	if exit := a.host.Exit(); exit.Err != nil {

@@ -176,7 +176,7 @@ func (a *agent) Committed(c replica.Committed) {
 		}
 		a.reportEpoch(now, c.Generation, *c.Epoch, 0)
 	}
-	if c.Kind != step.Update { // after the epoch's end, since the progress is already that of the next epoch
+	if c.Kind != step.Update { // an evaluation ends an epoch, and the progress already refers to the next epoch
 		a.sendProgress(now)
 	}
 }

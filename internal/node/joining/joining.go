@@ -1,11 +1,12 @@
-// Package joining decides which run a machine with dlnode join trains. That is the run at its address, and another one only while no node
-// answers there. The package has no I/O, so the simulator tests it.
+// Package joining decides which run a machine with dlnode join trains. It trains the run at the address that it was
+// given. Only while no node answers there does it resume its last run. The package has no I/O, so the simulator tests
+// it.
 package joining
 
-// A Run is what a machine knows of the run that it has trained last, or of the one at its address.
+// A Run is what a machine knows of its last run, or of the run at its address.
 type Run struct {
 	Fingerprint [32]byte
-	Over        bool // it is finished, or has failed
+	Over        bool // the run is finished, or has failed
 	Stopped     bool // by dlnode stop
 }
 
@@ -19,8 +20,9 @@ const (
 	Resume               // train the last run, with the other nodes that were in it
 )
 
-// Choose is for a machine that does not train. last is nil if it has not before, and there is nil if no node answers at the address.
-// A stopped run is resumed without that node only on request.
+// Choose decides what an idle machine does next. last is its last run, or nil if it has never trained. there is the run
+// at its address, or nil if no node answers. While no node answers, a stopped run is resumed only if resumeStopped is
+// set.
 func Choose(last, there *Run, resumeStopped bool) Choice {
 	switch {
 	case there == nil && last != nil && !last.Over && (!last.Stopped || resumeStopped):
@@ -31,5 +33,5 @@ func Choose(last, there *Run, resumeStopped bool) Choice {
 	return Join
 }
 
-// Leaves reports whether a machine leaves the run that it trains, given the one at its address, which may be nil.
+// Leaves reports whether a machine leaves its current run for the run at its address. there is nil if no node answers.
 func Leaves(current [32]byte, there *Run) bool { return there != nil && there.Fingerprint != current }

@@ -54,7 +54,7 @@ type Record struct {
 	Round       uint64          `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
 	Lo          int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
 	Hi          int             `json:"hi"`
-	Units       []int           `json:"units,omitempty"`     // what it computed, if that is no range; Hi-Lo is still their number
+	Units       []int           `json:"units,omitempty"`     // the units that this node computed, if they are not a range; Hi-Lo is still their number
 	Rank        *int            `json:"rank,omitempty"`      // if units were dealt by their costs; otherwise ranks are in the order of Lo
 	Repeat      int             `json:"repeat,omitempty"`    // failed attempts before the successful one
 	Nonfinite   int             `json:"nonfinite,omitempty"` // those with a NaN or infinite result
@@ -122,7 +122,7 @@ func Labeled(values []report.Value, tokens bool) (all []report.Value) {
 // IsUpdate reports whether r is the record of a training step, not of an evaluation or the like.
 func (r *Record) IsUpdate() bool { return r.T == "step" && r.Kind == string(step.Update) }
 
-// SetUnits records the units of work that the node computed. They ascend.
+// SetUnits records the units of work that the node computed, which must be in ascending order.
 func SetUnits(r *Record, units []int) {
 	r.Units = nil
 	if len(units) == 0 {
@@ -135,7 +135,8 @@ func SetUnits(r *Record, units []int) {
 	}
 }
 
-// UnitsOf returns the units of work that the node computed. ok is false unless they ascend, and are among the first n.
+// UnitsOf returns the units of work that the node computed. ok is false unless they are in ascending order and less
+// than n.
 func UnitsOf(r *Record, n int) (units []int, ok bool) {
 	if r.Lo < 0 || r.Hi < r.Lo || r.Hi > n {
 		return nil, false

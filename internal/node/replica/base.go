@@ -8,8 +8,8 @@ import (
 
 // Base says whether a run validates its initial weights, and whether a node has the results.
 //
-// Every view that starts from the initial state begins with that attempt, so the members need not agree on who has the results. One that
-// has them computes nothing, and says so in its header.
+// Every view that starts from the initial state begins with that attempt, so the members need not agree on who has the
+// results. A member that has the results computes nothing, and says so in its header.
 type Base int
 
 // The values of Base. If one node of a run has NoBase, all have.

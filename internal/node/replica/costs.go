@@ -8,11 +8,11 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// stepCosts holds the costs of the units of one step, which the headers of the step before have announced.
+// stepCosts holds the cost of each unit of work in one step, as announced in the headers of the previous step.
 type stepCosts struct {
 	step   uint64
 	values []uint16 // nil if they are unknown
-	usual  float64  // the mean of the first ones in this view, to which speeds refer
+	usual  float64  // the mean of the first costs in this view; speeds are measured in units of this cost
 }
 
 // of returns the costs of an attempt's units, or nil.
@@ -23,14 +23,15 @@ func (c stepCosts) of(a *step.Attempt) []uint16 {
 	return c.values
 }
 
-// learnCosts keeps the costs of the step after a successful update.
+// learnCosts stores the costs of the next step, which the headers of a successful update carry.
 func (g *generation) learnCosts(vd *step.Verdict) {
 	if len(vd.NextCosts) > 0 && !slices.Contains(vd.NextCosts, 0) {
 		g.costs = stepCosts{g.attempt.Step + 1, vd.NextCosts, cmp.Or(g.costs.usual, meanCost(vd.NextCosts))}
 	}
 }
 
-// weight returns the mean cost of a rank's units in the running attempt, divided by the usual one. It is 1 if costs are unknown.
+// weight returns the mean cost of a rank's units in the running attempt, divided by stepCosts.usual. It is 1 if costs
+// are unknown.
 func (g *generation) weight(rank int) float64 {
 	costs, r := g.costs.of(g.attempt), g.ranges[rank]
 	if costs == nil || r.Len() == 0 {
@@ -43,7 +44,8 @@ func (g *generation) weight(rank int) float64 {
 	return float64(sum) / float64(r.Len()) / g.costs.usual
 }
 
-// usualWork scales the compute times of the ranks to units of the usual cost, so that they show their speeds.
+// usualWork scales each rank's compute time to units of the usual cost, so that the times reflect only the ranks'
+// speeds.
 func (g *generation) usualWork(work []shard.Work) []shard.Work {
 	if g.costs.of(g.attempt) == nil {
 		return work

@@ -31,7 +31,7 @@ type (
 	Compute struct {
 		View    view.Name
 		Attempt *step.Attempt
-		Range   shard.Range // of Attempt.Order
+		Range   shard.Range // positions in Attempt.Order
 		Params  []float32   // only valid until the answer
 		Open    bool        // the all-reduce has started and accepts parts of the sum as they are complete
 	}
@@ -73,7 +73,7 @@ type (
 		World      int
 		Rank       int
 		Range      shard.Range   // this rank's share
-		Units      []int         // the units of work in it; nil if they are those of Range
+		Units      []int         // the units of work in this share; nil if they equal Range
 		Repeat     int           // retries before it
 		Nonfinite  int           // of these, see Attempt.NonfiniteRetries
 		Doubted    int           // of these, see Attempt.FaultRetries

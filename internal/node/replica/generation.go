@@ -22,7 +22,7 @@ type generation struct {
 	start view.Start // the state that the view starts from, and which members have it
 	large bool       // the state is large: see large.go
 
-	news      *viewNews // the report of its start; nil once that is made
+	news      *viewNews // the pending report of this view's start; nil once it is reported
 	reduced   bool      // an all-reduce is complete, so all members have the state
 	confirmed uint64    // all members that have the state have at least this version
 
@@ -34,7 +34,7 @@ type generation struct {
 
 	// The running attempt.
 	attempt  *step.Attempt // nil while the node still copies the state
-	ranges   []shard.Range // shares by rank; nil if there are none to compute
+	ranges   []shard.Range // shares by rank; nil if the attempt has nothing to compute
 	seq      uint64        // number of its all-reduce
 	reducing bool          // its all-reduce has started and waits for sums and header
 	started  time.Time
@@ -155,9 +155,9 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 
 // assign returns the share of each rank, as a range of an order: see step.Attempt.Order.
 //
-// In the first step of a view, members that have to copy the state get none: the
-// others compute meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it.
-// So is a step with a large state, since unequal shares need more memory.
+// In the first step of a view, members that have to copy the state get no work, so that the others can compute
+// meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it. A
+// step with a large state is also shared by all, since unequal shares need more memory.
 func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) (order []int, ranges []shard.Range) {
 	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
 	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round || g.large {
@@ -298,7 +298,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 	n.drain(now)
 }
 
-// confirm follows an all-reduce, which shows that all members have the state of this node.
+// confirm is called after a complete all-reduce, which proves that all members have this node's state.
 func (n *Node) confirm(now time.Time) {
 	n.gen.reduced, n.gen.confirmed = true, n.state.Transition
 	n.reportView(now)

@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// handover delays the exit of a node that alone has the current state or all data, while others copy them. If there are only nodes on
-// standby, it calls one.
+// handover delays the exit of the only node that has the current state or all data, while other nodes copy them. If all
+// other nodes are on standby, it activates one of them.
 type handover struct {
 	began    time.Time // zero without a handover
 	nextCall time.Time
@@ -22,7 +22,7 @@ const (
 	callAgain     = time.Second
 )
 
-// successors returns the nodes that still have to get something that only this node has, and what that is.
+// successors returns the nodes that still need something that only this node has, and a description of what they need.
 func (n *Node) successors() (nodes []view.Fact, what string) {
 	all := n.holdings()
 	self, others := all[0], all[1:]
@@ -47,14 +47,14 @@ func (n *Node) successors() (nodes []view.Fact, what string) {
 	return nodes, what
 }
 
-// beginHandover starts a handover if one is needed, and reports whether it is.
+// beginHandover starts a handover if any node depends on this node, and reports whether it has started.
 func (n *Node) beginHandover(now time.Time) bool {
 	if nodes, _ := n.successors(); nodes == nil {
 		return false
 	}
 	n.handover.began = now
 	if g := n.gen; g != nil && g.isSaveable() && len(n.copiers()) == g.view.World()-1 && n.state.Next != step.Done {
-		n.planLastSave() // the system may not wait for the end of the handover
+		n.planLastSave() // the operating system may kill the process before the handover ends
 		n.trySave()
 	}
 	return true

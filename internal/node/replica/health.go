@@ -23,9 +23,9 @@ type health struct {
 // memberHealth is what is known about a member of the running view.
 type memberHealth struct {
 	pingedAt     time.Time // last ping, or the beginning of the view
-	answeredAt   time.Time // its last Pong
+	answeredAt   time.Time // when its last Pong arrived
 	received     uint64    // frames from it
-	missingSince time.Time // since when it has sent more frames than arrived here, and none has arrived; zero if none are missing
+	missingSince time.Time // since when frames that it has sent are missing, with no frame arriving; zero if none are missing
 	progress     uint64    // its Pong.Beat
 	progressAt   time.Time // when that last changed
 	doing        string    // its Pong.Doing
@@ -100,7 +100,7 @@ func (n *Node) pingAwaited(now time.Time, wires []Wire) {
 	}
 }
 
-// checkMember closes the group if a member that it waits for is deaf or stuck.
+// checkMember closes the group if an awaited member receives or delivers no data, or makes no progress.
 func (n *Node) checkMember(now time.Time, rank int, w Wire) {
 	member := n.gen.view.Members[rank].Node()
 	reason, stuck := n.gen.members[rank].diagnose(now, w, n.stuckLimit())
@@ -112,8 +112,8 @@ func (n *Node) checkMember(now time.Time, rank int, w Wire) {
 	}
 }
 
-// diagnose returns the reason to remove the member, or "". A member is pinged only while it is awaited, so its last answer can be minutes
-// old. What answers show therefore counts only until the last one.
+// diagnose returns the reason to remove the member, or "". A member is pinged only while it is awaited, so its last
+// answer can be minutes old. Symptoms that come from its answers are therefore timed only up to its last answer.
 func (m *memberHealth) diagnose(now time.Time, w Wire, stuckLimit time.Duration) (reason string, stuck bool) {
 	if w.Received != m.received {
 		m.received, m.missingSince = w.Received, time.Time{}
@@ -199,7 +199,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	passed := min(max(now.Sub(o.checkedAt), 0), maxTick)
 	o.checkedAt = now
 	worked := passed
-	if n.views.IsBusy() && n.stop == nil { // the others wait for a stop
+	if n.views.IsBusy() && n.stop == nil { // a stop gets no extra time, since other nodes wait for it
 		worked /= busySlowdown
 	}
 	o.work.update(s.Work, worked)

@@ -12,19 +12,21 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A holding is what a live node has. The status, the log, the readiness check and the handover all follow from holdings.
+// A holding says which parts of a run a live node has: data, base and state. The status, the log, the readiness check
+// and the handover all follow from holdings.
 type holding struct {
 	report.Holding
 	fact    view.Fact
 	version uint64 // it is known to have at least this state version
 }
 
-// machine returns the host of the node's address. Nodes with the same one are turned off together.
+// machine returns the host of the node's address. Nodes on the same host are turned off together.
 func (h *holding) machine() string {
 	return h.fact.Addr[:max(strings.LastIndexByte(h.fact.Addr, ':'), 0)]
 }
 
-// holdings decides what this node, which comes first, and the others that stay have, and whose machines may be turned off.
+// holdings returns the holding of this node, followed by the holdings of the other nodes that are not leaving. Each
+// says whether the node's machine may be turned off.
 func (n *Node) holdings() []holding {
 	facts := n.views.PeersThat(func(f *view.Fact) bool { return f.Trajectory == n.task.Trajectory && !f.Leaving })
 	g, own := cmp.Or(n.gen, n.previous), n.state.Transition
@@ -34,8 +36,8 @@ func (n *Node) holdings() []holding {
 	newest := own
 	for _, f := range slices.Concat([]view.Fact{self}, facts) {
 		h := holding{Holding: report.Holding{Node: f.ID, Data: f.Data.Complete(), Base: true}, fact: f, version: f.Transition}
-		h.State = f.Entry != 0 || f.Finished                        // any other node falls behind with the next step
-		if g != nil && g.hasState(f) && own >= g.start.Transition { // it commits each step at about the same time as this node
+		h.State = f.Entry != 0 || f.Finished                        // a node that is neither a member nor finished falls behind
+		if g != nil && g.hasState(f) && own >= g.start.Transition { // a member commits each step at about the same time as this node
 			h.State, h.version, h.fact.Transition = true, max(h.version, g.confirmed), own
 		}
 		h.State = h.State && !f.Standby
@@ -83,7 +85,7 @@ func (n *Node) judgeMachines(all []holding) {
 			h.Reason = "the other machines have only an older state, on standby"
 		case total.state == here.state:
 			h.Reason = "no other machine has the current state"
-		case n.ended != nil: // it needs neither data nor more nodes
+		case n.ended != nil: // a finished run needs neither data nor more nodes
 		case total.data == here.data:
 			h.Reason = "no other machine has all data"
 		case total.base-here.base < n.minNodes:
@@ -108,8 +110,8 @@ func (n *Node) copiers() []view.Fact {
 	return n.views.PeersThat(func(f *view.Fact) bool { return g.view.Rank(f.Node()) >= 0 && !g.hasState(*f) })
 }
 
-// Holdings returns what each live node has. It returns nil on a node that neither trains nor has the final state, since the facts that
-// gossip brings it are too old to tell.
+// Holdings returns what each live node has. It returns nil on a node that neither trains nor has the final state, since
+// such a node knows the others only from gossip, which may be out of date.
 func (n *Node) Holdings() (all []report.Holding) {
 	if n.gen == nil && n.ended == nil {
 		return nil
@@ -121,7 +123,7 @@ func (n *Node) Holdings() (all []report.Holding) {
 	return all
 }
 
-// IsReady reports whether the node has completed its copies, so that it could replace another one.
+// IsReady reports whether the node has completed its copies, so that it could replace another node.
 func (n *Node) IsReady() bool {
 	self := n.views.Fact()
 	self.Transition = n.state.Transition
@@ -129,20 +131,20 @@ func (n *Node) IsReady() bool {
 	return n.ended != nil || (trains || n.standby.on) && self.Data != view.CopyingData
 }
 
-// safety is what the log has said about turning off this machine.
+// safety tracks what the log has said about turning off this machine.
 type safety struct {
-	said      bool      // it may be turned off
-	unsure    bool      // that is so once the other members are known to have completed the last step
-	checkedAt time.Time // of the last look at the holdings
-	trueAt    time.Time // when it was last so
+	said      bool      // the log has said that it may be turned off
+	unsure    bool      // it will be safe once the other members are known to have completed the last step
+	checkedAt time.Time // when the holdings were last checked
+	trueAt    time.Time // when it was last safe to turn off
 }
 
 const (
 	checkSafetyEvery = 500 * time.Millisecond
-	retractAfter     = 3 * time.Second // longer than a view change
+	retractAfter     = 3 * time.Second // delay before the log retracts "safe"; outlasts a view change
 )
 
-// reportSafety reports when this machine may be turned off, and when that has ended.
+// reportSafety logs when this machine may be turned off, and when the run depends on it again.
 func (n *Node) reportSafety(now time.Time) {
 	s := &n.safety
 	s.checkedAt, s.unsure = now, false

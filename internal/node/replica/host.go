@@ -52,7 +52,7 @@ type HostConfig struct {
 	Expect    int              // nodes to wait for before the first step
 	ExpectFor time.Duration    // time limit for Expect; 0 means the default of package view
 	StateWait time.Duration    // time limit for a later state; 0 means the default of package view, and less than 0 no wait
-	Earlier   view.Memory      // of an earlier process
+	Earlier   view.Memory      // from this node's previous process
 	Await     bool             // no time limit until Joined
 	Each      step.ParallelFor // runs vector work on several threads; nil means one
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
@@ -315,7 +315,7 @@ func (h *Host) end(e Exit) {
 // LargePacket is more than a jumbo frame holds. A message of this size shows whether the network carries packets of the full MTU.
 const LargePacket = 10_000
 
-// padding makes the messages of admission that large. They are JSON, which may end in spaces.
+// padding extends admission messages to LargePacket bytes. They are JSON, which may end in spaces.
 var padding = bytes.Repeat([]byte(" "), LargePacket)
 
 func (h *Host) send(e view.Send) {

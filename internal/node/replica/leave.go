@@ -44,7 +44,7 @@ func (n *Node) announceLeave(now time.Time) {
 	}
 	switch began := n.handover.began; {
 	case began.IsZero():
-	case n.hasSlowSteps(): // neither would the step of a successor
+	case n.hasSlowSteps(): // a successor's step would not end within the limit either
 		n.leaveBy = now
 	case n.leaveBy.Sub(began) > handoverLimit:
 		n.leaveBy = began.Add(handoverLimit)

@@ -18,7 +18,7 @@ type meter struct {
 	warm    bool       // the first update is over, which includes connecting and copying
 	window  timing     // the updates since the last choice
 	all     timing     // those before, older ones with less weight
-	costs   [][]uint16 // of the units of the last few updates, if they differ
+	costs   [][]uint16 // the costs of the units in the last few updates, if they are unequal
 	choice  speedup.Choice
 	windows int         // that have ended
 	before  price       // of the view before, if that ended because members went on standby; else zero
@@ -31,7 +31,7 @@ const (
 	windowUpdates   = 2
 	undoWindows     = 4   // number of windows in which a view is compared with the one whose members it put on standby
 	undoneDecisions = 200 // a reverted choice is not repeated for the duration of this many decisions
-	keptCosts       = 8   // updates
+	keptCosts       = 8   // the number of updates whose costs are kept
 	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
 )
 
@@ -293,7 +293,7 @@ func (t *timing) grow(world int) {
 // observe adds what the ranks computed in an update, given the number of samples in a unit.
 func (t *timing) observe(g *generation, work []shard.Work, unitSamples float64) {
 	slowest, ranges := 0.0, g.ranges
-	if costs := g.costs.of(g.attempt); costs != nil { // samples count as those of average cost in this update
+	if costs := g.costs.of(g.attempt); costs != nil { // weight the samples by their cost relative to this update's mean
 		unitSamples *= g.costs.usual / meanCost(costs)
 	}
 	for rank, w := range work {

@@ -30,7 +30,7 @@ type Node struct {
 	}
 
 	standby  standby                 // this node's part while it is on standby
-	handover handover                // of the state or the data to other nodes, before this one leaves
+	handover handover                // passes the state or the data to other nodes before this node leaves
 	safety   safety                  // whether this machine may be turned off
 	stop     *runStop                // nil unless the whole run is being stopped
 	starting map[view.Node]view.Fact // the live nodes that have no run fingerprint yet, since they are copying the data or the base

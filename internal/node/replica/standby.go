@@ -165,7 +165,7 @@ func (n *Node) computeRehearsal(now time.Time) {
 	if r.attempt.SpotChecks == nil {
 		r.units = (step.Microbatches(n.task, r.attempt) + r.head.World) / (r.head.World + 1)
 		if s := n.task.Job.Sync; s != nil && (s.LocalSteps > 1 || s.VirtualWorkers < n.task.Plan.MaxMicrobatches()) {
-			// A virtual worker with several microbatches takes long, and no less beside others.
+			// A virtual worker with several microbatches is slow, so rehearse at most one for each thread.
 			r.units = min(r.units, max(1, int(n.standby.last.Threads)))
 		}
 	}

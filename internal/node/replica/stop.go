@@ -17,30 +17,31 @@ import (
 //  3. waits until the others have done so, and copies the newest of their checkpoints if it is behind, as a standby node is,
 //  4. waits until no other node is behind, and exits.
 //
-// No node has a special role, so any of them may fail meanwhile. One whose disk hangs exits with an error, and no wait is unlimited.
+// No node has a special role, so any of them may fail meanwhile. A node whose disk hangs exits with an error, and no
+// wait is unlimited.
 type runStop struct {
 	Stopped
-	version   uint64        // of the newest checkpoint
+	version   uint64        // state version of this node's newest checkpoint
 	newest    uint64        // the highest version that could not be copied
 	announced bool          // step 2 is done
-	fetching  *view.Fact    // set while a Fetch is not answered; zero if that only lists the checkpoints
+	fetching  *view.Fact    // the source of the pending Fetch; a zero Fact if the Fetch only lists local checkpoints
 	tried     []view.Node   // the nodes whose checkpoint was requested
-	awaited   []view.Fact   // the nodes that this one waits for
-	waitsFor  string        // what these have to do
-	waited    time.Duration // for that; grows with each Tick
-	skipped   []view.Node   // the nodes for which that has taken too long
+	awaited   []view.Fact   // the nodes that this node waits for
+	waitsFor  string        // what the awaited nodes have to do
+	waited    time.Duration // time spent waiting for them; grows with each Tick
+	skipped   []view.Node   // the nodes that took too long, and are no longer awaited
 	abandoned bool          // the node was asked to leave meanwhile, and no longer waits
 }
 
-// Stopped is how a node has stopped with its run.
+// Stopped describes the checkpoint with which a node has stopped.
 type Stopped struct {
 	Step    uint64 // of its newest checkpoint; 0 if it has none or can't tell
-	Failure string // why that is older than the checkpoint of another node; "" if it is not
+	Failure string // why the checkpoint is older than another node's; "" if it is the newest
 }
 
 const (
 	stopPatience = 10 * time.Second // for a node to begin leaving
-	stopWait     = time.Minute      // for it to write or copy a checkpoint, plus the time for its bytes
+	stopWait     = time.Minute      // for a node to write or copy a checkpoint, plus its size at slowestCopy
 	slowestCopy  = 1 << 20          // bytes per second
 )
 
@@ -54,7 +55,7 @@ func (n *Node) Stop(now time.Time) {
 	n.drain(now)
 }
 
-// Stopping returns how far the node has got in stopping with its run, or nil if that is not being stopped.
+// Stopping returns the node's progress in stopping with its run, or nil if the run is not being stopped.
 func (n *Node) Stopping() *Stopped {
 	if n.stop == nil {
 		return nil
@@ -62,7 +63,8 @@ func (n *Node) Stopping() *Stopped {
 	return &n.stop.Stopped
 }
 
-// shareCheckpoint advances a stop whose checkpoint is written, and reports whether it is complete.
+// shareCheckpoint performs steps 2 to 4 of runStop, after this node's checkpoint is written. It reports whether the
+// stop is complete.
 func (n *Node) shareCheckpoint(now time.Time) (complete bool) {
 	s := n.stop
 	switch {
@@ -92,7 +94,8 @@ func (n *Node) shareCheckpoint(now time.Time) (complete bool) {
 	return !n.awaitPeers(now, peers, "to copy the newest checkpoint", func(f view.Fact) bool { return f.Stopped && f.Transition < s.version })
 }
 
-// awaitPeers reports whether the stop waits for some of the peers, which are late in doing something. It skips those that take too long.
+// awaitPeers reports whether the stop must wait for the peers for which late is true. todo says what they have to do.
+// Peers that take too long are skipped.
 func (n *Node) awaitPeers(now time.Time, peers []view.Fact, todo string, late func(view.Fact) bool) bool {
 	s := n.stop
 	awaited := slices.DeleteFunc(slices.Clone(peers), func(f view.Fact) bool { return !late(f) })
@@ -121,7 +124,8 @@ func (n *Node) fetch(from view.Fact) {
 	n.emit(Fetch{from})
 }
 
-// Fetched answers a Fetch with the newest checkpoint on this node's disk. err is why that of the other node was not copied.
+// Fetched is the answer to a Fetch. version and step describe the newest checkpoint on this node's disk, and err says
+// why the other node's checkpoint was not copied.
 func (n *Node) Fetched(now time.Time, version, step uint64, err error) {
 	s, from := n.stop, *n.stop.fetching
 	s.fetching, s.announced, s.version, s.Step = nil, true, version, step

@@ -18,7 +18,7 @@ type viewNews struct {
 	paused      time.Time // when the previous view ended
 }
 
-// describeView compares the new view with the previous one.
+// describeView compares the new view with the previous view.
 func (n *Node) describeView() {
 	g, old := n.gen, n.previous
 	n.previous, g.news = nil, &viewNews{kind: report.EventView}
@@ -34,7 +34,7 @@ func (n *Node) describeView() {
 	g.news.paused = old.ended
 }
 
-// reportView reports the new view and how long training was paused, once this node and those that have joined have the state.
+// reportView reports the new view and how long training was paused, once this node and all new members have the state.
 func (n *Node) reportView(now time.Time) {
 	g := n.gen
 	if g == nil || g.news == nil || n.state.Transition != g.start.Transition || g.news.kind == report.EventJoined && n.copiers() != nil {
@@ -54,7 +54,7 @@ func (n *Node) reportView(now time.Time) {
 	n.report(now, news.kind, news.about, fmt.Sprintf("%s; %s %s with step %d after %d ms", news.what, nodes, goOn, n.state.Step, took.Milliseconds()), took)
 }
 
-// reportShortView reports a view that has ended before reportView could.
+// reportShortView reports a view that has ended before reportView could report it.
 func (n *Node) reportShortView(now time.Time) {
 	news := n.gen.news
 	if news == nil {

@@ -42,7 +42,7 @@ func (n *Node) Waiting(now time.Time) string {
 	return ""
 }
 
-// joinsAfterStep reports whether a node that is in no view has nothing to do but wait for the members that train.
+// joinsAfterStep reports whether a node outside the view only waits for the training members to finish their step.
 func (n *Node) joinsAfterStep() bool {
 	part, _ := n.Copied()
 	return part == 0 && n.exiting == nil && n.ended == nil && n.views.Admitted() && n.possibleDonors() != nil

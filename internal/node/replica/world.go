@@ -50,13 +50,13 @@ type World interface {
 	// Save writes a snapshot. The World may read it until done.
 	Save(s *checkpoint.Snapshot, done func(checkpoint.Result))
 
-	// Fetch copies the newest checkpoint of the node at addr to the disk, unless addr is "". done receives the version and the step of
-	// the newest one on the disk, also after an error.
+	// Fetch copies the newest checkpoint of the node at addr to the disk, unless addr is "". done receives the version
+	// and the step of the newest checkpoint on the disk, also after an error.
 	Fetch(addr string, done func(version, step uint64, err error))
 
 	// Committed receives each state change, for journal and status.
 	Committed(c Committed)
-	// BaseValidated receives the results of the initial state: see the effect.
+	// BaseValidated receives the validation results of the initial state: see the effect [BaseValidated].
 	BaseValidated(scalars []float64)
 	// Report writes an event to log, journal and status.
 	Report(e report.Event)

@@ -24,7 +24,7 @@ type Model struct {
 	Step   uint64     // of the run, at the end of the measurement
 	Nodes  []Node     // at least one of them trains
 	Units  int        // of work in an update: microbatches or virtual workers
-	Costs  [][]uint16 // of the units of some updates; nil if all take the same time
+	Costs  [][]uint16 // the costs of the units in some updates; nil if all units take the same time
 	Steps  float64    // in an update
 	Took   float64    // time of an update on the nodes that train now
 	Before float64    // time of an update before nodes went on standby, if they just have; else 0
@@ -48,7 +48,7 @@ type Node struct {
 type Job struct {
 	Params     int  // elements of the vector that an update sums
 	LocalSteps int  // of its sync section; 0 without one
-	Rounds     bool // it can have more than one local step without another change
+	Rounds     bool // the job can have more than one local step without any other change
 }
 
 // Bytes that an all-reduce sends for each parameter, as sums and results together. Exact sums are packed to between 2.6 and 7.8.

@@ -134,7 +134,7 @@ func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
 	if r, err := Run(t.Context(), again); err != nil || r.ModelSHA256 != in.model {
 		t.Errorf("model %s, error %v; want %s", r.ModelSHA256, err, in.model)
 	}
-	w.must(RemoveCopiedData(w.at("b"))) // which follows the scores
+	w.must(RemoveCopiedData(w.at("b"))) // dlnode join does this after scoring
 	if _, err := os.Stat(rundir.Dir(w.at("b")).Cache()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the copy of the data is still there after the run: %v", err)
 	}

@@ -33,6 +33,6 @@ func (n *node) openOwn(ctx context.Context, e run.Existing, from *checkpoint.Sna
 	return t
 }
 
-// ownDataMark is a file that exists once openOwn has succeeded. After a restart the node must not ask the others: they train the same
-// job, but may lack blocks that only this node has.
+// ownDataMark is a file that exists once openOwn has succeeded. After a restart the node must not ask its peers for the
+// data: they train the same job, but may lack blocks that only this node has.
 func (n *node) ownDataMark() string { return filepath.Join(n.Loader.Env.KeepDir, "own-data") }

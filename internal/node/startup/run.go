@@ -44,10 +44,10 @@ type Config struct {
 	Built         func(*step.Task) // called with each task that is built from Job
 }
 
-// Options are the hidden part of a train.Config (see package bridge): the settings that only this module's packages use. Those without a
-// comment are as in [Config].
+// Options are the hidden part of a train.Config (see package bridge): the settings that only this module's packages
+// use. Fields without a comment are as in [Config].
 type Options struct {
-	Loader       *run.Loader // replaces the default one
+	Loader       *run.Loader // replaces the default loader
 	Joined       *agent.Joined
 	LabelByRun   bool
 	BaseName     string
@@ -59,15 +59,15 @@ type Options struct {
 	Earlier      agent.Peers
 	Met          func(agent.Peers)
 	Scoring      func(*agent.Scoring)
-	Past         *agent.Past         // replaces the default one
+	Past         *agent.Past         // replaces the default agent.Past
 	SharePast    []func(*agent.Past) // each registers a payload that nodes exchange
 	Faults       Faults
 }
 
-// Faults are what tests do to a node.
+// Faults are the faults that tests inject into a node.
 type Faults struct {
 	Flip  *fault.Flip
-	Even  bool // slow nodes get as many microbatches as fast ones
+	Even  bool // slow nodes get as many microbatches as fast nodes
 	Brake brake.File
 }
 
