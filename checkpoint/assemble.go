@@ -81,7 +81,8 @@ func (a *assembled) open(fsys FS, dir string) error {
 	return nil
 }
 
-// merge sets the content: the tensors by name, and the later one of two with the same name. It leaves out the frozen ones in omitted.
+// merge sets the content to all tensors, by name. Of two tensors with the same name, the later wins. The frozen tensors
+// in omitted are left out.
 func (a *assembled) merge(omitted []Tensor) {
 	all := slices.Concat(a.files[0].tensors, a.files[1].tensors)
 	slices.SortStableFunc(all, func(x, y *storedTensor) int { return strings.Compare(x.Name, y.Name) })
@@ -129,7 +130,7 @@ type storedTensor struct {
 	skip bool // it is passed over, and reads as empty
 
 	stored, wide floats.Values // the current chunk; a quantized tensor is stored whole, since its blocks may be in another order
-	decoded      int           // elements of stored that have been in wide
+	decoded      int           // how many elements of stored have been decoded into wide
 	unread       []byte        // of wide
 }
 

@@ -10,11 +10,12 @@ import (
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
 )
 
-// Only a shared base stores quantized tensors as their blocks. modelFile has their float32 values, from which blocks can't be recovered, so
-// a Store reads the blocks first and gives them to the decoder as known tensors. The decoder compares the two.
+// Only a shared base stores quantized tensors as their blocks. modelFile has their float32 values, from which blocks
+// can't be recovered, so a Store reads the blocks first and gives them to the decoder as known tensors. The decoder
+// checks that the values match the blocks.
 
-// decoderFor returns the decoder for a modelFile, and the quantized tensors of its shared base. The decoder knows those, and no other
-// quantized ones.
+// decoderFor returns the decoder for a modelFile, and the quantized tensors of its shared base. These are the only
+// quantized tensors that the decoder knows.
 func (s *Store) decoderFor(model io.Reader) (d safetensors.Decoder, quantized []Tensor, err error) {
 	d = s.Decoder
 	d.Known = slices.DeleteFunc(slices.Clone(d.Known), func(t Tensor) bool { return t.Values().Quantized() })
@@ -29,7 +30,8 @@ func (s *Store) decoderFor(model io.Reader) (d safetensors.Decoder, quantized []
 	return d, quantized, nil
 }
 
-// readQuantized returns the quantized tensors of a base. They share the memory of equal ones that the store's decoder knows.
+// readQuantized returns the quantized tensors of a base. A tensor shares its memory with an equal tensor that the
+// store's decoder knows.
 func (s *Store) readQuantized(base Entry) (all []Tensor, err error) {
 	r, size, err := s.fs.Open(join(base.Path, baseFile))
 	if err != nil {

@@ -44,7 +44,8 @@ type Snapshot struct {
 	Intermediate bool
 }
 
-// Widened returns the snapshot with the elements of all tensors in Data. It copies only those in Half or Blocks. s may be nil.
+// Widened returns the snapshot with the elements of all tensors in Data. It copies only the tensors in Half or Blocks.
+// s may be nil.
 func (s *Snapshot) Widened() *Snapshot {
 	if s == nil || !slices.ContainsFunc(s.Model, func(t Tensor) bool { return t.Values().Type() != floats.F32 }) {
 		return s

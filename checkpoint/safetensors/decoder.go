@@ -76,10 +76,10 @@ func (d Decoder) values(r io.Reader, e format.Entry) (v floats.Values, err error
 	return v, nil
 }
 
-// quantized is values for a tensor whose known values are quantized.
+// quantized is like Decoder.values, for a tensor whose known values are quantized.
 func (d Decoder) quantized(r io.Reader, e format.Entry, known floats.Values) (floats.Values, error) {
 	var got []byte
-	equal := 0 // elements
+	equal := 0 // the number of elements that match
 	for want := range known.Chunks(floats.F32) {
 		got = slices.Grow(got[:0], len(want))[:len(want)]
 		if _, err := io.ReadFull(r, got); err != nil {

@@ -96,7 +96,8 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 	return nil
 }
 
-// compare compares an output with the best of its baselines on the samples held. warning is empty if the model beats it.
+// compare compares an output with the best of its baselines on the held-out samples. warning is empty if the model
+// beats that baseline.
 func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c report.Comparison, warning string, err error) {
 	c = report.Comparison{Metric: o.prefix + o.Metric, Split: s.Split, Samples: s.Data.Len(), Rule: o.Rule}
 	model, known := o.knownError(s.Known)

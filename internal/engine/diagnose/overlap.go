@@ -23,9 +23,9 @@ const (
 	readCost = 64      // the overhead of reading a sample, in values
 )
 
-// Overlap reports how many validation and test samples also occur in the training set: as a related record, or with the same input and
-// label after preprocessing. That is a warning if there are related records, or from 1 % of a split. validation and test may be nil. It
-// does not read a remote dataset.
+// Overlap reports how many validation and test samples also occur in the training set: as a related record, or with the
+// same input and label after preprocessing. The note is a warning if there are related records, or if at least 1 % of a
+// split overlaps. validation and test may be nil. It does not read a remote dataset.
 func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit int64) (notes []dataset.Note) {
 	if validation == nil && test == nil || dataset.Remote(train) {
 		return nil
@@ -84,8 +84,8 @@ func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit
 	return notes
 }
 
-// relatives reports for each sample of some splits whether its record is related to one of the training set. The result is nil for a split
-// that is nil, or whose kind of data has no related records.
+// relatives reports for each sample of some splits whether its record is related to a training record. The result is
+// nil for a split that is nil, or whose kind of data has no related records.
 func relatives(ctx context.Context, train dataset.Dataset, splits [2]dataset.Dataset) (related [2][]bool, err error) {
 	var trained record.List
 	for i, d := range splits {

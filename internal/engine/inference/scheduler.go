@@ -19,9 +19,9 @@ import (
 //	waiting ──admit──► active ──► finished
 //	   ▲─────evict───────┘
 //
-// The prompts are sorted, so each has its longest common prefix with the one before it, and takes over that part of its KV cache,
-// unless the model has a recurrent state.
-// A row of a pass depends only on the tokens of its own sequence. So no decision of the scheduler changes a result.
+// The prompts are sorted, so each shares its longest prefix with the preceding prompt, and reuses that part of the KV
+// cache, unless the model has a recurrent state. A row of a pass depends only on the tokens of its own sequence. So no
+// decision of the scheduler changes a result.
 type scheduler struct {
 	*Predictor
 	limits

@@ -15,7 +15,7 @@ import (
 // A Ledger lists the records of a run.
 type Ledger struct {
 	Data    string          `json:"data,omitempty"`    // step.DataUse.Fingerprint of the run
-	Schemes []record.Scheme `json:"schemes"`           // of the keys; the first is that of Train
+	Schemes []record.Scheme `json:"schemes"`           // how the keys were computed; the first scheme is that of Train
 	Files   []string        `json:"files,omitempty"`   // of the run's table
 	Partial bool            `json:"partial,omitempty"` // the records of some earlier run are unknown
 
@@ -75,7 +75,8 @@ func (l *Ledger) Trained(keys []record.Key) (indices []int) {
 	return indices
 }
 
-// Related counts the records that the model was not trained on, but that have the input of a trained one in some form.
+// Related counts the records that the model was not trained on, but that have the input of a training record in another
+// form.
 func (l *Ledger) Related(records record.List) (n int) {
 	related := records.Kin.RelatedTo(l.Traces, l.Train, l.Inherited)
 	if related == nil {

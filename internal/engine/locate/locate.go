@@ -29,7 +29,8 @@ type Checkpoints struct {
 	Failed func() error
 }
 
-// IsRun reports whether c is more than a directory with a manifest.json that is not a checkpoint's, as a published model may have.
+// IsRun reports whether c holds checkpoints. It is false for a directory whose manifest.json is not a checkpoint's, as
+// in some published models.
 func (c *Checkpoints) IsRun() bool { return !c.Single || c.Entries[0].Err == nil }
 
 // Within returns those entries of a store that are at path or below it. From then on, the store reads tensors in 16 bits where it can.

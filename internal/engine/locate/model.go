@@ -22,8 +22,9 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Model is hub.Open for a name that may also refer to a PEFT adapter or to a run. Those are merged into a model directory in the cache,
-// so that all other code knows only published models. A GGUF file gets a directory with its settings there.
+// Model is hub.Open for a name that may also refer to a PEFT adapter or to a run. Adapters and runs are merged into a
+// model directory in the cache, so that all other code knows only published models. A GGUF file gets a directory with
+// its settings there.
 func Model(ctx context.Context, name string, env dataset.Env) (*hub.Model, error) {
 	return models{env: env}.open(ctx, name)
 }
@@ -154,7 +155,7 @@ func BaseName(r *family.Run, checkpoint string) string {
 }
 
 func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) error {
-	if r.GGUFType != "" && r.DType != family.PublishedDType { // it has no other files, and to open it could download its weights
+	if r.GGUFType != "" && r.DType != family.PublishedDType { // a GGUF base has no other files, and opening it could download its weights
 		return nil
 	}
 	name := BaseName(r, checkpoint)
@@ -171,7 +172,8 @@ func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) 
 // keepMerged is how long the cache keeps a merged model after its last use.
 const keepMerged = 24 * time.Hour
 
-// merged gives m the files that write makes from some files or directories. They are written again if one of those files has changed.
+// merged points m to a cached directory whose files write derives from sources. They are written again if a source file
+// has changed.
 func (s models) merged(m *hub.Model, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
 	key, cache := sha256.New(), s.env.CacheDir
 	for _, source := range sources {

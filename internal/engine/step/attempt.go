@@ -24,7 +24,7 @@ type Attempt struct {
 	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents of the first attempt did not fit
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
-	Order      []int     `json:"-"`                 // the units as they were dealt, of which each rank has a range; nil: ascending
+	Order      []int     `json:"-"`                 // the units in the order of the deal, of which each rank has a range; nil means ascending
 	Base       bool      `json:"-"`                 // it validates the initial state: see BaseAttempt
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 
@@ -134,7 +134,7 @@ func Microbatches(t *Task, a *Attempt) int {
 	return 0
 }
 
-// Unit returns the unit at a place in Order. The share of a rank is a range of such places.
+// Unit returns the unit of work at a position in Order. The share of a rank is a range of such positions.
 func (a *Attempt) Unit(place int) int {
 	if a.Order == nil {
 		return place

@@ -8,7 +8,8 @@ import "slices"
 // HasBase reports whether a run begins by validating its initial weights.
 func (t *Task) HasBase() bool { return t.Validation != nil && t.StartsTrained() }
 
-// BaseAttempt returns the first attempt at validating the initial state. Usual losses fit the grid of counts, so it is the only one.
+// BaseAttempt returns the first attempt at validating the initial state. Usual losses fit its fixed-point range, so it
+// needs no retry.
 func BaseAttempt(t *Task) *Attempt {
 	return &Attempt{Kind: Evaluate, Base: true, ScalarExps: slices.Repeat([]int16{t.countExponent()}, len(t.metrics))}
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// If a model skips padding, a unit of work takes time in proportion to its tokens. Each rank therefore also counts the tokens of as many
-// units of the next step as it computes, and sends these costs in its header. All ranks then know all costs of the next step and agree on a
-// balanced deal (shard.Deal), and each has read only its share of the samples a second time. Costs affect no result. Rounds have none,
-// since their virtual workers are balanced by deal.go.
+// If a model skips padding, a unit of work takes time in proportion to its tokens. Each rank therefore also counts the
+// tokens of as many units of the next step as it computes, and sends these costs in its header. All ranks then know all
+// costs of the next step and agree on a balanced deal (shard.Deal), and each has read only its share of the samples a
+// second time. Costs affect no result. Rounds have no costs, since their virtual workers are balanced by deal.go.
 
 // hasCosts reports whether the headers of a kind of attempt have costs.
 func (t *Task) hasCosts(k Kind) bool {
@@ -25,7 +25,8 @@ func (t *Task) hasCosts(k Kind) bool {
 	return k == Update && t.Trained != nil && t.Backbone == nil && t.Trained.SkipsPadding()
 }
 
-// costs are those of consecutive units: the mean number of tokens of a sample, in sixteenths. 0 means unknown.
+// costs holds the cost of each of some consecutive units: the mean number of tokens of a sample, in sixteenths. 0 means
+// unknown.
 type costs struct {
 	first  int
 	values []uint16

@@ -11,8 +11,8 @@ import (
 // which divide well among any number of nodes, and a single node still computes large products. Like recomputation, fusing is a choice of
 // each node (allotment.go), and affects no result.
 const (
-	fusedTokens = 256 // of a pass, or those of one long microbatch if they are more; longer passes gain nothing, since they leave the caches
-	mostFused   = 8   // microbatches of a pass, each of which needs a gradient vector
+	fusedTokens = 256 // limit of a pass, unless one microbatch is longer; longer passes leave the caches and gain nothing
+	mostFused   = 8   // limit of microbatches in a pass, each of which needs a gradient vector
 )
 
 // fusion limits the passes of a worker. The zero value fuses nothing.
@@ -45,7 +45,7 @@ func (t *Task) passShape(f fusion) (samples, length int) {
 	return samples, (f.tokens + samples - 1) / samples
 }
 
-// fusedPass collects the microbatches of a worker's next pass. They are in its first slots.
+// fusedPass collects the microbatches of a worker's next pass. They are in the worker's first slots.
 type fusedPass struct {
 	fusion
 	units  []int
@@ -54,8 +54,8 @@ type fusedPass struct {
 	grads  [][]float32
 }
 
-// take adds a unit to the worker's next pass, and computes the pass if it is full or has the given number of units. It returns how many
-// units it has computed. then is as in computeUnit.
+// take adds a unit to the worker's next pass, and computes the pass once it is full or has most units. It returns how
+// many units it has computed. The argument then is as in computeUnit.
 func (w *worker) take(a *Attempt, unit, most int, params []float32, then microbatch) (done int, err error) {
 	p, mb := &w.fused, w.task.firstMicrobatch(a.Kind, a.Step, unit)
 	n := len(p.units)
@@ -154,6 +154,6 @@ func (w *worker) deliver(units []int, lo, hi int) {
 	}
 }
 
-// leastDelivery is the number of elements from which a part of a gradient is added to the sum. The tensors of adapters are too small to
-// share among threads.
+// leastDelivery is the smallest part of a gradient, in elements, that is added to the sum on its own. The tensors of
+// adapters are too small to share among threads.
 const leastDelivery = 4 * pieceLen

@@ -33,8 +33,8 @@ type computation struct {
 	ctx         context.Context
 	attempt     *Attempt
 	params      []float32
-	lo, hi      int64        // the microbatches of this rank; like all in this file, as places in Attempt.Order
-	fused       int          // the most that a worker computes in one pass, so that the others get their part
+	lo, hi      int64        // this rank's microbatches, as positions in Attempt.Order like all indices in this file
+	fused       int          // the most units that a worker computes in one pass, so that other workers get their part
 	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
 	checks      []int        // spot checks outside these microbatches
 	checksTaken atomic.Int32

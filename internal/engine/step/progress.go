@@ -12,7 +12,7 @@ type passMeter struct {
 	attempt *Attempt      // owned by the goroutine that begins computations
 	done    atomic.Int64  // passes of the attempt
 	running atomic.Uint64 // the bits of nn.Workspace.Progress in the running pass; 0 between passes
-	fused   atomic.Int64  // microbatches of the running pass after its first
+	fused   atomic.Int64  // microbatches in the running pass, not counting the first
 
 	busy, backbone atomic.Int64  // see Engine.BackboneTime
 	head           time.Duration // of the last pass, without the backbone

@@ -36,8 +36,9 @@ func (t *Task) sharesBase() bool {
 // minSharedBytes is the size of frozen tensors from which checkpoints share them with the initial state.
 const minSharedBytes = 4 << 20
 
-// sharedTensors returns the frozen tensors that the checkpoint of s shares: all, if the run has a shared base. Otherwise it shares them
-// with the stored initial state. The final one then shares none, so that other frameworks can read it. Nor do those of older numerics
+// sharedTensors returns the frozen tensors that the checkpoint of s shares instead of storing them. With a shared base,
+// these are all frozen tensors. Otherwise an intermediate checkpoint shares them with the stored initial state. The
+// final checkpoint then shares none, so that other frameworks can read it. Neither do checkpoints of older numerics
 // versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
 	always := t.sharesBase()

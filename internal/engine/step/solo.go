@@ -255,8 +255,8 @@ func (r *Solo) Part(ctx context.Context, lo, hi int) (string, error) {
 	return PartOf(ctx, r, units)
 }
 
-// PartOf recomputes some units of the update from the last Compute, which must ascend. It returns the sum of their fixed-point gradients, as
-// journals record it for each node.
+// PartOf recomputes some units of the update from the last Compute. The units must be in ascending order. It returns
+// the sum of their fixed-point gradients, as journals record it for each node.
 func PartOf(ctx context.Context, r *Solo, units []int) (string, error) {
 	a := *r.attempt
 	n, previous := Microbatches(r.task, &a), -1

@@ -115,8 +115,8 @@ func (h *sampleHash) add(values []float64) {
 	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
 }
 
-// DrawMicrobatch picks a pseudorandom microbatch of a share in the step that an attempt checks, or of the whole step if the share has
-// none. For a given rank and attempt, all ranks pick the same one.
+// DrawMicrobatch picks a pseudorandom microbatch of a share in the step that an attempt checks, or of the whole step if
+// the share is empty. For a given rank and attempt, all ranks pick the same microbatch.
 func DrawMicrobatch(t *Task, a *Attempt, rank int, share shard.Range) int {
 	x := shard.Mix(t.Job.Seed)
 	for _, y := range [...]uint64{a.Transition, uint64(a.Retries), uint64(rank)} {

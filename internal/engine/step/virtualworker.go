@@ -99,8 +99,8 @@ func accumulate(parallel ParallelFor, sum, g []float32, first bool) {
 	})
 }
 
-// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All later elements must have been added.
-// If from is not nil, they are copied from there first.
+// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All later elements must
+// have been added. If from is not nil, the elements are first copied from it.
 func (w *worker) contribute(unit, lo, hi int, from []float32) {
 	t, result := w.task, w.virtual.result
 	w.timed(&w.roundTime, func() {
@@ -122,7 +122,7 @@ type quantizing struct {
 	lo, hi       int
 }
 
-// blocks quantizes some blocks of kernel.Quantize, counted from that of element lo.
+// blocks quantizes some blocks of kernel.Quantize, counted from the block of element lo.
 func (q quantizing) blocks(_ *kernel.Scratch, first, end int) {
 	const block = kernel.QuantizeBlock
 	at := q.lo - q.lo%block

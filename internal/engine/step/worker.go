@@ -15,7 +15,7 @@ import (
 
 // worker computes units of work, one or a few at a time, and adds them to the engine's sums.
 type worker struct {
-	*slot             // of the unit that the worker is handling; the first of slots, except while it fuses
+	*slot             // the slot of the current unit; slots[0], except while the worker fuses
 	slots     []*slot // one for each microbatch of a pass
 	fused     fusedPass
 	task      *Task
@@ -177,7 +177,7 @@ func (w *worker) beginUnit(a *Attempt) {
 	}
 }
 
-// endUnit records what other ranks may compare of the unit in the current slot.
+// endUnit records the values that other ranks may compare for the unit in the current slot.
 func (w *worker) endUnit(unit int) {
 	if i := slices.Index(w.attempt.SpotChecks, unit); i >= 0 && w.attempt.Dispute.aboutVirtualWorker() {
 		w.engine.spotDigests[i] = w.unitDigest()
@@ -205,7 +205,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	return nil
 }
 
-// recordPass adds the losses and metrics of the current microbatch to the sums. The times are those of endPass.
+// recordPass adds the losses and metrics of the current microbatch to the sums. began and loaded are as in endPass.
 func (w *worker) recordPass(began, loaded time.Duration) {
 	if !w.checking {
 		w.count += uint64(w.current.batch.N)

@@ -9,14 +9,14 @@ import (
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
-// A place locates a sample. The zero value is none.
+// A place locates a sample. The zero value means no sample.
 type place struct {
 	in    dataset.Dataset
 	index int
 }
 
-// Forecasts returns the trivial forecasts for some samples of one of the task's splits: the label of the row before, and that of the row
-// before in the same series. It returns none unless the data is split by time.
+// Forecasts returns the trivial forecasts for some samples of one of the task's splits: the label of the previous row,
+// and the label of the previous row in the same series. It returns nil unless the data is split by time.
 func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) ([]recipe.Forecast, error) {
 	if !dataset.Describe(t.Job.Data).ByTime {
 		return nil, nil
@@ -53,10 +53,10 @@ func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) 
 	return []recipe.Forecast{last, own}, err
 }
 
-// A timeline finds the predecessors of some samples while all are added in the order of time.
+// A timeline finds the predecessor of each wanted sample, while all samples are added in chronological order.
 type timeline struct {
-	previous []place              // of each wanted sample
-	latest   map[record.Key]place // of each series
+	previous []place              // the predecessor of each wanted sample
+	latest   map[record.Key]place // the latest sample of each series
 	first    map[record.Key]int   // the wanted samples that begin a series and have no successor yet
 }
 
@@ -64,8 +64,9 @@ func newTimeline(wanted int) *timeline {
 	return &timeline{make([]place, wanted), map[record.Key]place{}, map[record.Key]int{}}
 }
 
-// add adds the next sample, which is wanted sample k unless k is -1. The first sample of a series gets the second in place of a
-// predecessor, which is as far from it. A constant would let a few such samples decide a squared error.
+// add adds the next sample, which is wanted sample k unless k is -1. The first sample of a series has no predecessor,
+// so it gets its successor, which is equally near. With a constant instead, a few such samples would dominate a squared
+// error.
 func (l *timeline) add(series record.Key, at place, k int) {
 	if first, waits := l.first[series]; waits {
 		l.previous[first] = at

@@ -11,8 +11,9 @@ import (
 	"github.com/dlnode/dlnode/internal/family"
 )
 
-// unlearned warns of the classes, labels or types of entities that a published base knows, and that the training set lacks. It says
-// nothing if the data is for another task, since the base knows few of its labels. counts is from countClasses.
+// unlearned warns of the classes, labels or types of entities that a published base knows, and that the training set
+// lacks. It is silent if the base knows few of the data's labels, since the data is then for another task. counts is
+// from countClasses.
 func (t *Task) unlearned(counts []int) ([]dataset.Note, error) {
 	if t.Job.Pretrained == nil || dataset.Remote(t.AllData) {
 		return nil, nil
@@ -36,7 +37,7 @@ func (t *Task) unlearned(counts []int) ([]dataset.Note, error) {
 		"them (to keep them, add examples)", diag.List(lacking))}}, nil
 }
 
-// meanings returns the types of entities of some tags, and other labels as they are.
+// meanings maps entity tags to their types, such as B-LOC to LOC, and returns other labels unchanged.
 func (t *Task) meanings(labels []string) []string {
 	if !t.Train.Info().Tagged() {
 		return labels
@@ -50,7 +51,8 @@ func (t *Task) meanings(labels []string) []string {
 	return types
 }
 
-// presentLabels returns the meanings of the labels that occur in the training set. It reads that until it has seen all.
+// presentLabels returns the meanings of the labels that occur in the training set. It reads the training set until it
+// has seen every label.
 func (t *Task) presentLabels(counts []int) ([]string, error) {
 	info := t.Train.Info()
 	names, multiLabel := info.ClassNames, info.Preprocess.MultiLabel()

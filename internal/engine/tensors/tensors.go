@@ -41,7 +41,7 @@ func Move(dst, src []checkpoint.Tensor) error {
 
 func move(dst, src floats.Values) {
 	const pieceLen = 1 << 20
-	if src.Quantized() { // its parts can't be decoded
+	if src.Quantized() { // parts of a quantized tensor can't be decoded separately
 		src.CopyTo(dst)
 		return
 	}
