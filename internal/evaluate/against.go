@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// A reference is the model with which the first one is compared.
+// A reference is the model of Request.Against, with which the evaluated model is compared.
 type reference struct {
 	name string
 	set  *set
@@ -114,7 +114,7 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 	return second, nil
 }
 
-// sameTargets fails if two models are scored on different labels of the same records.
+// sameTargets returns an error if two models would be scored on different target columns of the same records.
 func sameTargets(a, b *set) error {
 	for _, namesOf := range []func(*set) []string{
 		func(s *set) []string { return s.data.Info().Preprocess.TargetNames() },
@@ -127,7 +127,7 @@ func sameTargets(a, b *set) error {
 	return nil
 }
 
-// onWindows is openAgain for a corpus, whose records are windows of tokens. own are those of the model.
+// onWindows is like openAgain for a corpus, whose records are windows of tokens. own holds the windows of the model.
 func onWindows(model *run.Run, own *dataset.Windows, data dataset.Dataset) (*set, error) {
 	mine, errMine := own.Tokenizer.MarshalJSON()
 	theirs, errTheirs := data.Info().Preprocess.Windows.Tokenizer.MarshalJSON()
@@ -144,8 +144,9 @@ func onWindows(model *run.Run, own *dataset.Windows, data dataset.Dataset) (*set
 	return &set{task: t, data: t.AllData}, nil
 }
 
-// matchRecords removes the records from the sets of both models that the other one lacks, and counts them. It compares IDs, which are
-// positions in the files: the key of a record depends on a model's features, and on the equal inputs that were read before it.
+// matchRecords removes from each model's set the records that the other set lacks, and counts them. It compares IDs,
+// which are positions in the files. Keys would not do, since they depend on a model's features, and on the equal inputs
+// that were read earlier.
 func (e *evaluation) matchRecords() error {
 	own, other, left := e.set, e.reference.set, &e.reference.left
 	own.joinsWindows, other.joinsWindows = own.data.Info().Tagged(), other.data.Info().Tagged()

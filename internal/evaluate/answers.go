@@ -83,7 +83,8 @@ func (s scored) record(i int, source string) ScoredRecord {
 	return r
 }
 
-// answerWriters has the formats of the answers, by extension. measures names the scores of a record, and language is set for a language model.
+// answerWriters has a writer for each file extension of --answers. measures names the scores of a record, and language
+// is set for a language model.
 var answerWriters = map[string]func(w io.Writer, measures []string, language bool) func(ScoredRecord) error{
 	".csv": answersAsCSV, ".jsonl": answersAsJSON,
 }

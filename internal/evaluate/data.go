@@ -30,8 +30,8 @@ type Data struct {
 	Validation *job.Validation // of the job file that has Spec; may be nil
 	Where      string          // selects the rows of a table at Path; by default, the conditions of the model's job do
 
-	required  bool   // it is an error if other data has no such split
-	inherited string // Where, if that is the filter of a job
+	required  bool   // other data must have this split
+	inherited string // the value of Where, if it was taken from a job
 }
 
 func (d Data) isOther() bool { return d.Path != "" || d.Spec != nil }
@@ -50,7 +50,8 @@ func (d Data) uncut() Data {
 	return d
 }
 
-// openJobData opens a split of the data of the model's job, without the records that it was trained on unless that is the training set.
+// openJobData opens a split of the data of the model's job, and leaves out the records that the model was trained on,
+// unless the split is the training set.
 func (e *evaluation) openJobData(ctx context.Context) error {
 	if e.Model.Checkpoints == nil {
 		return run.Invalid("%s is not a run, so it has no data of its own", cmp.Or(e.Model.Path, "the model"))
@@ -102,8 +103,8 @@ func (e *evaluation) chooseSplit(t *step.Task) (string, error) {
 // withoutLedger is the warning for a run that has no ledger, after its name.
 const withoutLedger = " does not list the records that it was trained on; if some are among these, its scores are too optimistic"
 
-// openOtherData opens data that is not that of the model's job. It counts the records that the model was trained on, or removes them if they
-// would favor it in a comparison.
+// openOtherData opens data that does not belong to the model's job. It counts the records that the model was trained
+// on, or removes them for a comparison, which they would bias.
 func (e *evaluation) openOtherData(ctx context.Context) (err error) {
 	d := e.Data
 	d.Split, d.required = cmp.Or(d.Split, "test"), d.Split != ""
@@ -180,7 +181,7 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 	return s, nil
 }
 
-// openCut is open for a split that is a fraction of the data. It modifies j.
+// openCut is like open, for a split that is cut from the data as a fraction. It modifies j.
 func (d Data) openCut(ctx context.Context, model *run.Run, j *job.Job, env dataset.Env) (*set, error) {
 	j.Data, j.Validation = d.Spec, d.Validation
 	t, err := model.OpenSplits(ctx, j, env)

@@ -34,7 +34,7 @@ func (e *evaluation) addMetrics(ctx context.Context) (err error) {
 	if subject.History, r.RestoredEpoch, err = step.HistoryOf(e.Model.Snapshot); err != nil {
 		return fmt.Errorf("%s: %w", e.Model.Path, err)
 	}
-	if e.Data.isOther() { // the history says nothing about that
+	if e.Data.isOther() { // the run's history does not describe other data
 		subject.History = nil
 	}
 	r.Assessment = diagnose.Assess(ctx, subject)

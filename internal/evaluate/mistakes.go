@@ -31,7 +31,7 @@ type Mistake struct {
 
 // Plots holds what the plots of a classifier show.
 type Plots struct {
-	Job       string // its name
+	Job       string // the job's name
 	Data      dataset.Info
 	Confusion [][]uint64 // [true class][predicted class], whatever the metrics of the job are
 	Worst     []Mistake
@@ -50,7 +50,8 @@ func (s *set) checkClassifier() error {
 	return nil
 }
 
-// mistakes collects the confusion matrix of a classifier, and the mistakes with the largest lead, from the predictions of any pass.
+// mistakes collects the confusion matrix of a classifier, and the mistakes with the largest lead of the predicted over
+// the true class, from the predictions of any pass.
 type mistakes struct {
 	Plots
 	data   dataset.Dataset
@@ -127,7 +128,7 @@ func (e *evaluation) addMistakes(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// sources returns the file or the line of each sample by its ID, if they are available.
+// sources maps the ID of each sample to its file or line, if the dataset provides them.
 func (e *evaluation) sources(ctx context.Context) map[uint64]string {
 	if e.set.spec == nil {
 		return nil

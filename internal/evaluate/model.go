@@ -75,7 +75,7 @@ func (m model) Predict(ctx context.Context, visit func(x, label, values []float3
 
 func (m model) Continues(i int) bool { return i < len(m.samples) && m.continues(m.samples[i]) }
 
-// Training visits samples at equal distances. Of a remote dataset it visits the first ones, which share a few blocks.
+// Training visits evenly spaced samples. For a remote dataset it visits the first samples, which share a few blocks.
 func (m model) Training(ctx context.Context, visit func(x, label []float32)) error {
 	const minSamples, maxSamples, maxValues = 64, 100_000, 1 << 22
 	all := m.task.Train

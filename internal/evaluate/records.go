@@ -5,8 +5,9 @@ import (
 	"github.com/dlnode/dlnode/internal/data/record"
 )
 
-// The unit of a comparison is the record in the user's file. It is one sample, except that a tagged text has one for each of its windows.
-// These are consecutive, and the first stands for the record. The released scores of a single model count each window as a record.
+// The unit of a comparison is the record in the user's file. A record is one sample, except that a tagged text has a
+// sample for each of its windows. These samples are consecutive, and the first stands for the record. The released
+// scores of a single model count each window as a record.
 
 // recordID returns the ID of the record of sample i.
 func (s *set) recordID(i int) uint64 {
@@ -16,7 +17,7 @@ func (s *set) recordID(i int) uint64 {
 	return s.data.ID(i)
 }
 
-// continues reports whether there is a sample i, and it is a further window of its record.
+// continues reports whether sample i exists and is a window of its record other than the first.
 func (s *set) continues(i int) bool { return i < s.data.Len() && s.recordID(i) != s.data.ID(i) }
 
 // records returns the first sample of each record.
@@ -29,7 +30,7 @@ func (s *set) records() (first []int) {
 	return first
 }
 
-// recordsByID is like records, by the IDs of the records.
+// recordsByID maps the ID of each record to its first sample.
 func (s *set) recordsByID() map[uint64]int {
 	byID := make(map[uint64]int, s.data.Len())
 	for _, i := range s.records() {
@@ -49,7 +50,7 @@ func (s *set) samplesOf(records []int) (all []int) {
 	return all
 }
 
-// keep removes the records whose IDs are not among some from data, which becomes nil if none remain.
+// keep removes from data the records whose IDs are not in byID. data becomes nil if no record remains.
 func (s *set) keep(byID map[uint64]int) {
 	s.data = dataset.Filter(s.data, func(i int) bool {
 		_, kept := byID[s.recordID(i)]

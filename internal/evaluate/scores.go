@@ -51,7 +51,7 @@ func (e *evaluation) listsWorstAnswers() bool { return e.Worst > 0 && e.mistakes
 
 // scored holds the results of one or two models.
 type scored struct {
-	samples      []int           // the first of each record, in the data of the first model
+	samples      []int           // the first sample of each record, in the data of the first model
 	own, against *recipe.Results // against is nil without a reference
 }
 

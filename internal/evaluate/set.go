@@ -18,17 +18,17 @@ type set struct {
 	task   *step.Task
 	params []float32       // of task.Model; nil until load is called
 	data   dataset.Dataset // one of the datasets of task, or a part of it
-	opened *step.Task      // whose datasets close closes; nil if they belong to another set
+	opened *step.Task      // the task whose datasets the method close closes; nil if they belong to another set
 
-	spec   dataset.Spec   // from which data was read; nil if a Go program supplied it
-	dir    string         // from which the relative paths of spec start
+	spec   dataset.Spec   // the source of data; nil if a Go program supplied it
+	dir    string         // the base of the relative paths in spec
 	source Data           // names the same data for another model
 	notes  []dataset.Note // how the data was parsed, and what was skipped
 
-	known   *ledger.Ledger  // of the model; may be nil
-	related int             // samples of data that have the input of a trained record in some form
+	known   *ledger.Ledger  // the model's ledger; may be nil
+	related int             // samples of data that have the input of a training record in another form
 	trained int             // samples of data that the model is known to have been trained on
-	leftOut int             // samples of the split that are not in data for that reason
+	leftOut int             // samples of the split that were removed from data because the model was trained on them
 	removed map[uint64]bool // the IDs of the samples that removeTrained has removed
 
 	joinsWindows bool // the windows of a tagged text are one record
@@ -82,7 +82,7 @@ func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error
 	return known.Trained(own.Keys), nil
 }
 
-// countTrained sets trained, and warns of these samples.
+// countTrained counts the samples that the model was trained on in s.trained, and warns of them.
 func (s *set) countTrained(ctx context.Context, known *ledger.Ledger) error {
 	trained, err := s.trainedIn(ctx, known)
 	if s.trained = len(trained); s.trained > 0 {
@@ -91,7 +91,8 @@ func (s *set) countTrained(ctx context.Context, known *ledger.Ledger) error {
 	return err
 }
 
-// removeTrained removes the samples that the model was trained on from data, and adds their number to leftOut. It fails if none remain.
+// removeTrained removes the samples that the model was trained on from data, and adds their number to leftOut. It fails
+// if no sample remains.
 func (s *set) removeTrained(ctx context.Context, known *ledger.Ledger) error {
 	trained, err := s.trainedIn(ctx, known)
 	if err != nil {
@@ -110,7 +111,7 @@ func (s *set) removeTrained(ctx context.Context, known *ledger.Ledger) error {
 	return nil
 }
 
-// countRelated sets related, and warns of these samples.
+// countRelated counts the samples that are related to training records in s.related, and warns of them.
 func (s *set) countRelated(ctx context.Context) error {
 	if s.known == nil {
 		return nil

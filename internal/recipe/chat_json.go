@@ -67,7 +67,7 @@ func toolsIn(v any, tagged bool) (names []string) {
 	return names
 }
 
-// calls returns the values, or the elements of the only one if that is a list of calls.
+// calls returns the JSON values of s or, if its only value is a list of calls, the elements of that list.
 func (s structure) calls() []any {
 	if list, ok := s.values[0].([]any); ok && len(s.values) == 1 && len(list) == len(s.tools) {
 		return list
@@ -75,7 +75,7 @@ func (s structure) calls() []any {
 	return s.values
 }
 
-// equals compares two structures that have values. Several calls run side by side, so their order does not count.
+// equals compares two structures that have values. Tool calls run in parallel, so their order is ignored.
 func (s structure) equals(other structure) bool {
 	if len(s.tools) < 2 || len(s.values) != len(other.values) {
 		return sameValue(s.values, other.values)

@@ -30,7 +30,7 @@ func (embedding) Usage() Usage { return Usage{"compute embeddings", "embed %s FI
 
 func (embedding) ShowsScores() bool { return true }
 
-// Baseline is nil, since no metric of the job has one. The scores do.
+// Baseline returns nil, since no metric of such a job has a baseline. Only the scores have a baseline.
 func (embedding) Baseline(Output) *Baseline { return nil }
 
 func (embedding) Decode(Output, []float32, int) Answer { return Answer{} }

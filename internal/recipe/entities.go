@@ -20,7 +20,8 @@ func (entities) ShowsScores() bool { return true }
 
 func (k entities) is(o Output) bool { return k.steps.is(o) && o.data != nil && o.data.Text != nil }
 
-// Baseline is nil, since the accuracy of the trivial answer, which has no entities, is high and says nothing. The scores have that baseline.
+// Baseline returns nil, since predicting no entities has a high accuracy that says nothing. The scores use that
+// prediction as their baseline.
 func (entities) Baseline(Output) *Baseline { return nil }
 
 func (entities) Head(o Output) Head {

@@ -37,7 +37,7 @@ func (entities) Score(ctx context.Context, o Output, s Model) (*Results, error) 
 
 // A tagger holds the entities of all records for one model.
 type tagger struct {
-	types []string // that the model has tags for
+	types []string // the entity types that the model has tags for
 	found entityList
 }
 
@@ -85,15 +85,15 @@ func (s *Results) judgeEntities() {
 	s.Statistics = s.tagger.found.statistics()
 }
 
-// reconcileEntities gives two taggers the same expected entities, although each has read only those that it has tags for. A type that no
-// record has may just not be annotated, so it counts for neither.
+// reconcileEntities gives two taggers the same expected entities, although each has read only the types that it has
+// tags for. A type that occurs in no record may just not be annotated, so it counts for neither tagger.
 func (s *Results) reconcileEntities(base *Results) {
 	own, other, n := s.tagger, base.tagger, &s.excluded
 	other.spellAs(own.types)
 	n.Untagged, n.BaseUntagged = own.adopt(other), other.adopt(own)
 	n.Unjudged, n.BaseUnjudged = own.dropUnannotated(), other.dropUnannotated()
 
-	surplus := make([]int, len(s.Records)) // of expected entities; a scheme without B- tags, for one, joins adjacent entities
+	surplus := make([]int, len(s.Records)) // difference in the number of expected entities; a scheme without B- tags joins adjacent entities
 	for sign, t := range map[int]*tagger{1: own, -1: other} {
 		for _, e := range t.found {
 			surplus[e.record] += sign * int(binaryValue(e.expected))
@@ -111,7 +111,7 @@ func (s *Results) reconcileEntities(base *Results) {
 	}
 }
 
-// spellAs renames the types that differ from one of some others only in case.
+// spellAs renames each of the tagger's types that differs from an element of types only in letter case.
 func (t *tagger) spellAs(types []string) {
 	respell := func(kind *string) {
 		if i := slices.IndexFunc(types, func(other string) bool { return strings.EqualFold(other, *kind) }); i >= 0 && !slices.Contains(types, *kind) {
@@ -126,7 +126,8 @@ func (t *tagger) spellAs(types []string) {
 	}
 }
 
-// adopt adds the expected entities of the types that only another model has tags for, as missed ones. It returns their number.
+// adopt copies the expected entities of the types that only the other tagger has tags for, and counts them as missed.
+// It returns their number.
 func (t *tagger) adopt(from *tagger) (n int) {
 	for _, e := range from.found {
 		if e.expected && slices.Contains(from.types, e.kind) && !slices.Contains(t.types, e.kind) {
@@ -138,7 +139,7 @@ func (t *tagger) adopt(from *tagger) (n int) {
 	return n
 }
 
-// dropUnannotated removes the entities of the types of which none is expected, and returns their number.
+// dropUnannotated removes the predicted entities whose type is expected in no record, and returns their number.
 func (t *tagger) dropUnannotated() int {
 	annotated, all := map[string]bool{}, len(t.found)
 	for _, e := range t.found {

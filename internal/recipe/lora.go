@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The method for a published language model. bench/pretrained/chats.py measures its epochs.
+// The defaults of LoRA for a published language model. bench/pretrained/chats.py measures the epochs.
 const (
 	minLoraSteps  = 100 // few samples get more epochs, to reach this many steps
 	minLoraEpochs = 2
@@ -16,22 +16,24 @@ const (
 	enoughToHold  = 200 // validation samples; more would take time, and not change the result
 )
 
-// Its batch and its learning rate follow the length of the run: the samples of all epochs. bench/pretrained/defaults.py measures them.
+// The batch size and the learning rate depend on the length of the run, which is the number of samples in all epochs.
+// bench/pretrained/defaults.py measures them.
 const (
-	// LongRun is the length from which a job with LoRA has work for any number of machines up to eight, whatever their speeds.
+	// LongRun is the run length, in samples, from which a LoRA job has work for up to eight machines of any speeds.
 	LongRun = 3000
-	// DealtUnits is the number of microbatches that it needs for that.
+	// DealtUnits is the number of microbatches in a step of such a job.
 	DealtUnits = 16
 
 	smallestBatch, largestBatch = 4, 32
 
 	highestRate  = 0.0012 // for runs of up to tunedSamples, and models of up to tunedWidth
-	steadyRate   = 0.0004 // suits runs and models of any size, and rounds
+	steadyRate   = 0.0004 // suits runs and models of any size, and rounds of local steps
 	tunedSamples = 4096
 	tunedWidth   = 576
 )
 
-// loraBatch returns the batch for a run of some samples. It doubles if the run is four times as long, so half of the growth goes to the steps.
+// loraBatch returns the batch size for a run of the given number of samples. A run that is four times as long gets
+// twice the batch size and twice the steps.
 func loraBatch(run float64) int {
 	batch := smallestBatch
 	for batch < largestBatch && run*DealtUnits*DealtUnits >= float64(LongRun*4*batch*batch) {

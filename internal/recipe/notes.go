@@ -9,7 +9,8 @@ import (
 
 // This file writes the notes below a table of scores.
 
-// baselineNote lists the first scores of the baseline, and says if the model doesn't beat the first of them.
+// baselineNote lists the first scores of the baseline, and says so if the model doesn't beat the baseline in the first
+// score.
 func baselineNote(c *scorecard.Card) string {
 	const listed = 3
 	var values []string
@@ -74,7 +75,7 @@ func recordNotes(c *scorecard.Card) (notes []string) {
 	return notes
 }
 
-// entityNotes describes the entities of one model that a comparison treats apart, as in scorecard.Excluded.
+// entityNotes describes the entities of one model that a comparison counts separately, as in scorecard.Excluded.
 func entityNotes(prefix string, untagged, unjudged int) (notes []string) {
 	if untagged > 0 {
 		notes = append(notes, fmt.Sprintf("%sentities that count as missed, because it has no tags for their types: %d", prefix, untagged))

@@ -62,7 +62,7 @@ type Base struct {
 	Input         Input
 	Length        int   // maximum number of tokens
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
-	Epochs        int   // the same for the epochs, which other defaults depend on
+	Epochs        int   // likewise the number of epochs, on which other defaults depend
 	ChatLengths   []int // of the data, as in dataset.Guess
 	Preprocessing *dataset.Preprocessing
 	Pooling       bool // it was published with the pooling of sentence-transformers

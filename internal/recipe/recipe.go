@@ -47,7 +47,8 @@ type Kind interface {
 	Decode(o Output, values []float32, top int) Answer
 	// Score runs a model on some records, and scores its answer to each.
 	Score(context.Context, Output, Model) (*Results, error)
-	// ShowsScores reports whether the scores tell more than the metrics of the job do, so that an evaluation shows them unasked.
+	// ShowsScores reports whether the scores tell more than the metrics of the job do, so that an evaluation shows them
+	// by default.
 	ShowsScores() bool
 	// Head describes the output layer for other frameworks.
 	Head(Output) Head

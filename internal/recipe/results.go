@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
-// Reconcile makes the results of two models for the same records comparable. It must be called before their Card.
+// Reconcile makes the results of two models for the same records comparable. It must be called before Card.
 func (s *Results) Reconcile(base *Results) {
 	if s.tagger != nil && base.tagger != nil {
 		s.reconcileEntities(base)
@@ -181,7 +181,7 @@ func (s *Results) Worst(n int) (wrong []int) {
 	return wrong[:min(n, len(wrong))]
 }
 
-// Join adds the results of one of several outputs, which has the same records.
+// Join adds the results of one output of a model with several outputs. part must have the same records as s.
 func (s *Results) Join(output string, part *Results) {
 	for _, m := range part.Measures {
 		s.Measures = append(s.Measures, m.of(output))

@@ -111,7 +111,7 @@ func (c *collection) rightFor(query int) map[int]bool {
 	return right
 }
 
-// mostWanted returns the best results for a search that ignores its query.
+// mostWanted returns the baseline's search results: the best documents for a search that ignores its query.
 func (c *collection) mostWanted() []nearest.Hit {
 	wanted, all := make([]int, len(c.documents)), make([]nearest.Hit, len(c.documents))
 	for query := range c.queries {

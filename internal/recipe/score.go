@@ -17,7 +17,8 @@ type Model interface {
 	Samples(ctx context.Context, visit func(x, label []float32)) error
 	// Predict is like Samples, and also passes the values of the output.
 	Predict(ctx context.Context, visit func(x, label, values []float32)) error
-	// Continues reports whether sample i is a further window of the same record as the one before it. Only tagged texts have windows.
+	// Continues reports whether sample i is a further window of the same record as sample i-1. Only tagged texts have
+	// windows.
 	Continues(i int) bool
 	// Training is like Samples for a bounded sample of the training set, to which baselines are fitted.
 	Training(ctx context.Context, visit func(x, label []float32)) error
@@ -31,7 +32,7 @@ type Model interface {
 	Embed(ctx context.Context, what string, texts []TextIndex, visit func(embeddings []float32)) error
 }
 
-// A Forecast predicts that a label repeats.
+// A Forecast is a baseline that predicts an earlier label of the time series.
 type Forecast struct {
 	Rule   string      // as in Baseline
 	Labels [][]float32 // the earlier label for each record, or nil if there is none
@@ -107,8 +108,8 @@ func (o Output) ScoredRecords() int {
 	return math.MaxInt
 }
 
-// scorePredictions implements Kind.Score for the tasks that need one forward pass. result gets the vectors that a Baseline compares. The
-// baseline is the constant one, or a forecast that is better by the first measure.
+// scorePredictions implements Kind.Score for the tasks that need one forward pass. result gets the vectors that a
+// Baseline compares. The baseline is a constant prediction, or a forecast if that is better by the first measure.
 func scorePredictions(ctx context.Context, o Output, s Model, result func(truth, predicted []float32) RecordResult, measures ...Measure) (*Results, error) {
 	b := o.Kind.Baseline(o)
 	constant, err := b.constant(ctx, o, s)

@@ -9,8 +9,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
-// A Statistic is a score that is no mean over the records, such as an F1 score or a correlation. Higher is better, and the baseline
-// has 0. Its interval and its verdict come from a paired bootstrap.
+// A Statistic is a score that is not a mean over the records, such as an F1 score or a correlation. Higher is better,
+// and the baseline has 0. Its interval and its verdict come from a paired bootstrap.
 type Statistic struct {
 	Name, Title string // as in scorecard.Score
 	// Of returns the score if record i of the results occurred counts[i] times, or NaN if it is undefined. It is called a thousand times.

@@ -15,8 +15,9 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// WriteArchive writes a run directory as a tar archive, also while its node trains. Of the checkpoints, it has the newest and what that
-// needs. It omits the copy of the data, and what only a running process needs.
+// WriteArchive writes a run directory as a tar archive, even while its node trains. It includes only the newest
+// checkpoint and the files that this checkpoint needs. It omits the copy of the data, and the files that only a running
+// process needs.
 func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	newest, store := NewestRun(dir.Checkpoints())
 	if newest == nil {
@@ -26,10 +27,10 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 		return StateError{err}
 	}
 	omitted := []string{dir.Cache(), dir.Roster(), dir.Peers(), dir.Machines()}
-	isOther := func(path string) bool { // a checkpoint
+	isOther := func(path string) bool { // an older checkpoint
 		return rundir.StoreOf(path) == filepath.Clean(dir.Checkpoints()) && path != filepath.Clean(newest.Newest.Path) && path != filepath.Clean(store.Path(newest.ID, 0))
 	}
-	var opened []*os.File // all before the first is written, since the node may remove the checkpoint meanwhile
+	var opened []*os.File // open all files before writing any, since the node may remove the checkpoint meanwhile
 	defer func() {
 		for _, f := range opened {
 			_ = f.Close() // it was only read

@@ -44,9 +44,9 @@ func NewestRun(dir string) (*checkpoint.Run, *checkpoint.Store) {
 	return new(slices.MaxFunc(runs, func(a, b checkpoint.Run) int { return cmp.Compare(a.Newest.Transition, b.Newest.Transition) })), store
 }
 
-// Changes compares a job that could not be started with the run in its checkpoint directory, if there is one. It tries each way to
-// continue by building its task, so an error only means that a way is closed. elsewhere is the canonical job of the run if its
-// checkpoints are on other machines, and otherwise nil.
+// Changes compares a job that could not be started with the run in its checkpoint directory, if there is one. It tests
+// each way to continue the run by building the task, so an error only rules out that way. elsewhere is the canonical
+// job of the run if its checkpoints are on other machines, and otherwise nil.
 func (l Loader) Changes(ctx context.Context, j *job.Job, dir string, elsewhere []byte) (c Changes) {
 	l.Notify = nil
 	now, err := l.TaskWithoutWeights(ctx, new(*j), nil)

@@ -10,14 +10,14 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// ErrNoPaths matches the error about a run that does not know where its data is, as that of a joined node.
+// ErrNoPaths matches the error for a run that does not know where its data is, such as the run of a joined node.
 var ErrNoPaths = errors.New("does not store the paths of its data files")
 
 // PeersCache is the default limit, in bytes, of the data from other nodes that a node caches.
 const PeersCache = 16 << 30
 
-// copiedData returns the job of a joined node's run and the directory with its copy of the data, or nil if it has none. Such a job has no
-// paths, and nothing else is read for it.
+// copiedData returns the job of a joined node's run, and the directory with the node's copy of the data. The job is nil
+// if there is no copy. Such a job has no paths, so only the copy is read.
 func (r *Run) copiedData() (*job.Job, string) {
 	maths, err := r.Maths()
 	if err != nil || rundir.Of(r.Path) != "" {
@@ -36,7 +36,7 @@ func (r *Run) copiedData() (*job.Job, string) {
 
 func (l Loader) copiedLimit() int64 { return cmp.Or(l.Env.KeepBytes, PeersCache) }
 
-// noPeers is the source of what such a copy lacks.
+// noPeers is the dataset source for blocks that a joined node's copy lacks. Reading from it fails.
 type noPeers struct{}
 
 var errIncompleteCopy = errors.New("this machine has not copied all of it")

@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// A place is where the data of a run may be.
+// A place is a candidate location of a run's data.
 type place struct {
 	Job *job.Job // that of the run, with the paths of local files
 	Dir string   // from which relative paths start

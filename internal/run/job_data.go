@@ -25,9 +25,9 @@ type JobData struct {
 	Notes  []dataset.Note // whether the data has changed
 }
 
-// OpenJobData finds the data of a run in one of the places that its job may refer to. jobFile replaces the one that started the run, unless
-// it is "". If the data has changed, it is read with the run's preprocessing. That fails unless the run has a ledger, and some of its
-// records remain.
+// OpenJobData finds the data of a run in one of the places that its job may refer to. Unless jobFile is "", it replaces
+// the job file that started the run. If the data has changed, it is read with the run's preprocessing. That fails
+// unless the run has a ledger, and some of its records remain.
 func (l Loader) OpenJobData(ctx context.Context, run *Run, jobFile string) (data *JobData, err error) {
 	err = l.withPlaces(run, jobFile, func(l Loader, places []place) (err error) {
 		data, err = l.jobDataIn(ctx, run, places)
@@ -107,8 +107,8 @@ func (d *JobData) warn(format string, args ...any) {
 	d.Notes = append(d.Notes, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 }
 
-// first returns the task that open builds for the first of some places where it succeeds, or else the first error that is not about a
-// missing file. open may return a task with an error, which is then closed.
+// first calls open for each place, and returns the first task that it builds. If all calls fail, it returns the first
+// error that is not about a missing file. A task that open returns together with an error is closed.
 func (l Loader) first(places []place, open func(Loader, *job.Job) (*step.Task, error)) (_ *step.Task, failure error) {
 	if l.Env.Packed != "" { // the user has named it, so it is relative to the working directory
 		places = []place{{Job: places[0].Job}}
@@ -170,7 +170,7 @@ func (l Loader) unchanged(ctx context.Context, run *Run, j *job.Job, start *chec
 	return t, changedError(run, "the run does not list the records that it was trained on")
 }
 
-// changed is OpenJobData for data that is nowhere as it was in training.
+// changed does the work of OpenJobData if no place has the data unchanged since training.
 func (l Loader) changed(ctx context.Context, run *Run, places []place, known *ledger.Ledger) (own *JobData, err error) {
 	own = &JobData{Ledger: known}
 	own.Task, err = l.first(places, func(l Loader, j *job.Job) (*step.Task, error) {

@@ -88,7 +88,7 @@ func (l Loader) inheritRecords(ctx context.Context, own *ledger.Ledger, found *l
 func (l Loader) ledgerOf(ctx context.Context, found *locate.Checkpoints, snap *checkpoint.Snapshot) (_ *ledger.Ledger, err error) {
 	run := &Run{Path: found.Entries[0].Path, Snapshot: snap, Checkpoints: found}
 	if snap == nil {
-		if known, _ := ledger.Read(found.Store.Dir()); known != nil { // OpenJobData reports a corrupt one
+		if known, _ := ledger.Read(found.Store.Dir()); known != nil { // OpenJobData reports a corrupt ledger
 			return known, nil
 		}
 		if run.Snapshot, run.Path, err = found.LoadNewest(func(string, error) {}); err != nil { // loading the weights has reported corrupt ones
@@ -121,7 +121,7 @@ func descendsFromRun(snap *checkpoint.Snapshot) bool {
 	return json.Unmarshal(snap.Meta, &meta) == nil && meta.Inherited > 0
 }
 
-// HasPublishedBase reports whether a task starts from the weights of a published model, and not from those of a run.
+// HasPublishedBase reports whether a task starts from a published model, and not from another run.
 func HasPublishedBase(t *step.Task) bool {
 	return t.Job.Pretrained != nil && t.ForkStart() != nil && IsPublished(t.Job.Pretrained.From) && !descendsFromRun(t.ForkStart())
 }
@@ -143,8 +143,8 @@ func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledge
 	return own.Write(dir)
 }
 
-// VerifyLedger checks the ledger that is stored beside some checkpoints, and returns its path. That is "" if there is none: for a single
-// checkpoint, a bucket, or a run of an earlier release.
+// VerifyLedger checks the ledger that is stored beside some checkpoints, and returns its path. The path is "" if there
+// is no ledger, as for a single checkpoint, a bucket, or a run of an earlier release.
 func VerifyLedger(found *locate.Checkpoints) (path string, err error) {
 	if found.Single {
 		return "", nil

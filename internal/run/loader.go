@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// A Loader opens models, and builds the tasks of jobs. Its functions are optional.
+// A Loader opens models, and builds the tasks of jobs. The function fields are optional.
 type Loader struct {
 	Env    dataset.Env
 	Opened func()            // called after opening a dataset, which ends the calls of Env.Progress

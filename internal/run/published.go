@@ -29,7 +29,8 @@ func IsPublished(path string) bool {
 	return findErr != nil
 }
 
-// isMistakenForGGUF reports whether a path is no directory, and [hub.Open] can say which model was meant.
+// isMistakenForGGUF reports whether path is not a directory, and looks like a misspelled GGUF model for which
+// [hub.Open] has advice.
 func isMistakenForGGUF(path string) bool {
 	info, err := os.Stat(path)
 	return (err != nil || !info.IsDir()) && hub.Meant(path, "") != ""

@@ -10,8 +10,9 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// ExactTask builds the task of a run as it began, so that its steps can be computed again. jobFile is as in [Loader.OpenJobData]. fork is
-// the checkpoint that the run was forked from, or "" if the run stores that state or has none.
+// ExactTask builds the task of a run as it began, so that its steps can be computed again. jobFile is as in
+// [Loader.OpenJobData]. fork is the checkpoint that the run was forked from, or "" if the run stores its initial state
+// or is not a fork.
 func (l Loader) ExactTask(ctx context.Context, run *Run, jobFile, fork string) (t *step.Task, err error) {
 	err = l.withPlaces(run, jobFile, func(l Loader, places []place) (err error) {
 		t, err = l.first(places, func(l Loader, j *job.Job) (*step.Task, error) { return l.exactTask(ctx, run, j, fork) })

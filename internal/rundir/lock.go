@@ -12,8 +12,9 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Lock is held by the process that uses a run directory, since two would both write its journal. The system releases it when the process
-// ends, even after kill -9. The file stays, because a process that removed it could remove that of the next one.
+// Lock is held by the process that uses a run directory, since two processes would both write its journal. The system
+// releases it when the process ends, even after kill -9. The file stays, because a process that removed it could remove
+// the lock file of the next process.
 type Lock struct{ file io.Closer }
 
 // InUseError is the error of Acquire for a directory that another process uses.

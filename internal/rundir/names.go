@@ -29,7 +29,7 @@ func ForJobFile(file string) Dir {
 	return dir
 }
 
-// ForArrayTask returns the directory of one job of a Slurm array, whose jobs would otherwise all have d.
+// ForArrayTask returns the directory of one job of a Slurm array, whose jobs would otherwise all use d.
 func (d Dir) ForArrayTask(index string) Dir { return d + "_" + Dir(index) }
 
 // ForLaunch returns a directory for dlnode launch that does not exist yet.
@@ -60,7 +60,7 @@ func (j Joins) Run(job string, fingerprint [32]byte) Dir {
 	return Dir(j).Node(fmt.Sprintf("%s-%x", job, fingerprint[:4]))
 }
 
-// Record returns the file that describes the unfinished run from an address.
+// Record returns the file that describes the unfinished run that was joined at an address.
 func (j Joins) Record(addr string) string {
 	return Dir(j).path("joined-" + url.QueryEscape(addr) + ".json")
 }
@@ -68,7 +68,7 @@ func (j Joins) Record(addr string) string {
 // Bases returns the directory that keeps pretrained weights for later runs.
 func (j Joins) Bases() string { return Dir(j).path(".base") }
 
-// Numbered returns the i-th of several names or paths that would otherwise be equal. The first has no number.
+// Numbered appends a number to the i-th of several equal names or paths. The first stays unchanged.
 func Numbered(name string, i int) string {
 	if i == 1 {
 		return name
@@ -98,8 +98,8 @@ func NextJobFile(file string) string {
 	}
 }
 
-// NewestCheckpoints returns the run in [Parent] that wrote a checkpoint last, and the directory of its checkpoints with that one's
-// fingerprint. Both are "" if there is none.
+// NewestCheckpoints returns the run in [Parent] with the most recent checkpoint, and the directory
+// checkpoints/FINGERPRINT that contains it. Both are "" if no run has a checkpoint.
 func NewestCheckpoints() (Dir, string) {
 	return newest(func(d Dir) string { return filepath.Join(d.Checkpoints(), "*") })
 }
@@ -110,7 +110,7 @@ func NewestRunning() Dir {
 	return d
 }
 
-// newest returns the path that was modified last among those that match the patterns, with its run.
+// newest returns the most recently modified path that matches any of the patterns, and its run.
 func newest(patterns ...func(Dir) string) (run Dir, path string) {
 	var at time.Time
 	for depth, runs := range []Dir{ForJob("*"), ForJob("*").Node("*")} {

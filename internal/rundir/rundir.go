@@ -38,7 +38,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// The names that other packages show or recognize. They get paths from the methods of [Dir] and [Search].
+// The file names that other packages show or recognize. For paths, use the methods of [Dir] and [Search].
 const (
 	LockName             = ".lock"
 	JobPointerName       = "job-file"
@@ -148,7 +148,7 @@ func (d Dir) ValidationEvents() string { return d.path(ValidationEventsName) }
 // Cache returns the directory with a node's copy of remote data.
 func (d Dir) Cache() string { return d.path(cacheName) }
 
-// FormerCache returns where earlier releases kept that copy.
+// FormerCache returns where earlier releases kept the copy of remote data.
 func (d Dir) FormerCache() string { return d.path("data") }
 
 // TrialJob returns the job file of a trial.
@@ -168,7 +168,7 @@ type Search Dir
 // File returns the search file.
 func (s Search) File() string { return Dir(s).path(searchName) }
 
-// Origin returns the file with what the search depends on beside its file.
+// Origin returns the file that records what a search depends on besides its search file.
 func (s Search) Origin() string { return Dir(s).path(OriginName) }
 
 // Trials returns the parent of the trials' directories, whose names are their numbers.
@@ -180,7 +180,7 @@ func (s Search) Trial(number int) Dir { return Dir(s.Trials()).Node(fmt.Sprintf(
 // StoreOf returns the directory of checkpoints that holds a checkpoint.
 func StoreOf(checkpoint string) string { return filepath.Join(checkpoint, "..", "..") }
 
-// Around returns a path and its parents, as far as from RUN/checkpoints/FINGERPRINT/VERSION to RUN.
+// Around returns a path and its three parents, which reach from RUN/checkpoints/FINGERPRINT/VERSION to RUN.
 func Around(path string) []Dir { return withParents(Dir(path), 3) }
 
 // withParents returns d and n levels above it.
@@ -193,7 +193,8 @@ func withParents(d Dir, n int) []Dir {
 	return all
 }
 
-// Of returns the directory of the run or the trial that a checkpoint belongs to, or "" if there is none that knows its job.
+// Of returns the directory of the run or the trial that a checkpoint belongs to, or "" if no such directory has a job
+// file.
 func Of(checkpoint string) Dir {
 	if checkpoint == "" {
 		return ""

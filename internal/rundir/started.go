@@ -12,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// RememberJob records the job file and the working directory with which the run is started. The latter is on one line relative to d, and
-// on the next absolute.
+// RememberJob records the job file and the working directory with which the run is started. The working directory is
+// stored on two lines: relative to d, and absolute.
 func (d Dir) RememberJob(file string) error {
 	work, err := os.Getwd()
 	if err != nil {
@@ -54,8 +54,8 @@ func (d Dir) lines(name string) []string {
 // StartedBy returns the absolute path of the job file with which the run was last started, or "" if that is unknown.
 func (d Dir) StartedBy() string { return strings.TrimSpace(cmp.Or(d.lines(JobPointerName)...)) }
 
-// JobFiles returns the files that may hold the job of the run: its own copy, which older runs lack, and then the original, which may have
-// been edited, or moved with its project. d may be "".
+// JobFiles returns the files that may hold the job of the run: its own copy, which runs of earlier releases lack, and
+// then the original, which may have been edited, or moved with its project. d may be "".
 func (d Dir) JobFiles() []string {
 	if d == "" {
 		return nil
