@@ -238,7 +238,8 @@ func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, 
 	divide(w, a.division(w, a.x.bias == nil), w.n*a.Groups, a, y, nil, do)
 }
 
-// division returns the division of the head groups. If they are fewer than the threads and the pass can be split, it sets split instead.
+// division returns how the head groups are divided among threads. If there are fewer groups than threads and the pass
+// is splittable, it sets a.split instead.
 func (a *attention) division(w *Workspace, splittable bool) kernel.Division {
 	keys := a.keys.rows(w) / w.n
 	cost := kernel.ProductCost(a.queries.rows(w), a.within(keys), a.Heads*(a.Dim+a.ValueDim))

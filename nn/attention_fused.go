@@ -11,8 +11,9 @@ import (
 //	   ├─ projection ─ rotary_embedding ─┼─ dot_product_attention        the rotary embeddings are optional, but equal and not partial
 //	   └─ projection ────────────────────┘
 //
-// One operation then writes the queries, keys and values side by side, and the next rotates each head while it is in the cache. The
-// gradient of x is summed in another order than without fusion, so this rule is part of the numerics.
+// One operation then writes the queries, keys and values side by side, and the next operation rotates each head while
+// it is in the cache. The gradient of x is summed in another order than without fusion, so this rule is part of the
+// numerics.
 
 // fusedAttention stands for these layers. It has the name of the last one and the inputs of the first.
 type fusedAttention struct {

@@ -36,7 +36,7 @@ type builder struct {
 	separated int      // trained parameters whose gradients are computed for each microbatch: see fuse.go
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
 	cached    int      // values of a timestep in that cache, for the layers so far
-	stateLen  int      // values of the recurrent state of one of its sequences, likewise
+	stateLen  int      // likewise, the number of values in the recurrent state of a Decoder's sequence
 
 	shape []int  // current shape of the sample
 	width int    // the number of its values

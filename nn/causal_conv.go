@@ -58,14 +58,14 @@ func (c causalConv) bind(mem *arena, maxBatch int) op {
 	return &c
 }
 
-// stripe is the features that one thread computes.
+// stripe is the range of features that one thread computes.
 type stripe struct {
 	part
 	width    int
 	features interval
 }
 
-// of returns its features in row i of x.
+// of returns the stripe's features in row i of x.
 func (s stripe) of(x []float32, i int) []float32 {
 	return x[i*s.width:][s.features.lo:s.features.hi]
 }
@@ -89,7 +89,8 @@ func (c *causalConv) eachStripe(w *Workspace, dst, src []float32, do func(*causa
 	})
 }
 
-// input returns timestep t of a sequence, which is negative for earlier passes. It returns nil if that counts as zeros.
+// input returns the input at timestep t of a sequence. A negative t refers to an earlier pass. It returns nil if that
+// input counts as zeros.
 func (c *causalConv) input(p stripe, s sequence, t int) []float32 {
 	switch {
 	case t < 0 && s.state != nil:
@@ -116,7 +117,7 @@ func (c *causalConv) forward(w *Workspace, x []float32) []float32 {
 					}
 				}
 			}
-			for j := range len(s.state) / c.width { // ascending, since a row of the state may come from a later one
+			for j := range len(s.state) / c.width { // ascending, since a row of the state may be copied from a later row
 				kept := p.of(s.state, j)
 				clear(kept[copy(kept, c.input(p, s, s.steps-c.size+1+j)):])
 			}

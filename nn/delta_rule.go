@@ -15,7 +15,7 @@ import (
 // value_dim].
 type GatedDeltaRule struct {
 	NumKeyHeads int `yaml:"num_key_heads" json:"num_key_heads"` // number of query and key heads
-	KeyDim      int `yaml:"key_dim" json:"key_dim"`             // size of each
+	KeyDim      int `yaml:"key_dim" json:"key_dim"`             // size of each query and key head
 	Place       `yaml:",inline"`
 }
 
@@ -87,7 +87,7 @@ func (r *deltaRule) operands(x [4][]float32, row, head int) delta.Operands {
 	return delta.Operands{Q: q, K: q.Right(keys), V: all.Right(2*keys + head*r.ValueDim), Decay: gate(x[1]), Beta: gate(x[2])}
 }
 
-// outputs is operands for y or its gradient.
+// outputs is like operands, for y or its gradient.
 func (r *deltaRule) outputs(y []float32, row, head int) kernel.Steps {
 	return kernel.Steps{X: y, Stride: r.heads * r.ValueDim}.After(row).Right(head * r.ValueDim)
 }

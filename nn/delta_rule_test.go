@@ -13,7 +13,7 @@ import (
 func TestTheDeltaRuleMatchesItsRecurrenceOverSeveralChunks(t *testing.T) {
 	t.Parallel()
 	const steps = 90
-	for _, logRate := range []float32{-4, 0, 3} { // from a memory that outlasts a chunk to one that underflows
+	for _, logRate := range []float32{-4, 0, 3} { // from a state that outlasts a chunk to a state that underflows
 		spec := maskedSpec(append(deltaNet(0, 1, 4, 2, 3, 2), &GlobalAveragePooling1D{})...)
 		m := mustBuild(t, spec, []int{steps}, Target{Len: 2})
 		params, grads := someFloats(3, m.NumParams()), make([]float32, m.NumParams())

@@ -133,7 +133,7 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
-// ownGradients delivers dW and db.
+// ownGradients computes the gradients of the layer's own kernel and bias.
 func (a *affine) ownGradients(w *Workspace, rows int, dy []float32) {
 	inBands := w.ready.bands && a.band > 0
 	for r := range w.microbatches(a.mask, rows) {

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// A batch may consist of several microbatches, which are then fused into one pass. Products with frozen weights take the rows of all of
-// them at once, so they read the weights once. The gradient of a trained tensor is a sum over rows, and is computed for each microbatch:
+// A batch may consist of several microbatches, which are then fused into one pass. Products with frozen weights take
+// the rows of all microbatches at once, so they read the weights once. The gradient of a trained tensor is a sum over
+// rows, and is computed for each microbatch:
 //
 //	rows             │ microbatch 0 │ microbatch 1 │ microbatch 2 │
 //	x·W, dy·Wᵀ       │◄────────────── one product ───────────────►│
@@ -19,7 +20,7 @@ import (
 // adapters that trains nothing else but dense layers. If all weights are trained, their gradients take as long as fusing saves.
 func (m *Model) Fuses() bool { return m.fuses }
 
-// separates records that the operation of some tensors computes their gradients for each microbatch.
+// separates records that the gradients of these tensors are computed separately for each microbatch.
 func (b *builder) separates(tensors ...Tensor) {
 	for _, t := range tensors {
 		if t.Use == Weight && b.reused == nil {
@@ -34,8 +35,8 @@ func (b *builder) canFuse() bool {
 	return m.HasAdapters() && !m.siamese && len(m.shared) == 0 && b.separated == m.params-m.frozen
 }
 
-// BackwardFused is [Workspace.Backward] for a batch of several microbatches. It overwrites one vector of grads for each. A range that it
-// passes to ready is final in all of them.
+// BackwardFused is [Workspace.Backward] for a batch of several microbatches. It overwrites one vector of grads for each
+// microbatch. A range that it passes to ready is final in all these vectors.
 func (w *Workspace) BackwardFused(params []float32, grads [][]float32, ready func(lo, hi int)) {
 	w.backward(params, grads, gradSink{window: ready})
 }
@@ -62,7 +63,8 @@ func (w *Workspace) rowsOf(samples interval, mask, rows int) interval {
 	return interval{start[samples.lo] * each, start[samples.hi] * each}
 }
 
-// microbatches yields the rows of each microbatch in such a value. Meanwhile, w.grads is the gradient of that microbatch.
+// microbatches yields the rows of each microbatch in a value that has the given mask and number of rows. During each
+// yield, w.grads is the gradient of that microbatch.
 func (w *Workspace) microbatches(mask, rows int) iter.Seq[interval] {
 	return func(yield func(interval) bool) {
 		for k, grads := range w.gradients {

@@ -55,11 +55,11 @@ func outputsOf(sources []*stageOp) (y [4][]float32) {
 
 // gradientTargets lets a merge write directly into the gradient of each of up to four sources, unless that already holds a contribution.
 type gradientTargets struct {
-	spare [4][]float32 // for the other gradients; they grow on first use
+	spare [4][]float32 // for gradients that can't be written directly; they grow on first use
 	adds  [4]bool
 }
 
-// begin returns the memory for the gradients. A source that needs none gets nil, unless all is set.
+// begin returns the memory for the gradients. A source that needs no gradient gets nil, unless all is set.
 func (t *gradientTargets) begin(sources []*stageOp, all bool) (d [4][]float32) {
 	for i, s := range sources {
 		n := len(s.y)

@@ -28,7 +28,7 @@ func (t Tensor) mayStayNarrow() {
 	}
 }
 
-// values is like of, for a tensor that may have narrow values.
+// values is like Tensor.of, for a tensor that may have 16-bit or quantized values.
 func (t *Tensor) values(flat []float32) kernel.Values {
 	if t.held != nil {
 		return t.held.HeldValues
@@ -66,8 +66,8 @@ func (m *Model) Hold(i int, v HeldValues) {
 // HeldValues returns the values of held tensor i. It has none before [Model.Hold] or [Model.Held].
 func (m *Model) HeldValues(i int) HeldValues { return m.held[i].held.HeldValues }
 
-// Held returns [Model.HeldTensors] and their values, for the caller to fill or to read. It allocates those that have none and converts
-// narrow values to float32, so its first call must not overlap with other uses of the model.
+// Held returns [Model.HeldTensors] and their values, for the caller to fill or to read. It allocates any missing values
+// and converts narrow values to float32, so its first call must not overlap with other uses of the model.
 func (m *Model) Held() ([]Tensor, [][]float32) {
 	values := make([][]float32, len(m.held))
 	for i, t := range m.held {

@@ -15,8 +15,8 @@ type linear struct {
 	kernel, bias Tensor // bias has Len 0 if there is none
 	transposed   bool
 	int8         bool
-	follows      bool // its input is that of the product before it
-	mask         int  // of the rows, in Workspace.masks; -1: none
+	follows      bool // it has the same input as the preceding product
+	mask         int  // index of the rows' mask in Workspace.masks, or -1
 	tail         tailMark
 }
 

@@ -257,7 +257,8 @@ type adapterPass struct {
 	stride   int // between the rows of y
 }
 
-// division returns that of a loop that reads x and y once. Each of its products is too short to share on its own.
+// division returns how a loop that reads x and y once is divided among threads. Each of its products is too short to
+// share on its own.
 func (a adapterPass) division(w *Workspace) kernel.Division {
 	n := a.rows * (a.in + a.units)
 	return w.scratch.Dynamic(kernel.PassCost(n) + kernel.Cost(n*a.rank)).Coarse()
@@ -277,7 +278,7 @@ func (a *adapter) forward(w *Workspace, rows int, x, y []float32, stride int) {
 	})
 }
 
-// backward writes the gradients of A and B for some rows, and adds that of x to dx, unless it is nil.
+// backward writes the gradients of A and B for some rows, and adds the gradient of x to dx, unless dx is nil.
 func (a *adapter) backward(w *Workspace, r interval, x, dy []float32, stride int, dx []float32) {
 	if a.rank == 0 {
 		return
@@ -291,7 +292,7 @@ func (a *adapter) backward(w *Workspace, r interval, x, dy []float32, stride int
 	divide(w, d, columnGroups(a.units)+columnGroups(a.in), pass, nil, low, adapterPass.weightGradients)
 }
 
-// inputGradient sets some rows of dst to the gradient of x·A, and adds that of x to dx.
+// inputGradient sets some rows of dst to the gradient of x·A, and adds the gradient of x to dx.
 func (a adapterPass) inputGradient(p part) {
 	rows, low := p.hi-p.lo, p.rows(p.dst, a.rank)
 	kernel.GemmLowRank(p.s, false, true, rows, a.rank, a.units, a.y[p.lo*a.stride:], a.stride, a.b.of(p.w.params), a.units, low, a.rank, false)
@@ -306,8 +307,8 @@ const columnGroup = 32
 
 func columnGroups(n int) int { return (n + columnGroup - 1) / columnGroup }
 
-// weightGradients computes the gradient of B from groups of columns of y, and that of A from those of x, which follow. src is the gradient
-// of x·A.
+// weightGradients computes a part of the gradients of B and A. The column groups of y, which give B's gradient, are
+// numbered before the column groups of x, which give A's. src is the gradient of x·A.
 func (a adapterPass) weightGradients(p part) {
 	if lo, hi := p.lo*columnGroup, min(p.hi*columnGroup, a.units); lo < hi {
 		kernel.GemmLowRank(p.s, true, false, a.rank, hi-lo, a.rows, a.kept, a.rank, a.y[lo:], a.stride, a.b.of(p.w.grads)[lo:], a.units, false)

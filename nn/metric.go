@@ -121,7 +121,7 @@ type tally struct {
 	sums    []float64 // [Width], of the current sample
 	touched []int     // sums that the sample has added to
 	marks   []Mark
-	samples []int // of the marks
+	samples []int // the sample of each mark
 	train   bool  // the batch is a training batch
 }
 

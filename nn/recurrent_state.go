@@ -1,8 +1,9 @@
 package nn
 
-// Some causal layers summarize the earlier timesteps in a state of a fixed size, instead of caching each of them. In training they read
-// whole samples, which start from a zero state. In a Decoder they read the next timesteps of each sequence, whose state is a part of its
-// cache. A sequence describes both, so such a layer has one forward pass.
+// Some causal layers summarize the earlier timesteps in a state of a fixed size, instead of caching each of them. In
+// training they read whole samples, which start from a zero state. In a Decoder they read the next timesteps of each
+// sequence, whose state is a part of its cache. The type sequence describes both cases, so such a layer needs only one
+// forward pass.
 
 // recurrentKinds lists the kinds of these layers. Samples can't share a prefix in them.
 var recurrentKinds = []string{"causal_conv1d", "gated_delta_rule"}
@@ -16,8 +17,8 @@ func (b *builder) recurrentState(n int) interval {
 // sequence is the consecutive rows of a pass that belong to one sequence.
 type sequence struct {
 	row, steps int
-	mask       []float32 // of these rows; nil if there is none
-	state      []float32 // the layer's state before them, which it updates; nil outside a Decoder
+	mask       []float32 // the mask of these rows, or nil
+	state      []float32 // the layer's state before these rows, which the layer updates; nil outside a Decoder
 }
 
 // masked reports whether the t-th of the rows is padding.

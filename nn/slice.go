@@ -11,7 +11,7 @@ import (
 
 // Slice keeps consecutive features of the last axis.
 type Slice struct {
-	Start int `yaml:"start" json:"start"` // index of the first
+	Start int `yaml:"start" json:"start"` // index of the first feature
 	Size  int `yaml:"size" json:"size"`   // number of features
 	Place `yaml:",inline"`
 }

@@ -2,8 +2,9 @@ package nn
 
 import "iter"
 
-// After the last attention of a causal model, each row is computed on its own, and the loss reads only those with a label. So a loss
-// workspace skips the costly operations from there on for the rows before the first label of a microbatch, which hold a shared prompt:
+// After the last attention of a causal model, each row is computed on its own, and the loss reads only the rows with a
+// label. So a loss workspace skips the costly operations from there on for the rows before the first label of a
+// microbatch, which hold a shared prompt:
 //
 //	stored rows                    a b c d E │ f G │ h I      capitals have labels
 //	up to the keys and values      • • • • • │ • • │ • •
@@ -30,8 +31,8 @@ func (w *Workspace) skips(t tailMark) bool {
 	return t.packed && t.readers >= w.m.rowReaders && w.m.sharesPrefixes && w.blocked != nil && w.y != nil
 }
 
-// unreadRows returns how many rows of an operation's output affect no result, in the microbatch that begins with a sample. They are the
-// first rows of that sample, and leave it one.
+// unreadRows returns how many rows of an operation's output affect no result, in the microbatch that begins with a
+// sample. They are the first rows of that sample, which always keeps at least one row.
 func (w *Workspace) unreadRows(t tailMark, first int) (n int) {
 	if !w.skips(t) {
 		return 0

@@ -18,8 +18,9 @@ type Batch struct {
 	W   []float32 // [N], sample weights; nil means 1 each
 	IDs []uint64  // [N], sample IDs; required only in training
 
-	// Microbatch, if not 0, divides the batch into microbatches of so many samples, of which the last may be short. Each has the results
-	// that it has as a batch of its own. In training, that requires [Model.Fuses] and [Workspace.BackwardFused].
+	// Microbatch, if not 0, divides the batch into microbatches of this many samples; the last microbatch may be short.
+	// Each microbatch has the same results as in a pass of its own. In training, that requires [Model.Fuses] and
+	// [Workspace.BackwardFused].
 	Microbatch int
 }
 
@@ -95,7 +96,7 @@ type Workspace struct {
 	key           Key
 	ids           []uint64
 	params, grads []float32
-	gradients     [][]float32 // of each microbatch; grads is one of them
+	gradients     [][]float32 // one for each microbatch; grads is the current one
 	ready         gradSink
 	low           int // grads[low:] is final
 	x, out, y     []float32

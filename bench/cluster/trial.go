@@ -24,7 +24,7 @@ type trial struct {
 	cold           bool   // only the first machine has the job and its files, and has not decoded them
 	standby        bool   // nodes may go on standby
 	fullRoundsFrom uint64 // see overlay/ramp.go.txt
-	kill           uint64 // the step after which the first machine is killed; 0 is never
+	kill           uint64 // the step after which the first machine is killed; 0 means never
 	enough         func(*timeline) bool
 }
 

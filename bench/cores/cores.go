@@ -54,7 +54,7 @@ type Row struct {
 
 // Phase is a part of a step.
 type Phase struct {
-	Work, OnCores, Serial time.Duration // on one thread; on the cores; of that, outside all loops
+	Work, OnCores, Serial time.Duration // time on one thread; time on the cores; the part of OnCores outside all loops
 	Loops                 []Loop        // the longest first
 }
 
@@ -65,7 +65,8 @@ type Loop struct {
 	Work, OnCores time.Duration
 }
 
-// Tables returns one table with a row for each number of cores, and one with the longest loops on the last of them.
+// Tables returns one table with a row for each number of cores, and a second table with the longest loops for the last
+// number.
 func (r Result) Tables() []*table.Table {
 	steps := table.New("cores", "one thread", "microbatches", "update", "of these, serial", "handover of a part", "bound")
 	loops := table.New("loops of", "number", "parts of each", "one after another", "on the cores")

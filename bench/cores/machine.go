@@ -40,7 +40,8 @@ func (m *machine) lap() time.Duration {
 	return m.last.Sub(before)
 }
 
-// name returns the name of the next loop. Looking it up evicts the code from the caches, so a repetition takes it from an earlier one.
+// name returns the name of the next loop. Looking it up evicts the code from the caches, so a repetition reuses the
+// name from an earlier repetition.
 func (m *machine) name(prefix string) string {
 	if m.best != nil {
 		return m.best[min(len(m.trace), len(m.best)-1)].name
@@ -48,7 +49,7 @@ func (m *machine) name(prefix string) string {
 	return prefix + caller()
 }
 
-// endSerial records the time since the last loop, or since the last that was considered.
+// endSerial records the time since the last loop, or since the last call of Threads.
 func (m *machine) endSerial() {
 	took := m.lap()
 	m.trace = append(m.trace, loop{m.name("one thread, before "), 1, []time.Duration{took}})
@@ -119,7 +120,7 @@ func (m *machine) repeat(f func() error) error {
 // trace holds the times of a computation.
 type trace []loop
 
-// loop is a parallel loop or, with one thread, what lies between two.
+// loop is a parallel loop or, if it has one thread, the serial code between two loops.
 type loop struct {
 	name    string
 	threads int
@@ -158,8 +159,9 @@ func sum(times []time.Duration) (all time.Duration) {
 	return all
 }
 
-// makespan returns the time of a loop's parts on some threads. As in package team, each thread has a range of parts, and then takes the last
-// ones of the others. Its own range costs one handover, and so does each part that it takes from another.
+// makespan returns the time of a loop's parts on some threads. As in package team, each thread has a range of parts,
+// and then steals the last parts of other threads. Its own range costs one handover, and so does each part that it
+// steals.
 func makespan(parts []time.Duration, threads int, handover time.Duration) time.Duration {
 	lanes, busyUntil := make([][]time.Duration, threads), slices.Repeat([]time.Duration{handover}, threads)
 	for i := range lanes {

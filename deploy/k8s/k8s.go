@@ -3,7 +3,7 @@ package k8s
 
 import "embed"
 
-// Kustomizations has the directory command, and those that it refers to.
+// Kustomizations has the directory command, and the directories that it refers to.
 //
 //go:embed base command statefulset
 var Kustomizations embed.FS

@@ -69,7 +69,8 @@ const (
 	slidingAttention = "sliding_attention"
 )
 
-// layerTypes reads which blocks have full attention, and which the other type. By default, every n-th block from the given one has the former.
+// layerTypes reads for each block whether it has full attention or the type other. By default, every n-th block,
+// starting at first, has full attention.
 func (s *settings) layerTypes(other string, blocks, first, n int) []string {
 	types := periodicTypes(other, blocks, first, n)
 	given := get(s, "layer_types", types)

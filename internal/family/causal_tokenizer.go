@@ -41,8 +41,8 @@ func (n *network) checkCausalTokenizer(d *directory) {
 	c.only("add_prefix_space", space)
 }
 
-// dropSpareTokens removes from the settings, with a warning, the special tokens that follow the last one of tokenizer.json and that the chat
-// template does not write, such as the audio markers of Qwen3.5.
+// dropSpareTokens removes from the settings, with a warning, the special tokens whose IDs follow the last token of
+// tokenizer.json and that the chat template does not write, such as the audio markers of Qwen3.5.
 func (n *network) dropSpareTokens(c *settings, text *dataset.Windows) {
 	const key = "added_tokens_decoder"
 	type token struct {

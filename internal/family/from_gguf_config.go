@@ -18,13 +18,13 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// A GGUF file is read as the model directory that it could have been converted from. Its metadata become the files of settings, which the
-// families then read as any others, and its tensors appear under their published names: see [ggufFile].
+// A GGUF file is read as the model directory that it could have been converted from. Its metadata become the files of
+// settings, which the families then read as usual, and its tensors appear under their published names: see [ggufFile].
 
 // ggufImport is the inverse of a family's [architecture].
 type ggufImport struct {
 	configure  func(*ggufConfig)
-	transposed bool // the matrices of blocks are the transposes of the published ones
+	transposed bool // the matrices of blocks are the transposes of the published matrices
 }
 
 // ggufImports holds the supported values of general.architecture. The files of Mistral are those of Llama.
@@ -40,15 +40,15 @@ var ggufImports = map[string]ggufImport{
 
 // ggufConfig is a config.json while it is derived from a file.
 type ggufConfig struct {
-	*gguf.Fields // those of the architecture
+	*gguf.Fields // the metadata under the architecture's prefix
 	file         *ggufFile
 	values       map[string]any
 
 	blocks, width, heads, headDim int
 }
 
-// harmlessKeys are the beginnings of the keys that change nothing that the tensors don't tell: a file with experts, Mamba layers or
-// another vocabulary has other tensors, and a vision part is dropped.
+// harmlessKeys are prefixes of metadata keys that may be ignored. A file with experts, Mamba layers or another
+// vocabulary is recognized by its tensors instead, and a vision part is dropped.
 var harmlessKeys = []string{"vocab_size", "expert_", "ssm.", "vision.", "mm.", "rope.scaling.original_context_length"}
 
 // config returns the config.json of the file. It fails for any key of the architecture that it does not apply.
@@ -120,7 +120,7 @@ func (c *ggufConfig) sizeOr(key string, fallback int) int {
 	return fallback
 }
 
-// only rejects any value of a key but one.
+// only rejects a key unless it is absent or has the value want.
 func (c *ggufConfig) only(key string, want any) {
 	if got := gguf.Get(c.Fields, key, want); got != want {
 		c.Reject(key, "%.100s is not supported (want %v)", fmt.Sprint(got), want)
@@ -133,7 +133,7 @@ func (c *ggufConfig) set(values map[string]any) { maps.Copy(c.values, values) }
 func (c *ggufConfig) rotaryDecoder(modelType string) {
 	c.headDim = c.sizeOr("attention.key_length", c.width/c.heads)
 	c.only("attention.value_length", c.headDim)
-	if modelType != qwen35Text { // which rotates a part of each head
+	if modelType != qwen35Text { // Qwen3.5 rotates only a part of each head
 		c.only("rope.dimension_count", c.headDim)
 	}
 	c.set(map[string]any{
@@ -158,7 +158,7 @@ func (c *ggufConfig) interleavedHeads(e gguf.Entry) (l ggufLayout) {
 	return l
 }
 
-// zeroCentered converts the scale of a norm of llama.cpp.
+// zeroCentered converts a norm's scale from llama.cpp's form to the zero-centered form.
 func zeroCentered(x float32) float32 { return x - 1 }
 
 func (c *ggufConfig) llama() {
@@ -283,10 +283,10 @@ func UnpackGGUF(dir, path string) error {
 	return writeDirectory(dir, all)
 }
 
-// templateKey is that of the chat template in a GGUF file.
+// templateKey is the metadata key of the chat template in a GGUF file.
 const templateKey = "tokenizer.chat_template"
 
-// GGUFDoubts returns the warnings for whoever uses a GGUF file. It fails if dlnode can't run its model.
+// GGUFDoubts returns the warnings about a GGUF file. It fails if dlnode can't run the file's model.
 func GGUFDoubts(path string) (doubts []string, err error) {
 	f, err := openGGUFFile(path)
 	if err != nil {

@@ -30,7 +30,7 @@ type ggufFile struct {
 
 // ggufLayout is the inverse of architecture.adjust for one tensor. The zero value changes nothing.
 type ggufLayout struct {
-	shape []int                 // the published one, if it differs
+	shape []int                 // the published shape, if it differs
 	value func(float32) float32 // returns the published element
 
 	// Each span of elements ends with count parts of size elements, and part i is published at place(i).
@@ -43,7 +43,7 @@ func (l ggufLayout) fits(e gguf.Entry) bool {
 	return l.place == nil || l.span > 0 && l.size > 0 && ndarray.Size(e.Shape)%l.span == 0 && l.count <= l.span/l.size
 }
 
-// reorder moves the parts to their published places. Those of quantized values must consist of whole blocks.
+// reorder moves the parts to their published places. Parts of quantized values must consist of whole blocks.
 func (l ggufLayout) reorder(v floats.Values) {
 	if l.place == nil {
 		return
@@ -224,13 +224,14 @@ func (f *ggufFile) ReadBits(dst []uint16, t weights.Tensor) error {
 	return err
 }
 
-// quantizedType returns the type in which the parts of a row keep the blocks of the file, or "" if it has none.
+// quantizedType returns the quantized type in which the tensors of a table row can keep the file's blocks, or "" if
+// they must be decoded.
 func (f *ggufFile) quantizedType(t Tensor) floats.Type {
 	e := f.stored[t.source()]
 	switch layout := f.layoutOf(e); {
 	case !e.Type.Quantized() || len(e.Shape) != 2 || layout.shape != nil:
 		return ""
-	case !e.Type.Holds(layout.size): // a block spans parts that are published apart
+	case !e.Type.Holds(layout.size): // a block would span parts that are not adjacent in the published layout
 		return ""
 	case f.isTransposed(e) || len(t.Axes) > 0: // a kernel, each of whose parts is a range of the file's rows
 		return e.Type.ByColumns(e.Shape[1])
@@ -238,7 +239,7 @@ func (f *ggufFile) quantizedType(t Tensor) floats.Type {
 	return e.Type
 }
 
-// readBlocks fills the parts of a row, which have its quantizedType.
+// readBlocks fills the tensors of a table row, whose type is its quantizedType, with the file's blocks.
 func (f *ggufFile) readBlocks(t Tensor, parts []checkpoint.Tensor) error {
 	e := f.stored[t.source()]
 	for i, p := range parts {
@@ -250,7 +251,7 @@ func (f *ggufFile) readBlocks(t Tensor, parts []checkpoint.Tensor) error {
 	return nil
 }
 
-// readPart reads the i-th of some equal ranges of a tensor's rows without decoding them.
+// readPart divides a tensor's rows into equal parts, and reads the i-th part without decoding it.
 func readPart(dst floats.Values, e gguf.Entry, i, parts int) error {
 	if err := dst.Read(e.Part(i, parts)); err != nil {
 		return fmt.Errorf("tensor %s: %w", e.Name, err)

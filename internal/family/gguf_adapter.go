@@ -50,7 +50,8 @@ func (r *Run) GGUFAdapter() (file gguf.File, err error) {
 	return file, nil
 }
 
-// AdapterTemplate returns the chat template that llama.cpp needs with the adapters, or "" if that of the base model writes the same prompts.
+// AdapterTemplate returns the chat template that llama.cpp needs with the adapters, or "" if the base model's template
+// writes the same prompts.
 func (r *Run) AdapterTemplate() string {
 	w := r.Preprocessing.Preprocess.Windows
 	if w == nil || w.Model == nil || templateAsTrained(w) == w.Model.Template {
@@ -59,8 +60,9 @@ func (r *Run) AdapterTemplate() string {
 	return templateAsTrained(w)
 }
 
-// adapter converts lora_A and lora_B of a row. lora_B has the rows of the weight and lora_A its columns, so one of them is converted as
-// the weight is. llama.cpp divides alpha by the rank of each pair, which may be a multiple of the job's.
+// adapter converts lora_A and lora_B for a row of the family's table. lora_B has the rows of the weight and lora_A its
+// columns, so one of them is converted as the weight is. llama.cpp divides alpha by the rank of each pair, which may be
+// a multiple of the job's.
 func (a *architecture) adapter(t Tensor, down, up checkpoint.Tensor, rank int, prefix string) (all []gguf.Tensor, err error) {
 	if path.Base(t.Ours[0]) != "kernel" {
 		return nil, fmt.Errorf("llama.cpp has no adapter for %s", t.Name)

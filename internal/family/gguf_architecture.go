@@ -23,7 +23,7 @@ type architecture struct {
 	modules  map[string]string   // GGUF's names of the published modules, without the prefixes of the backbone and of a block; several divide its rows
 	adjust   func(*gguf.Tensor)  // converts a renamed tensor from the published layout; may be nil
 
-	adjustsInputs string // the module whose columns adjust reorders, and not its rows; may be empty
+	adjustsInputs string // the module for which adjust reorders columns instead of rows; may be empty
 
 	ollamaImports bool     // Ollama also reads the family from a model directory
 	warnings      []string // for an export to GGUF
@@ -71,7 +71,7 @@ func (a *architecture) require(has bool, setting string) {
 // inBlock matches the name of a module in a block, such as layers.3.mlp.up_proj.
 var inBlock = regexp.MustCompile(`^\w+\.(\d+)\.(.+)$`)
 
-// names returns those of the tensors that a published one becomes. prefix is that of the backbone.
+// names returns the GGUF names of the tensors that a published tensor becomes. prefix is the backbone's prefix.
 func (a *architecture) names(published, prefix string) (all []string, err error) {
 	block, kind := "", path.Ext(published)
 	if kind != ".weight" && kind != ".bias" { // a parameter that belongs directly to a larger module has its own entry
@@ -112,7 +112,7 @@ func (a *architecture) tensors(published []safetensors.Lazy, prefix string) (all
 	return all, nil
 }
 
-// rowsOf returns the i-th of some equal parts of a tensor along its first axis.
+// rowsOf divides a tensor into equal parts along its first axis, and returns the i-th part.
 func rowsOf(p safetensors.Lazy, i, parts int) gguf.Tensor {
 	return gguf.Tensor{Shape: append([]int{p.Shape[0] / parts}, p.Shape[1:]...), Data: func() ([]float32, error) {
 		x, err := p.Data()
@@ -134,7 +134,7 @@ func rewrite(t *gguf.Tensor, f func(dst, src []float32)) {
 	}
 }
 
-// divisorsName is that of the result of frequencyDivisors.
+// divisorsName is the name of the tensor that frequencyDivisors computes.
 const divisorsName = "rope_freqs.weight"
 
 // frequencyDivisors returns the rotary scaling of Llama 3 as the number by which it divides each frequency.

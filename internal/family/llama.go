@@ -49,7 +49,7 @@ func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
 type stack struct {
 	architecture      string // llama.cpp's name for the family; by default its model_type
 	headDim, keyHeads int    // the defaults of head_dim and num_key_value_heads
-	units             int    // of a feedforward network, in place of intermediate_size
+	units             int    // hidden size of the feedforward network, in place of intermediate_size
 
 	embeddingScale, outputScale float64 // the factors of the embeddings and of the head's input
 }

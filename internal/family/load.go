@@ -95,8 +95,8 @@ func describeOutputs(n int, labels []string) string {
 	return fmt.Sprintf("%d labels: %s", n, field.FirstFew(labels))
 }
 
-// Load reads the tensors in Filled from the published file. Those in narrow keep its dtype if that has 16 bits or is quantized, and the
-// others are float32.
+// Load reads the tensors in Filled from the published file. The tensors in narrow keep their 16-bit or quantized type,
+// and all others become float32.
 func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpoint.Tensor, err error) {
 	err = withFile(weightsPath, func(f tensorFile) error {
 		types := map[string]floats.Type{}
@@ -131,8 +131,8 @@ func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpo
 // narrowTypes are the dtypes with 16 bits.
 var narrowTypes = map[string]floats.Type{dtype.BFloat16.Name: floats.BF16, dtype.Float16.Name: floats.F16}
 
-// WeightBytes returns the memory that a frozen weight from a file takes: the mean for GGUF, and otherwise that of the largest
-// tensor. It is 0 if the file can't be read.
+// WeightBytes returns the bytes of memory for one frozen weight from a file: the mean of all weights for GGUF, and
+// otherwise the element size of the largest tensor. It is 0 if the file can't be read.
 func WeightBytes(path string) (n float64) {
 	_ = withFile(path, func(f tensorFile) error { // loading reports the error
 		if g, ok := f.(*ggufFile); ok {

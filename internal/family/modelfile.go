@@ -69,8 +69,8 @@ func modelfile(from string, w *dataset.Windows, context int) (text string, warni
 	return b.String(), warnings
 }
 
-// templateWarnings names the features of a chat template that a [layout] lacks. From its version 0.30 on, Ollama prefers the Jinja template
-// of a GGUF file if that has more features.
+// templateWarnings names the features of a chat template that a [layout] lacks. From its version 0.30 on, Ollama
+// prefers the Jinja template of a GGUF file if that template has more features.
 func templateWarnings(template string) (warnings []string) {
 	const wayOut = " (run a GGUF export with a later Ollama or with llama-server, which apply the model's own chat template)"
 	if strings.Contains(template, "tools") || strings.Contains(template, "tool_calls") {

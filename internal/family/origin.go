@@ -32,7 +32,7 @@ type Origin struct {
 	Local   bool              `json:"local,omitempty"`   // Name is a relative path, although it has the form OWNER/NAME
 	Files   map[string]string `json:"files"`             // the settings to export, by path; the tokenizer is part of the preprocessing
 
-	GGUFType floats.Type `json:"gguf_type,omitempty"` // that of most weights, if they are from a GGUF file
+	GGUFType floats.Type `json:"gguf_type,omitempty"` // the type of most weights, if they are from a GGUF file
 }
 
 // ErrNoOrigin is the error for a job that does not start from a published model.

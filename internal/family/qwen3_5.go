@@ -153,7 +153,7 @@ func (b *block) deltaNet(x string, net deltaNet) string {
 	beta := b.dense(x, "beta", module+"in_proj_b", false, net.heads, "sigmoid")
 	h := b.push(&nn.GatedDeltaRule{NumKeyHeads: net.keyHeads, KeyDim: net.keyDim, Place: b.place("delta_rule", qkv, decay, beta)})
 	norm := b.n.normalization(published+"norm", ours+"delta_rule_norm", b.common("delta_rule_norm", h)).(*nn.RMSNormalization)
-	norm.ZeroCentered = false // unlike all others of the model
+	norm.ZeroCentered = false // unlike all other norms of the model
 	h = b.push(norm)
 	gates := b.projection(x, "attention_gate", module+"in_proj_z", false, net.heads, net.valueDim)
 	return b.projection(b.gate(h, gates, "swish"), "attention_output", module+"out_proj", false, b.n.Width)

@@ -72,8 +72,8 @@ func (net deltaNet) adjust(t *gguf.Tensor) {
 	}
 }
 
-// tileHeads reorders the value heads, of size elements each, with which each span of a tensor ends. In transformers, those that share a
-// key head are adjacent, whereas llama.cpp cycles through the key heads.
+// tileHeads reorders the value heads at the end of each span of a tensor. A head has size elements. In transformers,
+// the value heads that share a key head are adjacent, whereas llama.cpp cycles through the key heads.
 func (net deltaNet) tileHeads(t *gguf.Tensor, span, size int) {
 	rewrite(t, func(dst, src []float32) {
 		copy(dst, src)

@@ -21,7 +21,7 @@ type settings struct {
 	path   string // precedes a key in messages: "config.json: " or "config.json: rope_scaling."
 	values map[string]json.RawMessage
 	known  map[string]bool
-	nulls  map[string]bool // the keys that are set to null, for the few that transformers tells from absent ones
+	nulls  map[string]bool // the keys that are set to null; for a few keys, transformers treats null and absent differently
 
 	assumed map[string]any // the defaults that were used for absent keys; an export writes them out
 }

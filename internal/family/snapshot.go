@@ -18,7 +18,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Snapshot returns the model with the weights in a file as a checkpoint, for inference. 16-bit and quantized weights stay so. It sets Dropped.
+// Snapshot returns a checkpoint of the model with the weights in a file, for inference. 16-bit and quantized weights
+// keep their type. It sets Dropped.
 func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
 	net, err := m.matchAll(weightsPath)
 	if err != nil {

@@ -41,7 +41,7 @@ const decoderEmbedding = "this is an embedding model built on a decoder, which i
 
 // rejectDecoderEmbedding reports a language model whose hidden states sentence-transformers pools, such as Qwen3-Embedding.
 func rejectDecoderEmbedding(d *directory) {
-	d.absent = nil // few language models have the file, so a cache that can't tell is no error
+	d.absent = nil // few language models have the file, so it may be missing from the cache
 	if bytes.Contains(d.read(modulesFile), []byte(".Pooling")) {
 		d.fail(fmt.Errorf("%s: %s", modulesFile, decoderEmbedding))
 	}

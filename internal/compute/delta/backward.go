@@ -2,8 +2,8 @@ package delta
 
 import "github.com/dlnode/dlnode/internal/compute/kernel"
 
-// Forward keeps nothing for Backward, which first computes S at the start of each chunk again. It then visits the chunks from the last to
-// the first, and passes the gradient of S from each to the one before.
+// Forward keeps nothing for Backward, which first computes S at the start of each chunk again. It then visits the
+// chunks from the last to the first, and passes the gradient of S from each chunk to the preceding chunk.
 
 // BackwardRoom returns the scratch memory of Backward for some timesteps.
 func (r Rule) BackwardRoom(steps int) int {
@@ -54,7 +54,7 @@ func (r Rule) Backward(s *kernel.Scratch, span Span, x, dx Operands, dy kernel.S
 	}
 }
 
-// unmasked returns the timestep that follows the first n unmasked ones.
+// unmasked returns the timestep that follows the first n unmasked timesteps.
 func (s Span) unmasked(n int) (t int) {
 	if s.Mask == nil {
 		return n

@@ -43,7 +43,7 @@ type Span struct {
 // FLOPs estimates the operations of Forward for one timestep.
 func (r Rule) FLOPs() int { return 6*r.KeyDim*r.ValueDim + 4*chunkSteps*(r.KeyDim+r.ValueDim) }
 
-// StateLen returns the length of a state. That of an empty sequence is all zeros.
+// StateLen returns the length of a state. The state of an empty sequence is all zeros.
 func (r Rule) StateLen() int { return r.KeyDim*r.ValueDim + chunkSteps*(r.KeyDim+r.ValueDim+1) + 2 }
 
 // ForwardRoom returns the scratch memory of Forward.
@@ -84,7 +84,7 @@ type chunk struct {
 	lastGamma  *float32
 	length     *float32
 
-	// The n new timesteps, which follow past others. Matrices have a row for each.
+	// The n new timesteps, which follow the chunk's past timesteps. The matrices have a row for each new timestep.
 	past, n          int
 	steps            [chunkSteps]int // their places in the span
 	gamma, beta      []float32
@@ -228,7 +228,7 @@ func (c *chunk) attend(x Operands) {
 	c.score(c.qk, c.q, 1)
 }
 
-// scaleRows sets each row of dst to that of x times its factor.
+// scaleRows sets each row of dst to the same row of x times its factor.
 func scaleRows(dst, x matrix, factors []float32) {
 	for i, f := range factors {
 		kernel.Scale(dst.row(i), x.row(i), f)

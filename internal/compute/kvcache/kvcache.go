@@ -5,8 +5,8 @@
 //	        │  page  │  page  │
 //	second  └────────┴────────┴─► page
 //
-// A shared page is copied before it is written. If the model has recurrent layers, each sequence also has their state. That holds only
-// for the whole sequence, so such sequences share nothing.
+// A shared page is copied before it is written. If the model has recurrent layers, each sequence also has their state.
+// That state is valid only for the whole sequence, so such sequences share nothing.
 //
 // Nothing here is safe for concurrent use, except for [Sequence.Pages] and [Sequence.State].
 package kvcache
@@ -70,7 +70,7 @@ func (s Sequence) Pages() [][]float32 { return s.pages }
 // pagesFor returns the number of pages that some timesteps need.
 func pagesFor(steps int) int { return (steps + kernel.PageSteps - 1) / kernel.PageSteps }
 
-// Fork returns a new sequence that begins with the first timesteps of s. These must be none unless the pool [Pool.Shares].
+// Fork returns a new sequence that begins with the first timesteps of s. steps must be 0 unless [Pool.Shares] is true.
 func (p *Pool) Fork(s Sequence, steps int) Sequence {
 	if steps > 0 && !p.Shares() {
 		panic("kvcache: a sequence with a recurrent state cannot be forked")

@@ -63,15 +63,16 @@ func (l *spinner) end(price time.Duration) {
 	l.credit, l.started, l.spent = l.credit-price, time.Time{}, 0
 }
 
-// sleep ends a search and waits for a channel. The income of that time is for the threads that were awake.
+// sleep ends a search and waits for a channel. The income during the wait goes only to the threads that are awake.
 func (l *spinner) sleep(wake <-chan struct{}) {
 	l.found()
 	<-wake
 	l.earned = l.income.total(clock.Now())
 }
 
-// income is the credit that each thread of a team receives: a small fraction of the CPU time of a thread that is awake. Those that sleep
-// use none, and don't count. One thread at a time asks the system, since that takes longer the more threads a process has.
+// income is the credit that each thread of a team receives: a small fraction of the CPU time of a thread that is awake.
+// Sleeping threads use no CPU time, and don't count. One thread at a time asks the system, since that takes longer the
+// more threads a process has.
 type income struct {
 	awake func() int
 

@@ -36,7 +36,8 @@ type Config struct {
 const (
 	// defaultMinCost is about 6 µs. Handing over a part, and moving its operands to another cache, takes 1 to 2 µs.
 	defaultMinCost = 1 << 18
-	// finerShares divides that cost once a loop is worth sharing. Further threads take their parts at the same time as the second one.
+	// finerShares divides that cost once a loop is worth sharing. Further threads take their parts at the same time as
+	// the second thread, so they add no delay.
 	finerShares = defaultMinCost / kernel.LeastPart
 	// largeLoop is the number of shares of defaultMinCost above which a loop lasts long enough for a sleeping thread to wake up.
 	largeLoop = 16
@@ -205,7 +206,7 @@ func (t *Team) sleep(h *thread, seen uint64) {
 	t.asleep.Add(1) // first, so that the count is never too low
 	h.asleep.Store(true)
 	if t.posted.Load() != seen && !t.wakeUp(h) {
-		t.missing.Add(1) // the post may have counted this thread as awake, and meant another one
+		t.missing.Add(1) // the post may have counted this thread as awake while it needed another thread
 	}
 	h.spinner.sleep(h.wake)
 	t.wakeMissing()
@@ -224,8 +225,9 @@ func (t *Team) post(threads int) {
 	t.wakeMissing()
 }
 
-// wakeMissing wakes a few of the threads that a post needs. These wake others in turn, so that the thread with the work does not make a
-// system call for each. Those with the lowest indices come first, and surplus threads stay asleep.
+// wakeMissing wakes a few of the threads that a post needs. These wake others in turn, so that the thread with the work
+// does not make a system call for each. The threads with the lowest indices come first, and surplus threads stay
+// asleep.
 func (t *Team) wakeMissing() {
 	const few = 2
 	for range few {

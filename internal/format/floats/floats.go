@@ -90,8 +90,9 @@ func (v Values) Type() Type {
 	return BF16
 }
 
-// Slice returns the elements from lo to hi, or to the end, without copying them. Quantized ones are cut between blocks, in the stored
-// order. Such a part of a matrix that is stored by columns can be read, hashed and copied to its own type, but not decoded.
+// Slice returns the elements from lo to hi, or to the end, without copying them. Quantized values are cut between
+// blocks, in the stored order. Such a part of a matrix that is stored by columns can be read, hashed and copied to its
+// own type, but not decoded.
 func (v Values) Slice(lo, hi int) Values {
 	hi = min(hi, v.Len())
 	switch t := v.Type(); {
@@ -105,7 +106,7 @@ func (v Values) Slice(lo, hi int) Values {
 	return v
 }
 
-// Copy sets dst to the elements from at on.
+// Copy fills dst with the elements that start at index at.
 func (v Values) Copy(dst []float32, at int) { kernel.Values(v).Copy(dst, at) }
 
 // CopyTo converts the elements to the type of dst, which has the same length. It reports whether that type represents all of them exactly.

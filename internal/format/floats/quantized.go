@@ -8,8 +8,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// byColumns separates the name of a format from the length of a column, as in Q4_K/2048. It is the type of a layer's kernel from a GGUF
-// file, which stores the transpose.
+// byColumns separates the name of a format from the length of a column, as in Q4_K/2048. Such a name is the type of a
+// layer's kernel from a GGUF file, which stores the transpose.
 const byColumns = "/"
 
 // Quantized returns the type of [kernel.Blocks] with the given Format and Rows.
@@ -30,7 +30,7 @@ func (t Type) blocks() kernel.Blocks {
 		if f.Name != name {
 			continue
 		}
-		rows, _ := strconv.Atoi(column) // what is no number fails the comparison
+		rows, _ := strconv.Atoi(column) // an invalid number fails the comparison below
 		if rows >= 0 && rows%f.Len == 0 && t == Quantized(f, rows) {
 			return kernel.Blocks{Format: f, Rows: rows}
 		}
@@ -65,7 +65,7 @@ func (v Values) decodedChunks(yield func([]byte) bool) {
 	}
 }
 
-// ReadOrShare returns n elements from r. If they equal known, it returns that, and allocates almost nothing.
+// ReadOrShare returns n elements from r. If they equal known, it returns known, and allocates almost nothing.
 func ReadOrShare(r io.Reader, t Type, n int, known Values) (Values, error) {
 	at, chunk := 0, Make(t, 0)
 	if known.Type() == t && known.Len() == n {

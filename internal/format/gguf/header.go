@@ -33,13 +33,14 @@ type Entry struct {
 // Size returns the bytes of the tensor.
 func (e Entry) Size() int64 { return e.size }
 
-// Part returns the bytes of the i-th of some equal parts of the tensor.
+// Part divides the tensor into equal parts, and returns the bytes of the i-th part.
 func (e Entry) Part(i, parts int) io.Reader {
 	size := e.size / int64(parts)
 	return io.NewSectionReader(e.file, e.offset+int64(i)*size, size)
 }
 
-// typeNames holds llama.cpp's names of the types of tensors, by their codes. Those that package floats knows can be read.
+// typeNames holds llama.cpp's names of the types of tensors, by their codes. Only the types that package floats knows
+// can be read.
 var typeNames = map[uint64]floats.Type{
 	0: "F32", 1: "F16", 2: "Q4_0", 3: "Q4_1", 6: "Q5_0", 7: "Q5_1", 8: "Q8_0", 9: "Q8_1", 10: "Q2_K", 11: "Q3_K", 12: "Q4_K", 13: "Q5_K",
 	14: "Q6_K", 15: "Q8_K", 16: "IQ2_XXS", 17: "IQ2_XS", 18: "IQ3_XXS", 19: "IQ1_S", 20: "IQ4_NL", 21: "IQ3_S", 22: "IQ2_S", 23: "IQ4_XS",
@@ -89,7 +90,8 @@ func parse(file io.ReaderAt, size int64) (Metadata, []Entry, error) {
 	return m, entries, locate(entries, file, p.at+(-p.at&int64(unit-1)), size)
 }
 
-// locate sorts the entries and makes their offsets absolute. It fails unless they lie apart from each other, between start and size.
+// locate sorts the entries and makes their offsets absolute. It fails if tensors overlap, or lie outside the range from
+// start to size.
 func locate(entries []Entry, file io.ReaderAt, start, size int64) error {
 	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.offset, b.offset) })
 	var end int64
@@ -112,7 +114,7 @@ func (p *parser) fail(format string, args ...any) {
 	}
 }
 
-// holds reports whether n items of some bytes each can follow.
+// holds reports whether the rest of the header has room for n items of the given size each.
 func (p *parser) holds(n uint64, each int64) bool {
 	if n > uint64((p.size-p.at)/each) {
 		p.fail("the file is truncated or corrupt: at byte %d of %d, its header asks for more than it holds (download or copy it again)", p.at, p.size)
@@ -129,14 +131,14 @@ func (p *parser) read(b []byte) {
 	}
 }
 
-// number reads an unsigned integer of some bytes.
+// number reads an unsigned integer of size bytes.
 func (p *parser) number(size int) uint64 {
 	var b [8]byte
 	p.read(b[:size])
 	return le.Uint64(b[:])
 }
 
-// count reads the number of the following items, each of which has at least some bytes.
+// count reads the number of the items that follow, each of which has at least the given size.
 func (p *parser) count(each int64) int {
 	if n := p.number(8); p.holds(n, each) {
 		return int(n)
@@ -162,12 +164,12 @@ func list[T any](p *parser, n int, item func() T) (all []T) {
 	return all
 }
 
-// integerSizes holds the bytes of the integer types by their codes; negative for those with a sign.
+// integerSizes maps the code of each integer type to its size in bytes, negated for signed types.
 var integerSizes = map[uint64]int{0: 1, 1: -1, 2: 2, 3: -2, uint32Code: 4, int32Code: -4, 10: 8, 11: -8}
 
 const float64Code = 12
 
-// value reads a value of the metadata. All integers become int, and those of an array int32.
+// value reads a value of the metadata. A single integer becomes int, and an array of integers becomes []int32.
 func (p *parser) value(code uint64) any {
 	switch size := integerSizes[code]; {
 	case size > 0:

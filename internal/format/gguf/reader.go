@@ -9,14 +9,15 @@ import (
 	"strconv"
 )
 
-// Reader is an open file, or all parts of a split one. Its tensors may be read concurrently.
+// Reader is an open GGUF file, or all parts of a split file. Its tensors may be read concurrently.
 type Reader struct {
 	Metadata Metadata // integers are int, and arrays may also be of bool
 	Tensors  []Entry
 	files    []*os.File
 }
 
-// IsFile reports whether a path is a regular file that begins like a GGUF file. Those in Ollama's store have no extension.
+// IsFile reports whether a path is a regular file that begins like a GGUF file. The files in Ollama's store have no
+// extension.
 func IsFile(path string) bool {
 	f, _, err := openRegular(path)
 	if err != nil {
@@ -42,7 +43,8 @@ func openRegular(path string) (_ *os.File, size int64, _ error) {
 // partName matches the names that llama-gguf-split gives to the parts of a file.
 var partName = regexp.MustCompile(`^(.*)-\d{5}-of-(\d{5})\.gguf$`)
 
-// Parts returns the paths of all parts of a split file, given that of any one. For another file, it returns its path.
+// Parts returns the paths of all parts of a split file, given the path of any part. For a file that is not split, it
+// returns only path.
 func Parts(path string) (all []string) {
 	m := partName.FindStringSubmatch(path)
 	if m == nil || m[2] == "00000" {
@@ -55,7 +57,7 @@ func Parts(path string) (all []string) {
 	return all
 }
 
-// Open reads the header of a file, and those of its other [Parts].
+// Open reads the header of a file, and the headers of its other [Parts].
 func Open(path string) (*Reader, error) {
 	r, parts := &Reader{}, Parts(path)
 	for i, part := range parts {
@@ -73,7 +75,7 @@ func Open(path string) (*Reader, error) {
 	return r, nil
 }
 
-// add opens the i-th of some parts. The first has the metadata.
+// add opens the i-th part of a split file. The first part has the metadata.
 func (r *Reader) add(path string, i, parts int) error {
 	f, size, err := openRegular(path)
 	if err != nil {
@@ -130,7 +132,7 @@ func (f *Fields) Reject(key, format string, args ...any) {
 	}
 }
 
-// Get returns the value of a key, or a fallback if it has none. A value of another type is an error.
+// Get returns the value of a key, or a fallback if the key is absent. A value of another type is an error.
 func Get[T any](f *Fields, key string, fallback T) T {
 	f.Read[f.Prefix+key] = true
 	v, ok := f.Metadata[f.Prefix+key].(T)

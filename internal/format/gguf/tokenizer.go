@@ -154,7 +154,8 @@ func describeBytes(f *Fields, file, model object) bool {
 	return s.whole
 }
 
-// describePieces describes the BPE of SentencePiece, which merges any two tokens that form a third, in the order of its score.
+// describePieces describes the BPE of SentencePiece, which merges any two tokens that form a third token, in the order
+// of that token's score.
 func (t *Tokenizer) describePieces(f *Fields, file, model object, ids map[string]int) {
 	scores := Need[[]float64](f, "scores")
 	if len(scores) < len(t.tokens) {
@@ -172,7 +173,7 @@ func (t *Tokenizer) describePieces(f *Fields, file, model object, ids map[string
 	}
 	file["normalizer"], file["decoder"] = object{"type": "Sequence", "normalizers": normalizers}, object{"type": "Sequence", "decoders": decoders}
 
-	const longest = 256 // bytes of a token that is merged; the time is quadratic in them
+	const longest = 256 // bytes of the longest token that is merged; the time is quadratic in the length
 	const splits = 16   // limits the mean number of merges that form a token, weighted by its length; real vocabularies have about 2
 	merges, room := [][2]string{}, 0
 	for _, token := range t.tokens {

@@ -1,5 +1,6 @@
-// Package pieces identifies tensors by the SHA-256 of their pieces. Unlike the hash of a file, these are computed on all cores, and verify
-// a part by itself. One pass over the frozen base of a run thus serves its fingerprint, its checkpoints, and the nodes that copy it.
+// Package pieces identifies tensors by the SHA-256 of their pieces. Unlike the hash of a file, these hashes are
+// computed on all cores, and each verifies its piece alone. One pass over the frozen base of a run thus serves its
+// fingerprint, its checkpoints, and the nodes that copy it.
 //
 // A piece is at most 2 MiB of one tensor, in 16 bits if that is exact for the whole tensor. The hashes depend only on the values, not on
 // how they are stored, except that a quantized tensor is hashed as its blocks.
@@ -45,8 +46,8 @@ func Cut(v floats.Values, dtype floats.Type) (all []floats.Values) {
 // Count returns the number of pieces of n elements.
 func Count(n int, dtype floats.Type) int { return (n + dtype.Len(Bytes) - 1) / dtype.Len(Bytes) }
 
-// Hash sets the DType and the Sums of all tensors from their Values. Narrow values are never modified, so if known has the same memory
-// under the same name, they are not read again.
+// Hash sets the DType and the Sums of all tensors from their Values. Narrow values are never modified, so a tensor that
+// has the same name and memory in known is not hashed again.
 func (x Index) Hash(known Index) {
 	todo := make(chan func(), 64)
 	var workers sync.WaitGroup

@@ -34,18 +34,18 @@ type Card struct {
 	Excluded
 }
 
-// Excluded counts what a comparison treats apart, so that both models face the same expected answers.
+// Excluded counts what a comparison leaves out or adjusts, so that both models face the same expected answers.
 type Excluded struct {
 	// Further records, which are left out for both models.
 	BaseTrained    int `json:"base_trained_records,omitempty"`
 	Unreadable     int `json:"unreadable_records,omitempty"` // only the base can read them
 	BaseUnreadable int `json:"base_unreadable_records,omitempty"`
 
-	Unequal int `json:"unequal_records,omitempty"` // those of Records that are not scored, because the models read other entities in them
+	Unequal int `json:"unequal_records,omitempty"` // records that are not scored, because the models read different entities in them
 
-	Untagged     int `json:"untagged_entities,omitempty"` // expected ones of types that only the base has tags for; they count as missed
+	Untagged     int `json:"untagged_entities,omitempty"` // expected entities of types that only the base has tags for; they count as missed
 	BaseUntagged int `json:"base_untagged_entities,omitempty"`
-	Unjudged     int `json:"unjudged_entities,omitempty"` // given ones of types that no record has; they are not scored
+	Unjudged     int `json:"unjudged_entities,omitempty"` // predicted entities of types that no record has; they are not scored
 	BaseUnjudged int `json:"base_unjudged_entities,omitempty"`
 }
 
@@ -56,19 +56,19 @@ type Score struct {
 	Records int      `json:"records"` // those to which the score applies
 	Tuned   Estimate `json:"model"`
 
-	Baseline *Baseline `json:"baseline,omitempty"` // nil if the score has none
+	Baseline *Baseline `json:"baseline,omitempty"` // nil if the score has no baseline
 
 	// The other fields are empty if the model is compared with nothing.
 	Base       *Estimate `json:"base,omitempty"`
 	Difference *Estimate `json:"difference,omitempty"` // Tuned minus Base
 	Verdict    Verdict   `json:"verdict,omitempty"`    // on Difference; empty if the models face different tasks
-	Conclusion Verdict   `json:"conclusion,omitempty"` // Verdict, or else Trivial or Incomparable; earlier releases stored none
+	Conclusion Verdict   `json:"conclusion,omitempty"` // Verdict, or else Trivial or Incomparable; empty in files of earlier releases
 }
 
 // A Baseline is the score of the trivial predictor.
 type Baseline struct {
 	Value   float64 `json:"value"`
-	Verdict Verdict `json:"verdict"` // on the model, compared with it
+	Verdict Verdict `json:"verdict"` // on the model, compared with the baseline
 }
 
 // An Estimate is a value with its 95 % confidence interval. All three numbers are finite.

@@ -40,7 +40,8 @@ func resolve(listen string, of func(name string) (addrs []netip.Addr, exists boo
 	return net.JoinHostPort(ip, port), nil
 }
 
-// addresses returns the addresses of an interface, or of all for "". It omits link-local IPv6 addresses, which need a zone.
+// addresses returns the addresses of an interface, or of all interfaces if name is "". It omits link-local IPv6
+// addresses, which need a zone.
 func addresses(name string) (addrs []netip.Addr, exists bool) {
 	list := net.InterfaceAddrs
 	if name != "" {

@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 )
 
-// isProduct reports whether a file is a part of the product, and not of what tests it.
+// isProduct reports whether a file is a part of the product, and not of its tests.
 func isProduct(s source) bool {
 	return !s.test && !slices.Contains([]string{"internal/testutil", "sim", "chaos", "e2e"}, layerOf(s.dir()))
 }
@@ -64,7 +64,7 @@ func isSelector(e ast.Expr, pkg, name string) bool {
 	return ok && x.Name == pkg && (name == "" || selector.Sel.Name == name)
 }
 
-// notInTheCommand lists the packages that cmd/dlnode reaches only through those that own a run.
+// notInTheCommand lists the packages that cmd/dlnode reaches only through the packages that own a run.
 var notInTheCommand = []string{"internal/sys/bridge", "internal/node/rendezvous", "internal/node/startup", "internal/engine/ledger"}
 
 func commandProblems(s source) (bad []string) {

@@ -64,7 +64,8 @@ func (v *valve) shut() error {
 	return errors.Join(err, unfilled, v.pipe.SetReadDeadline(time.Time{}))
 }
 
-// fill writes to a pipe until it is full. It opens a write end of its own, so that of the process stays blocking.
+// fill writes to a pipe until it is full. It opens a write end of its own, so the write end of the process stays
+// blocking.
 func fill(readEnd uintptr) error {
 	fd, err := syscall.Open(fmt.Sprintf("/proc/self/fd/%d", readEnd), syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
