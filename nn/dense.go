@@ -7,9 +7,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Dense is a fully connected layer that computes y = activation(x·W + b) over the last axis. If the input is a sequence, the layer
-// applies the same weights to each timestep. A layer named NAME has the tensor NAME/kernel [inputs, units]. If UseBias is true,
-// the layer also has the tensor NAME/bias [units].
+// Dense is a fully connected layer that computes y = activation(x·W + b) over the last axis. All timesteps of a
+// sequence share the weights. Its tensors are "kernel" [inputs, units] and, with UseBias, "bias" [units].
 type Dense struct {
 	Units             int    `yaml:"units" json:"units"`                           // number of output units
 	Activation        string `yaml:"activation" json:"activation"`                 // activation function, one of [Activations]
@@ -136,7 +135,7 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
-// ownGradients delivers dW and db.
+// ownGradients computes the gradients of the layer's own kernel and bias.
 func (a *affine) ownGradients(w *Workspace, rows int, dy []float32) {
 	inBands := w.ready.bands && a.band > 0
 	for r := range w.microbatches(a.mask, rows) {
