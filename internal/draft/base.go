@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/hub"
@@ -42,6 +43,20 @@ func openBase(ctx context.Context, name string, env dataset.Env) (*baseModel, er
 		}
 	}
 	return b, nil
+}
+
+// hashAhead hashes a GGUF file while the data is read, so that the cache has its digest when the job is expanded. wait returns when that
+// is done, and stop cancels it.
+func (b *baseModel) hashAhead(ctx context.Context) (wait, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var hashing sync.WaitGroup
+	if b.files.GGUF != "" {
+		hashing.Go(func() { _, _ = b.files.Digest(ctx) }) // expanding the job reports the error
+	}
+	return hashing.Wait, func() {
+		cancel()
+		hashing.Wait()
+	}
 }
 
 // name returns the model's name or directory, as a job has it.

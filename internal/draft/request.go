@@ -108,6 +108,8 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	if base.Length > 0 && base.maxLength > base.Length {
 		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}
 	}
+	hashed, stopHashing := base.hashAhead(ctx)
+	defer stopHashing()
 	guess, err := base.detect(ctx, path, r)
 	if err != nil {
 		return "", err
@@ -135,6 +137,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		}
 		r.addNotes(&d, "There are so few "+few+" that none are held out for validation; to measure the model, use dlnode eval --on with other data")
 	}
+	hashed()
 	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d, p.Method)
 }
 
