@@ -54,7 +54,8 @@ func (s *Store) keepIndexedBase(snap *Snapshot) (name string, err error) {
 			index = snap.indexBase(nil)
 			name = indexedName(index)
 		}
-		fill := func(dir string) (string, error) { return join(s.dir, name), s.create(dir, baseFile, frozen.WriteTo) }
+		write := func(f File) (int64, error) { return frozen.WriteTo(&syncingWriter{file: f}) }
+		fill := func(dir string) (string, error) { return join(s.dir, name), s.create(dir, baseFile, write) }
 		if err := s.publishBase(p, fill); err != nil {
 			return "", err
 		}
@@ -65,6 +66,23 @@ func (s *Store) keepIndexedBase(snap *Snapshot) (name string, err error) {
 	s.base.Store(new(s.stamp(name, 0)))
 	s.index.Store(&index)
 	return name, nil
+}
+
+// syncBytes limits the unsynced part of a base. A process can neither exit nor show progress during a sync, so each must be short.
+const syncBytes = 64 << 20
+
+// syncingWriter syncs a file after every syncBytes.
+type syncingWriter struct {
+	file     File
+	unsynced int
+}
+
+func (w *syncingWriter) Write(b []byte) (int, error) {
+	n, err := w.file.Write(b)
+	if w.unsynced += n; err == nil && w.unsynced >= syncBytes {
+		w.unsynced, err = 0, w.file.Sync()
+	}
+	return n, err
 }
 
 // ReuseHashes gives the store the BaseIndex of a snapshot. Tensors that share that snapshot's memory, because the Decoder knows them, are

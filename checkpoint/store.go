@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -273,15 +272,15 @@ func (s *Store) writeFiles(dir string, snap *Snapshot, ps []part) (Manifest, err
 }
 
 func (s *Store) writeFile(dir string, p part) (sum FileSum, err error) {
-	err = s.create(dir, p.name, func(w io.Writer) (_ int64, err error) {
-		sum, err = writePart(w, p)
+	err = s.create(dir, p.name, func(f File) (_ int64, err error) {
+		sum, err = writePart(f, p)
 		return sum.Size, err
 	})
 	return sum, err
 }
 
 // create writes a new file and syncs it.
-func (s *Store) create(dir, name string, writeTo func(io.Writer) (int64, error)) error {
+func (s *Store) create(dir, name string, writeTo func(File) (int64, error)) error {
 	f, err := s.fs.Create(join(dir, name))
 	if err != nil {
 		return err

@@ -28,7 +28,8 @@ func (s *Store) Complete(ctx context.Context, snap *Snapshot) (Manifest, error) 
 	}
 	whole := e.Manifest.withModel(sum)
 	if s.fs.RemoveAll(join(e.Path, wholeFile)) == nil { // a crash may have left a part of it
-		_ = s.create(e.Path, wholeFile, plain(whole.Encode()).WriteTo) // without the file, the next call hashes the model again
+		text := plain(whole.Encode())
+		_, _ = s.writeFile(e.Path, part{wholeFile, int64(len(text)), text}) // without the file, the next call hashes the model again
 	}
 	return whole, nil
 }

@@ -179,7 +179,7 @@ func (f *nodeFlags) train(ctx context.Context) (runner.Result, error) {
 	if err != nil {
 		return runner.Result{}, err
 	}
-	result, err := runner.Run(ctx, o, f.newReporter())
+	result, err := runUnlessStarting(ctx, f.newReporter(), func(r runner.Reporter) (runner.Result, error) { return runner.Run(ctx, o, r) })
 	return result, loadError(ctx, err)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -64,5 +65,25 @@ func TestAStopWaitsOnlyForTheHashOfASmallModel(t *testing.T) {
 		if o := f.run(t.Context(), c); o.StateSHA256 != want || o.ModelSHA256 != fmt.Sprintf("%x", checkpoint.ModelDigest(saved)) {
 			t.Errorf("%s, started again: %+v, want the state %s", name, o, want)
 		}
+	}
+}
+
+func TestAStopAbandonsAnInitialStateThatNoCheckpointNeeds(t *testing.T) {
+	t.Parallel()
+	task := taskWithBase(t)
+	a := must(newAgent(newCluster(t, task).config("a", "", 0), 0))(t)
+	defer a.report.close()
+	defer a.cancel()
+	a.saver = must(newSaver(a))(t)
+	a.saver.prepare = func() {
+		for !a.saver.abandoned.Load() { // stop sets it, and offers nothing to wait on
+			runtime.Gosched()
+		}
+		a.keepStart()
+	}
+	a.saver.start(1)
+	a.saver.stop()
+	if versions := must(a.saver.store.Versions(task.Trajectory))(t); len(versions) > 0 {
+		t.Errorf("the store has the versions %v", versions)
 	}
 }

@@ -27,7 +27,9 @@ type saver struct {
 	log     *slog.Logger
 	prepare func() // see checkpoint.WriterConfig
 
-	done   func(checkpoint.Result) // for the snapshot that is being written
+	abandoned *atomic.Bool // all further writes fail with errAbandoned
+
+	done   func(checkpoint.Result) // for the snapshot that is being written; nil before the first
 	newest string                  // path of the newest checkpoint that this process wrote; "" if there is none
 	saved  time.Time               // when it was complete
 }
@@ -37,7 +39,8 @@ func newSaver(a *agent) (*saver, error) {
 	if a.cfg.Sweeps != nil {
 		fsys = locklessFS{fsys, a.cfg.Sweeps}
 	}
-	fsys, disk := checkpoint.Watch(fsys)
+	abandoned := new(atomic.Bool)
+	fsys, disk := checkpoint.Watch(abandonableFS{fsys, abandoned})
 	store, err := checkpoint.Open(fsys, a.cfg.Checkpoints)
 	if err != nil {
 		return nil, err
@@ -45,7 +48,7 @@ func newSaver(a *agent) (*saver, error) {
 	if !a.task.LacksWeights() {
 		store.Decoder.Known = a.task.FrozenTensors()
 	}
-	return &saver{store: store, disk: disk, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, nil
+	return &saver{store: store, disk: disk, abandoned: abandoned, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, nil
 }
 
 // locklessFS applies Config.Sweeps. A wrong answer is harmless: a writer that loses its directory starts again.
@@ -56,6 +59,35 @@ type locklessFS struct {
 
 // Abandoned implements checkpoint.FS.
 func (f locklessFS) Abandoned(string) (bool, error) { return f.sweeps(), nil }
+
+var errAbandoned = errors.New("the node has stopped")
+
+// abandonableFS implements saver.abandoned.
+type abandonableFS struct {
+	checkpoint.FS
+	abandoned *atomic.Bool
+}
+
+// Create implements checkpoint.FS.
+func (f abandonableFS) Create(path string) (checkpoint.File, error) {
+	file, err := f.FS.Create(path)
+	if err != nil {
+		return nil, err
+	}
+	return abandonableFile{file, f.abandoned}, nil
+}
+
+type abandonableFile struct {
+	checkpoint.File
+	abandoned *atomic.Bool
+}
+
+func (f abandonableFile) Write(b []byte) (int, error) {
+	if f.abandoned.Load() {
+		return 0, errAbandoned
+	}
+	return f.File.Write(b)
+}
 
 // restore downloads newer checkpoints of the run, or of a run that it continues, from Config.Mirror.
 func (a *agent) restore(ctx context.Context) error {
@@ -102,16 +134,19 @@ func (s *saver) written(r checkpoint.Result) {
 	})
 }
 
-// stop waits for the writer as long as the disk makes any progress within replica.HangLimit.
+// stop waits for the writer as long as the disk makes any progress within replica.HangLimit. It does not wait for a large initial state
+// that no checkpoint needs yet.
 func (s *saver) stop() {
+	s.abandoned.Store(s.done == nil && s.newest == "")
+	var err error
 	for before := s.disk.Load() + 1; before != s.disk.Load(); {
 		before = s.disk.Load()
 		ctx, cancel := context.WithTimeout(context.Background(), replica.HangLimit)
-		err := s.writer.Close(ctx)
+		err = s.writer.Close(ctx)
 		cancel()
 		if err == nil {
 			return
 		}
-		s.log.Error("the last checkpoint may be missing", "error", err)
 	}
+	s.log.Error("the last checkpoint may be missing", "error", err)
 }
