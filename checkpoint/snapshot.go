@@ -36,10 +36,10 @@ type Snapshot struct {
 	Frozen     map[string]bool
 	SharedBase bool
 
-	// BaseIndex has the hashes of the frozen tensors, or is empty until they are needed. Unless it is nil, a shared base is named after
-	// them, and a [Writer] stores the snapshot without the SHA-256 of its model (see [Store.Complete]). If the snapshot is Intermediate, a
-	// Writer does not even compare the stored base with the frozen tensors. Set BaseIndex to nil if you modify those. Neither field affects
-	// a digest.
+	// BaseIndex has the hashes of the frozen tensors, or is empty until they are needed. Unless it is nil, a shared
+	// base is named after them, and a [Writer] stores the snapshot without the SHA-256 of its model (see
+	// [Store.Complete]). If the snapshot is Intermediate, a Writer does not even compare the stored base with the
+	// frozen tensors. Set BaseIndex to nil if you modify the frozen tensors. Neither field affects a digest.
 	BaseIndex    pieces.Index
 	Intermediate bool
 }

@@ -23,7 +23,7 @@ func (m *Main) evaluation() evaluate.Request {
 	}}
 }
 
-// showPass shows the progress of a pass over the records once that turns out to take a while.
+// showPass shows the progress of a pass over the records, once the pass turns out to be slow.
 func (m *Main) showPass(p evaluate.Progress) {
 	quiet := 5 * time.Second
 	if m.stderr.interactive() {

@@ -28,7 +28,7 @@ type outcome struct {
 	resume string        // shell command that resumes the run
 
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
-	solo       bool              // of dlnode train or join
+	solo       bool              // the command is dlnode train or join
 	scored     bool              // the scores follow, with the example answers
 }
 

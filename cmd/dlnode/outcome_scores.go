@@ -15,8 +15,8 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 )
 
-// printFinalScores prints the scores of a finished run that has held-out records. The training has succeeded, so no failure is more than a
-// warning.
+// printFinalScores prints the scores of a finished run that has held-out records. Training has succeeded, so a failure
+// here is only a warning.
 func (f *nodeFlags) printFinalScores(ctx context.Context, result runner.Result) {
 	if !result.HasScores() {
 		return
@@ -48,7 +48,7 @@ func (f *nodeFlags) printFinalScores(ctx context.Context, result runner.Result) 
 	printStoredCard(out, card)
 }
 
-// printStoredCard prints the scores that end a run.
+// printStoredCard prints the final scores of a run.
 func printStoredCard(out *printer, card *scorecard.Card) {
 	if card.Base != "" {
 		printCard(out, card, "tuned")
@@ -57,7 +57,7 @@ func printStoredCard(out *printer, card *scorecard.Card) {
 	}
 }
 
-// scoreCommand returns the command that computes the scores which err has prevented.
+// scoreCommand returns the command with which the user can compute the scores after scoring has failed with err.
 func scoreCommand(saved *run.Saved, err error) string {
 	records := recipe.SampledRecords
 	if e, ok := errors.AsType[*evaluate.ScoreError](err); ok {

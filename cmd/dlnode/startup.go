@@ -32,7 +32,7 @@ func runUnlessStarting(ctx context.Context, r runner.Reporter, run func(runner.R
 	case <-ended:
 	case <-time.After(startupGrace):
 		if !watched.started.Load() {
-			_ = r.Close() // the stop is what the user needs to hear about
+			_ = r.Close() // the user needs to see the stop, not this error
 			return runner.Result{}, errInterrupted
 		}
 		<-ended

@@ -34,7 +34,7 @@ type Request struct {
 	Worst     int     // the number of wrong answers to list
 	Answers   bool    // list all scored records
 	Plots     bool    // collect what the plots of a classifier show
-	Threshold float64 // of the positive class or of a label; 0 is the default
+	Threshold float64 // probability above which the positive class or a label is predicted; 0 is the default
 
 	Team Team // shares the generation of answers; may be nil
 
@@ -46,7 +46,7 @@ type Request struct {
 	examples bool // add the example answers to the card
 }
 
-// Scoring says whether records are scored, which takes a pass over them.
+// Scoring says when records are scored, which takes another pass over the data.
 type Scoring int
 
 // The values of Request.Scores.
@@ -66,8 +66,8 @@ type Result struct {
 	On         string         `json:"on,omitempty"` // Data.Path
 	Samples    int            `json:"samples"`
 	LeftOut    int            `json:"left_out,omitempty"`         // further samples of the split, on which the model was trained
-	Trained    int            `json:"trained_samples,omitempty"`  // those of Samples on which it was trained, for other data
-	Related    int            `json:"related_samples,omitempty"`  // others of Samples that have the input of a trained record in some form
+	Trained    int            `json:"trained_samples,omitempty"`  // for other data: how many of Samples the model was trained on
+	Related    int            `json:"related_samples,omitempty"`  // how many other samples have the input of a training record in another form
 	Values     []report.Value `json:"values"`                     // the loss, and then the metrics
 	Confusion  [][]uint64     `json:"confusion_matrix,omitempty"` // [true class][predicted class]
 	Worst      []Mistake      `json:"worst,omitempty"`
@@ -75,7 +75,7 @@ type Result struct {
 	ClassNames []string       `json:"class_names,omitempty"`
 	PerClass   []ClassMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
 
-	RestoredEpoch int             `json:"restored_epoch,omitempty"` // that of the weights, if it is not the last one
+	RestoredEpoch int             `json:"restored_epoch,omitempty"` // the epoch of the weights, if it is not the last
 	Positives     []task.Positive `json:"positive_classes,omitempty"`
 	Threshold     float64         `json:"threshold,omitempty"`
 	PerTarget     []TargetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
@@ -97,19 +97,19 @@ type Result struct {
 
 // A ScoreError reports that the records could not be scored. [Run] returns it with a result that has no scores.
 type ScoreError struct {
-	Records int // that were to be scored; 0 if that is not known
+	Records int // the number of records that were to be scored; 0 if unknown
 	Err     error
 }
 
 func (e *ScoreError) Error() string { return e.Err.Error() }
 func (e *ScoreError) Unwrap() error { return e.Err }
 
-// evaluation is a call of Run.
+// evaluation holds the state of one call of Run.
 type evaluation struct {
 	Request
 	set       *set
 	reference *reference // nil without Against
-	mistakes  *mistakes  // nil unless those of a classifier are wanted
+	mistakes  *mistakes  // nil unless a classifier's mistakes are requested
 	meter     *meter
 	result    Result
 }

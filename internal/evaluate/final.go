@@ -20,8 +20,8 @@ func Stored(saved *run.Saved, modelSHA256 string) (*scorecard.Card, error) {
 	return card, nil
 }
 
-// Final scores the model of a finished run on its held-out records, as far as that is affordable. It compares the model with its base and
-// with a trivial predictor. req has only the Loader, the Team and the functions.
+// Final scores the model of a finished run on its held-out records, as far as that is affordable. It compares the model
+// with its base and with a trivial predictor. Only the Loader, the Team and the functions of req are used.
 func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Request) (_ *scorecard.Card, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

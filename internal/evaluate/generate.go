@@ -12,7 +12,7 @@ import (
 // Generated describes the generation of the answers.
 type Generated struct {
 	Answers int
-	Copied  int // of these, from other machines
+	Copied  int // how many of these answers came from other machines
 	Took    time.Duration
 }
 
@@ -44,7 +44,7 @@ func (e *evaluation) generate(ctx context.Context, models []model) (_ []scorecar
 	return answered(examples, split, models), nil
 }
 
-// ask adds the prompts of the model's samples, and those of some examples, to its generator.
+// ask adds the prompts of the model's samples and of the examples to the model's generator.
 func (m model) ask(ctx context.Context, examples []recipe.Example) error {
 	for i, o := range m.task.Outputs() {
 		m.output, m.labelAt = o, m.task.Objectives()[i].At
@@ -62,7 +62,7 @@ func (m model) ask(ctx context.Context, examples []recipe.Example) error {
 	return nil
 }
 
-// answered returns the examples with the replies of a model, and of its base if that is the second one.
+// answered returns the examples with the replies of a model, and of its base if the base is the second model.
 func answered(examples []recipe.Example, split string, models []model) (all []scorecard.Example) {
 	for _, x := range examples {
 		example := scorecard.Example{Split: split, Sample: x.Sample, Prompt: x.Question, Expected: x.Expected, Tuned: models[0].reply(x.Request)}

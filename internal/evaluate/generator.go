@@ -20,7 +20,8 @@ import (
 type Team interface {
 	// Place returns the rank of this machine, and the number of machines. If the machines disagree, they only repeat work.
 	Place() (rank, size int)
-	// Exchange offers further answers to the other machines, and returns those that have arrived since the last call. It doesn't block.
+	// Exchange offers further answers to the other machines, and returns the answers that have arrived since the last
+	// call. It doesn't block.
 	Exchange(own []scorecard.Answer) []scorecard.Answer
 }
 
@@ -50,7 +51,8 @@ type prompt struct {
 	tokens string
 }
 
-// A question is a prompt for one model. Its limit is the highest that was requested, since a greedy answer begins with any shorter one.
+// A question is a prompt for one model. Its limit is the highest that was requested, since a greedy answer begins with
+// the answer for any lower limit.
 type question struct {
 	recipe.Request
 	model  int    // index in generator.models

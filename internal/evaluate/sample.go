@@ -8,8 +8,8 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// sample returns the first samples of at most n records, in the order of their files. They are chosen by their keys, so every
-// model gets the same ones, and a larger sample includes a smaller one.
+// sample chooses at most n records, and returns the first sample of each, in file order. Records are chosen by their
+// keys, so every model gets the same records, and a larger n includes the records of a smaller n.
 func (s *set) sample(ctx context.Context, n int) ([]int, error) {
 	all := s.records()
 	if n < len(all) {

@@ -11,7 +11,7 @@ import (
 // Generating a token reads all weights, so there are few examples, and their answers are cut short.
 const (
 	examples      = 3
-	drawnChats    = 12 // of which those with the shortest prompts are chosen
+	drawnChats    = 12 // the chats with the shortest prompts among these are chosen
 	exampleTokens = 48
 )
 

@@ -34,14 +34,15 @@ func answerValues(expected, given string, ended bool) []float64 {
 		if want.tools != nil {
 			rightTool = binaryValue(parses && want.sameTools(got))
 		}
-		if same && len(want.tools) > 1 { // ROUGE-L would count their order
+		if same && len(want.tools) > 1 { // ROUGE-L would penalize another order of the calls
 			given = expected
 		}
 	}
 	return []float64{binaryValue(same && ended), rougeL(expected, given), valid, rightTool, binaryValue(ended)}
 }
 
-// trivialValues is answerValues for the baseline. A constant answer is always well-formed, so that is no reason to doubt a model.
+// trivialValues is like answerValues, for the baseline's constant answer. A constant answer is always well-formed, so a
+// model need not beat it in that respect.
 func trivialValues(expected, constant string) []float64 {
 	values := answerValues(afterReasoning(expected), constant, true)
 	for k, m := range answerMeasures {
@@ -101,7 +102,7 @@ func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 		return nil, err
 	}
 	var requests []Request
-	var asked []int // the result of each request
+	var asked []int // the index of each request's result
 	err = s.Samples(ctx, func(x, label []float32) {
 		result, request := ask(text, chatdata.Turns(x, label), len(x))
 		if !result.Truncated {
@@ -137,7 +138,8 @@ func Requests(ctx context.Context, o Output, s Model) (requests []Request, err e
 	return requests, err
 }
 
-// ask returns the unanswered result of a chat, whose sample has room for length tokens, and the request for its answer.
+// ask returns the result of a chat without its answer, and the request that generates the answer. length is the
+// capacity of the chat's sample in tokens.
 func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult, Request) {
 	m := RecordResult{Values: slices.Repeat([]float64{math.NaN()}, len(answerMeasures)), Truncated: true}
 	if len(turns) == 0 {

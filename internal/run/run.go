@@ -76,7 +76,7 @@ func (r *Run) SameRun(other *Run) bool {
 	return r.Checkpoints != nil && other.Checkpoints != nil && r.Snapshot.Trajectory == other.Snapshot.Trajectory
 }
 
-// Unfinished returns a warning if the model is not the final one of its run, and otherwise "".
+// Unfinished returns a warning if the model is not the final model of its run, and otherwise "".
 func (r *Run) Unfinished() string {
 	var state step.Meta
 	if r.Checkpoints == nil || json.Unmarshal(r.Snapshot.Meta, &state) != nil {
@@ -89,7 +89,7 @@ func (r *Run) Unfinished() string {
 	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
 }
 
-// OpenRun opens the checkpoint at a path, or the newest intact one below it.
+// OpenRun opens the checkpoint at a path, or the newest intact checkpoint below that path.
 func (l Loader) OpenRun(path string) (*Run, error) { return l.openRun(path, nil) }
 
 func (l Loader) openRun(path string, known []checkpoint.Tensor) (*Run, error) {
@@ -116,8 +116,8 @@ func (l Loader) OpenModel(ctx context.Context, path string) (*Run, error) {
 	return l.openModel(ctx, path, nil, false)
 }
 
-// OpenToEvaluate is like OpenModel, but opens a text encoder without a head as an embedding model, and drops the optimizer state. The
-// tensors of a checkpoint that equal known ones take no memory.
+// OpenToEvaluate is like OpenModel, but opens a text encoder without a head as an embedding model, and drops the
+// optimizer state. A tensor of the checkpoint that equals a tensor in known shares its memory.
 func (l Loader) OpenToEvaluate(ctx context.Context, path string, known []checkpoint.Tensor) (*Run, error) {
 	r, err := l.openModel(ctx, path, known, true)
 	if err == nil && r.Snapshot.State != nil {

@@ -60,7 +60,8 @@ func (s *Saved) path(version uint64) string {
 	return filepath.Join(s.Checkpoints, checkpoint.Name(s.Fingerprint, version))
 }
 
-// OpenSaved returns the final model of a run, and its base if it has one. It reads weights only if other machines have trained the model.
+// OpenSaved returns the final model of a run, and its base if it has a base. It reads weights only if other machines
+// have trained the model.
 func (l Loader) OpenSaved(ctx context.Context, s *Saved) (model, base *Run, err error) {
 	dir := filepath.Dir(s.InitialState())
 	switch {

@@ -14,7 +14,8 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// answerTimeout is the time after which the answers of a model are cut short. Those of two models fit in modelTimeout.
+// answerTimeout is the time after which the answers of a model are cut short. The answers of two models fit in
+// modelTimeout.
 const answerTimeout = 25 * time.Second
 
 // isChats reports whether the samples of a task are chats.
@@ -33,7 +34,7 @@ func chatPreview(sample int, question, expected string) observe.Prediction {
 	return observe.Prediction{Sample: strconv.Itoa(sample), Text: short(question, maxLetters), Label: short(expected, maxLetters)}
 }
 
-// replyText returns the text that is shown for a reply. One that was cut short ends with an ellipsis.
+// replyText returns the text that is shown for a reply. A reply that was cut short ends with an ellipsis.
 func replyText(r scorecard.Reply) *string {
 	if r.Cut {
 		r.Text += " …"
@@ -61,8 +62,8 @@ func (p *panel) answers(ctx context.Context, m *inference.Predictor) (*observe.P
 	return all, nil
 }
 
-// WithScored returns the results with the example answers of a run's final scores, if these have any. saved is the epoch of the final
-// model, and epochs is the last one.
+// WithScored returns the results with the example answers of a run's final scores, if the scores have any. saved is the
+// epoch of the final model, and epochs is the last epoch.
 func (r Results) WithScored(card *scorecard.Card, saved, epochs int) Results {
 	if len(card.Examples) == 0 {
 		return r

@@ -60,8 +60,9 @@ func New(dir string, log *slog.Logger) *Recorder {
 	return r
 }
 
-// LimitAnswers makes the Recorder generate the answers of a chat model only when wanted reports true, since that slows down training. The
-// answers before training have epoch 0; they are also generated with the first ones of a later epoch. Call it before Begin and Watch.
+// LimitAnswers makes the Recorder generate the answers of a chat model only when wanted reports true, since that slows
+// down training. The answers before training have epoch 0; they are also generated together with the first answers of a
+// later epoch. Call it before Begin and Watch.
 func (r *Recorder) LimitAnswers(wanted func(epoch int, last bool) bool) { r.wanted = wanted }
 
 // Begin returns a function for train.Observer.Task. For chats, it records the answers before training in the background, unless an
@@ -71,7 +72,7 @@ func (r *Recorder) Begin(ctx context.Context) func(*train.Task) {
 		if !isChats(t) {
 			return
 		}
-		r.stop() // that of an earlier task
+		r.stop() // stops the recording of an earlier task
 		r.before.Wait()
 		r.turn.Lock()
 		defer r.turn.Unlock()

@@ -50,7 +50,7 @@ type Request struct {
 	Prompt    []int32
 	MaxTokens int // 0: that of the Sampling
 
-	// Report receives the completion after each of its tokens. It must not modify them. It is optional.
+	// Report receives the completion after each of its tokens. It must not modify the tokens. It is optional.
 	Report func(c Completion, finished bool)
 }
 

@@ -28,7 +28,7 @@ type limits struct {
 	cacheBytes int64 // above which sequences are evicted; a single one may need more
 }
 
-// defaultLimits are those with unlimited memory.
+// defaultLimits are the limits if memory is unlimited.
 var defaultLimits = limits{rows: 240, sequences: 96, cacheBytes: math.MaxInt64}
 
 // minRows is the size to which a lack of memory shrinks a forward pass. Fewer rows would hardly pay for reading the weights.
@@ -100,7 +100,8 @@ func (s *scheduler) checkSequence(tokens int, bytes int64) error {
 	return err
 }
 
-// fitPredictions returns on how many threads Predict computes, and how many samples each takes at a time. It reduces these samples first.
+// fitPredictions returns on how many threads Predict computes, and how many samples each takes at a time. If memory is
+// short, it reduces the samples before the threads.
 func (p *Predictor) fitPredictions(threads, micro int, spare func(wanted int64) int64) (_, _ int) {
 	const negligible = 64 << 20 // bytes, which take longer to look up than to compute
 	wanted := int64(threads*micro) * p.sampleBytes
@@ -128,8 +129,8 @@ func BesideTraining(t *task.Task, params []float32) *Predictor {
 	return p
 }
 
-// WorkingBytes estimates the memory beside the weights: that which generating one sequence of some tokens needs if the model can, and
-// otherwise that of Predict on some threads.
+// WorkingBytes estimates the memory that inference needs besides the weights: for generating one sequence of the given
+// tokens if the model can generate, and otherwise for Predict on the given threads.
 func (p *Predictor) WorkingBytes(threads, tokens int) int64 {
 	if p.text != nil {
 		s := &scheduler{Predictor: p, limits: defaultLimits}

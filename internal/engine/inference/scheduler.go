@@ -155,7 +155,8 @@ func (s *scheduler) admit() bool {
 	return true
 }
 
-// makeRoom evicts sequences until active sequence i can grow by some tokens, and reports whether it is still active. The oldest always is.
+// makeRoom evicts sequences until active sequence i can grow by some tokens, and reports whether it is still active.
+// The oldest sequence is never evicted.
 func (s *scheduler) makeRoom(i, tokens int) bool {
 	for len(s.active) > max(i, 1) && s.cacheWith(tokens-1+kernel.PageSteps) > s.cacheBytes {
 		s.evict()

@@ -121,7 +121,8 @@ func (t *Task) allotEvaluation(threads int, spare func(wanted int64) int64) (a a
 	return a, needed
 }
 
-// usefulWorkers returns how many of some threads get units of an update. If the task can fuse, each gets at least two.
+// usefulWorkers returns how many of the threads get units of work in an update. If the task can fuse, each gets at
+// least two units.
 func (t *Task) usefulWorkers(threads int) int {
 	units := UpdateUnits(t, 0)
 	if t.fusion().microbatches > 0 {

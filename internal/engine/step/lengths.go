@@ -20,10 +20,10 @@ const (
 // plannedLength returns the length of the microbatches whose activations a workspace can keep, as in nn.Model.BatchLength.
 func (t *Task) plannedLength() int { return cmp.Or(t.surveyed.longest, t.longest()) }
 
-// survey holds the lengths of the first microbatches of a run. The zero value knows none.
+// survey holds the lengths of the first microbatches of a run. The zero value means unknown.
 type survey struct{ mean, longest int }
 
-// microbatchTokens returns the tokens of a usual microbatch, and those of a long one.
+// microbatchTokens returns the tokens of a usual microbatch, and of a long microbatch.
 func (t *Task) microbatchTokens() (usual, long int) {
 	length := min(t.plannedLength(), t.Trained.InputLen())
 	return t.Plan.Micro * cmp.Or(t.surveyed.mean, length), t.Plan.Micro * length
@@ -39,7 +39,7 @@ func (t *Task) planLength() {
 	}
 }
 
-// surveyLengths reads the first microbatches. It returns the zero value if one can't be read.
+// surveyLengths reads the first microbatches. It returns the zero value if a microbatch can't be read.
 func (t *Task) surveyLengths() survey {
 	var memory costMemory
 	var count, sum, longest int

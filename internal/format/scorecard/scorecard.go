@@ -52,7 +52,8 @@ type Reply struct {
 	Cut  bool   `json:"cut,omitempty"` // it has reached its limit of tokens
 }
 
-// An Answer is a generated answer as the machines of a run exchange it. Greedy decoding is deterministic, so all compute the same one.
+// An Answer is a generated answer as the machines of a run exchange it. Greedy decoding is deterministic, so all
+// machines compute the same answer.
 type Answer struct {
 	Key    string  `json:"key"` // identifies the model, the prompt and the limit of tokens
 	Tokens []int32 `json:"tokens"`

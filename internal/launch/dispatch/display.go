@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// display shows the reports of all machines as those of one run.
+// display merges the reports of all machines into the output of one run.
 type display struct {
 	out    runner.Reporter
 	log    *slog.Logger
@@ -25,7 +25,7 @@ type display struct {
 	scored time.Time       // when showScoring last wrote a line
 
 	mu        sync.Mutex
-	training  bool                     // a node reports its steps, which then take the place of transfers
+	training  bool                     // a node has reported steps, so transfers are no longer shown
 	transfers map[string]host.Transfer // by machine
 }
 
@@ -33,10 +33,12 @@ func newDisplay(r runner.Reporter) *display {
 	return &display{out: r, log: r.Log(), merged: fleet.NewOutput(), said: map[string]bool{}, transfers: map[string]host.Transfer{}}
 }
 
-// ownEvents are about the machine of a node. The client says for itself which machines the run needs.
+// ownEvents concern only the machine of the reporting node, and are not shown. The client itself reports which machines
+// the run needs.
 var ownEvents = []report.EventKind{report.EventSafe, report.EventNeeded, report.EventStopped, report.EventFinished}
 
-// show shows a report. Of the lines from the past, it shows only the epochs. first says that it is the first of its connection.
+// show displays a report. If past is true, its lines predate this command, and only epochs are shown. first is true for
+// the first report of a connection.
 func (d *display) show(m *machine, r host.Report, past, first bool) {
 	now := time.Now()
 	if first {
@@ -47,7 +49,7 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 	}
 	for text := range bytes.Lines(r.Lines) {
 		var l report.Line
-		if err := json.Unmarshal(text, &l); err != nil { // a power failure has cut it off
+		if err := json.Unmarshal(text, &l); err != nil { // a power failure has truncated the line
 			continue
 		}
 		switch e := l.Event; {
@@ -74,13 +76,13 @@ func (d *display) showScoring(text string) {
 	}
 }
 
-// forget follows the end of a machine's connection.
+// forget updates the display after a machine's connection has ended.
 func (d *display) forget(m *machine) {
 	d.merged.Silent(m.Node)
 	d.showTransfer(m.Name, host.Transfer{})
 }
 
-// flush writes what is due.
+// flush writes the pending output.
 func (d *display) flush() {
 	d.merged.Tick(time.Now())
 	for _, s := range d.merged.Take() {
@@ -99,7 +101,8 @@ func (d *display) setTraining(is bool) {
 	d.training = is
 }
 
-// showTransfer shows the copies between this machine and others, given that of one. It may be called from any goroutine.
+// showTransfer records the progress of one machine's transfer, and shows the total of all transfers. It may be called
+// from any goroutine.
 func (d *display) showTransfer(machine string, t host.Transfer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

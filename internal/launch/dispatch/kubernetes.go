@@ -30,7 +30,7 @@ type Kubernetes struct {
 
 // Pods locates the pods of a run. It implements platform with kubectl.
 type Pods struct {
-	Context   string      `json:"Context"`   // current when the run started; "" if there was no configuration
+	Context   string      `json:"Context"`   // kubectl's context when the run started; "" without a configuration
 	Namespace string      `json:"Namespace"` // likewise
 	Name      string      `json:"Name"`      // of the StatefulSet and the other objects
 	Created   *Kubernetes `json:"Created"`   // the options with which dlnode created the objects; nil if the user applied the manifests

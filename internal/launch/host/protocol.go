@@ -5,8 +5,9 @@
 //	                    ▲                       │
 //	                    └── state.json, lines.jsonl
 //
-// [Serve] lives as long as the client's connection. [Keep] outlives it, and so does the run. Every node is a joined one: it has only an
-// invitation, and copies the rest from other nodes. The client seeds the first one, by giving it the files of a node that has done so.
+// [Serve] lives as long as the client's connection. [Keep] outlives it, and so does the run. Every node is a joined
+// node: it has only an invitation, and copies the rest from other nodes. The client *seeds* the first machine: it sends
+// the files that a node would have after such a copy.
 package host
 
 import (
@@ -19,10 +20,12 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Greeting begins the first line that Serve writes. The rest is its [Hello] as JSON. What precedes it is the output of a login shell.
+// Greeting begins the first line that Serve writes. The rest of the line is a [Hello] as JSON. Earlier lines are output
+// of the login shell.
 const Greeting = "dlnode-host "
 
-// Protocol must be the same on both ends. It has the version of what this file defines, and that of the numerics.
+// Protocol must be the same on both ends. It combines the version of the messages in this file with the numerics
+// version.
 var Protocol = fmt.Sprint("1.", train.Numerics)
 
 // Silence is the time after which a connection counts as lost.
@@ -44,7 +47,7 @@ const (
 
 // Orders say what a machine has to do. Later releases must read orders.json, so the JSON names are fixed.
 type Orders struct {
-	ID         string           `json:"ID"`      // of the run on these machines
+	ID         string           `json:"ID"`      // identifies the run on its machines
 	Attempt    string           `json:"Attempt"` // differs for each command, so that a failed node is tried again
 	Node       string           `json:"Node"`
 	Secret     string           `json:"Secret"`
@@ -65,10 +68,10 @@ type Settings struct {
 	WaitForState time.Duration `json:"WaitForState"`
 }
 
-// A Phase says how far a node has got.
+// A Phase is the stage that a node has reached.
 type Phase string
 
-// The phases. A machine without a node has the empty one.
+// The phases. A machine without a node has the empty phase.
 const (
 	Running  Phase = "running"
 	Scoring  Phase = "scoring" // its final checkpoint is written
@@ -83,23 +86,23 @@ func (p Phase) Ended() bool { return p == Finished || p == Stopped || p == Faile
 // State is what Keep knows of its node. Later releases must read state.json, so the JSON names are fixed.
 type State struct {
 	Phase    Phase            `json:"Phase"`
-	Attempt  string           `json:"Attempt"`          // of the Orders with which it has started
-	Found    bool             `json:"Found"`            // it has reached a node that has the run
+	Attempt  string           `json:"Attempt"`          // Orders.Attempt when the node started
+	Found    bool             `json:"Found"`            // the node has reached another node that has the run
 	Ready    *report.Ready    `json:"Ready"`            // nil until it has the data and the weights
 	Holds    bool             `json:"Holds"`            // it could continue the run alone
-	Progress *report.Progress `json:"Progress"`         // the last one
+	Progress *report.Progress `json:"Progress"`         // the latest progress report
 	Scored   string           `json:"Scored,omitempty"` // the progress of the final scores, once they take a while
 	Result   *report.Result   `json:"Result"`
 	Error    string           `json:"Error"`
-	Fatal    bool             `json:"Fatal"`  // the error is that of the run, not of the machine
-	Memory   view.Memory      `json:"Memory"` // for the next process
+	Fatal    bool             `json:"Fatal"`  // the whole run has failed, not only this machine
+	Memory   view.Memory      `json:"Memory"` // passed to the node's next process
 }
 
 // Poll is the request for a Report.
 type Poll struct {
 	ID     string  // as in Orders
 	Orders *Orders // nil if they are unchanged
-	Offset int64   // of the first of the Lines that is wanted
+	Offset int64   // byte offset in lines.jsonl from which Report.Lines are wanted
 }
 
 // Report describes a machine.
@@ -107,22 +110,23 @@ type Report struct {
 	State
 	Seeded   bool     // it has the data and the initial state from the client
 	Newest   uint64   // state version of its newest checkpoint
-	Addrs    []string // at which other nodes may reach its gossip
-	Transfer Transfer // from the client
+	Addrs    []string // addresses at which other nodes may reach its gossip
+	Transfer Transfer // progress of the copy from the client
 	Lines    []byte   // events and ends of epochs: a report.Line on each line
 }
 
 // Seed is the request to copy a run from the client.
 type Seed struct {
-	Orders  *Orders // that hold the node
-	Version uint64  // of the checkpoint to resume from; 0 is none
+	Orders  *Orders // with Hold set, so that no node runs during the copy
+	Version uint64  // state version of the checkpoint to resume from; 0 if there is none
 }
 
-// Transfer is the progress of a copy. What is empty if there is none, and Total is 0 if it is unknown.
+// Transfer is the progress of a copy. The field What is empty if nothing is being copied, and Total is 0 if the size is
+// unknown.
 type Transfer struct {
 	What        string
 	Done, Total int64
 }
 
-// Warning is the kind of the events that stand for the warnings in a node's log.
+// Warning is the kind of the events that carry the warnings of a node's log.
 const Warning = "warning"

@@ -25,15 +25,15 @@ import (
 // warmUp is the time of training after which the estimate of a long run is reliable.
 const warmUp = 5 * time.Second
 
-// narrate makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
-// steps left, and the time that it needs when the first steps are done. It is called when the node has all other observers.
+// narrate makes a node log its estimated memory once the model is built, the step at which it resumes, how other
+// machines can join, and its estimated time after the first steps. Call it after all other observers are added.
 func (n *node) narrate(ctx context.Context) {
 	a := &narrator{node: n, threads: cmp.Or(n.Threads, cores.Threads())}
 	n.hidden.Built = func(t *step.Task) {
 		a.built = t
 		a.logMemory(t)
 	}
-	n.cfg.Line = func(l train.Line) { // it precedes the observers
+	n.cfg.Line = func(l train.Line) { // Line is called before the observers
 		if l.Ready != nil && n.Listen {
 			a.joinAt = l.Ready.GRPC
 		}

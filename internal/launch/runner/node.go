@@ -30,7 +30,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A node is a call of Run. It has its own copy of the options, in which it fills in the defaults.
+// A node holds the state of one call of Run, with its own copy of the options, in which it fills in the defaults.
 type node struct {
 	Options
 	out      Reporter
@@ -69,7 +69,7 @@ func (n *node) run(ctx context.Context) (Result, error) {
 	return n.result, err
 }
 
-// serve starts all that accompanies the training, and trains.
+// serve starts the services that accompany training, and then trains.
 func (n *node) serve(ctx context.Context) (err error) {
 	if n.Listen {
 		if err := n.setListening(); err != nil {
@@ -114,7 +114,7 @@ func (n *node) serve(ctx context.Context) (err error) {
 	return n.train(ctx)
 }
 
-// configure sets what in n.cfg doesn't depend on the run directory.
+// configure sets the fields of n.cfg that don't depend on the run directory.
 func (n *node) configure() error {
 	secrets, err := n.Access.Secrets()
 	if err != nil {
@@ -141,7 +141,8 @@ func (n *node) configure() error {
 	return nil
 }
 
-// claimDir sets the directories and the final name of the node. release unlocks a default directory; package train locks any other.
+// claimDir sets the directories and the final name of the node. release unlocks a default directory; package train
+// locks any other directory.
 func (n *node) claimDir() (release func() error, err error) {
 	release = func() error { return nil }
 	parent := cmp.Or(n.guest.Parent, rundir.ForJob(n.Job.Name))
@@ -237,7 +238,7 @@ func (n *node) train(ctx context.Context) error {
 	if result.Finished && n.result.Saved != nil {
 		n.result.Saved.Keep(*bridge.Of(&result))
 	}
-	*bridge.Of(&result) = nil // it has the optimizer state
+	*bridge.Of(&result) = nil // releases the optimizer state
 	n.result.Result, n.result.Took = result, time.Since(start)
 	if result.Finished && result.ModelSHA256 == "" { // the node was stopped meanwhile, and scores are stored under that hash
 		n.result.Saved = nil
@@ -306,7 +307,7 @@ func (n *node) observer() train.Observer {
 				n.stopExamples()
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				n.ended.Store(true)
-				if n.Stay { // otherwise finish draws them
+				if n.Stay { // otherwise finish draws the curves
 					n.drawCurves()
 				}
 			}

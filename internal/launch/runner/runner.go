@@ -39,16 +39,16 @@ type Options struct {
 	Fork    string
 
 	Name        string
-	Named       bool   // Name was chosen by the user, so it gets no number
+	Named       bool   // the user chose Name, so no number is appended
 	Dir         string // "" is runs/JOB/NAME
 	Checkpoints remote.Place
 	Data        DataSource
-	Loader      run.Loader // its Notify also receives the remarks that are no part of the log
+	Loader      run.Loader // its Notify also receives remarks that are not logged
 
 	Network
 	Access      access.Credentials
 	Health      string      // the address of health checks
-	Page        access.Page // an empty address, or "off", is none
+	Page        access.Page // an empty address, or "off", disables the page
 	TensorBoard bool
 
 	Threads, MinNodes, Expect int
@@ -78,7 +78,7 @@ type Network struct {
 	Join                     []string
 	EmptyJoin                bool // --join was given without an address
 
-	bindsNetwork bool // Bind was an interface or a subnet, so all hosts may have the same flag
+	bindsNetwork bool // Bind was an interface or a subnet, so all hosts may use the same flag value
 }
 
 // Mode says who has started a node.
@@ -86,24 +86,24 @@ type Mode int
 
 // The modes.
 const (
-	Operated   Mode = iota // an operator has started one node of a cluster, which has its own default directory
-	Solo                   // a person has started the run, and learns what it needs and how to add machines
-	Supervised             // another dlnode process has, and keeps the files of the run as a whole
+	Operated   Mode = iota // one node of a cluster, started by an operator, with its own default directory
+	Solo                   // the run of a person, who is shown estimates and how to add machines
+	Supervised             // started by another dlnode process, which writes the files of the run as a whole
 )
 
-// Faults are what tests do to a node.
+// Faults are the faults that tests inject into a node.
 type Faults = startup.Faults
 
 // A DataSource says where a node reads its data. It doesn't change the result.
 type DataSource struct {
-	From       string // "" is as the job says; Peers; or the directory or URL of a packed dataset
+	From       string // "" for the job's own data, Peers, or the directory or URL of a packed dataset
 	CacheBytes int64  // limit for remote data; 0 is 16 GiB from peers, and unlimited from a URL
 }
 
 // Peers is the DataSource.From of a node that gets its data from other nodes.
 const Peers = "peers"
 
-// Env returns env for a node with a run directory.
+// Env returns env, adapted to this source and to the node's run directory.
 func (s DataSource) Env(env dataset.Env, dir string) dataset.Env {
 	env.KeepBytes = s.CacheBytes
 	if s.From != Peers {
@@ -135,7 +135,7 @@ type Result struct {
 	Took             time.Duration
 
 	Built bool          // the data was opened, and the model fits it
-	Data  *dataset.Info // of the training set; nil unless the node has read that itself
+	Data  *dataset.Info // describes the training set; nil unless the node has read the data itself
 	Saved *run.Saved    // set for a Solo or joined node that has started or resumed the run
 
 	Stopped bool // the whole run was stopped, even if this node has failed meanwhile
@@ -146,7 +146,8 @@ type Result struct {
 	card    *scorecard.Card // set by helpLeader, in case the node becomes the leader
 }
 
-// Close stops what outlasts the training for the sake of the scores: the live page, and the server for the other nodes.
+// Close stops the services that keep running after training while the scores are computed: the live page, and the
+// server for the other nodes.
 func (r Result) Close(ctx context.Context) {
 	if r.scoring != nil {
 		r.scoring.Close(ctx)
@@ -154,7 +155,7 @@ func (r Result) Close(ctx context.Context) {
 	r.page.close()
 }
 
-// ErrLeft is the error of a node whose context has ended before its run.
+// ErrLeft is the error of a node whose context ended before the run was finished.
 var ErrLeft = errors.New("left before the end of the run")
 
 // Run trains as one node. It closes the reporter. The caller closes the result, also after an error.

@@ -30,7 +30,8 @@ func (n *node) takePartInScoring() {
 	n.result.threads = n.Threads
 }
 
-// helpLeader generates answers for the leader of a shared directory, until that has ended. It first releases the memory of training.
+// helpLeader generates answers for the leader of a shared directory, until the leader has ended. It first releases the
+// memory of training.
 func (n *node) helpLeader(ctx context.Context) {
 	if n.Group.Leads() || n.result.scoring == nil || !n.result.HasScores() {
 		return
@@ -57,15 +58,15 @@ func (n *node) helpLeader(ctx context.Context) {
 // ScoreOptions say how a node computes the final scores, and reports what it does. The functions are optional.
 type ScoreOptions struct {
 	evaluate.Request                    // as for evaluate.Final
-	Waiting          func(node string)  // called before the node waits for another one
+	Waiting          func(node string)  // called before the node waits for another node
 	Computing        func(machines int) // called before the node computes scores, with the number of machines that share the work
 }
 
 // HasScores reports whether the run has records on which its final model is scored.
 func (r Result) HasScores() bool { return r.Saved != nil && r.Saved.HeldOut != "" }
 
-// Scores returns the scores of a finished run that [Result.HasScores]: those in its directory, or else new ones, which it stores with
-// their example answers. A card may come with an error.
+// Scores returns the scores of a finished run for which [Result.HasScores] is true. If the run directory has no scores,
+// it obtains them, and stores them with their example answers. A card may be returned together with an error.
 func (r Result) Scores(ctx context.Context, o ScoreOptions) (card *scorecard.Card, err error) {
 	if card = r.card; card == nil {
 		card, err = r.obtainScores(ctx, o)
@@ -82,7 +83,8 @@ func (r Result) Scores(ctx context.Context, o ScoreOptions) (card *scorecard.Car
 	return card, errors.Join(err, evaluate.Store(r.Saved, card))
 }
 
-// obtainScores returns the stored scores, or those of another node, or else computes them. It offers them to the other nodes.
+// obtainScores returns the stored scores, or else another node's scores, or else computes them. It offers the result to
+// the other nodes.
 func (r Result) obtainScores(ctx context.Context, o ScoreOptions) (*scorecard.Card, error) {
 	card, readErr := evaluate.Stored(r.Saved, r.ModelSHA256)
 	if o.Waiting == nil {

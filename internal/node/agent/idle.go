@@ -19,7 +19,7 @@ func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(
 	return serveIdle(cfg, job, state, waiting, nil)
 }
 
-// serveIdle is like ServeIdle, but also serves payloads with answer, unless that is nil.
+// serveIdle is like ServeIdle, but also serves payloads with answer, which may be nil.
 func serveIdle(cfg Config, job, state string, waiting func() string, answer func(rpc.PartRequest) ([]byte, error)) (stop func(), err error) {
 	if cfg, err = cfg.withTLS(); err != nil {
 		return nil, err

@@ -17,15 +17,16 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
-// Scoring lets the nodes that have finished a run compute its scores once. That needs the memory of training, so it follows the end of the
-// node. All nodes agree on an order. Each asks those before it for the scores, and computes them only if none of these is left.
+// Scoring lets the nodes that have finished a run compute its scores only once. Scoring needs the memory that training
+// used, so it starts after the node has ended. All nodes agree on an order. Each node asks the earlier nodes for the
+// scores, and computes them itself only if no earlier node is left.
 //
 // If the scores need generated answers, the nodes of a [Team] compute them while they ask, and exchange their answers.
 type Scoring struct {
 	payload pull.Payload
 	before  []view.Fact
 	after   int   // number of the other nodes
-	team    *Team // nil if this node is in none
+	team    *Team // nil if this node is not in a team
 	client  *rpc.Client
 	stop    func() // ends the server
 
@@ -33,20 +34,21 @@ type Scoring struct {
 	cancel func()
 	calls  sync.WaitGroup
 	asked  chan struct{}   // closed once copied is final; nil before Compute
-	copied *scorecard.Card // from a node before this one
+	copied *scorecard.Card // the scores of an earlier node
 
 	mu     sync.Mutex
 	scores []byte // nil until Offer
-	served int    // requests that got them
+	served int    // requests that were answered with the scores
 }
 
 const (
 	scoresPoll     = 100 * time.Millisecond
-	scoresLimit    = 30 * time.Minute // for a node that answers to compute them, since its disk may hang
+	scoresLimit    = 30 * time.Minute // for a live node to compute the scores, since its disk may hang
 	scoresPatience = 3 * time.Second  // for a node to answer, and for the others to ask once the scores are computed
 )
 
-// noteScorers records, once the run is finished, the nodes that take part in scoring. They are this node, and those that it knows then.
+// noteScorers records the nodes that take part in scoring: this node, and the nodes that it knows when the run is
+// finished.
 func (a *agent) noteScorers() {
 	n := a.host.Node()
 	if a.cfg.Scoring == nil || a.scorers != nil || !n.Ended() {
@@ -60,7 +62,7 @@ func (a *agent) noteScorers() {
 	})
 }
 
-// beginScoring starts to answer the other scorers at the address that the node's server had.
+// beginScoring starts a server for the other scorers, at the address that the node's own server had.
 func (a *agent) beginScoring() *Scoring {
 	a.noteScorers()
 	own := slices.IndexFunc(a.scorers, func(f view.Fact) bool { return f.Node() == a.self.Node() })
@@ -71,7 +73,7 @@ func (a *agent) beginScoring() *Scoring {
 	if s.after == 0 && s.team == nil {
 		return s
 	}
-	cfg := Config{Gossip: a.cfg.Gossip, GRPC: a.server.rpc.Addr(), TLS: a.cfg.TLS, Log: a.log} // it must not refer to the task
+	cfg := Config{Gossip: a.cfg.Gossip, GRPC: a.server.rpc.Addr(), TLS: a.cfg.TLS, Log: a.log} // the server must not keep the task in memory
 	stop, err := serveIdle(cfg, a.task.Job.Name, "finished", func() string { return "the scores of the final model" }, s.answer)
 	if err != nil {
 		a.log.Warn("cannot share the scores, so the other machines compute them too", "error", err)
@@ -97,7 +99,8 @@ func (s *Scoring) answer(r rpc.PartRequest) ([]byte, error) {
 	return s.scores, nil
 }
 
-// Team returns the nodes with which this one can generate answers. It is nil if there are none, and after a call of Compute.
+// Team returns the team with which this node generates answers. It is nil if the node has no team, and after a call of
+// Compute.
 func (s *Scoring) Team() *Team {
 	if s.asked != nil {
 		return nil
@@ -105,8 +108,8 @@ func (s *Scoring) Team() *Team {
 	return s.team
 }
 
-// Compute calls compute while it copies the answers of the [Scoring.Team], which must exist. If a node before this one has the scores
-// sooner, it cancels compute and returns these. If compute fails, it is like Await.
+// Compute calls compute while it copies the answers of the [Scoring.Team], which must exist. If an earlier node has the
+// scores sooner, Compute cancels compute and returns that node's scores. If compute fails, it is like Await.
 func (s *Scoring) Compute(ctx context.Context, waiting func(node string), compute func(context.Context) (*scorecard.Card, error)) (*scorecard.Card, error) {
 	for _, addr := range s.team.others {
 		s.calls.Go(func() { s.team.copyFrom(s.ctx, s.client, addr) })
@@ -134,8 +137,8 @@ func (s *Scoring) Compute(ctx context.Context, waiting func(node string), comput
 	return nil, err
 }
 
-// Await returns the scores of another node, or nil if this one has to compute them or ctx ends. It calls waiting for each node that it
-// waits for.
+// Await returns the scores of another node, or nil if this node has to compute them or ctx ends. It calls waiting for
+// each node that it waits for.
 func (s *Scoring) Await(ctx context.Context, waiting func(node string)) *scorecard.Card {
 	for _, f := range s.before {
 		var card *scorecard.Card
@@ -172,7 +175,8 @@ func (s *Scoring) Offer(card *scorecard.Card) (err error) {
 	return err
 }
 
-// Close gives the other nodes a moment to copy the answers and the scores that this one offers, and stops answering them.
+// Close gives the other nodes a moment to copy the answers and the scores that this node offers, and stops answering
+// them.
 func (s *Scoring) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, scoresPatience)
 	defer cancel()

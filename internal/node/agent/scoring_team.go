@@ -28,7 +28,8 @@ type Team struct {
 // maxTeam limits the polls of each node. With more nodes, the longest answer would decide the time anyway.
 const maxTeam = 16
 
-// newTeam returns the team of the first scorers that have all data, or nil unless it has scorer own and another one.
+// newTeam returns the team of the first scorers that have all data, or nil unless that team includes scorer own and at
+// least one other node.
 func newTeam(payload pull.Payload, scorers []view.Fact, own int) *Team {
 	members := scorers[:min(len(scorers), maxTeam)]
 	if i := slices.IndexFunc(members, func(f view.Fact) bool { return !f.Data.Complete() }); i >= 0 { // they are sorted by that
@@ -49,7 +50,8 @@ func newTeam(payload pull.Payload, scorers []view.Fact, own int) *Team {
 // Place returns the rank of this node, and the number of nodes.
 func (t *Team) Place() (rank, size int) { return t.rank, len(t.others) + 1 }
 
-// Exchange adds answers to the list of this node, and returns those of the others that have arrived since the last call.
+// Exchange adds answers to the list of this node, and returns the answers of other nodes that have arrived since the
+// last call.
 func (t *Team) Exchange(own []scorecard.Answer) (arrived []scorecard.Answer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -68,8 +70,8 @@ func (t *Team) encode(from int64) ([]byte, error) {
 	return json.Marshal(t.own[from:])
 }
 
-// copyFrom polls the list of a node until ctx ends. It ignores errors: the node may be about to open its server, and this one generates
-// whatever does not arrive.
+// copyFrom polls the list of a node until ctx ends. It ignores errors: the node may be about to open its server, and
+// this node generates whatever does not arrive.
 func (t *Team) copyFrom(ctx context.Context, client *rpc.Client, addr string) {
 	for from := 0; notify.Wait(ctx, nil, 2*scoresPoll); {
 		var answers []scorecard.Answer

@@ -11,7 +11,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// remedies lists the waits that the user can end, by a part of their text in Progress.Waiting.
+// remedies lists advice for the waits that the user can end. Each wait is identified by a substring of
+// Progress.Waiting.
 var remedies = []struct{ wait, remedy string }{
 	{"(min_nodes)", "start more nodes, or restart the remaining ones with --min-nodes 1; the model is the same"},
 	{"gRPC port is unreachable", "open that port, or stop that node"},
@@ -25,13 +26,13 @@ var remedies = []struct{ wait, remedy string }{
 // A wait is first reported after firstReminder. The interval then doubles, up to maxReminder.
 const firstReminder, maxReminder = 10 * time.Second, 10 * time.Minute
 
-// wait is what a node waits for.
+// wait tracks what a node is waiting for, and when to remind the user.
 type wait struct {
 	subject     string // its text without numbers; "" if the node does not wait
 	since, next time.Time
 }
 
-// reminder returns the text that reports a wait, if that is due. waiting is as in report.Progress.
+// reminder returns the message about a wait, and whether it is time to log it. waiting is as in report.Progress.
 func (w *wait) reminder(now time.Time, waiting string) (text string, due bool) {
 	subject, text := repeat.WithoutNumbers(waiting), "still waiting for "+waiting
 	for _, r := range remedies {
@@ -48,8 +49,8 @@ func (w *wait) reminder(now time.Time, waiting string) (text string, due bool) {
 	return text, due
 }
 
-// remind reports what a running node is waiting for, if that is due. Standby is no wait, and those for --join and for the model's
-// SHA-256 have reports of their own.
+// remind logs what a running node is waiting for, if a reminder is due. Standby does not count as waiting, and the
+// waits for --join and for the model's SHA-256 are reported elsewhere.
 func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
 	if strings.HasSuffix(p.Waiting, "on standby") || strings.HasPrefix(p.Waiting, view.ForOthers) || p.Waiting == forModelHash {
 		p.Waiting = ""
@@ -61,7 +62,7 @@ func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
 	return due
 }
 
-// remindOf logs a wait of a node whose loop does not run yet, until stop is called.
+// remindOf periodically logs what a node is waiting for before its loop runs, until stop is called.
 func (a *agent) remindOf(waiting func() string) (stop func()) {
 	ctx, stop := context.WithCancel(a.ctx)
 	a.calls.Go(func() {

@@ -26,10 +26,11 @@ var (
 	Invitation = Payload{"invitation", 64 << 20, 3 * time.Second}
 	// Callback makes the node connect to the addresses in the rest of the name, and describes the outcome as JSON.
 	Callback = Payload{"callback/", 1 << 16, 6 * time.Second}
-	// Large has no meaning. It fills packets of the largest size, and so tests the MTU of a path.
+	// Large is a dummy payload. It fills packets of the largest size, and so tests the MTU of a path.
 	Large = Payload{"large", 1 << 16, 2 * time.Second}
-	// Scores holds the scores of the final model as JSON, under the hexadecimal run fingerprint. They are empty until they are computed.
-	// Below that are the answers that the node has generated for them, whose offsets count answers.
+	// Scores holds the scores of the final model as JSON, under the hexadecimal run fingerprint. The payload is empty
+	// until the scores are computed. A name below the fingerprint has the answers that the node has generated; its
+	// offsets count answers, not bytes.
 	Scores = Payload{"scores/", 16 << 20, 10 * time.Second}
 	// Start holds the initial state of a fork: see swarm.State.Answer. Offsets count pieces.
 	Start = Payload{"start/", 256 << 20, 30 * time.Second}
