@@ -82,7 +82,7 @@ func Get(ctx context.Context, name string, env Env) (dir string, err error) {
 // work. It does nothing for kinds that are not cached.
 func Prepare(ctx context.Context, spec Spec, env Env) error {
 	if descriptorOf(spec).uncached {
-		if _, notPublished := lookup(spec.Kind()); notPublished != nil {
+		if _, lookupErr := lookup(spec.Kind()); lookupErr != nil {
 			return nil
 		}
 		if env.Packed == "" && env.Peers == nil {

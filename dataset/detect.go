@@ -90,7 +90,8 @@ const (
 	ranks
 )
 
-// detect asks the kinds by their ranks. Only the kinds with their own format come before the path is listed.
+// detect asks each kind, in the order of their ranks, whether it recognizes the files. Only the kinds of rank ownFormat
+// are asked before the path is listed.
 func (p *probe) detect(ctx context.Context) (*Guess, error) {
 	for rank := range ranks {
 		if rank == ownFormat+1 {
@@ -125,7 +126,8 @@ func (p *probe) applyHints(g *Guess) error {
 	return nil
 }
 
-// hasChatsWithoutModel reports whether the detection has failed with err because no language model is to read the records.
+// hasChatsWithoutModel reports whether err means that the files are chats, but no language model was given to train on
+// them.
 func (p *probe) hasChatsWithoutModel(err error) bool {
 	if p.Input != "" || p.rows == nil || p.isTextFile() || (p.Prompt == "" && !errors.Is(err, guess.ErrUnsupported)) {
 		return false
@@ -134,9 +136,9 @@ func (p *probe) hasChatsWithoutModel(err error) bool {
 	return err == nil && found.text == "" && (found.notes == nil || p.Prompt != "") // with a note, any two columns pass for chats
 }
 
-// Open opens the guessed dataset. On failure it retries without a test split, since the data may have its own test set, and then
-// with invalid samples skipped. It updates g.Spec accordingly. It fails for pairs and tagged texts with an unused field whose values look
-// like a verdict, unless [Hints.Where] names that field.
+// Open opens the guessed dataset. On failure it retries without a test split, since the data may have its own test set,
+// and then with invalid samples skipped. It updates g.Spec accordingly. It fails for pairs and tagged texts with an
+// unused field whose values look like ratings, unless [Hints.Where] names that field.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	train, test, err = g.open(ctx, env)
 	if err != nil || TraitsOf(g.Spec).Samples == trait.Chats { // chats often have such fields for other purposes, so they only get a warning

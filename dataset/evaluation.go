@@ -30,7 +30,7 @@ type Other struct {
 	Directory string
 	// Required makes it an error, ErrNoSplit, if the data has no split named Part.
 	Required bool `json:",omitempty"`
-	// Where, if set, replaces the field where of a table. A condition on a column that the table lacks is not applied.
+	// Where, if set, replaces a table's job field "where". A condition on a column that the table lacks is not applied.
 	Where string `json:",omitempty"`
 
 	time string // split_by_time of the model's job

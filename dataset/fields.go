@@ -10,7 +10,7 @@ import (
 
 // This file reports what the columns of a table are used as. The report is stored with the samples.
 
-// account stores the roles of the fields.
+// account stores the roles of the table's fields with the samples.
 func (w *setWriter) account(c *schema.Usage) {
 	w.manifest.Fields = c.Fields()
 	for i, f := range w.manifest.Fields {
@@ -20,7 +20,7 @@ func (w *setWriter) account(c *schema.Usage) {
 	}
 }
 
-// fieldNotes describes the fields, and warns of those that look like a verdict.
+// fieldNotes describes the fields, and warns of unused fields that look like ratings.
 func (s *manifest) fieldNotes() (notes []Note) {
 	if s.Fields != nil {
 		notes = []Note{{Text: schema.Describe(s.Fields)}}
@@ -33,7 +33,7 @@ func (s *manifest) fieldNotes() (notes []Note) {
 	return notes
 }
 
-// checkVerdicts fails if a field looks like a verdict.
+// checkVerdicts returns an error if an unused field looks like a rating, which messages call a verdict.
 func (s *manifest) checkVerdicts() error {
 	for _, f := range s.Fields {
 		if f.Ratings != nil {
@@ -45,8 +45,8 @@ func (s *manifest) checkVerdicts() error {
 
 func withFlag(filter string) string { return "add " + shell.Local().Join([]string{"--where", filter}) }
 
-// TargetFields returns the columns or keys from which the labels of a training set were read. It returns nil for other data than a table,
-// and for data that an earlier release has decoded.
+// TargetFields returns the columns or keys from which the labels of a training set were read. It returns nil for data
+// that is not a table, and for data that an earlier release has decoded.
 func TargetFields(train Dataset) []string {
 	return schema.Named(manifestOf(train).Fields, schema.Target)
 }

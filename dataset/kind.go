@@ -101,7 +101,7 @@ func clone(spec Spec) Spec {
 	return own.Interface().(Spec)
 }
 
-// unless returns a value for [trait.Fields.Add], which omits the field if the value is the usual one.
+// unless returns value, or the zero value if value equals usual, so that [trait.Fields.Add] omits the field.
 func unless[T comparable](value, usual T) (result T) {
 	if value != usual {
 		result = value

@@ -170,7 +170,7 @@ func (c *Chats) tableSource(env Env, other *Other) (*source.Table, error) {
 
 func (*Chats) accepts(steps *Preprocess) bool { return steps.Windows != nil }
 
-// forPath also takes the records for any published model, whose job may have read packed chats or may not exist.
+// forPath also accepts records for any published model, even if its job has read packed chats or it has no job.
 func (c *Chats) forPath(o *Other, path string, job Spec) Spec {
 	model := o.steps().Windows
 	if model == nil || (job != c && (model.Model == nil || !hasRecords(path))) {

@@ -87,7 +87,8 @@ func (c *chatWriter) writeAll(ctx context.Context) error {
 	return cmp.Or(c.account(ctx), c.summarize())
 }
 
-// account records the roles of the keys, unless they follow the rule numerics.UncheckedChats. Every answer is taken as right.
+// account records the roles of the keys, unless they follow the rule numerics.UncheckedChats. Every answer is assumed
+// to be correct.
 func (c *chatWriter) account(ctx context.Context) error {
 	if len(c.keys.OfRecord()) == 0 {
 		return nil

@@ -156,8 +156,8 @@ func (*Corpus) forPath(o *Other, path string, job Spec) Spec {
 	return spec
 }
 
-// openFor cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
-// text is one shorter window.
+// openFor cuts a text into the windows of a model. A pretrained model's context is often longer than the whole text,
+// which then becomes a single shorter window.
 func (c *Corpus) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
 	if !c.accepts(o.steps()) {
 		return nil, nil, o.wrongKind("a text corpus")

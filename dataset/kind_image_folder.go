@@ -99,7 +99,8 @@ func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, e
 	return decodeRecords(ctx, env, f, nil, f.fill)
 }
 
-// acceptedPart returns the classes and the levels of m. The spec sets all other steps.
+// acceptedPart returns the part of m that an image folder adopts: the classes and the pixel levels. The spec sets all
+// other steps.
 func (*ImageFolder) acceptedPart(m *Preprocessing) *Preprocessing {
 	if levels := cmp.Or(m.steps().Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {
 		return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}

@@ -59,7 +59,7 @@ func rejectURLs(spec Spec) error {
 	v := reflect.ValueOf(spec).Elem()
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
-		isPath := f.Tag.Get("json") == "-" && name != "tokenizer" // paths are no part of a job's canonical form
+		isPath := f.Tag.Get("json") == "-" && name != "tokenizer" // paths are not part of a job's canonical form
 		if isPath && strings.Contains(v.FieldByIndex(f.Index).String(), "://") {
 			return fmt.Errorf("%s is a URL, but only packed data is read from URLs: download the data, and use the local path; "+
 				"to serve it to other machines, run 'dlnode data pack', upload the result, and pass its URL to --data", name)

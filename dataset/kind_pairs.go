@@ -140,7 +140,7 @@ func (p *Pairs) forPath(o *Other, path string, _ Spec) Spec {
 	return &spec
 }
 
-// detectPairs takes a table for pairs if the user asks for such a task, or if the table has no target or an unlikely one.
+// detectPairs reads a table as pairs if the user asks for such a task, or if the table has no likely target column.
 func detectPairs(ctx context.Context, p *probe) (*Guess, error) {
 	switch {
 	case p.rows == nil || p.Input == languageInput:
@@ -169,7 +169,7 @@ func detectPairs(ctx context.Context, p *probe) (*Guess, error) {
 	case p.Prompt != "", lacksTarget, labeled == nil && columns.HaveUsualNames():
 		return g, nil
 	case labeled == nil, p.Target == "" && survey.IsJudged(columns):
-	case columns.HaveUsualNames() && !labeled.rows.Header: // the other reading takes these names for a record
+	case columns.HaveUsualNames() && !labeled.rows.Header: // the reading as a labeled table has mistaken this header for a record
 		return g, nil
 	case !p.Embeds:
 	case survey.IsSearch(columns, target):

@@ -48,7 +48,7 @@ func (p *Pairs) write(ctx context.Context, w *setWriter, rows *source.Records, s
 	return w.write(ctx, rows, c.relate(), c.encode)
 }
 
-// account records the roles of the columns. Without a score, every pair is taken as right.
+// account records the roles of the columns. Without a score, every pair is assumed to match.
 func (c *pairWriter) account(ctx context.Context) (err error) {
 	c.columns().Account(c.rows.Usage)
 	if c.Score == "" {

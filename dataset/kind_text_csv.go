@@ -118,8 +118,8 @@ func (t *TextCSV) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTe
 func (t *TextCSV) forPath(o *Other, path string, job Spec) Spec {
 	isTable := isTextTable(path)
 	if job == t && !isTable {
-		_, notFound := source.FindFiles(path)
-		isTable = notFound == nil && (!source.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
+		_, findErr := source.FindFiles(path)
+		isTable = findErr == nil && (!source.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
 	}
 	if o.Like.samples() != trait.Texts || !isTable {
 		return nil

@@ -101,7 +101,7 @@ func (s *LanguageSettings) readGeneration(dir string) error {
 	if err := cmp.Or(readSettings(dir, "config.json", &config), readSettings(dir, generationConfigFile, &config), readSettings(dir, generationConfigFile, &s.Generation)); err != nil {
 		return err
 	}
-	if text, nested := config["text_config"].(map[string]any); nested && config["eos_token_id"] == nil { // beside a vision part
+	if text, nested := config["text_config"].(map[string]any); nested && config["eos_token_id"] == nil { // the layout of a model that also has a vision part
 		config = text
 	}
 	ends, several := config["eos_token_id"].([]any)

@@ -42,8 +42,8 @@ type probe struct {
 	labeled func() (*labeledRows, error)     // nil, nil if the path has no table, or if the table is for a language model
 	records func() (*languageRecords, error) // requires rows
 
-	notes      []string // follow those of the guess
-	alsoFailed string   // follows the error of the detection
+	notes      []string // appended to the notes of the guess
+	alsoFailed string   // appended to the error of the detection
 }
 
 func newProbe(ctx context.Context, path string, known Hints, env Env) *probe {
@@ -54,7 +54,7 @@ func newProbe(ctx context.Context, path string, known Hints, env Env) *probe {
 	return p
 }
 
-// note adds a note before the earlier ones, which concern the guess less.
+// note inserts a note before the earlier notes, which are less relevant to the guess.
 func (p *probe) note(format string, args ...any) {
 	p.notes = slices.Insert(p.notes, 0, fmt.Sprintf(format, args...))
 }

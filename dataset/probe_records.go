@@ -53,7 +53,7 @@ func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *la
 	return g, err
 }
 
-// guessKeys finds the keys to read among those of a header.
+// guessKeys chooses which keys of a header to read.
 func guessKeys(header []string, path string, known Hints) (*languageRecords, error) {
 	g := &languageRecords{}
 	keys, err := chat.Keys{Prompt: columnList(known.Prompt, header), Completion: known.Target}.Resolve(header)

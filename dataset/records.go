@@ -42,7 +42,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 type tableUse struct {
 	order      RowOrder
 	roles      RowRoles
-	columns    []string // those that the spec names, which therefore don't name the split of a row
+	columns    []string // the columns that the spec names, which therefore can't be the split column
 	jsonFields bool     // see Table.records
 }
 

@@ -63,13 +63,13 @@ func HeldOut(train Dataset) int {
 // MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
 func MayHoldOut(s Spec) bool { return descriptorOf(s).mayHoldOut }
 
-// Description holds the properties that several kinds of data have. Those that a kind lacks are zero.
+// Description holds the properties that several kinds of data have. A property that a kind lacks is zero.
 type Description struct {
-	Path         string  // the field path
+	Path         string  // the job field "path"
 	Table        bool    // Path always names a table, in one of the forms that [Table] accepts
 	PathOptional bool    // an empty Path stands for a published dataset, which is downloaded
-	Where        string  // the field where
-	TestSplit    float64 // the field test_split
+	Where        string  // the job field "where"
+	TestSplit    float64 // the job field "test_split"
 	ByTime       bool    // the samples are sorted and split by time
 }
 
@@ -82,8 +82,8 @@ func Describe(spec Spec) Description {
 	return t.Description
 }
 
-// WithoutTestSplit returns a shallow copy of a spec whose test_split is 0, or the spec itself if it splits off no test set. A test set
-// that has files of its own stays.
+// WithoutTestSplit returns a shallow copy of a spec whose test_split is 0, or the spec itself if it splits off no test
+// set. A test set in separate files is kept.
 func WithoutTestSplit(spec Spec) Spec {
 	if Describe(spec).TestSplit == 0 {
 		return spec

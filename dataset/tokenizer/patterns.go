@@ -106,7 +106,7 @@ func run(text []byte, at int, class, mask property) int {
 	return at
 }
 
-// runOfAny returns the end of the characters from at on that have one of some properties.
+// runOfAny returns the end of the run of characters, starting at index at, that each have any of the given properties.
 func runOfAny(text []byte, at int, some property) int {
 	for at < len(text) {
 		r, n := utf8.DecodeRune(text[at:])

@@ -29,10 +29,10 @@ type Failure struct {
 	Forked  bool // the command has --fork
 
 	Rejected     bool     // the directory has another run
-	BaseReplaced bool     // that is the reason
-	OtherEnd     string   // why the run can't get the job's end; may be empty
-	Differences  []string // that the node has found
-	Elsewhere    []byte   // the canonical job of the run, if that is on other machines
+	BaseReplaced bool     // the reason is that the base was replaced
+	OtherEnd     string   // why the run can't be resumed with the job's epochs or patience; may be empty
+	Differences  []string // the differences that the node has found
+	Elsewhere    []byte   // the canonical job of the run, if the run is on other machines
 }
 
 // A ChangedError says why a run can't be resumed, and how to continue.
@@ -139,8 +139,8 @@ func (f *File) againIn(suffix string, flags ...string) string {
 	return shellText([]string{"dlnode", "train"}, flags, []string{f.JobFile})
 }
 
-// Successor returns the command that writes and trains a new job for the same data, or "" unless dlnode train has written this one. f may
-// be nil.
+// Successor returns the command that writes and trains a new job for the same data, or "" unless dlnode train has
+// written the current job. f may be nil.
 func (f *File) Successor() string {
 	if f == nil || comment(f.text, writtenBy) == "" {
 		return ""
@@ -148,7 +148,8 @@ func (f *File) Successor() string {
 	return f.newJobCommand(comment(f.text, writtenBy))
 }
 
-// newJobCommand returns the command that writes and trains a successor to the job file. by is the command for its data.
+// newJobCommand returns the command that writes and trains a successor to the job file. by is the command that names
+// the data.
 func (f *File) newJobCommand(by string) string {
 	return shellText(shell.Split(by), f.fieldFlags(), f.nodeFlags(), []string{"--output", rundir.NextJobFile(f.JobFile)})
 }
@@ -161,7 +162,7 @@ func (f *File) Outgrown(samples int) string {
 	return ""
 }
 
-// growth is Outgrown without the command.
+// growth returns the remark of Outgrown, without the command.
 func (f *File) growth(samples int) string {
 	if f.Successor() == "" {
 		return ""

@@ -42,19 +42,19 @@ func comment(text, prefix string) string {
 	return strings.TrimSuffix(rest, "\r")
 }
 
-// A Command is what a dlnode train says about its job.
+// A Command holds the parts of a dlnode train command line that determine its job.
 type Command struct {
 	Data     string // "" if the command names a job file
-	JobFile  string // that file, or --output; "" is named after the data
+	JobFile  string // the job file, or --output; if "", the file is named after the data
 	Dir      string // --dir
 	From     string
 	Prompt   string
-	Flags    []string // that identify the job, in a fixed order
+	Flags    []string // the flags that identify the job, in a fixed order
 	Settings Settings
 	RunFlags []string // the other flags that were given, each as --NAME=VALUE
 
 	Loader run.Loader
-	Say    func(text string) // receives what is done to the job file
+	Say    func(text string) // receives messages about changes to the job file
 }
 
 // A File is the job file that a Command trains.
@@ -66,7 +66,7 @@ type File struct {
 	before string // the text before the command changed its settings; "" if it has not
 }
 
-// A Writer returns the text of a new job. The arguments are those of a [Request].
+// A Writer returns the text of a new job. The arguments are as in a [Request].
 type Writer func(name, file, override string) (string, error)
 
 // IsJobFile reports whether a path is that of a job file, and not of data.
@@ -77,7 +77,7 @@ func IsJobFile(path string) bool {
 
 func shellText(words ...[]string) string { return shell.Local().Join(slices.Concat(words...)) }
 
-// author returns the command that the job for the data is written by. It is the same on every system.
+// author returns the command line that writes the job for the data. Its text is the same on every system.
 func (c Command) author() string {
 	return shell.POSIX.Join(slices.Concat([]string{"dlnode", "train", filepath.ToSlash(filepath.Clean(c.Data))}, c.Flags))
 }
@@ -121,8 +121,9 @@ func runDirOf(j *job.Job, file string) rundir.Dir {
 	return rundir.ForJobFile(file)
 }
 
-// Open returns the job of the command, with its JobFile and Dir set. For data, it writes the job, unless an earlier command with the same
-// data and flags has. It changes the settings of that job only if mayEdit returns true.
+// Open returns the job of the command, with its JobFile and Dir set. For data, it writes the job, unless an earlier
+// command with the same data and flags has written it. It changes the settings of that job only if mayEdit returns
+// true.
 func (c Command) Open(ctx context.Context, write Writer, mayEdit func() bool) (f *File, err error) {
 	f = &File{Command: c}
 	if c.Data != "" {

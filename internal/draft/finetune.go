@@ -11,7 +11,7 @@ import (
 // quantizedSync is the sync section in which each microbatch is a virtual worker.
 const quantizedSync = "sync: {local_steps: 1} # nodes exchange each microbatch's gradient in 4 bits, which suits 1 Gbit/s"
 
-// ExportSuffix returns the end of a name under which a fine-tuned model is exported in the format of its base.
+// ExportSuffix returns the file name suffix that exports a fine-tuned model in the format of its base.
 func ExportSuffix(base string) string {
 	if hub.NamesGGUF(base) {
 		return "-tuned.gguf"

@@ -28,7 +28,7 @@ const (
 	exchangeShare = 1. / 16 // for the end of a round
 	waitingShare  = 1. / 10 // for waiting for the machine with the most tokens, in a step without sync
 	exactShare    = 1. / 8  // for both, below which a job needs no sync
-	dealtShare    = 1. / 2  // for an exchange in every step, which the backward pass hides, above which adapters need rounds
+	dealtShare    = 1. / 2  // adapters need rounds if an exchange in every step takes more than this share of the computing time
 )
 
 // The assumed machines. A job must never depend on measured speeds, because the model is a function of the job.
@@ -192,7 +192,7 @@ func (r Request) plan(j *job.Job, w Work) layout {
 	return l
 }
 
-// checkedPlan is plan. It fails if the user's batch size does not suit the layout.
+// checkedPlan is like plan, but fails if the user's batch size does not suit the layout.
 func (r Request) checkedPlan(j *job.Job, w Work) (layout, error) {
 	l := r.plan(j, w)
 	if l.localSteps > 0 && !l.dealt && l.batch.Global%l.workers != 0 {
@@ -219,7 +219,8 @@ func (r Request) withSettings(text string) (string, *job.Job, error) {
 	return text, j, err
 }
 
-// fleets says which numbers of machines suit a layout in which each has one virtual worker. It returns "" for other layouts.
+// fleets describes which numbers of machines suit a layout with one virtual worker for each machine. It returns "" for
+// other layouts.
 func (l layout) fleets() string {
 	if l.localSteps == 0 || l.dealt || l.workers < 4 {
 		return ""

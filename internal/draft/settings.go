@@ -55,7 +55,7 @@ func Setting(text, name string) string {
 	return ""
 }
 
-// count returns a setting that is a positive number, or 0.
+// count returns the value of a setting if it is a positive number, and otherwise 0.
 func (s Settings) count(name string) int {
 	n, _ := strconv.Atoi(s[name]) // Apply reports an invalid number
 	return max(0, n)

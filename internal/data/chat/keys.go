@@ -68,7 +68,7 @@ func (k Keys) OfRecord() []string {
 	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools, k.Reasoning}, k.Prompt...), func(key string) bool { return key == "" })
 }
 
-// Account tells a usage the roles of the keys in a header. unread holds those that some chat has left unused.
+// Account records the roles of a header's keys in usage. unread holds the keys that at least one chat has left unused.
 func (k Keys) Account(usage *schema.Usage, header []string, unread map[string]bool) {
 	for _, key := range header {
 		if _, isMark := marks[strings.ToLower(key)]; isMark && !unread[key] && first(k.Ignore, key) == "" && usage.Role(key) == schema.Unused {

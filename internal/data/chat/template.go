@@ -146,7 +146,8 @@ func (fixedClock) Call(_ value.State, args []value.Value, _ keywords) (value.Val
 // clockCall matches a call of strftime_now with a literal format.
 var clockCall = regexp.MustCompile(`\bstrftime_now\(\s*("[^"\\]*"|'[^'\\]*')\s*\)`)
 
-// WithFixedDate returns a template that writes the date of training in any program, where it would otherwise read the clock.
+// WithFixedDate replaces a template's calls of strftime_now by the fixed date of training, so that other programs
+// render the same text.
 func WithFixedDate(source string) string {
 	return clockCall.ReplaceAllStringFunc(source, func(call string) string {
 		if date := fixedDate.Replace(clockCall.FindStringSubmatch(call)[1]); !strings.Contains(date, "%") {

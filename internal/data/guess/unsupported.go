@@ -98,7 +98,7 @@ func hasAll(columns []string, names ...string) bool {
 	return err == nil
 }
 
-// hasTable reports whether one of some files, or its directory, has a name.
+// hasTable reports whether any of the files, or its directory, has the given name.
 func hasTable(files []string, name string) bool {
 	return slices.ContainsFunc(files, regexp.MustCompile(`(^|/)`+name+`([-.][^/]*|/[^/]+)$`).MatchString)
 }
@@ -149,10 +149,11 @@ func CheckColumns(columns []string, path string) error {
 	return (&clues{columns: columns}).check(path)
 }
 
-// CheckTables returns an error if the tables at a path, which is called name, have an unsupported layout. Reading them reports other errors.
+// CheckTables returns an error if the tables at a path have an unsupported layout. name is the path in messages. Other
+// errors are left to the reader of the tables.
 func CheckTables(path, name string) error {
-	files, notFound := source.FindFiles(path)
-	if notFound != nil {
+	files, findErr := source.FindFiles(path)
+	if findErr != nil {
 		return nil
 	}
 	c := &clues{}

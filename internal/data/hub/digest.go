@@ -64,8 +64,9 @@ func (m *Model) definingPaths(ctx context.Context) (paths []string, err error) {
 	return paths, nil
 }
 
-// fileSum returns the SHA-256 of a file. A large file is read at most once: a download from the Hub or of Ollama is named by its SHA-256,
-// and that of any other file is kept in dlnode's cache for as long as its size and its time stay the same.
+// fileSum returns the SHA-256 of a file. A large file is read at most once: a download from the Hub or of Ollama is
+// named by its SHA-256, and the hash of any other file is kept in dlnode's cache for as long as its size and its time
+// stay the same.
 func fileSum(ctx context.Context, path, cache string) (string, error) {
 	const digits = 2 * sha256.Size
 	info, err := os.Stat(path)

@@ -27,7 +27,7 @@ func NamesGGUF(name string) bool {
 	return HasGGUFName(name) || IsOllama(name) || quantizedName.MatchString(name)
 }
 
-// Meant returns advice for a name that is not that of a model, if a GGUF model was probably meant. Otherwise it returns "". A path is
+// Meant returns advice if an invalid model name was probably meant as a GGUF model, and otherwise "". A path is
 // relative to dir.
 func Meant(name, dir string) string {
 	file := name
@@ -50,7 +50,7 @@ func Meant(name, dir string) string {
 // quantizedName matches OWNER/NAME:TYPE with an optional revision.
 var quantizedName = regexp.MustCompile(`^(?:(?:hf|huggingface)\.co/)?(\w[\w.-]*/\w[\w.-]*):(\w[\w.-]*)(@.*)?$`)
 
-// cutType returns a name on the Hub without the type of its GGUF file, and that type, which may be empty.
+// cutType splits OWNER/NAME:TYPE into the name on the Hub and the type of its GGUF file, which may be empty.
 func cutType(name string) (_, fileType string) {
 	if m := quantizedName.FindStringSubmatch(name); m != nil {
 		return m[1] + m[3], m[2]
@@ -58,7 +58,7 @@ func cutType(name string) (_, fileType string) {
 	return name, ""
 }
 
-// modelsAmong returns those of some file names that are the first parts of language models.
+// modelsAmong returns the file names that are language models, and only the first part of a split model.
 func modelsAmong(names []string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool {
 		return !HasGGUFName(name) || gguf.Parts(name)[0] != name || strings.Contains(strings.ToLower(path.Base(name)), "mmproj")
@@ -73,7 +73,8 @@ func (r *repository) errChooseGGUF(names []string) error {
 	return fmt.Errorf("the repository has GGUF files: choose one by the type in its name, as in %s:Q4_K_M (it has %s)", r.id, field.FirstFew(names))
 }
 
-// openGGUF selects the commit of a revision, and downloads the GGUF file whose name ends with a type. It returns its path.
+// openGGUF selects the commit of a revision, and downloads the GGUF file whose name ends with a type. It returns the
+// file's path.
 func (r *repository) openGGUF(ctx context.Context, revision, fileType string) (string, error) {
 	if err := r.resolve(ctx, revision); err != nil {
 		return "", err

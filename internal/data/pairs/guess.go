@@ -61,7 +61,7 @@ type contents struct {
 	texts, numbers int
 	questions      int    // texts with a question mark
 	codes          int    // values that look like IDs
-	first          string // of the values
+	first          string // the first value
 	varies         bool
 	words          float64 // in all texts
 	low, high      float64 // of the numbers
@@ -212,7 +212,7 @@ func Scores(header []string) []string { return scoreNames.among(header...) }
 // selects reports whether the filter of the job has a condition on a column.
 func (s *Survey) selects(name string) bool { return s.usage.Role(name) == schema.Selector }
 
-// IsJudged reports whether a column without a role seems to say how well each pair matches.
+// IsJudged reports whether an unused column seems to rate how well each pair matches.
 func (s *Survey) IsJudged(c Columns) bool {
 	return slices.ContainsFunc(c.Unused(Scores(s.header)), func(name string) bool { return s.columns[name].varies && !s.selects(name) })
 }

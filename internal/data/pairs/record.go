@@ -33,7 +33,7 @@ func (c Columns) Names() []string {
 	return names
 }
 
-// Account tells a usage the roles of the columns.
+// Account records the roles of the columns in usage.
 func (c Columns) Account(usage *schema.Usage) {
 	if c.Score != "" {
 		usage.Assign(schema.Input, c.Query, c.Document)

@@ -18,7 +18,7 @@ const (
 	SameBytes
 	SameTexts
 	SamePair  // two texts, in either order
-	SameStart // the texts of one are the first texts of the other
+	SameStart // the texts of one record are the first texts of the other record
 )
 
 // NormalizedKey returns the form of some inputs, which is the digest that duplicates share, or 0 if the inputs are empty. The inputs are
@@ -73,11 +73,11 @@ func fold(text []byte) []byte {
 // Kin tells which records are duplicates: two records have equal forms, or the form of one record is the form of a prefix of the other.
 // The name is public, as a field of dataset.RecordKeys.
 type Kin struct {
-	Forms  []Key   // of each record, or 0; nil if the records are Unrelated
+	Forms  []Key   // the form of each record (see MatchRule.NormalizedKey), or 0; nil if the rule is Unrelated
 	Starts []Start // in the order of their records
 }
 
-// A Start is the form of a beginning of a record.
+// A Start is the form of a prefix of a record.
 type Start struct {
 	Record int
 	Form   Key
@@ -91,9 +91,9 @@ func (k Kin) startForms() []Key {
 	return forms
 }
 
-// Traces are what it takes, beside their keys, to recognize the relatives of some records.
+// Traces hold what is needed, besides the keys of some records, to recognize duplicates of these records.
 type Traces struct {
-	Forms  []Key // those that differ from the key of their record
+	Forms  []Key // only the forms that differ from the key of their record
 	Starts []Key
 }
 
@@ -112,7 +112,8 @@ func TracesOf(l List, n int) (t Traces) {
 	return t
 }
 
-// RelatedTo reports for each record whether it is related to one of those with some traces and keys. The result is nil if Forms is.
+// RelatedTo reports for each record of k whether it duplicates any of the other records, which are given by their
+// traces and keys. The result is nil if k.Forms is nil.
 func (k Kin) RelatedTo(others Traces, keys ...[]Key) []bool {
 	if k.Forms == nil {
 		return nil

@@ -1,11 +1,12 @@
 package record
 
-// largestGroup returns the size of the largest group that stays together among n records. A larger one would change the size of a split
-// too much. In a small dataset, 1 % would be too few for the copies of one record.
+// largestGroup returns the size of the largest group that stays together among n records. A larger group would change
+// the size of a split too much. In a small dataset, 1 % would be too few for the copies of one record.
 func largestGroup(n int) int { return max(n/100, min(n/20, 8)) }
 
-// Unite forms groups of the records whose digest is not 0. Records that are related or have equal digests are in one group. Unite returns
-// the least digest of the group for each record, or 0 if the record is alone or its group is too large. divided counts the latter records.
+// Unite forms groups of the records whose digest is not 0. Records that are related or have equal digests are in one
+// group. Unite returns the least digest of the group for each record, or 0 if the record is alone or its group is too
+// large. divided counts the records in groups that are too large.
 func (k Kin) Unite(digests []Key) (groups []Key, divided int) {
 	sets := make(forest, len(digests))
 	sets.joinRelated(Kin{Forms: digests}, digests)
@@ -38,7 +39,8 @@ func (k Kin) Unite(digests []Key) (groups []Key, divided int) {
 	return groups, divided
 }
 
-// A forest holds disjoint sets of records. Each has the distance back to its parent, which is 0 for the root of a set.
+// A forest holds disjoint sets of records. Each element is a record's distance back to its parent, which is 0 for the
+// root of a set.
 type forest []int32
 
 func (f forest) root(i int) int {
@@ -54,7 +56,7 @@ func (f forest) join(a, b int) {
 	f[max(a, b)] = int32(max(a, b) - min(a, b))
 }
 
-// joinRelated joins the related ones among the records whose digest is not 0.
+// joinRelated joins the sets of duplicate records, among the records whose digest is not 0.
 func (f forest) joinRelated(k Kin, digests []Key) {
 	mayRepeat, first := repeatsIn(k.Forms, k.startForms()), map[Key]int32{}
 	for i, form := range k.Forms {

@@ -134,8 +134,8 @@ func Number(keys []Key) (repeats int) {
 	return repeats
 }
 
-// repeatsIn returns a test that passes for each key that occurs twice in some lists, and for few others. A map of all keys would take
-// longer than hashing them.
+// repeatsIn returns a filter, like a Bloom filter, that accepts each key that occurs twice in the lists, and few other
+// keys. A map of all keys would take longer than hashing them.
 func repeatsIn(lists ...[]Key) func(Key) bool {
 	words := Key(1)
 	for _, keys := range lists {
@@ -152,7 +152,7 @@ func repeatsIn(lists ...[]Key) func(Key) bool {
 	return func(k Key) bool { return twice[k/64%words]>>(k%64)&1 == 1 }
 }
 
-// Among reports for each of some keys whether it is in one of the lists.
+// Among reports for each key whether it is in any of the lists.
 func Among(keys []Key, lists ...[]Key) map[Key]bool {
 	found := make(map[Key]bool, len(keys))
 	for _, k := range keys {

@@ -10,11 +10,11 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 )
 
-// A Filter keeps the rows that meet all of its conditions. A condition on the key of a list of objects removes the entries in which that key
-// has another value, and the row only if none remain.
+// A Filter keeps the rows that meet all of its conditions. A condition on the key of a list of objects removes the
+// entries in which that key has another value, and removes the row only if no entry remains.
 type Filter []Condition
 
-// A Condition is FIELD=VALUE, where the value may be several, separated by commas, or anyValue.
+// A Condition is FIELD=VALUE. VALUE is a single value, several values that are separated by commas, or anyValue.
 type Condition struct {
 	Field  string
 	values []string // nil for anyValue
@@ -28,7 +28,7 @@ const anyValue = "*"
 // NotSelected is the reason for leaving out a row that a filter does not keep.
 const NotSelected = "rows that where does not select"
 
-// ParseFilter parses conditions that are separated by semicolons. An empty text has none.
+// ParseFilter parses conditions that are separated by semicolons. An empty text has no conditions.
 func ParseFilter(text string) (f Filter, err error) {
 	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' }) {
 		name, value, found := strings.Cut(part, "=")
@@ -52,8 +52,9 @@ func (f Filter) Names(column string) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool { return match.SameColumn(c.Field, column) })
 }
 
-// In returns the filter for a table, and tells usage its fields. If lenient is set, the filter was written for another table, and a
-// condition on a missing column is dropped with a note instead of being an error.
+// In binds the filter to the columns of a table, and records the filter's fields in usage. If lenient is set, the
+// filter was written for another table, and a condition on a missing column is dropped with a note instead of being an
+// error.
 func (f Filter) In(header []string, lenient bool, usage *Usage, log *diag.Log) (own Filter, err error) {
 	for _, c := range f {
 		name := c.Field
@@ -90,7 +91,8 @@ func (c Condition) accepts(field []byte) bool {
 	return c.values == nil || slices.Contains(c.values, value) || slices.ContainsFunc(c.values, func(v string) bool { return same(v, value) })
 }
 
-// Apply reports whether a row is kept, and replaces its lists by the entries that are. The filter must be a result of [Filter.In].
+// Apply reports whether a row is kept, and removes the list entries that don't match from its fields. The filter must
+// be a result of [Filter.In].
 func (f Filter) Apply(fields [][]byte) (kept bool) {
 	for _, c := range f {
 		if c.key == "" {

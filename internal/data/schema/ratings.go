@@ -17,13 +17,13 @@ type tally struct {
 	notRating, assumed bool
 	unseen             bool                  // a filter names this key, which has not occurred
 	read               func(key string) bool // as in Usage.Enter
-	keys               int                   // of its objects that are fields
+	keys               int                   // the number of keys in its objects that are listed as fields
 
 	values []string // at most maxGrades+1
-	count  int      // of the values that were looked at
+	count  int      // the number of values that were observed
 }
 
-// A verdict has at most maxGrades values. Numeric ones are integers or halves from minGrade to maxGrade.
+// A rating has at most maxGrades values. Numeric values are integers or halves from minGrade to maxGrade.
 const (
 	maxGrades          = 6
 	minGrade, maxGrade = -1, 10
@@ -43,7 +43,8 @@ func (t *tally) add(field []byte) {
 	}
 }
 
-// ratings returns the values, the best last, if they look like a verdict: Booleans, a few grades, or a few words of which one rejects.
+// ratings returns the field's values, the best last, if they look like ratings: Booleans, a few grades, or a few words
+// that include a rejection such as "reject".
 func (t *tally) ratings() []string {
 	if t.Role != Unused || t.notRating || position.MatchString(t.Name) || len(t.values) < 2 {
 		return nil
@@ -79,7 +80,7 @@ func gradeOf(value string) (grade float64, ok bool) {
 	return grade, err == nil
 }
 
-// rankOf orders the values of a verdict from the worst to the best.
+// rankOf orders the values of a rating from the worst to the best.
 func rankOf(value string) float64 {
 	switch grade, ok := gradeOf(value); {
 	case ok:

@@ -34,7 +34,7 @@ type Field struct {
 // A Usage collects the roles and the values of fields. Names are matched without their case. The zero value is empty.
 type Usage struct {
 	all    []*tally
-	byName map[string]*tally // as they were spelled, and folded
+	byName map[string]*tally // by the original spelling, and by the case-folded name
 }
 
 // maxKeys bounds the number of keys that are listed for one column, whose objects may be maps with any keys.
@@ -76,7 +76,7 @@ func (u *Usage) Assign(role string, names ...string) {
 // Role returns the role of a field.
 func (u *Usage) Role(name string) string { return u.field(name).Role }
 
-// NotRating declares that fields are no ratings, whatever their values are.
+// NotRating declares that fields are not ratings, whatever their values are.
 func (u *Usage) NotRating(names ...string) {
 	for _, name := range names {
 		u.field(name).notRating = true
@@ -90,10 +90,12 @@ func (u *Usage) AssumeRating(names ...string) {
 	}
 }
 
-// Enter makes the keys of the objects in a column fields, except those for which read is true. Such a column may hold lists of objects.
+// Enter treats the keys of the objects in a column as fields, except the keys for which read is true. Such a column may
+// hold lists of objects.
 func (u *Usage) Enter(name string, read func(key string) bool) { u.field(name).read = read }
 
-// Sampled reports whether row i of n is one to observe. These are runs of rows from all parts of a table, which may be sorted or periodic.
+// Sampled reports whether row i of n should be observed. The sample consists of runs of rows from all parts of the
+// table, since a table may be sorted or periodic.
 func Sampled(i, n int) bool {
 	const run, runs = 256, 64
 	return i/run%(1+n/(run*runs)) == 0
@@ -187,7 +189,7 @@ func list(names []string) string {
 	return diag.List(names)
 }
 
-// Doubt says why a field with Ratings matters. remedy returns the text that applies a filter.
+// Doubt returns the message about an unused field with Ratings. remedy returns the advice on how to apply a filter.
 func (f Field) Doubt(remedy func(filter string) string) string {
 	worst, best := f.Ratings[0], f.Ratings[len(f.Ratings)-1]
 	some := remedy(f.Name + "=" + best)

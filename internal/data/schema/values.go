@@ -22,7 +22,8 @@ func textOf(field []byte) string {
 	return string(column.Trim([]byte(text)))
 }
 
-// same reports whether two values are one category. 1, 1.0, 1e0, true and yes are, but 07 and 7 may be different codes.
+// same reports whether two values are the same category. 1, 1.0, 1e0, true and yes are the same, but 07 and 7 may be
+// different codes.
 func same(a, b string) bool {
 	x, isTruth := column.ParseTruth([]byte(a))
 	y, alsoTruth := column.ParseTruth([]byte(b))
@@ -42,7 +43,7 @@ func same(a, b string) bool {
 // An object holds the JSON text for each of its keys.
 type object map[string]json.RawMessage
 
-// objectOf returns nil for any other value.
+// objectOf parses a JSON object. It returns nil for any other value.
 func objectOf(text []byte) (o object) {
 	if json.Unmarshal(text, &o) != nil {
 		return nil

@@ -21,9 +21,10 @@ import (
 type Conversion struct {
 	Extensions []string          // of its files in a directory without tables; .txt files count if they are named after a split
 	SplitNames *strings.Replacer // from the names that such files have for splits to the usual ones
-	// Convert returns JSON Lines, with each record in the line where the file has it. It accounts for the columns of the file.
+	// Convert returns JSON Lines, with each record in the line where the file has it. It records the roles of the
+	// file's columns in usage.
 	Convert func(ctx context.Context, content []byte, usage *schema.Usage, notes *diag.Log) ([]byte, error)
-	// Select calls [Records.Omit] for those converted rows of a split that are not records. rows is in file order.
+	// Select calls [Records.Omit] for the converted rows of a split that are not records. rows is in file order.
 	Select func(ctx context.Context, r *Records, rows []int) error
 }
 

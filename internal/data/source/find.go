@@ -87,8 +87,8 @@ func isZip(info fs.FileInfo) bool {
 	return !info.IsDir() && strings.EqualFold(filepath.Ext(info.Name()), ".zip")
 }
 
-// listTables returns the names of the tables at path, relative to root and in natural order. There are none if path is a
-// single file. others is as in [Files].
+// listTables returns the names of the tables at path, relative to root and in natural order. names is empty if path is
+// a single file. others is as in [Files].
 func listTables(path string, c *Conversion) (root string, names, others []string, err error) {
 	root, pattern, info, err := cutPath(path)
 	if err != nil {

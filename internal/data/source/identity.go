@@ -105,7 +105,7 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.
 	if err != nil || r.Dereference == nil {
 		return err
 	}
-	byContent := *r // the keys stay those of the fields, which the ledgers of earlier runs hold
+	byContent := *r // keep the keys of the fields, since the ledgers of earlier runs hold these keys
 	err = byContent.Identify(ctx, scheme, rule, func(dst []byte, row int, fields [][]byte) []byte {
 		for _, at := range places {
 			dst = record.AppendField(dst, r.Dereference(row, at, fields[at]))

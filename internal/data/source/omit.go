@@ -25,7 +25,8 @@ func (r *Records) Omit(row int, why string) {
 
 func (r *Records) isOmitted(row int) bool { return r.omitted != nil && r.omitted[row] }
 
-// selectRecords removes the rows that the filter or the conversion leaves out from each split. A split of which none remain becomes nil.
+// selectRecords removes the rows that the filter or the conversion leaves out from each split. A split without
+// remaining rows becomes nil.
 func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]int) (err error) {
 	omit := g.omitFiltered
 	if s.Conversion != nil { // it has applied the filter to the columns of the files
@@ -49,7 +50,7 @@ func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]in
 	if g.Train == nil {
 		return fmt.Errorf("%s: no training rows remain without the %s", s.Path, g.Unused[0])
 	}
-	if i := slices.IndexFunc(g.Unused, func(u diag.Unused) bool { return u.What == schema.NotSelected }); i >= 0 { // it is no mistake
+	if i := slices.IndexFunc(g.Unused, func(u diag.Unused) bool { return u.What == schema.NotSelected }); i >= 0 { // omitted rows are not a mistake
 		g.Notes.Note("where selects %d of %d rows", all-g.Unused[i].Count, all)
 		g.Unused = slices.Delete(g.Unused, i, i+1)
 	}
@@ -69,7 +70,7 @@ func (g *openTable) omitFiltered(ctx context.Context, rows []int) error {
 	return err
 }
 
-// Observe shows a sample of the records to Usage.
+// Observe passes a sample of the records to r.Usage.
 func (r *Records) Observe(ctx context.Context) error {
 	var sample []int
 	rows := InFileOrder(slices.Concat(r.Train, r.Test))

@@ -159,7 +159,8 @@ func (c *Column) field(x []float32) (value string, absent bool) {
 	return column.Decimal(v), false
 }
 
-// Account tells the schema.Usage of the table the roles of its columns, and warns of classes that are structured values.
+// Account records the roles of the table's columns in its schema.Usage, and warns of classes that are structured
+// values.
 func (r *Fitted) Account() {
 	assign := func(role string, names ...string) {
 		for _, name := range names {

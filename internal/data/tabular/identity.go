@@ -69,7 +69,7 @@ func (r *Fitted) compareImagesByContent() {
 	}
 }
 
-// matchRule says when rows with some features are the same input.
+// matchRule returns the rule by which two rows with the given features count as duplicates.
 func (r *Fitted) matchRule(features []string) record.MatchRule {
 	texts := r.Texts
 	if r.Given.Features != nil {

@@ -18,7 +18,7 @@ import (
 type timeSample struct {
 	columns [][]record.Key
 	times   []record.Key
-	widest  int // the most rows that have one time
+	widest  int // the largest number of rows that have the same time
 }
 
 // FindSeries sets the Series of the records, if one or two columns tell apart the rows that have the same time.
@@ -101,7 +101,8 @@ func (s *timeSample) seriesColumns(candidates []int) []int {
 	return nil
 }
 
-// isSeries reports whether the values of some columns recur over time, and at most 1 % of the rows repeat them at one time.
+// isSeries reports whether the columns at places identify time series: their values recur over time, and at most 1 % of
+// the rows repeat them at the same time.
 func (s *timeSample) isSeries(places ...int) bool {
 	series, points := map[record.Key]bool{}, map[record.Key]bool{}
 	for row, time := range s.times {

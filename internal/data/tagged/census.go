@@ -13,8 +13,8 @@ type census struct {
 	literal bool // the rule numerics.LiteralAnnotations applies
 
 	all, outside, prefixed int
-	vague                  int    // values that stand for Outside if others are typed
-	example                string // the first value that is not spelled as it is read
+	vague                  int    // the number of values that mean Outside if other values have entity types
+	example                string // the first value whose spelling differs from the usual spelling
 	typed                  bool   // a tag is like B-PER or I-PER
 	chunks                 bool   // they mark noun phrases, as the third column of CoNLL-2003 does
 }
@@ -60,7 +60,7 @@ func (c *census) outsides() int {
 	return c.outside
 }
 
-// noteSpelling says how the tags are read, if that is not how they are spelled.
+// noteSpelling logs how the tags are read, if their spelling is not the usual spelling.
 func (c *census) noteSpelling(log *diag.Log) {
 	if read := c.read(c.example); read != c.example {
 		log.Note("tags are read in their usual spelling, such as %q as %s", diag.Short(c.example), diag.Short(read))

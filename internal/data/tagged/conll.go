@@ -49,7 +49,7 @@ func (c *conll) lines(yield func(int, []string) bool) {
 		case len(fields) == 1 && fields[0] == Outside: // the word is whitespace
 			continue
 		case len(fields) == 10 && separator == '\t' && !c.literal && universalID.MatchString(fields[0]):
-			if !isNumber(fields[0]) { // it repeats or inserts words
+			if !isNumber(fields[0]) { // a multiword token or an empty node, which repeats or inserts words
 				continue
 			}
 			fields[9] = entityIn(fields[9])
@@ -67,7 +67,8 @@ var (
 	tagAttribute = regexp.MustCompile(`(?:^|\|)\w+=(O|[BI]-[^|]+)(?:\||$)`)
 )
 
-// entityIn returns the tag among attributes such as SpaceAfter=No|name=B-PER, or _ if they have none. It returns other values as they are.
+// entityIn returns the tag among attributes such as SpaceAfter=No|name=B-PER, or _ if no attribute is a tag. It returns
+// other values as they are.
 func entityIn(field string) string {
 	if m := tagAttribute.FindStringSubmatch(field); m != nil {
 		return m[1]
@@ -83,8 +84,8 @@ func isTag(field string) bool { return field == Outside || hasPrefix(field) }
 // asCoNLL returns nil unless a file has that format. The tags are in the first column that has any, apart from syntactic chunks. The words
 // are in the first other column that does not number them.
 func (o Options) asCoNLL(content []byte) *conll {
-	text, notText := source.DecodeText(content, o.Format.Encoding)
-	if notText != nil || jsonStart.MatchString(text) {
+	text, decodeErr := source.DecodeText(content, o.Format.Encoding)
+	if decodeErr != nil || jsonStart.MatchString(text) {
 		return nil
 	}
 	c := &conll{text: text, word: -1, tag: -1, literal: o.literal()}
@@ -161,9 +162,9 @@ func (c *conll) column(name string, detected int) (int, error) {
 }
 
 func (c *conll) records(o Options, uses *schema.Usage, log *diag.Log) (all []record, err error) {
-	word, noWord := c.column(o.Text, c.word)
-	tag, noTag := c.column(o.Tags, c.tag)
-	err = cmp.Or(noWord, noTag)
+	word, wordErr := c.column(o.Text, c.word)
+	tag, tagErr := c.column(o.Tags, c.tag)
+	err = cmp.Or(wordErr, tagErr)
 	if o.Format.Lenient && (err != nil || !c.columns[tag].likely()) { // the options are those of a file with other columns
 		word, tag = c.word, c.tag
 	} else if err != nil {
@@ -192,7 +193,7 @@ func (c *conll) records(o Options, uses *schema.Usage, log *diag.Log) (all []rec
 	return s.end(all), nil
 }
 
-// account tells the schema.Usage and the user how the columns are read.
+// account records the roles of the columns in the schema.Usage, and logs how they are read.
 func (c *conll) account(o Options, word, tag int, fields *schema.Usage, log *diag.Log) error {
 	if o.Filter != nil && !o.Format.Lenient {
 		return errors.New("where selects rows of a table, but this is a CoNLL file")

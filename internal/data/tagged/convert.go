@@ -120,8 +120,8 @@ type Found struct {
 	blank bool // the column Tags has only empty lists
 }
 
-// Detect returns what the first training file at a path begins with, or nil if that does not clearly have entities or can't be read. It
-// passes over the files of annotators who have marked nothing.
+// Detect describes the beginning of the first training file at a path. It returns nil if that file does not clearly
+// have entities, or can't be read. It skips the files of annotators who have marked nothing.
 func (o Options) Detect(ctx context.Context, path string) *Found {
 	files, err := o.Conversion().FindFiles(path)
 	if err != nil {

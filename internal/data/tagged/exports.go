@@ -10,20 +10,21 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
-// This file holds what annotation tools define beside texts and spans. Only these fields are obeyed unasked.
+// This file handles the fields that annotation tools define besides texts and spans. Only these fields take effect
+// without a setting in the job.
 
 // A selection says whether a row of an export is a record.
 type selection struct {
-	Omitted string `json:",omitempty"` // why it is not
+	Omitted string `json:",omitempty"` // why the row is not a record; "" if it is
 	Task    string `json:",omitempty"` // the rows of one task have the same text, and only one of them is a record
-	Done    bool   `json:",omitempty"` // the row is somebody's annotation, even if that is empty
+	Done    bool   `json:",omitempty"` // the row is somebody's annotation, even an empty annotation
 }
 
 // An export reads the fields that a tool has written for the rows of a table of spans.
 type export struct {
 	*columns
 	uses     *schema.Usage
-	rejected int // spans
+	rejected int // the number of rejected spans
 
 	// The indices of columns, or -1.
 	task       int // doccano and Label Studio
@@ -46,7 +47,8 @@ func newExport(c *columns, uses *schema.Usage) *export {
 	return &export{columns: c, uses: uses, task: at("id"), annotation: at("annotation_id"), answer: at("answer")}
 }
 
-// obey returns what the tool says about a row, and its spans without the rejected ones.
+// obey applies the tool's fields to a row. It returns whether the row is a record, and its spans without the rejected
+// spans.
 func (e *export) obey(fields [][]byte, spans any) (s selection, _ any) {
 	value := func(column int) string {
 		if column < 0 {
@@ -78,7 +80,7 @@ func (e *export) obey(fields [][]byte, spans any) (s selection, _ any) {
 
 func rejects(answer string) bool { return answer == "reject" || answer == "ignore" }
 
-// observe shows a row to Usage.
+// observe passes a row to the schema.Usage.
 func (e *export) observe(fields [][]byte) {
 	header := e.Columns()
 	data, isTask := decode(fields[e.text]).(map[string]any)
@@ -121,7 +123,7 @@ func selectTexts(ctx context.Context, r *source.Records, rows []int) error {
 		case own.done && !first.done:
 			r.Omit(first.row, repeated)
 			chosen[key] = own
-		case one.Invalid == "" || first.done: // an invalid annotation is reported unless another one takes its place
+		case one.Invalid == "" || first.done: // an invalid annotation is reported unless a valid annotation replaces it
 			r.Omit(row, repeated)
 		}
 		return nil

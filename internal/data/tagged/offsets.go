@@ -10,16 +10,16 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
-// A measure is a way in which a tool counts the characters before a span.
+// A measure is a convention by which a tool counts the offsets of a span: its unit, and its line ends.
 type measure struct {
 	unit  string
-	units func(rune) int // of a character
+	units func(rune) int // the length of a character
 	// lineEnds is "CRLF" if each line break counts as two characters, since the reader of a CSV file drops CR. It is "LF" if each counts
 	// as one, as in a browser, and "" if they count as they are.
 	lineEnds string
 }
 
-// measures lists the most usual first.
+// measures lists all measures, the most common first.
 var measures = func() (all []measure) {
 	for _, lineEnds := range []string{"", "CRLF", "LF"} {
 		all = append(all, measure{"code points", func(rune) int { return 1 }, lineEnds}, measure{"UTF-16 units", utf16.RuneLen, lineEnds},
@@ -35,7 +35,7 @@ func (m measure) String() string {
 	return fmt.Sprintf("%s, with %s line ends", m.unit, m.lineEnds)
 }
 
-// offsets returns the index in a text of the character at each offset, and then its length.
+// offsets returns the byte index of the character at each offset in a text, followed by the text's length.
 func (m measure) offsets(text string) (all []int) {
 	for i, r := range text {
 		n, afterReturn := m.units(r), i > 0 && text[i-1] == '\r'
@@ -99,8 +99,8 @@ func (m measure) misfits(t annotatedText) (n int) {
 	return n
 }
 
-// measureOf returns the measure under which the spans of a file fit the words. A less usual one must halve the misfits, since some spans
-// fit by chance.
+// measureOf returns the measure under which the spans of a file fit the words. A less common measure must halve the
+// misfits, since some spans fit by chance.
 func measureOf(texts []annotatedText) (best measure) {
 	least := 0
 	for i, m := range measures {
@@ -118,8 +118,9 @@ func measureOf(texts []annotatedText) (best measure) {
 	return best
 }
 
-// entities locates the spans of a text by the measure of its file. If they don't fit, it takes the first other one under which all
-// do: one with the same unit, since line ends vary among texts, or any if the spans are quoted.
+// entities locates the spans of a text by the measure of its file. If they don't fit, it takes the first other measure
+// under which all spans fit. That measure must have the same unit, since only line ends vary among the texts of a file,
+// unless the spans quote their text.
 func (t annotatedText) entities(usual measure) ([]Span, error) {
 	if usual.misfits(t) > 0 {
 		for _, m := range measures {
@@ -131,7 +132,7 @@ func (t annotatedText) entities(usual measure) ([]Span, error) {
 	return usual.locate(t)
 }
 
-// literalEntities is entities under the rule numerics.LiteralAnnotations.
+// literalEntities is like entities, under the rule numerics.LiteralAnnotations.
 func (t annotatedText) literalEntities() ([]Span, error) {
 	spans, err := measures[0].locate(t)
 	if err != nil && t.spans[0].quote != "" {

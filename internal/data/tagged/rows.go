@@ -45,7 +45,8 @@ func (c *columns) records(ctx context.Context, o Options, uses *schema.Usage, lo
 	return append(all, read...), err
 }
 
-// each passes the fields of each row to use, after the filter has been applied to them. kept is the verdict of the filter.
+// each passes the fields of each row to use, after the filter has been applied to them. kept says whether the filter
+// keeps the row.
 func (c *columns) each(ctx context.Context, filter schema.Filter, use func(i int, fields [][]byte, kept bool)) error {
 	for i := 0; i < c.Len() && ctx.Err() == nil; i++ {
 		fields, err := c.Row(i, nil)
@@ -105,7 +106,7 @@ func (c *columns) annotations(ctx context.Context, o Options, filter schema.Filt
 // sentences reads rows that are sentences with lists of tags, or words with a tag. The first row of a sentence decides whether it is kept.
 func (c *columns) sentences(ctx context.Context, filter schema.Filter, uses *schema.Usage) (all []record, err error) {
 	var s sentence
-	var first [][]byte // row of s
+	var first [][]byte // the first row of sentence s
 	begins := c.sentenceStarts(uses)
 	err = c.each(ctx, filter, func(i int, fields [][]byte, kept bool) {
 		line, text, tags := c.Line(i), decode(fields[c.text]), decode(fields[c.tags])

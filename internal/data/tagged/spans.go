@@ -67,10 +67,10 @@ func annotationOf(value any) (annotation, error) {
 		parts = []any{member(object, "start", "start_offset"), member(object, "end", "end_offset"), member(object, "label", "labels", "type", "entity", "tag")}
 	}
 	if len(parts) >= 3 {
-		start, noStart := strconv.Atoi(scalar(parts[0]))
-		end, noEnd := strconv.Atoi(scalar(parts[1]))
+		start, startErr := strconv.Atoi(scalar(parts[0]))
+		end, endErr := strconv.Atoi(scalar(parts[1]))
 		types := listOf(parts[2], unicode.IsControl)
-		if noStart == nil && noEnd == nil && len(types) == 1 && strings.ContainsFunc(types[0], unicode.IsLetter) {
+		if startErr == nil && endErr == nil && len(types) == 1 && strings.ContainsFunc(types[0], unicode.IsLetter) {
 			return annotation{Span{start, end, types[0]}, scalar(object["text"])}, nil
 		}
 	}
@@ -83,7 +83,7 @@ type annotatedText struct {
 	spans []annotation
 }
 
-// withSpans returns the text in a value, with the spans in another.
+// withSpans combines the JSON values of a text and of its spans.
 func withSpans(text, spans any) (t annotatedText, err error) {
 	t.text, _ = text.(string)
 	if data, isTask := text.(map[string]any); isTask {

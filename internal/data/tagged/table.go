@@ -46,7 +46,7 @@ type survey struct {
 	census       census
 	names        []string // of tags that are numbers
 	spans, lists bool
-	blank        bool // all values are empty lists, as those of an annotator who has marked nothing
+	blank        bool // all values are empty lists, as for an annotator who has marked nothing
 	numbers      bool // all tags are numbers without names
 	clear        bool // the column can't be mistaken for another kind
 	bytes        int

@@ -45,7 +45,7 @@ func hasPrefix(tag string) bool {
 	return kind != "" && kind != tag
 }
 
-// respell returns a tag such as b-PER, B:PER or PER-B as B-PER, and any other as it is.
+// respell returns a tag such as b-PER, B:PER or PER-B as B-PER, and any other tag unchanged.
 func respell(tag string) string {
 	const separators = "-_:"
 	switch n := len(tag); {
@@ -58,7 +58,7 @@ func respell(tag string) string {
 	return tag
 }
 
-// TypeOf returns the type of entity of one of a model's tags, or "" for Outside.
+// TypeOf returns the entity type of a model's tag, or "" for Outside.
 func TypeOf(tag string) string {
 	_, kind := parseTag(respell(tag))
 	return kind
