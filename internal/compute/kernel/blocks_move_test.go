@@ -94,7 +94,7 @@ func TestAFractionOfAStepIsAddedOnAverage(t *testing.T) {
 }
 
 func TestMovedBlocksAreTheSameOnEveryProcessorAndInParts(t *testing.T) {
-	const want = "HASH"
+	const want = "0724b8fba7bcacea1359efc75f4c906d7324cdc1b36c7178c18aeb7c802a4159"
 	src, all := source(65), sha256.New()
 	for _, f := range BlockFormats {
 		b := randomBlocks(f, 16*f.Len)
