@@ -236,3 +236,26 @@ func TestAWrongSampleStopsTheRun(t *testing.T) {
 		}
 	}
 }
+
+// A spot check costs each node a microbatch, which is half of a step if it has two.
+func TestAnAuditTakesOneStep(t *testing.T) {
+	t.Parallel()
+	for _, everySteps := range []int{0, 5} { // periodic audits, and those of checkpoints
+		w, err := newWorkload(plain, func(j *job.Job) { j.Checkpoint.EverySteps = everySteps })
+		if err != nil {
+			t.Fatal(err)
+		}
+		var audited []uint64
+		mustRun(t, quietOptions(1, w, 3), func(c *Cluster) {
+			c.hook = func(_ *process, e any) {
+				if a, is := e.(*step.Attempt); is && a.Kind == step.Update && len(a.SpotChecks) > 0 && !slices.Contains(audited, a.Step) {
+					audited = append(audited, a.Step)
+				}
+			}
+			c.startNodes()
+		})
+		if len(audited) == 0 || slices.ContainsFunc(audited, func(s uint64) bool { return slices.Contains(audited, s+1) }) {
+			t.Errorf("checkpoints every %d steps: the audited steps are %v, want some, and no two in a row", everySteps, audited)
+		}
+	}
+}

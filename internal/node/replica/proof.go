@@ -104,10 +104,10 @@ func (g *generation) drawSpotChecks(t *step.Task, a *step.Attempt) []int {
 	return slices.Compact(checks)
 }
 
-// auditDue reports whether it is time for an audit.
+// auditDue reports whether the next attempt must be a periodic audit. A running audit counts, although auditStep does not show it yet.
 func (n *Node) auditDue() bool {
 	a := n.gen.attempt
-	if a.Kind != step.Update || n.gen.view.World() == 1 {
+	if a.Kind != step.Update || n.gen.view.World() == 1 || n.gen.audits() {
 		return false
 	}
 	steps := step.UpdateSteps(n.task, a.Step)

@@ -46,10 +46,11 @@ func (n *Node) planSave() {
 	}
 }
 
-// willSave reports whether the next state must be compared, because this node will write it or give it to learners.
+// willSave reports whether the next state must be compared, because this node will write it or give it to learners. A checkpoint that is
+// due already is written after a running audit, and needs no second audit.
 func (n *Node) willSave() bool {
 	k := &n.snapshots
-	return k.due || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted ||
+	return k.due && (k.writing || !n.gen.audits()) || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted ||
 		k.policy.Writes(n.gen.rank) && n.dueAfterAttempt() && n.affordsSave()
 }
 
