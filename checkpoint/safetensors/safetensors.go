@@ -133,7 +133,8 @@ func (e *Encoder) WriteTo(w io.Writer) (n int64, err error) {
 	out := bufio.NewWriterSize(struct{ io.Writer }{w}, chunkBytes) // a buffer of its own, even if w has one
 	for chunk := range e.chunks {
 		k, err := out.Write(chunk)
-		if n += int64(k); err != nil { // Flush returns it, too
+		n += int64(k)
+		if err != nil { // Flush returns it, too
 			break
 		}
 	}

@@ -63,6 +63,7 @@ func baseLoss(ctx context.Context, req evaluate.Request) (loss float64, exists b
 	if !files.Exists(initial) {
 		return 0, false, nil
 	}
+	req.Loader.BaseIndex = tuned.Snapshot.BaseIndex
 	if req.Model, err = req.Loader.OpenToEvaluate(ctx, initial, tuned.Snapshot.Model); err != nil {
 		return 0, false, err
 	}

@@ -28,7 +28,8 @@ func (a *agent) hashModel(r checkpoint.Result, done func(checkpoint.Result)) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	unwatch := func() bool { return false }
 	if !a.hashesQuickly() {
-		if unwatch = context.AfterFunc(a.training, cancel); a.training.Err() != nil {
+		unwatch = context.AfterFunc(a.training, cancel)
+		if a.training.Err() != nil { // AfterFunc cancels on another goroutine, which may be late
 			cancel()
 		}
 	}
