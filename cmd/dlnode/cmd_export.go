@@ -53,7 +53,7 @@ func newExportCommand(m *Main) *cobra.Command {
 	c.PreRun = func(*cobra.Command, []string) { cmd.dtypeGiven = c.Flags().Changed("dtype") }
 	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT, or to FILE.gguf, for llama.cpp")
 	c.Flags().BoolVar(&cmd.raw, "raw", false, "write the checkpoint's model.safetensors, whose SHA-256 the run prints, to FILE.safetensors: float32, with adapters unmerged")
-	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF), or auto for the published one; a GGUF file from a quantized base has auto by default")
+	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF, and its default for a quantized base), or auto for the published one, which keeps the size of a quantized base in GGUF")
 	c.Flags().BoolVar(&cmd.eval, "eval", false, "also compute the held-out loss of FILE.gguf, beside that of the run and its base")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")

@@ -121,7 +121,7 @@ func TestBlocksAreHeldAsTheyAreAndMeanTheSameWeights(t *testing.T) {
 				t.Errorf("%s: %s is exported differently (%v)", model, row.Name, err)
 			}
 		}
-		if m.GGUFDType("") != PublishedDType || m.GGUFDType("float16") != "float16" {
+		if m.GGUFDType("") != "q8_0" || m.GGUFDType("float16") != "float16" {
 			t.Errorf("%s: the default dtype for %s is %s", model, m.GGUFType, m.GGUFDType(""))
 		}
 	}

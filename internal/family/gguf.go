@@ -69,11 +69,12 @@ func (r *Run) GGUF() (*GGUF, error) {
 }
 
 // GGUFDType returns the dtype of an export to GGUF, given the user's choice, which may be empty. It resolves [PublishedDType] only for a
-// GGUF file that is not quantized. For a quantized base, that dtype is the default, and means that each matrix keeps its type.
+// GGUF file that is not quantized. For a quantized base, that dtype means that each matrix keeps its type. It is not the default,
+// since its rounding noise can cost a part of a small gain.
 func (o *Origin) GGUFDType(chosen string) string {
 	switch {
-	case o.GGUFType.Quantized() && (chosen == "" || chosen == PublishedDType):
-		return PublishedDType
+	case o.GGUFType.Quantized():
+		return cmp.Or(chosen, gguf.Q8.DType)
 	case o.GGUFType != "" && chosen == PublishedDType:
 		return string(o.GGUFType)
 	}

@@ -225,7 +225,8 @@ func (r *Run) useBlocks(file []gguf.Tensor, m *Model, keepTypes bool) error {
 		if err != nil {
 			return err
 		}
-		if out.Rows = b.merged; keepTypes && !out.Exact && b.fitsGrid() {
+		out.Rows = b.merged
+		if keepTypes && !out.Exact && b.fitsGrid() {
 			out.Rows, out.Type = b.moved, gguf.TypeOf(held)
 		}
 	}

@@ -67,7 +67,7 @@ func TestAnExportKeepsTheBlocksOfItsBaseAndTheUpdate(t *testing.T) {
 		t.Run(model, func(t *testing.T) {
 			t.Parallel()
 			r, basePath := quantizedRun(t, model, nn.Lora{Rank: 2, Alpha: 3, Layers: []string{"query", "value", "attention_output", "feedforward_*"}})
-			ownPath, notes := exportGGUF(t, r, "")
+			ownPath, notes := exportGGUF(t, r, PublishedDType)
 			mergedPath, _ := exportGGUF(t, r, "float32")
 			if strings.Contains(strings.Join(notes, ""), "Q8_0") {
 				t.Errorf("got the notes %q", notes)
@@ -144,7 +144,7 @@ func TestWhatHasLeftTheGridIsQuantizedAgain(t *testing.T) {
 		"token_embd.weight":   {Rank: 2, TrainableTokenIndices: []int{1}},
 	} {
 		r, _ := quantizedRun(t, "qwen2", lora)
-		own, notes := exportGGUF(t, r, "")
+		own, notes := exportGGUF(t, r, PublishedDType)
 		q8, _ := exportGGUF(t, r, "q8_0")
 		if !storedTensors(t, own)[name].Equal(storedTensors(t, q8)[name]) {
 			t.Errorf("%s differs from that in Q8_0", name)
