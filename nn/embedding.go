@@ -124,7 +124,7 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 		for i := p.lo; i < p.hi; i++ {
 			e.prefetch(table.Float32, i, 0, e.d)
 			if r, ok := e.index(e.x[i]); ok {
-				p.w.scratch.Copy(row(p.dst, i, e.d), table, r*e.d)
+				p.s.Copy(row(p.dst, i, e.d), table, r*e.d)
 			} else if e.x[i] == padding && e.padding == padding {
 				clear(row(p.dst, i, e.d))
 			} else {
