@@ -60,7 +60,7 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 	}
 	err = fmt.Errorf("dataset: %w%s", err, p.alsoFailed)
 	if errors.Is(err, diag.ErrNested) {
-		err = fmt.Errorf("%w, such as %s", err, cmp.Or(exampleRecords[known.Task], exampleRecords[known.Input]))
+		err = fmt.Errorf("%w, such as %s", err, cmp.Or(exampleRecords[known.Task], exampleRecords[known.Input], exampleRow))
 	}
 	if p.hasChatsWithoutModel(err) {
 		err = guess.ChatsError{Err: err}
@@ -76,8 +76,10 @@ var exampleRecords = map[string]string{
 	"text":           `{"text": "…", "label": "…"}`,
 	"pair":           `{"query": "…", "passage": "…", "label": 1}`,
 	"image":          `{"image": "photos/1.jpg", "label": "…"}`,
-	"":               `{"size": 1.5, "color": "red", "label": "…"}`,
 }
+
+// exampleRow suits a model that is trained from scratch.
+const exampleRow = `{"size": 1.5, "color": "red", "label": "…"}`
 
 // A rank is the precedence of a kind in detection. The first kind that recognizes the files reads them.
 type rank int

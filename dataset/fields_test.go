@@ -178,6 +178,14 @@ func TestTheErrorForOneNestedObjectShowsItsKeysAndTheRecordOfTheTask(t *testing.
 	}
 }
 
+func TestOneChatWithANamedAnswerIsNoNestedObject(t *testing.T) {
+	t.Parallel()
+	const chat = `{"chosen": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b"}], "rejected": [{"role": "user", "content": "a"}]}`
+	path := filepath.Join(writeTree(t, map[string][]byte{"a.jsonl": []byte(chat)}), "a.jsonl")
+	_, err := GuessSpec(t.Context(), path, Hints{Input: languageInput, Target: "chosen"}, Env{CacheDir: t.TempDir()})
+	must(t, err)
+}
+
 func TestFilesThatAreNotReadAreNamed(t *testing.T) {
 	t.Parallel()
 	text := []byte(`{"text": "good soup", "label": "a"}` + "\n" + `{"text": "bad film", "label": "b"}`)

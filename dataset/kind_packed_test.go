@@ -95,6 +95,8 @@ func (given) Kind() string { return "given" }
 
 func (given) Validate() error { return nil }
 
+func (g given) descriptor() descriptor { return descriptor{open: g.open} }
+
 // open returns a copy of a packed dataset, since the caller closes it.
 func (g given) open(context.Context, Env) (train, test Dataset, err error) {
 	p, ok := g.d.(*packed)

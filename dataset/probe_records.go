@@ -39,10 +39,13 @@ func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *la
 			return err
 		}
 		keys := slices.DeleteFunc(slices.Clone(r.Header), func(key string) bool { return r.Usage.Role(key) == schema.Selector })
-		if g, err = guessKeys(keys, rows.Path, known); err != nil || g.notes != nil { // the keys are not the usual ones
-			if err := cmp.Or(r.Nested(), err); err != nil {
-				return err
-			}
+		g, err = guessKeys(keys, rows.Path, known)
+		unusualKeys := err != nil || g.notes != nil
+		if unusualKeys && known.Target+known.Prompt == "" {
+			err = cmp.Or(r.Nested(), err)
+		}
+		if err != nil {
+			return err
 		}
 		g.count = r.Failures.Total - r.Omitted
 		if g.text == "" && known.Model != nil {
