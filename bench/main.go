@@ -34,7 +34,7 @@ type command interface {
 var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command, cores.Command,
-	cluster.Command, cluster.Torch, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
+	cluster.Command, cluster.Torch, cluster.AllReduce, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
 	pretrained.Probabilities, pretrained.Answers,
 }
 
@@ -52,13 +52,16 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 2 && args[0] == training.TurnFlag {
 		return training.RunTurn(ctx, args[1])
 	}
+	if len(args) == 2 && args[0] == cluster.RankFlag {
+		return cluster.RunRank(ctx, args[1])
+	}
 	usage := "usage: bench COMMAND [flags]; bench COMMAND -help lists the flags\n"
 	for _, c := range commands {
 		name, summary := c.Describe()
 		if len(args) > 0 && args[0] == name {
 			return c.Main(ctx, args[1:])
 		}
-		usage += fmt.Sprintf("\n  %-14s %s", name, summary)
+		usage += fmt.Sprintf("\n  %-18s %s", name, summary)
 	}
 	return errors.New(usage)
 }

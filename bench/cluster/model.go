@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -23,14 +24,20 @@ type model struct {
 	share    float64       // of a CPU, for a node of speed 1; 0 is no scaling: a node is one thread without a quota
 	quota    time.Duration // CPU time of a node of speed 1 in each period
 	unscaled bool          // set by the flag; see share
+	burst    int           // as in rig.Link; 0 is the least for the slowed link
 }
 
 func (m *model) flags(flags *flag.FlagSet) {
 	m.link = 1e9
-	flags.IntVar(&m.machines, "machines", 8, "number of machines")
-	flags.IntVar(&m.cores, "cores", 8, "cores of each machine")
 	flags.Var(&m.link, "link", "`rate` of each machine's link, such as 100mbit")
 	flags.DurationVar(&m.latency, "latency", 100*time.Microsecond, "latency between two machines, one way")
+	m.machineFlags(flags)
+}
+
+// machineFlags defines the flags that are not about the links.
+func (m *model) machineFlags(flags *flag.FlagSet) {
+	flags.IntVar(&m.machines, "machines", 8, "number of machines")
+	flags.IntVar(&m.cores, "cores", 8, "cores of each machine")
 	flags.Float64Var(&m.slow, "slow", 1, "speed of the last machine, such as 0.5")
 	flags.Float64Var(&m.share, "share", 0, "share of a CPU that stands for a machine (default what leaves a fifth of each CPU free)")
 	flags.DurationVar(&m.quota, "quota", 4*time.Millisecond, "CPU time of a node in each period of its quota")
@@ -80,7 +87,7 @@ func (m model) real(d time.Duration) time.Duration { return time.Duration(float6
 // realLink returns the link of a node on this computer.
 func (m model) realLink() rig.Link {
 	bits := float64(m.link) / m.stretch()
-	return rig.Link{Rate: bits, Burst: rig.Burst(bits), Delay: m.real(m.latency)}
+	return rig.Link{Rate: bits, Burst: cmp.Or(m.burst, rig.Burst(bits)), Delay: m.real(m.latency)}
 }
 
 func (m model) speed(node int) float64 {

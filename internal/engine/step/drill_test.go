@@ -1,10 +1,13 @@
 package step
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
 )
 
 // drillRound runs an op of two ranks, frame by frame, in one goroutine.
@@ -52,7 +55,7 @@ func TestDrillGivesAllRanksTheMean(t *testing.T) {
 	}
 	want := make([]float32, elements)
 	for i := range want {
-		want[i] = (drills[0].grad[i] + drills[1].grad[i]) / 2 // exact: both have 24 bits behind the point
+		want[i] = (drills[0].grads[0][i] + drills[1].grads[0][i]) / 2 // exact: both have 24 bits behind the point
 	}
 	for seq := range uint64(4) {
 		var ops [2]allreduce.Op
@@ -76,6 +79,27 @@ func TestDrillGivesAllRanksTheMean(t *testing.T) {
 			if !bare && d.Judge(headers, total+1) == nil {
 				t.Fatal("Judge accepts a wrong total")
 			}
+		}
+	}
+}
+
+func TestADrillOfAStepsGradientsSumsTheIntegersOfThatStep(t *testing.T) {
+	task := changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Batch = job.Batch{Global: 8, Microbatch: 2} })
+	r := must(NewRecomputer(task, nil, 1))(t)
+	defer r.Close()
+	want := must(r.Compute(t.Context()))(t).Gradient
+	var drills [2]*Drill
+	var sums [2]*allreduce.Reducer
+	for rank := range drills {
+		grads := [][]float32{must(DrillGradient(t.Context(), r, 2*rank))(t), must(DrillGradient(t.Context(), r, 2*rank+1))(t)}
+		drills[rank] = NewDrillOf(grads, 2, 1)
+		defer drills[rank].Close()
+		sums[rank] = allreduce.New(allreduce.Config{Rank: rank, World: 2})
+	}
+	for seq := uint64(1); seq <= 2; seq++ {
+		headers, total := drillRound(t, drills, sums, [2]allreduce.Op{drills[0].Op(seq), drills[1].Op(seq)})
+		if got, err := fmt.Sprintf("%016x", total), drills[0].Judge(headers, total); got != want || err != nil {
+			t.Errorf("op %d: the integers add up to %s (%v), want %s", seq, got, err, want)
 		}
 	}
 }
