@@ -26,12 +26,29 @@ func (s *Store) Complete(ctx context.Context, snap *Snapshot) (Manifest, error) 
 	if err != nil {
 		return Manifest{}, fmt.Errorf("checkpoint: hash the model of %s: %w", e.Path, err)
 	}
-	whole := e.Manifest.withModel(sum)
+	if !s.holds(e, snap) { // the memory has changed since it was saved
+		return s.wholeManifest(e)
+	}
+	return s.keepWhole(e, e.Manifest.withModel(sum)), nil
+}
+
+// holds reports whether the model of a checkpoint with an indexed base equals that of a snapshot.
+func (s *Store) holds(e Entry, snap *Snapshot) bool {
+	trained, err := s.trainedPart(snap) // compares the frozen tensors with the stored base
+	if err != nil {
+		return false
+	}
+	sum, err := writePart(io.Discard, trained)
+	return err == nil && slices.Contains(e.Manifest.Files, sum)
+}
+
+// keepWhole stores and returns the whole manifest of a checkpoint. If the store is read-only, the next reader hashes the model again.
+func (s *Store) keepWhole(e Entry, whole Manifest) Manifest {
 	if s.fs.RemoveAll(join(e.Path, wholeFile)) == nil { // a crash may have left a part of it
 		text := plain(whole.Encode())
-		_, _ = s.writeFile(e.Path, part{wholeFile, int64(len(text)), text}) // without the file, the next call hashes the model again
+		_, _ = s.writeFile(e.Path, part{wholeFile, int64(len(text)), text})
 	}
-	return whole, nil
+	return whole
 }
 
 // Completed returns [Manifest.Whole] for a checkpoint, if that needs no hashing. It verifies none of the checkpoint's tensors.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -63,5 +64,19 @@ func TestALargeFileHasItsSHA256(t *testing.T) {
 	saved := save(t, store, snap)
 	if err := store.Verify(saved.Path); err != nil || saved.ModelDigest != [32]byte(h.Sum(nil)) {
 		t.Errorf("got %x, want %x (%v)", saved.ModelDigest, h.Sum(nil), err)
+	}
+}
+
+func TestAModelThatChangedInMemoryIsHashedFromItsFiles(t *testing.T) {
+	store, snap := open(t, newDisk().Process()), withQuantized(final(7), 1)
+	snap.BaseIndex = indexOf(snap)
+	want := checkpoint.Digest(snap.Widened())
+	if written := checkpoint.WriteOne(store, 0, snap); written.Err != nil {
+		t.Fatal(written.Err)
+	}
+	trained := slices.IndexFunc(snap.Model, func(x checkpoint.Tensor) bool { return !snap.Frozen[x.Name] })
+	snap.Model[trained].Data[0]++
+	if whole, err := store.Complete(t.Context(), snap); err != nil || whole.Digest() != want {
+		t.Errorf("got the digest %x, want that of the files, %x (%v)", whole.Digest(), want, err)
 	}
 }
