@@ -80,7 +80,7 @@ func replaceWeights(ctx context.Context, l run.Loader, r *run.Run, file string) 
 	for i, t := range adapters {
 		adapters[i] = checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, t.Values().Len())}
 	}
-	r.Snapshot.Model = nil
+	r.Snapshot.Model, r.Snapshot.BaseIndex = nil, nil // both refer to the frozen tensors
 	debug.FreeOSMemory()
 	exported, err := l.OpenModel(ctx, file)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"runtime/debug"
 
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -82,6 +83,7 @@ func (s *scheduler) reserve(q *sequence, tokens int) error {
 	if check() != nil {
 		s.pool.Release(&s.prefixCache)
 		s.prefix = nil
+		debug.FreeOSMemory() // garbage counts as memory in use
 		if err := check(); err != nil {
 			return err
 		}
