@@ -14,7 +14,7 @@ import (
 // Stored returns the scores that [Store] has stored for the model with a SHA-256, or nil if there are none.
 func Stored(saved *run.Saved, modelSHA256 string) (*scorecard.Card, error) {
 	card, err := scorecard.Read(string(saved.Dir))
-	if card == nil || card.Model != modelSHA256 {
+	if card == nil || modelSHA256 == "" || card.Model != modelSHA256 {
 		return nil, err
 	}
 	return card, nil

@@ -216,7 +216,7 @@ func (g *generator) accept(answers []scorecard.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, a := range answers {
-		if q := g.byKey[a.Key]; q != nil && q.answer == nil {
+		if q := g.byKey[a.Key]; q != nil && q.answer == nil && len(a.Tokens) <= q.MaxTokens {
 			q.answer = &recipe.Completion{Tokens: a.Tokens, Ended: a.Ended}
 			g.copied++
 		}

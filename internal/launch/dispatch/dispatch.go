@@ -91,6 +91,9 @@ func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporte
 	if err != nil {
 		return result, err
 	}
+	if result.Finished && result.ModelSHA256 == "" { // the run was stopped while it hashed its model, and scores are stored under that hash
+		result.Saved = nil
+	}
 	return result, finish(result, node, r)
 }
 

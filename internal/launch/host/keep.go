@@ -193,6 +193,8 @@ func (k *keeper) train(ctx context.Context, o *Orders, last State) (_ Phase, err
 	}, k)
 	defer func() { result.Close(ctx) }() // also after an error
 	switch {
+	case ctx.Err() != nil && result.Finished && result.ModelSHA256 == "": // the other machines are still hashing and scoring
+		return "", nil
 	case err == nil && result.Finished:
 		k.update(func(s *State) { s.Phase = Scoring })
 		k.score(ctx, result)

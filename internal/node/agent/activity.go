@@ -91,6 +91,8 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 		}
 	case copying:
 		r.Doing, r.Part = "copying the state", copied
+	case a.hashing:
+		r.Doing = "hashing the saved model"
 	case s.Next == step.Done && n.Saving():
 		r.Doing = "saving the model"
 	case !running || !c.slow && now.Sub(c.since) < slowAttempt:
