@@ -181,8 +181,8 @@ var mutants = []mutant{
 	}}},
 	// The result is computed from memory, not the checkpoint. After a bit flip, it names a model that nobody has.
 	{"result-from-memory", "internal/node/replica/host.go", []edit{{
-		`if s.Transition > 0 && h.savedVersion == s.Transition`,
-		`if s.Transition > 0 && h.savedVersion > s.Transition`,
+		`return version > 0 && h.savedVersion == version`,
+		`return version > 0 && h.savedVersion > version`,
 	}}},
 	// min_nodes applies to the first view only. Too few nodes train.
 	{"min-nodes-only-at-start", "cluster/view/coordinator.go", []edit{{
@@ -196,8 +196,8 @@ var mutants = []mutant{
 	}}},
 	// A file's digest is not checked. A run resumes from a corrupt checkpoint.
 	{"unverified-file", "checkpoint/read.go", []edit{{
-		`if got := Hash(h.Sum(nil)); got != f.SHA256 {`,
-		`if got := Hash(h.Sum(nil)); got == (Hash{}) {`,
+		`if got != f.SHA256 {`,
+		`if got == (Hash{}) {`,
 	}}},
 	// A learner applies log entries after acknowledging a view. It may have to go back (I8).
 	{"advances-after-ack", "internal/node/replica/learner.go", []edit{{

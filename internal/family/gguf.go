@@ -198,7 +198,8 @@ func (g *GGUF) warnings() []string {
 }
 
 func (g *GGUF) file() (f gguf.File, err error) {
-	if f.Type = gguf.TypeNamed(g.weights.DType); g.keepsTypes() {
+	f.Type = gguf.TypeNamed(g.weights.DType)
+	if g.keepsTypes() {
 		f.Type = gguf.Q8 // for the matrices that can't
 	} else if f.Type == nil {
 		return f, fmt.Errorf("cannot write the dtype %q (want float32, bfloat16, float16 or q8_0)", g.weights.DType)
