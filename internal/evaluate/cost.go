@@ -43,7 +43,8 @@ func ScoringWork(ctx context.Context, t *step.Task) (samples float64, err error)
 	if err != nil || c.training == 0 {
 		return 0, err
 	}
-	return (c.fixed + c.scoring*float64(s.affordable(c, t.TotalSteps()))) / c.training, nil
+	records := float64(s.affordable(c, t.TotalSteps()))
+	return (c.fixed + float64(c.scoring*records)) / c.training, nil
 }
 
 // affordable returns the number of records on which a run of some steps scores its model and its base.
