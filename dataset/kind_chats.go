@@ -170,7 +170,7 @@ func (c *Chats) tableSource(env Env, other *Other) (*source.Table, error) {
 
 func (*Chats) accepts(steps *Preprocess) bool { return steps.Windows != nil }
 
-// forPath also accepts records for any published model, even if its job has read packed chats or it has no job.
+// forPath returns a spec that reads path as chats, or nil. Unless c is the job's own spec, it needs a published model and records at path.
 func (c *Chats) forPath(o *Other, path string, job Spec) Spec {
 	model := o.steps().Windows
 	if model == nil || (job != c && (model.Model == nil || !hasRecords(path))) {

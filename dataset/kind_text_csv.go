@@ -114,7 +114,8 @@ func (*TextCSV) followsLoss(version int) bool { return !numerics.TextLabelsAreCl
 
 func (t *TextCSV) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTexts(t.Options) }
 
-// forPath also takes a directory or a zip file of tables, if the model was trained on a table.
+// forPath returns a spec that reads path as a table of texts with t's columns, or nil if the model takes no texts or path is no table.
+// A directory or a zip file of tables counts as a table only if t is the job's own spec.
 func (t *TextCSV) forPath(o *Other, path string, job Spec) Spec {
 	isTable := isTextTable(path)
 	if job == t && !isTable {

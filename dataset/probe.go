@@ -91,7 +91,7 @@ func (p *probe) useTable(path string) error {
 	return nil
 }
 
-// useTableIn is useTable for a result of [source.TableIn].
+// useTableIn selects the table that [source.TableIn] found in the probed directory, and notes the files that are not read.
 func (p *probe) useTableIn(table string) error {
 	if err := p.useTable(filepath.Join(p.path, table)); err != nil || table == "." { // the reader names the unused files of a directory
 		return err

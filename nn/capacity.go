@@ -49,8 +49,8 @@ func (m *Model) WorkspaceBytes(maxBatch, length int) (least, most int) {
 	return small.least, large.most
 }
 
-// SelectiveWorkspaceBytes returns the memory with which [Model.NewLimitedWorkspace] recomputes no matrix product of a dense layer or a
-// projection, only the operations between them. It lies between the results of [Model.WorkspaceBytes].
+// SelectiveWorkspaceBytes returns the memory limit for [Model.NewLimitedWorkspace] at which the backward pass recomputes only cheap
+// operations, and no matrix product of a dense layer or a projection. It lies between the least and the most of [Model.WorkspaceBytes].
 func (m *Model) SelectiveWorkspaceBytes(maxBatch, length int) int {
 	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
 	_, bytes := w.measure(w.tokensOf(length), lossRows)

@@ -29,7 +29,7 @@ func (b *builder) separates(tensors ...Tensor) {
 	}
 }
 
-// canFuse is Model.Fuses for a finished model.
+// canFuse reports whether the finished model can train on several microbatches in one pass.
 func (b *builder) canFuse() bool {
 	m := b.m
 	return m.HasAdapters() && !m.siamese && len(m.shared) == 0 && b.separated == m.params-m.frozen

@@ -116,7 +116,7 @@ func (a *tokenAdapter) weightGradient(w *Workspace, x, dy []float32, vocabulary 
 	}
 }
 
-// weightGradients is weightGradient for each microbatch of a product.
+// weightGradients adds dyᵀ·x to the gradient of the token deltas, one microbatch at a time.
 func (a *tokenAdapter) weightGradients(w *Workspace, l *linear, x, dy []float32) {
 	if len(a.ids) == 0 {
 		return

@@ -26,7 +26,7 @@ func (b *builder) markTail(mask int, readsAllRows bool) tailMark {
 	return tailMark{mask >= 0, b.m.rowReaders}
 }
 
-// skips reports whether an operation may have unread rows.
+// skips reports whether the operation marked t may skip the rows before a microbatch's first label, which the loss never reads.
 func (w *Workspace) skips(t tailMark) bool {
 	return t.packed && t.readers >= w.m.rowReaders && w.m.sharesPrefixes && w.blocked != nil && w.y != nil
 }

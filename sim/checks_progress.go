@@ -17,7 +17,7 @@ func (k *checks) declaredSafe(p *process, holder string, step uint64) {
 	}
 }
 
-// recomputes checks the first commit of a process in a view: if it has heard of a later state, it must have warned.
+// recomputes checks a process's first commit in a view: if it knew of a higher state version, it must have warned that it repeats steps.
 func (k *checks) recomputes(p *process, version uint64) {
 	if p.heardAtOpen > version && !p.warned && k.flipped == nil {
 		k.fail("silent", "%s computes version %d again without a warning, although it has heard of version %d", p.name(), version, p.heardAtOpen)

@@ -24,7 +24,7 @@ type model struct {
 	share    float64       // of a CPU, for a node of speed 1; 0 is no scaling: a node is one thread without a quota
 	quota    time.Duration // CPU time of a node of speed 1 in each period
 	unscaled bool          // set by the flag; see share
-	burst    int           // as in rig.Link; 0 is the least for the slowed link
+	burst    int           // frames that may exceed the rate limit; 0 is the least for the slowed link
 }
 
 func (m *model) flags(flags *flag.FlagSet) {

@@ -101,7 +101,7 @@ func dataError(ctx context.Context, err error) error {
 	return exit(codeData, err)
 }
 
-// loadError is dataError for an error of package run, which may have other causes than the data.
+// loadError passes an error of package run through dataError if the data caused it, and returns any other error unchanged.
 func loadError(ctx context.Context, err error) error {
 	if is[run.DataError](err) && codeOf(err) == codeData {
 		return dataError(ctx, err)

@@ -26,7 +26,7 @@ type progressMeter struct {
 
 func (m *progressMeter) show(p dataset.Progress) { m.showWithETA(p, 0) }
 
-// showWithETA also shows the time that is left, unless that is 0.
+// showWithETA shows the progress on a file, and the remaining time unless that is 0.
 func (m *progressMeter) showWithETA(p dataset.Progress, left time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

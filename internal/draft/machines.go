@@ -80,7 +80,7 @@ type layout struct {
 	workers    int // the machines that have work
 	batch      job.Batch
 	localSteps int  // 0 without sync
-	dealt      bool // a machine has several microbatches, which are dealt again in each step; with sync, each is a virtual worker
+	dealt      bool // a machine has several microbatches, which are reassigned in each step; with sync, each is a virtual worker
 }
 
 // samples returns the number of samples of a worker in a step.

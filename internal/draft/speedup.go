@@ -19,7 +19,7 @@ const (
 	serialSteps    = 25   // that a run needs with any batch, as in McCandlish et al. 2018 (arXiv 1812.06162)
 	roundSamples   = 0.12 // the share of extra samples that rounds need, divided by the logarithm of their length
 	int8Speedup    = 2    // over machineFLOPs; the layout ignores it, since longer rounds would cost more samples
-	dealtWaiting   = 0.3  // the share of the waiting time that remains if the longest samples are dealt first
+	dealtWaiting   = 0.3  // the share of the waiting time that remains if the longest samples are assigned first
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
 	worthMachines = 1.2 // the smallest speedup that counts as a gain

@@ -24,7 +24,7 @@ type ScoredRecord struct {
 	Source    string `json:"source"` // the file, the line of a table, or else the sample ID
 	Prompt    string `json:"prompt,omitempty"`
 	Expected  string `json:"expected"`
-	Truncated bool   `json:"truncated,omitempty"` // as in recipe.RecordResult
+	Truncated bool   `json:"truncated,omitempty"` // the sample lacks the end of the expected answer
 	ScoredAnswer
 	Against *ScoredAnswer `json:"against,omitempty"`
 }

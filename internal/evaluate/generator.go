@@ -56,7 +56,7 @@ type prompt struct {
 type question struct {
 	recipe.Request
 	model  int    // index in generator.models
-	key    string // as in scorecard.Answer
+	key    string // identifies the model, the prompt and the token limit
 	unread int    // tokens of the prompt that are not in all prompts of the model
 
 	generated int                // tokens so far, on this machine

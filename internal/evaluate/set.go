@@ -25,7 +25,7 @@ type set struct {
 	source Data           // names the same data for another model
 	notes  []dataset.Note // how the data was parsed, and what was skipped
 
-	known   *ledger.Ledger  // the model's ledger; may be nil
+	known   *ledger.Ledger  // lists the records that the model was trained on; nil if unknown
 	related int             // samples of data that have the input of a training record in another form
 	trained int             // samples of data that the model is known to have been trained on
 	leftOut int             // samples of the split that were removed from data because the model was trained on them

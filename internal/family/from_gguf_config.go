@@ -17,7 +17,7 @@ import (
 // A GGUF file is read as the model directory that it could have been converted from. Its metadata become the files of
 // settings, which the families then read as usual, and its tensors appear under their published names: see [ggufFile].
 
-// ggufImport is the inverse of a family's [architecture].
+// ggufImport describes how a model family's settings and tensors are read from a GGUF file.
 type ggufImport struct {
 	configure  func(*ggufConfig)
 	transposed bool // the matrices of blocks are the transposes of the published matrices
@@ -108,7 +108,7 @@ func (c *ggufConfig) size(key string) int {
 	return max(n, 1)
 }
 
-// sizeOr is size for a key with a default.
+// sizeOr returns the size stored under a metadata key, or fallback if the key is absent.
 func (c *ggufConfig) sizeOr(key string, fallback int) int {
 	if c.Has(key) {
 		return c.size(key)
@@ -161,7 +161,7 @@ func (c *ggufConfig) rotaryDecoder(modelType string) {
 	}
 }
 
-// interleavedHeads is the inverse of architecture.interleaveHeads.
+// interleavedHeads returns the layout that restores the published row order of each head, which GGUF interleaves for rotary embeddings.
 func (c *ggufConfig) interleavedHeads(e gguf.Entry) (l ggufLayout) {
 	if width := ndarray.Size(e.Shape[1:]); isRotated(e.Name) {
 		l = ggufLayout{span: c.headDim * width, count: c.headDim, size: width, place: func(i int) int { return uninterleaved(i, c.headDim) }}

@@ -28,7 +28,7 @@ type ggufFile struct {
 	stored    map[string]gguf.Entry // by the published names
 }
 
-// ggufLayout is the inverse of architecture.adjust for one tensor. The zero value changes nothing.
+// ggufLayout converts one GGUF tensor back to its published shape, values and order. The zero value changes nothing.
 type ggufLayout struct {
 	shape []int                 // the published shape, if it differs
 	value func(float32) float32 // returns the published element

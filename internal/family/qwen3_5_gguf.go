@@ -96,7 +96,7 @@ func lastName(name string) string {
 	return name[strings.LastIndexByte(name, '.')+1:]
 }
 
-// qwen35 is the inverse of qwen35Architecture.
+// qwen35 translates the GGUF metadata of a Qwen3.5 model into config.json settings, and sets how its tensors are converted.
 func (c *ggufConfig) qwen35() {
 	c.qwen35OfOllama()
 	c.dropDraftBlocks()
@@ -129,7 +129,7 @@ func (c *ggufConfig) dropDraftBlocks() {
 	})
 }
 
-// layoutOf is the inverse of adjust.
+// layoutOf returns how to convert a GGUF tensor of a Qwen3.5 model back to its published values and order.
 func (net deltaNet) layoutOf(e gguf.Entry) (l ggufLayout) {
 	width := ndarray.Size(e.Shape[1:])
 	tiled := func(span, size int) {

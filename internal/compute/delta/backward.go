@@ -14,7 +14,7 @@ func (r Rule) BackwardRoom(steps int) int {
 // gradients holds the gradients of a chunk that begins at its first timestep.
 type gradients struct {
 	chunk
-	ds             matrix // of S after the chunk, and then before it
+	ds             matrix // gradient of the state S: at the chunk's end on entry, at its start after the backward pass
 	dq, dk, dy, de matrix
 	dqk, dkk       matrix              // of the dot products
 	dLog           [chunkSteps]float64 // of the logarithm of α

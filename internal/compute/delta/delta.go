@@ -2,7 +2,7 @@
 //
 //	u = β·(v - α·Sᵀk)      S ← α·S + k·uᵀ      y = Sᵀq
 //
-// α is e^-decay, k is normalized to length 1, and q to the length 1/√KeyDim.
+// α is e^-decay, k is scaled to an L2 norm of 1, and q to an L2 norm of 1/√KeyDim.
 //
 // S is updated only once for each chunk of timesteps, which turns nearly all the work into matrix products. With γ[t] the product of
 // the chunk's α up to timestep t, and D[t,s] that of the α after s up to t:
@@ -150,7 +150,7 @@ func (c *chunk) choose(span Span, t int) int {
 	return t
 }
 
-// normalize sets dst to x with the given length, and returns the factor.
+// normalize sets dst to x scaled so that its L2 norm is length, and returns the scale factor.
 func normalize(dst, x []float32, length float64) float32 {
 	factor := float32(length / math.Sqrt(kernel.SumSquares(x)+epsilon))
 	kernel.Scale(dst, x, factor)

@@ -32,7 +32,7 @@ func Encode(l List) ([]byte, Layout) {
 	return content, Layout{len(l.Kin.Forms), len(l.Series), len(l.Kin.Starts)}
 }
 
-// Decode is the inverse of Encode.
+// Decode parses a list that Encode wrote. It fails if the length of content does not match layout.
 func Decode(content []byte, layout Layout) (l List, err error) {
 	all := DecodeKeys(content)
 	n := len(all) - layout.Forms - layout.Series - 2*layout.Starts

@@ -16,7 +16,7 @@ type tally struct {
 	Field
 	notRating, assumed bool
 	unseen             bool                  // a filter names this key, which has not occurred
-	read               func(key string) bool // as in Usage.Enter
+	read               func(key string) bool // reports whether a key of the field's objects is read, and so not listed as a field
 	keys               int                   // the number of keys in its objects that are listed as fields
 
 	values []string // at most maxGrades+1
@@ -55,7 +55,8 @@ func (t *tally) ratings() []string {
 		return !ok || grade < minGrade || grade > maxGrade || math.Mod(grade, 0.5) != 0
 	})
 	rejects := slices.ContainsFunc(t.values, func(value string) bool {
-		return rejecting.MatchString(value) && (len(t.values) == 2 || !strings.HasPrefix(strings.ToLower(value), "non")) // as in fiction, non-fiction, poetry
+		// Among three or more values, "non-..." is a category and not a rejection: fiction, non-fiction, poetry.
+		return rejecting.MatchString(value) && (len(t.values) == 2 || !strings.HasPrefix(strings.ToLower(value), "non"))
 	})
 	if !t.assumed && !(few && (grades || rejects)) {
 		return nil

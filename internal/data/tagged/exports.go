@@ -16,7 +16,7 @@ import (
 // A selection says whether a row of an export is a record.
 type selection struct {
 	Omitted string `json:",omitempty"` // why the row is not a record; "" if it is
-	Task    string `json:",omitempty"` // the rows of one task have the same text, and only one of them is a record
+	Task    string `json:",omitempty"` // the annotation tool's task ID; of the rows with the same ID and text, only one becomes a record
 	Done    bool   `json:",omitempty"` // the row is somebody's annotation, even an empty annotation
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Model is hub.Open for a name that may also refer to a PEFT adapter or to a run. Adapters and runs are merged into a
+// Model opens the published model, PEFT adapter or run that name refers to. Adapters and runs are merged into a
 // model directory in the cache, so that all other code knows only published models. A GGUF file gets a directory with
 // its settings there.
 func Model(ctx context.Context, name string, env dataset.Env) (*hub.Model, error) {

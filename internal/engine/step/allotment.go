@@ -96,7 +96,7 @@ func (t *Task) fusionWithin(bytes int64) fusion {
 	return fusion{}
 }
 
-// allotEvaluation is allot for an engine that only evaluates. Its workspaces are smaller, since no backward pass recomputes what they drop.
+// allotEvaluation plans the workers and memory of an engine that only evaluates. Without a backward pass, its workspaces are smaller.
 // spare receives the bytes that are wanted. needed is the memory without which the longest microbatch can't be computed, if it isn't spare.
 func (t *Task) allotEvaluation(threads int, spare func(wanted int64) int64) (a allotment, needed int64) {
 	a = allotment{workers: threads, fusion: t.evaluationFusion(), workspace: math.MaxInt, noGradients: true}

@@ -24,7 +24,7 @@ type Attempt struct {
 	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents of the first attempt did not fit
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
-	Order      []int     `json:"-"`                 // the units in the order of the deal, of which each rank has a range; nil means ascending
+	Order      []int     `json:"-"`                 // permutation of the work units; each rank computes one slice. nil: ascending
 	Base       bool      `json:"-"`                 // it validates the initial state: see BaseAttempt
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 

@@ -14,7 +14,7 @@ import (
 
 // If a model skips padding, a unit of work takes time in proportion to its tokens. Each rank therefore also counts the
 // tokens of as many units of the next step as it computes, and sends these costs in its header. All ranks then know all
-// costs of the next step and agree on a balanced deal (shard.Deal), and each has read only its share of the samples a
+// costs of the next step and agree on a balanced assignment to ranks (shard.Deal), and each has read only its share of the samples a
 // second time. Costs affect no result. Rounds have no costs, since their virtual workers are balanced by deal.go.
 
 // hasCosts reports whether the headers of a kind of attempt have costs.

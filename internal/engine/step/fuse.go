@@ -75,7 +75,7 @@ type fusedPass struct {
 }
 
 // take adds a unit to the worker's next pass, and computes the pass once it is full or has most units. It returns how
-// many units it has computed. The argument then is as in computeUnit.
+// many units it has computed. The argument then is the microbatch that the worker will probably need next.
 func (w *worker) take(a *Attempt, unit, most int, params []float32, then microbatch) (done int, err error) {
 	p, mb := &w.fused, w.task.firstMicrobatch(a.Kind, a.Step, unit)
 	n := len(p.units)

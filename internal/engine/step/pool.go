@@ -191,7 +191,7 @@ func (p *Pool) reserveNext(i int, c *computation) microbatch {
 		p.reserved[i].Store(mb)
 		return t.firstMicrobatch(a.Kind, a.Step, a.Unit(int(mb)))
 	}
-	if a.Kind != Update || a.Order != nil { // the next step is dealt again
+	if a.Kind != Update || a.Order != nil { // the next step's work is reassigned to the ranks
 		return microbatch{}
 	}
 	return t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)

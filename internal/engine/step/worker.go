@@ -208,7 +208,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	return nil
 }
 
-// recordPass adds the losses and metrics of the current microbatch to the sums. began and loaded are as in endPass.
+// recordPass adds the current microbatch's losses and metrics to the sums. The pass started at began, and had its samples at loaded.
 func (w *worker) recordPass(began, loaded time.Duration) {
 	if !w.checking {
 		w.count += uint64(w.current.batch.N)

@@ -23,7 +23,7 @@ func Quantized(f *kernel.BlockFormat, rows int) Type {
 // ByColumns returns the type of a matrix whose columns of n elements consist of the blocks of t.
 func (t Type) ByColumns(n int) Type { return Quantized(t.blocks().Format, n) }
 
-// blocks is the inverse of Quantized. The result is zero for any other type.
+// blocks returns the block format and row count that a quantized type names. The result is zero for any other type.
 func (t Type) blocks() kernel.Blocks {
 	name, column, _ := strings.Cut(string(t), byColumns)
 	for _, f := range kernel.BlockFormats {

@@ -145,7 +145,7 @@ func Get[T any](f *Fields, key string, fallback T) T {
 	return fallback
 }
 
-// Need is like Get for a key that must have a value.
+// Need returns the value of a required key. An absent key or a value of another type is an error.
 func Need[T any](f *Fields, key string) (zero T) {
 	if !f.Has(key) {
 		f.Reject(key, "missing")

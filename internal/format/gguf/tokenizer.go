@@ -43,7 +43,7 @@ var roles = map[string]string{"bos": "bos_token", "eos": "eos_token", "unknown":
 // turnEnds are special tokens that llama.cpp recognizes by their text as the end of an answer.
 var turnEnds = []string{"<|eot_id|>", "<|eom_id|>", "<|im_end|>", "<|end|>", "<end_of_turn>", "<|endoftext|>", "<|end_of_text|>"}
 
-// ReadTokenizer is the inverse of [Vocabulary.Metadata].
+// ReadTokenizer builds a tokenizer from the "tokenizer.ggml." keys of GGUF metadata, which [Vocabulary.Metadata] writes.
 func ReadTokenizer(m Metadata) (*Tokenizer, error) {
 	f := m.Under("tokenizer.ggml.")
 	kind := Need[string](f, "model")

@@ -23,7 +23,7 @@ type record struct {
 	ID          string           `json:"ID"` // names the run on the machines
 	Secret      string           `json:"Secret"`
 	Invitation  agent.Invitation `json:"Invitation"`
-	KeepBase    bool             `json:"KeepBase"`    // as in host.Orders
+	KeepBase    bool             `json:"KeepBase"`    // the initial weights are public, so hosts may keep them for later runs
 	Checkpoints string           `json:"Checkpoints"` // on this machine; a relative path starts at the run directory
 
 	Machines []*Machine `json:"Machines"`

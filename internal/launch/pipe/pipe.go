@@ -103,7 +103,7 @@ func (c *Conn) Call(ctx context.Context, r Request) ([]byte, error) {
 	return c.Await(ctx, r)
 }
 
-// Await is like Call, without a limit.
+// Await returns the answer to a request. Unlike Call, it has no time limit.
 func (c *Conn) Await(ctx context.Context, r Request) ([]byte, error) {
 	payload, err := json.Marshal(r)
 	if err != nil {
@@ -131,7 +131,7 @@ func (c *Conn) Await(ctx context.Context, r Request) ([]byte, error) {
 	}
 }
 
-// CallJSON is Call with a body and an answer as JSON. result may be nil.
+// CallJSON sends a request with body as JSON, and decodes the answer into result, which may be nil. It waits at most for CallLimit.
 func (c *Conn) CallJSON(ctx context.Context, name string, body, result any) error {
 	text, err := json.Marshal(body)
 	if err == nil {

@@ -53,7 +53,7 @@ func storeIn(ctx context.Context, objects *bucket.Bucket) (store *checkpoint.Sto
 // runSuffix matches the end of a bucket URL that names one run or one checkpoint within a store.
 var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
 
-// Find is locate.Find for a bucket URL.
+// Find returns the checkpoints at a bucket URL. It fails if there are none.
 func Find(url string) (*locate.Checkpoints, error) {
 	url = bucketurl.Scheme + strings.TrimRight(url[len(bucketurl.Scheme):], "/")
 	objects, err := bucket.Open(runSuffix.ReplaceAllString(url, ""))
@@ -79,7 +79,7 @@ func Find(url string) (*locate.Checkpoints, error) {
 // A Place is where a node keeps its checkpoints. An empty field defaults to the job's setting.
 type Place struct{ Dir, Bucket string }
 
-// Of returns the place for a job and a run directory. Its Bucket is empty if nothing is uploaded.
+// Of returns p if p.Dir is set, and otherwise fills the empty fields from the job and runDir. An empty Bucket then means no uploads.
 func (p Place) Of(j *job.Job, runDir string) Place {
 	if p.Dir != "" {
 		return p

@@ -21,7 +21,7 @@ type Guest struct {
 
 	Claimed  func(dir string)  // receives its run directory
 	Met      func(agent.Peers) // as in agent.Config
-	Discover func() []string   // as in cluster.Config
+	Discover func() []string   // returns more seed addresses for each attempt to join; may be nil
 }
 
 // RunGuest is like [Run]. The job of the options must be startup.JoinedJob of the invitation. The caller deletes the copy of the data once

@@ -55,7 +55,7 @@ type Options struct {
 	ExpectFor, WaitForState   time.Duration
 	NoStandby, Stay           bool
 	Background                bool // the node goes on standby while the computer is busy
-	ReserveProc               bool // as in train.Config
+	ReserveProc               bool // raise GOMAXPROCS by one above the compute threads, for the network
 
 	Shared *bool // nil if Slurm decides
 	Slurm  slurm.Task

@@ -14,7 +14,7 @@ import (
 // IPv4. Any other text is returned unchanged. It fails if the machine has no such address.
 func Resolve(listen string) (string, error) { return resolve(listen, addresses) }
 
-// resolve is Resolve for a machine whose interfaces have the given addresses.
+// resolve replaces an interface or a subnet in listen by an address. The function of returns an interface's addresses, or all for "".
 func resolve(listen string, of func(name string) (addrs []netip.Addr, exists bool)) (string, error) {
 	host, port := listen, ""
 	if i := strings.LastIndexByte(listen, ':'); i > strings.LastIndexByte(listen, '/') { // an IPv6 subnet has colons too

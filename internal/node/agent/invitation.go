@@ -25,7 +25,7 @@ type Invitation struct {
 
 	Gossip string `json:"Gossip"` // gossip address of the node
 	Label  string `json:"Label"`  // of the cluster
-	Nodes  int    `json:"Nodes"`  // as in cluster.Config
+	Nodes  int    `json:"Nodes"`  // the expected number of nodes; 0 if unknown
 
 	// Any node may coordinate the first view, so all must know for how many nodes that waits, and for how much longer.
 	Expect    int           `json:"Expect"`

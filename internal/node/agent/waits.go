@@ -32,7 +32,7 @@ type wait struct {
 	since, next time.Time
 }
 
-// reminder returns the message about a wait, and whether it is time to log it. waiting is as in report.Progress.
+// reminder returns the message about a wait, and whether it is time to log it. waiting is what the node waits for.
 func (w *wait) reminder(now time.Time, waiting string) (text string, due bool) {
 	subject, text := repeat.WithoutNumbers(waiting), "still waiting for "+waiting
 	for _, r := range remedies {

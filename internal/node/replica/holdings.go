@@ -101,7 +101,7 @@ func (g *generation) hasState(f view.Fact) bool {
 	return rank >= 0 && (g.reduced || slices.Contains(g.start.Donors, rank) || f.Transition >= g.start.Transition)
 }
 
-// copiers returns the other members of the running view that are not known to have its state.
+// copiers returns the other members of the current view that may still be copying the view's initial training state from a donor.
 func (n *Node) copiers() []view.Fact {
 	g := n.gen
 	if g == nil || g.reduced || len(g.start.Donors) == g.view.World() {
