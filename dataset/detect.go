@@ -25,6 +25,7 @@ type Guess struct {
 	// ChatLengths holds the numbers of tokens in a sample of the chats, in ascending order. It requires [Hints.Model].
 	ChatLengths []int
 
+	known   Hints
 	records int               // of chats or documents, valid or not
 	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently
 	losses  map[string]string // likewise, Env.Targets
@@ -56,22 +57,29 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		err = p.applyHints(g)
 	}
 	if err == nil {
+		g.known = known
 		return g, nil
 	}
-	err = fmt.Errorf("dataset: %w%s", err, p.alsoFailed)
-	if errors.Is(err, diag.ErrNested) {
-		err = fmt.Errorf("%w, such as %s", err, cmp.Or(exampleRecords[known.Task], exampleRecords[known.Input], exampleRow))
-	}
+	err = withExample(fmt.Errorf("dataset: %w%s", err, p.alsoFailed), known)
 	if p.hasChatsWithoutModel(err) {
 		err = guess.ChatsError{Err: err}
 	}
 	return nil, err
 }
 
+// withExample adds a record that suits the task to the error for a file that is one nested object.
+func withExample(err error, known Hints) error {
+	if !errors.Is(err, diag.ErrNested) {
+		return err
+	}
+	return fmt.Errorf("%w, such as %s", err, cmp.Or(exampleRecords[known.Task], exampleRecords[known.Input], exampleRow))
+}
+
 // exampleRecords holds a record that suits each [Hints.Task] with columns of its own, and each [Hints.Input].
 var exampleRecords = map[string]string{
 	pairs.Retrieval:  `{"query": "…", "document": "…"}`,
 	pairs.Similarity: `{"text1": "…", "text2": "…", "score": 0.8}`,
+	entitiesTask:     `{"tokens": ["…", "…"], "tags": ["B-PER", "O"]}`,
 	languageInput:    `{"prompt": "…", "completion": "…"} or {"messages": [{"role": "user", "content": "…"}, …]}`,
 	"text":           `{"text": "…", "label": "…"}`,
 	"pair":           `{"query": "…", "passage": "…", "label": 1}`,
@@ -144,7 +152,7 @@ func (p *probe) hasChatsWithoutModel(err error) bool {
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	train, test, err = g.open(ctx, env)
 	if err != nil || TraitsOf(g.Spec).Samples == trait.Chats { // chats often have such fields for other purposes, so they only get a warning
-		return train, test, err
+		return train, test, withExample(err, g.known)
 	}
 	if err := manifestOf(train).checkVerdicts(); err != nil {
 		return nil, nil, errors.Join(err, Close(train, test))

@@ -167,10 +167,15 @@ func TestTheErrorForOneNestedObjectShowsItsKeysAndTheRecordOfTheTask(t *testing.
 		`{"text": "…"`:  {Input: "text"},
 		`{"query": "…"`: {Input: "text", Task: "retrieval"},
 		`{"size": 1.5`:  {},
+		`{"tokens": [`:  {Input: "text", Task: entitiesTask},
 	} {
 		for _, content := range []string{export, strings.ReplaceAll(export, "{", "{\n  ")} {
 			path := filepath.Join(writeTree(t, map[string][]byte{"a.json": []byte(content)}), "a.json")
-			_, err := GuessSpec(t.Context(), path, known, Env{CacheDir: t.TempDir()})
+			env := Env{CacheDir: t.TempDir()}
+			g, err := GuessSpec(t.Context(), path, known, env)
+			if err == nil {
+				_, _, err = g.Open(t.Context(), env)
+			}
 			if got := fmt.Sprint(err); !strings.Contains(got, found) || !strings.Contains(got, record) {
 				t.Errorf("%+v: got %s", known, got)
 			}

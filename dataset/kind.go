@@ -95,10 +95,21 @@ func NewSpec(kind string) (Spec, bool) {
 }
 
 // clone returns a shallow copy of a spec.
-func clone(spec Spec) Spec {
-	own := reflect.New(reflect.TypeOf(spec).Elem())
-	own.Elem().Set(reflect.ValueOf(spec).Elem())
-	return own.Interface().(Spec)
+func clone(spec Spec) Spec { return cloneStruct(reflect.ValueOf(spec)).Interface().(Spec) }
+
+// cloneStruct copies a struct, or the struct that v points to. It also copies embedded structs, since a user's type may embed a spec.
+func cloneStruct(v reflect.Value) reflect.Value {
+	own := reflect.New(reflect.Indirect(v).Type()).Elem()
+	own.Set(reflect.Indirect(v))
+	for i := range own.NumField() {
+		if f := own.Field(i); own.Type().Field(i).Anonymous && f.CanSet() && reflect.Indirect(f).Kind() == reflect.Struct {
+			f.Set(cloneStruct(f))
+		}
+	}
+	if v.Kind() == reflect.Pointer {
+		return own.Addr()
+	}
+	return own
 }
 
 // unless returns value, or the zero value if value equals usual, so that [trait.Fields.Add] omits the field.

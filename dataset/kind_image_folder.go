@@ -184,10 +184,10 @@ func WithImageSteps(spec Spec, model picture.Steps) (Spec, error) {
 	if _, packed := spec.(*Packed); packed {
 		return spec, nil
 	}
-	if TraitsOf(spec).Resize == nil {
+	unset, _ := NewSpec(spec.Kind())
+	if TraitsOf(spec).Resize == nil || TraitsOf(unset).Resize == nil {
 		return nil, fmt.Errorf("the pretrained model takes image files, which %s does not read (use image_folder, or csv with pictures)", spec.Kind())
 	}
-	unset, _ := NewSpec(spec.Kind())
 	spec = clone(spec)
 	err := adoptSteps(TraitsOf(spec).Resize, TraitsOf(unset).Resize, model)
 	if c, ok := spec.(*CSV); ok && len(c.Pictures) != 1 {

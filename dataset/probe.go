@@ -25,7 +25,8 @@ import (
 // guessedTestSplit is the fraction for the test set, if the data has none.
 const guessedTestSplit = 0.2
 
-// A probe holds what detection has read of a path. The kinds share it, so no kind repeats the reading of another.
+// A probe holds what detection has read of a path. The kinds share its listing of the path and its surveys of a table. Only tagged texts
+// and pairs survey a table on their own.
 type probe struct {
 	Hints
 	env        Env

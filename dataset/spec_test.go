@@ -87,3 +87,14 @@ func TestTheErrorForAURLNamesDataPack(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyOfATypeThatEmbedsASpecLeavesTheOriginal(t *testing.T) {
+	type custom struct{ *CSV }
+	inner := newCSV()
+	inner.TestSplit = 0.25
+	for _, spec := range []Spec{custom{inner}, &custom{inner}} {
+		if got := Describe(WithoutTestSplit(spec)).TestSplit; got != 0 || inner.TestSplit != 0.25 {
+			t.Errorf("%T: the copy has the test split %v, and the original %v", spec, got, inner.TestSplit)
+		}
+	}
+}

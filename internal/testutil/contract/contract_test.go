@@ -24,7 +24,7 @@ var rules = []struct {
 	check       func(*contract)
 }{
 	{"where", "where", (*contract).whereSelectsRecords},
-	{"fields", "where", (*contract).unusedFieldsAreNamed},
+	{"fields", "", (*contract).unusedFieldsAreNamed},
 	{"verdicts", "where", (*contract).verdictsAreReported},
 	{"encoding", "encoding", (*contract).encodingTakesEffect},
 	{"on_broken", "on_broken", (*contract).brokenRecordsFailOrAreReported},
@@ -225,6 +225,9 @@ func (c *contract) whereSelectsRecords() {
 }
 
 func (c *contract) unusedFieldsAreNamed() {
+	if !c.mentions("$ok") { // images, arrays and whole files have no fields
+		return
+	}
 	names := func(n dataset.Note) bool {
 		return slices.Contains(strings.FieldsFunc(n.Text, func(r rune) bool { return strings.ContainsRune(" ,;:()", r) }), "ok")
 	}

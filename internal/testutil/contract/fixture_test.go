@@ -68,8 +68,10 @@ func (f fixture) excepts(rule string) bool {
 }
 
 // hasText reports whether the records contain a word that is not ASCII.
-func (f fixture) hasText() bool {
-	return slices.ContainsFunc(f.lines, func(l fixtureLine) bool { return strings.Contains(l.rest, "$text") || strings.Contains(l.rest, "é") })
+func (f fixture) hasText() bool { return f.mentions("$text") || f.mentions("é") }
+
+func (f fixture) mentions(text string) bool {
+	return slices.ContainsFunc(f.lines, func(l fixtureLine) bool { return strings.Contains(l.rest, text) })
 }
 
 // inputs is the usual number of records.
