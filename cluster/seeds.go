@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/sys/errno"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // seed is a parsed entry of Config.Join, or a parsed bind address.
@@ -170,7 +170,7 @@ func explain(err error) error {
 	if errors.Is(err, ErrLoopback) {
 		return ErrLoopback
 	}
-	text := strings.TrimSpace(errno.Reword(err.Error()))
+	text := strings.TrimSpace(socket.Reword(err.Error()))
 	if _, after, ok := strings.Cut(text, "failed to join "); ok { // Memberlist.Join: "failed to join ADDR: CAUSE"
 		_, text, _ = strings.Cut(after, ": ")
 	}

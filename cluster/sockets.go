@@ -6,7 +6,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/dlnode/dlnode/internal/sys/errno"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // sockets are a TCP listener and a UDP socket on one port.
@@ -30,16 +30,16 @@ func openSockets(at netip.AddrPort) (s sockets, err error) {
 			_ = s.udp.SetReadBuffer(udpBuffer) // some systems allow less, and keep their default
 			return s, nil
 		}
-		taken := errors.Is(err, errno.AddrInUse) || errors.Is(err, errno.AddrReserved)
+		taken := errors.Is(err, socket.AddrInUse) || errors.Is(err, socket.AddrReserved)
 		err = errors.Join(err, s.tcp.Close())
 		if at.Port() != 0 || !taken {
 			break
 		}
 	}
 	switch {
-	case errors.Is(err, errno.AddrInUse):
+	case errors.Is(err, socket.AddrInUse):
 		return s, fmt.Errorf("cluster: gossip port %s is in use by another process: %w (choose another port with --bind)", at, err)
-	case errors.Is(err, errno.AddrNotAvailable):
+	case errors.Is(err, socket.AddrNotAvailable):
 		return s, fmt.Errorf("cluster: gossip can't listen on %s, this machine has no such address: %w", at, err)
 	}
 	return s, fmt.Errorf("cluster: gossip can't listen on %s: %w", at, err)

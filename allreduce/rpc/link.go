@@ -20,9 +20,9 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
-	"github.com/dlnode/dlnode/internal/sys/errno"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // ringStream is the stream of a link at the end that opened it.
@@ -361,7 +361,7 @@ func (l *link) failed(err error, conn *clientConn, trailer metadata.MD) (again b
 	e := classify("ring", l.g.cfg.Addrs[l.rank], err, dialErr, trailer)
 	reason := fmt.Sprintf("%v: %s", e.Kind, e.Message)
 	if cause, ok := errors.AsType[syscall.Errno](dialErr); ok {
-		reason = errno.Reword(cause.Error()) // "connection refused" is clear enough
+		reason = socket.Reword(cause.Error()) // "connection refused" is clear enough
 	}
 	switch {
 	case errors.Is(err, io.EOF):
@@ -370,7 +370,7 @@ func (l *link) failed(err error, conn *clientConn, trailer metadata.MD) (again b
 		l.update(func(m *allreduce.Group) {
 			m.Refused(l.rank, fmt.Sprintf("%s, at generation %d", e.Message, e.Generation))
 		})
-	case errors.Is(dialErr, errno.ConnRefused):
+	case errors.Is(dialErr, socket.ConnRefused):
 		l.lost(reason)
 	default:
 		l.update(func(m *allreduce.Group) { again = m.Unreached(l.rank, reason) })

@@ -9,7 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/packing"
-	"github.com/dlnode/dlnode/internal/sys/sockopt"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // Packing selects when large frames are compressed losslessly; see package packing.
@@ -81,7 +81,7 @@ const rateEvery = 16
 // rate returns the bytes per second for the next large frame, 0 if they are not known.
 func (m *rateMeter) rate(c net.Conn) float64 {
 	if m.calls%rateEvery == 0 && c != nil {
-		m.bytesPerSecond = sockopt.DeliveryRate(c)
+		m.bytesPerSecond = socket.DeliveryRate(c)
 	}
 	m.calls++
 	return m.bytesPerSecond

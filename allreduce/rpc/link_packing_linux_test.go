@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/sys/sockopt"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // A link may be slower under load than when it was measured idle.
@@ -32,7 +32,7 @@ func TestPackingDependsOnTheRateUnderLoad(t *testing.T) {
 	if _, err := c.Write(make([]byte, 16<<20)); err != nil {
 		t.Fatal(err)
 	}
-	rate := sockopt.DeliveryRate(c)
+	rate := socket.DeliveryRate(c)
 	if rate < 1e6 {
 		t.Errorf("16 MiB went over loopback at %.0f bytes a second", rate)
 	}
@@ -53,7 +53,7 @@ func TestPackingDependsOnTheRateUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	if rate := sockopt.DeliveryRate(c); rate != 0 {
+	if rate := socket.DeliveryRate(c); rate != 0 {
 		t.Errorf("a closed connection carries %.0f bytes a second", rate)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/sockopt"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // TLSListener is the listener of a TLS server. It withholds each connection until the client has started a TLS handshake, so a
@@ -33,7 +33,7 @@ func NewTLSListener(inner net.Listener, log *Log, timeout time.Duration) *TLSLis
 		Listener: inner, gate: NewGate(), log: log, timeout: timeout,
 		ready: make(chan net.Conn), closed: make(chan struct{}), ended: make(chan struct{}),
 	}
-	sockopt.DeferAccept(inner, 30*time.Second)
+	socket.DeferAccept(inner, 30*time.Second)
 	go l.acceptLoop()
 	return l
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/sys/firewall"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -154,7 +154,7 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 	case err != nil: // it is starting or exiting, so the network is not the cause
 		a.log.Debug("a node did not call back", "addr", addr, "error", err)
 	case c.Failed != "":
-		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, firewall.Local))
+		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, socket.LocalFirewall))
 	case c.Small || a.dropsLargePackets(ctx, addr):
 		return nil, fmt.Sprintf("large packets do not get through between this machine and %s, although small ones do: %s", addr, MTUAdvice)
 	}
@@ -162,7 +162,7 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 }
 
 // likelyCause returns the likely cause of a failed callback, and its remedy on an operating system.
-func likelyCause(c callback, grpc, gossip string, system firewall.System) string {
+func likelyCause(c callback, grpc, gossip string, system socket.Firewall) string {
 	if at, err := netip.ParseAddrPort(c.Failed); err == nil && c.Seen.IsValid() && c.Seen != at.Addr() {
 		if samehost.IsLocal(c.Seen) {
 			return fmt.Sprintf("That address is probably on another network: add --advertise %s", c.Seen)

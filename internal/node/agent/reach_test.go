@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/sys/firewall"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 func TestAFailedCallbackNamesTheCauseAndTheRemedy(t *testing.T) {
@@ -18,7 +18,7 @@ func TestAFailedCallbackNamesTheCauseAndTheRemedy(t *testing.T) {
 		{"127.0.0.1", "linux", "another network: add --advertise 127.0.0.1"},
 	} {
 		failed := callback{Seen: netip.MustParseAddr(c.seen), Failed: "192.0.2.3:7001"}
-		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", firewall.System(c.system)); !strings.Contains(got, c.want) {
+		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", socket.Firewall(c.system)); !strings.Contains(got, c.want) {
 			t.Errorf("seen at %s on %s: %q, want %q", c.seen, c.system, got, c.want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/errno"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // echo is how long after a signal further ones belong to the same request. Signals of a program come
@@ -59,7 +59,7 @@ func Watch(f func(os.Signal)) (stop func()) {
 func SurviveBrokenPipes() { discard(syscall.SIGPIPE) }
 
 // IsBrokenPipe reports whether a write would have ended the program without [SurviveBrokenPipes].
-func IsBrokenPipe(err error) bool { return errno.IsClosedPipe(err) }
+func IsBrokenPipe(err error) bool { return socket.IsClosedPipe(err) }
 
 // discard disables the default effect of signals. Unlike signal.Ignore, it affects neither other watchers nor child processes.
 func discard(signals ...os.Signal) { signal.Notify(make(chan os.Signal, 1), signals...) }

@@ -1,7 +1,6 @@
 //go:build !linux
 
-// Package sockopt sets and reads TCP socket options that only Linux has.
-package sockopt
+package socket
 
 import (
 	"net"

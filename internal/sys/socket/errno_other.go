@@ -1,6 +1,6 @@
 //go:build !windows
 
-package errno
+package socket
 
 import (
 	"errors"

@@ -1,6 +1,7 @@
-// Package errno names the errors of sockets and pipes. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns
-// them: Winsock has its own numbers and messages.
-package errno
+// Package socket holds what differs between systems for sockets and pipes: their errors, the TCP options that only Linux has, and advice on
+// firewalls. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns them:
+// Winsock has its own numbers and messages.
+package socket
 
 import "strings"
 

@@ -1,5 +1,4 @@
-// Package sockopt sets and reads TCP socket options that only Linux has.
-package sockopt
+package socket
 
 import (
 	"net"

@@ -1,5 +1,4 @@
-// Package firewall tells users how to let connections through the firewall of their system.
-package firewall
+package socket
 
 import (
 	"fmt"
@@ -7,14 +6,14 @@ import (
 	"runtime"
 )
 
-// A System is a value of GOOS.
-type System string
+// A Firewall is the firewall of an operating system. Its value is the GOOS.
+type Firewall string
 
-// Local is the system on which this program runs.
-const Local = System(runtime.GOOS)
+// LocalFirewall is the firewall of the system on which this program runs.
+const LocalFirewall = Firewall(runtime.GOOS)
 
 // Advice returns a sentence on how to open one port for TCP and UDP, and another for TCP.
-func (s System) Advice(both, tcp string) string {
+func (s Firewall) Advice(both, tcp string) string {
 	text := fmt.Sprintf("Allow the ports %s (TCP and UDP) and %s (TCP)", both, tcp)
 	program, err := os.Executable()
 	switch {

@@ -1,4 +1,4 @@
-package errno
+package socket
 
 import (
 	"errors"
