@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 var (
@@ -44,11 +44,11 @@ func TestIDsAndDecodedTextsAreThoseOfTheLibrary(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, begin := make([][]int32, len(texts)), cputime.Used()
+			got, begin := make([][]int32, len(texts)), cores.CPUTime()
 			for i, text := range texts {
 				got[i] = tok.Encode(nil, string(text), true)
 			}
-			t.Logf("CPU seconds for %d texts: dlnode %.2f, the library %.5s", len(texts), (cputime.Used() - begin).Seconds(), theirs)
+			t.Logf("CPU seconds for %d texts: dlnode %.2f, the library %.5s", len(texts), (cores.CPUTime() - begin).Seconds(), theirs)
 			ids, decoded, wrong := records(t, out+".ids", 4), records(t, out+".texts", 1), 0
 			for i := 0; i < len(texts) && wrong < shown; i++ {
 				want := make([]int32, len(ids[i])/4)

@@ -11,7 +11,7 @@ import (
 	"github.com/google/pprof/profile"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // watch is a data set that measures the speed of training by counting reads: a step
@@ -62,12 +62,12 @@ func (w *watch) done(steps uint64) error {
 		if err := pprof.StartCPUProfile(&w.profile); err != nil {
 			return err
 		}
-		w.first = moment{time.Now(), cputime.Used()}
+		w.first = moment{time.Now(), cores.CPUTime()}
 		return w.begin(steps)
 	case steps > uint64(w.turn.WarmUp) && w.isFull(steps, now):
 		w.report.Rates = append(w.report.Rates, float64((steps-w.step)*uint64(w.turn.Batch))/now.Sub(w.started).Seconds())
 		if len(w.report.Rates) == w.turn.Windows {
-			w.report.Busy = (cputime.Used() - w.first.cpu).Seconds() / now.Sub(w.first.wall).Seconds()
+			w.report.Busy = (cores.CPUTime() - w.first.cpu).Seconds() / now.Sub(w.first.wall).Seconds()
 			pprof.StopCPUProfile()
 			w.stop()
 			return nil

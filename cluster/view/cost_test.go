@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -35,7 +35,7 @@ const tableHead = `| change | nodes | messages, answers to pings among them | pi
 func (c *testCluster) measure(t testing.TB, what string, do func()) result {
 	t.Helper()
 	c.reset()
-	started, used := c.now, cputime.Used()
+	started, used := c.now, cores.CPUTime()
 	do()
 	c.run(started+2*time.Minute, func() bool { return c.full > 0 || c.failed != nil })
 	if c.full == 0 {
@@ -43,7 +43,7 @@ func (c *testCluster) measure(t testing.TB, what string, do func()) result {
 	}
 	r := result{what: what, nodes: c.living, took: c.full - started}
 	c.run(c.full+6*time.Second, nil)
-	r.cost, r.cpu = c.cost, cputime.Used()-used
+	r.cost, r.cpu = c.cost, cores.CPUTime()-used
 	for _, n := range c.nodes {
 		r.busiest = max(r.busiest, n.sent)
 	}

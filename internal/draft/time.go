@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/recipe"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -81,7 +81,7 @@ func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, erro
 // preempted at times, their mean CPU time per thread.
 func (m Timer) stepTime(ctx context.Context, r *step.Solo) (time.Duration, error) {
 	fastest := time.Duration(math.MaxInt64)
-	start, used := time.Now(), cputime.Used()
+	start, used := time.Now(), cores.CPUTime()
 	steps := 0
 	for !r.Done() && (steps < 2 || time.Since(start) < m.Trial) {
 		began := time.Now()
@@ -98,7 +98,7 @@ func (m Timer) stepTime(ctx context.Context, r *step.Solo) (time.Duration, error
 	if fastest == 0 { // the clock may be coarser than a step, as on Windows
 		fastest = time.Since(start) / time.Duration(steps)
 	}
-	if used = cputime.Used() - used; fastest > undisturbed && used > 0 {
+	if used = cores.CPUTime() - used; fastest > undisturbed && used > 0 {
 		fastest = min(fastest, used/time.Duration(steps*m.Threads))
 	}
 	return fastest, nil

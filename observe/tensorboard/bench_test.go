@@ -9,7 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -43,7 +43,7 @@ func BenchmarkStep(b *testing.B) {
 	if err := j.Close(); err != nil {
 		b.Fatal(err)
 	}
-	began := cputime.Used()
+	began := cores.CPUTime()
 	for b.Loop() {
 		w := New(Config{Dir: dir})
 		w.Line(train.Line{Ready: &train.Ready{}})
@@ -57,5 +57,5 @@ func BenchmarkStep(b *testing.B) {
 			}
 		}
 	}
-	b.ReportMetric(float64((cputime.Used()-began).Nanoseconds())/float64(b.N)/steps, "cpu-ns/step")
+	b.ReportMetric(float64((cores.CPUTime()-began).Nanoseconds())/float64(b.N)/steps, "cpu-ns/step")
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/clock"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // spinner polls for an event that another thread will trigger soon. Waking a sleeping thread takes 50 µs or more, which is longer
@@ -89,7 +89,7 @@ func (c *income) total(now time.Time) time.Duration {
 	}
 	defer c.mu.Unlock()
 	if passed := now.Sub(c.counted); passed >= countEvery {
-		used := cputime.Used()
+		used := cores.CPUTime()
 		each := passed
 		if used > 0 {
 			each = (used - c.used) / time.Duration(max(1, c.awake()))

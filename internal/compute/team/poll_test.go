@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 func TestFailedSearchesTakeASmallPartOfTheTime(t *testing.T) {
@@ -19,7 +19,7 @@ func TestFailedSearchesTakeASmallPartOfTheTime(t *testing.T) {
 			searches++
 		}
 	}
-	if most := int((maxCredit + max(time.Since(started), cputime.Used())/creditShare) / shortSearch); searches > most {
+	if most := int((maxCredit + max(time.Since(started), cores.CPUTime())/creditShare) / shortSearch); searches > most {
 		t.Errorf("%d searches in vain, want at most %d", searches, most)
 	}
 }
@@ -49,7 +49,7 @@ func TestASleepingThreadEarnsNothing(t *testing.T) {
 
 func TestIncomeIsSharedByTheThreadsThatAreAwake(t *testing.T) {
 	var incomes [2]time.Duration
-	for cputime.Used() < time.Millisecond { // a process may start within one tick of that clock
+	for cores.CPUTime() < time.Millisecond { // a process may start within one tick of that clock
 	}
 	for i, awake := range []int{1 << 10, 1 << 20} {
 		incomes[i] = (&income{awake: func() int { return awake }}).total(time.Now())

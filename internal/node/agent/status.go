@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -40,7 +40,7 @@ func (a *agent) updateStatus(now time.Time) {
 		Speedup: a.host.Node().Speedup(), Holdings: a.host.Node().Holdings(),
 		LR: report.Number(step.LearningRate(a.task, s)), Phases: phaseMeans(a.phaseTotals()), Totals: a.phaseTotals(),
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
-		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
+		CPUSeconds: cores.CPUTime().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
 		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(), PositiveClass: a.task.PositiveText(),
 	}

@@ -1,4 +1,4 @@
-// Package cores counts the physical cores that this process may use.
+// Package cores counts the physical cores that this process may use, and measures its CPU time.
 package cores
 
 import (

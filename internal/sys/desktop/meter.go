@@ -5,7 +5,7 @@ package desktop
 import (
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // meter measures the load with the counters of the kernel.
@@ -18,6 +18,6 @@ type meter struct {
 func (m *meter) freeCPUs() (float64, error) {
 	idle, err := idleTime()
 	last := *m
-	*m = meter{time.Now(), idle + cputime.Used()}
+	*m = meter{time.Now(), idle + cores.CPUTime()}
 	return float64(m.free-last.free) / float64(m.at.Sub(last.at)), err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
-	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // session is a worker's part in one world.
@@ -117,14 +117,14 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 		return nil, err
 	}
 	r := &measured{Times: make([]time.Duration, m.Ops)}
-	cpu, bytes := cputime.Used(), sent()
+	cpu, bytes := cores.CPUTime(), sent()
 	for i := range r.Times {
 		var err error
 		if r.Times[i], err = op(ctx); err != nil {
 			return nil, err
 		}
 	}
-	r.CPU = cputime.Used() - cpu
+	r.CPU = cores.CPUTime() - cpu
 	if err := s.group.barrier(ctx); err != nil { // after all frames, so that they are counted
 		return nil, err
 	}

@@ -1,5 +1,4 @@
-// Package cputime measures the CPU time of this process.
-package cputime
+package cores
 
 import (
 	"time"
@@ -7,8 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Used returns the CPU time of this process since it started, user and system.
-func Used() time.Duration {
+// CPUTime returns the CPU time of this process since it started, user and system.
+func CPUTime() time.Duration {
 	var created, exited, kernel, user, zero windows.Filetime
 	if err := windows.GetProcessTimes(windows.CurrentProcess(), &created, &exited, &kernel, &user); err != nil {
 		return 0 // can't fail for this process

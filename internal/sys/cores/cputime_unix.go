@@ -1,15 +1,14 @@
 //go:build unix
 
-// Package cputime measures the CPU time of this process.
-package cputime
+package cores
 
 import (
 	"syscall"
 	"time"
 )
 
-// Used returns the CPU time of this process since it started, user and system.
-func Used() time.Duration {
+// CPUTime returns the CPU time of this process since it started, user and system.
+func CPUTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0 // can't fail for this process
