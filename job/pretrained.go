@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/format/hubname"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -39,7 +39,7 @@ func (m *Maths) NeedsExpansion() bool { return m.Pretrained != nil && m.Pretrain
 // Name returns the name under which a run records the model: From, the name in an address on the Hub, or the last element of an absolute
 // or a longer path.
 func (p *Pretrained) Name() string {
-	name := filepath.ToSlash(filepath.Clean(hubname.Of(p.From)))
+	name := filepath.ToSlash(filepath.Clean(urls.HubName(p.From)))
 	if strings.Count(strings.Split(name, "@")[0], "/") == 1 && name[0] != '.' && name[0] != '/' && !filepath.IsAbs(name) {
 		return name
 	}

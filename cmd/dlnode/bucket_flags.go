@@ -3,9 +3,9 @@ package main
 import (
 	"fmt"
 
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/net/bucket"
-	"github.com/dlnode/dlnode/internal/net/bucketurl"
 )
 
 // checkpointPlace is the flag --checkpoints: a directory, a bucket URL, or both if the flag is repeated.
@@ -17,7 +17,7 @@ const bucketUsage = "a bucket URL, s3://BUCKET/PREFIX, to upload them to and to 
 func (p *checkpointPlace) Set(text string) error {
 	place, kind := &p.Dir, "directory"
 	check := bucket.CheckPath
-	if bucketurl.Is(text) {
+	if urls.IsBucket(text) {
 		place, kind, check = &p.Bucket, "bucket", bucket.Check
 	}
 	if *place != "" {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/net/bucket"
-	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
@@ -32,7 +32,7 @@ const jobUsage = "job `file` with the paths of local data files (default: the on
 
 // findCheckpoints finds the checkpoints at a local path or a bucket URL.
 func findCheckpoints(path string) (*locate.Checkpoints, error) {
-	if bucketurl.Is(path) {
+	if urls.IsBucket(path) {
 		found, err := remote.Find(path)
 		return found, exit(codeData, err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/pieces"
-	"github.com/dlnode/dlnode/internal/net/bucketurl"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
@@ -185,7 +185,7 @@ func (l Loader) build(ctx context.Context, j *job.Job, from *checkpoint.Snapshot
 // bucket to upload them to, if the job names one.
 func CheckpointDir(j *job.Job, run string) (dir, url string) {
 	dir = j.Checkpoint.Dir
-	if bucketurl.Is(dir) {
+	if urls.IsBucket(dir) {
 		dir, url = rundir.CheckpointsName, dir
 	}
 	if !filepath.IsAbs(dir) {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/gguf"
-	"github.com/dlnode/dlnode/internal/format/hubname"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
@@ -71,8 +71,8 @@ var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*
 // A mistyped path is thus not sent to the Hub. An address or a name with a commit is a path only if it exists.
 func IsName(s, dir string) bool {
 	s, _ = cutType(s)
-	parts := modelName.FindStringSubmatch(hubname.Of(s))
-	if hubname.Of(s) != s || pinnedName.MatchString(s) {
+	parts := modelName.FindStringSubmatch(urls.HubName(s))
+	if urls.HubName(s) != s || pinnedName.MatchString(s) {
 		return parts != nil && !exists(filepath.Join(dir, s))
 	}
 	return parts != nil && parts[1] != rundir.Parent && !exists(filepath.Join(dir, parts[1]))
@@ -113,7 +113,7 @@ func open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 		return nil, err
 	}
 	plain, fileType := cutType(name)
-	id, revision, _ := strings.Cut(hubname.Of(plain), "@")
+	id, revision, _ := strings.Cut(urls.HubName(plain), "@")
 	r := newRepository(id, s, env)
 	if fileType != "" {
 		file, err := r.openGGUF(ctx, revision, fileType)

@@ -15,8 +15,8 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/net/bucket"
-	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
@@ -55,7 +55,7 @@ var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
 
 // Find returns the checkpoints at a bucket URL. It fails if there are none.
 func Find(url string) (*locate.Checkpoints, error) {
-	url = bucketurl.Scheme + strings.TrimRight(url[len(bucketurl.Scheme):], "/")
+	url = urls.BucketScheme + strings.TrimRight(url[len(urls.BucketScheme):], "/")
 	objects, err := bucket.Open(runSuffix.ReplaceAllString(url, ""))
 	if err != nil {
 		return nil, &run.ConfigError{Err: err}

@@ -25,7 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/dlnode/dlnode/checkpoint/mirror"
-	"github.com/dlnode/dlnode/internal/net/bucketurl"
+	"github.com/dlnode/dlnode/internal/format/urls"
 )
 
 // foreign matches unsupported or malformed URLs, such as gs://bucket and s3:/bucket. A single letter, as in C://, is a Windows drive.
@@ -33,7 +33,7 @@ var foreign = regexp.MustCompile(`(?i)[a-z0-9+.-]{2,}://|^s3:/`)
 
 // CheckPath returns an error if text is a URL of any kind other than a bucket URL. Paths are accepted.
 func CheckPath(text string) error {
-	if bucketurl.Is(text) || !foreign.MatchString(text) {
+	if urls.IsBucket(text) || !foreign.MatchString(text) {
 		return nil
 	}
 	return fmt.Errorf("%q is neither a directory nor a bucket URL: use s3://BUCKET/PREFIX, and for Google Cloud Storage "+
@@ -55,8 +55,8 @@ var _ mirror.Objects = (*Bucket)(nil)
 
 // split returns the name of the bucket and the prefix of an address such as s3://bucket/a/prefix.
 func split(address string) (name, prefix string, err error) {
-	if bucketurl.Is(address) {
-		name, prefix, _ = strings.Cut(address[len(bucketurl.Scheme):], "/")
+	if urls.IsBucket(address) {
+		name, prefix, _ = strings.Cut(address[len(urls.BucketScheme):], "/")
 	}
 	if s3utils.CheckValidBucketName(name) != nil || strings.ContainsAny(address, "?#\\") {
 		return "", "", fmt.Errorf("%q is not a bucket URL (expected s3://BUCKET/PREFIX): %w", address, fs.ErrInvalid)
@@ -136,7 +136,7 @@ func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 }
 
 // String returns the address.
-func (b *Bucket) String() string { return bucketurl.Scheme + path.Join(b.name, b.prefix) }
+func (b *Bucket) String() string { return urls.BucketScheme + path.Join(b.name, b.prefix) }
 
 // List returns the objects whose names begin with prefix, by name.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]mirror.Object, error) {

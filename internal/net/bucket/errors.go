@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/minio/minio-go/v7"
 
-	"github.com/dlnode/dlnode/internal/net/bucketurl"
+	"github.com/dlnode/dlnode/internal/format/urls"
 )
 
 // failure is the error of a request: the operation, why it failed, and its kind.
@@ -43,7 +43,7 @@ func (b *Bucket) explain(doing, name string, err error) error {
 		return nil
 	}
 	why, kind := b.reason(err)
-	return &failure{fmt.Sprintf("%s %s%s: %s", doing, bucketurl.Scheme, b.name+"/"+b.prefix+name, why), err, kind}
+	return &failure{fmt.Sprintf("%s %s%s: %s", doing, urls.BucketScheme, b.name+"/"+b.prefix+name, why), err, kind}
 }
 
 // reason says why a request failed.

@@ -1,0 +1,26 @@
+// Package urls recognizes the addresses of models on the Hugging Face Hub, and of buckets. Its users need not link the clients of either.
+package urls
+
+import (
+	"regexp"
+	"strings"
+)
+
+// pageAddress matches the address of a model's page, or of a page of its files.
+var pageAddress = regexp.MustCompile(`^(?:https?://)?(?:www\.)?(?:huggingface\.co|hf\.co)/([\w.-]+/[\w.-]+)(?:/(?:tree|blob|resolve|commit)/([\w.-]+)(?:/.*)?|/)?(?:[?#].*)?$`)
+
+// HubName returns the name of the model whose address is s, or else s.
+func HubName(s string) string {
+	if parts := pageAddress.FindStringSubmatch(s); parts != nil {
+		return strings.TrimSuffix(parts[1]+"@"+parts[2], "@")
+	}
+	return s
+}
+
+// BucketScheme is the prefix of a bucket URL.
+const BucketScheme = "s3://"
+
+// IsBucket reports whether text is meant as a bucket URL. The scheme is case-insensitive.
+func IsBucket(text string) bool {
+	return len(text) >= len(BucketScheme) && strings.EqualFold(text[:len(BucketScheme)], BucketScheme)
+}
