@@ -12,7 +12,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	types "github.com/parquet-go/parquet-go/format"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // This file converts the scalar values of Parquet files to text.
@@ -118,7 +118,7 @@ func valueWriterOf(t parquet.Type) valueWriter {
 
 // appendHalf appends a float16.
 func appendHalf(b []byte, v parquet.Value) []byte {
-	return appendFloat(b, dtype.Float16.Convert(dtype.Bits(v.ByteArray(), 2)), 32)
+	return appendFloat(b, ndarray.Float16.Convert(ndarray.Bits(v.ByteArray(), 2)), 32)
 }
 
 // unitOf returns the number of units per second.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -14,7 +13,7 @@ import (
 type data struct {
 	source  source
 	offset  int64 // of the first element, in bytes
-	kind    dtype.Type
+	kind    ndarray.DType
 	big     bool  // big-endian
 	strides []int // in elements; nil if contiguous and row-major
 }

@@ -5,13 +5,13 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // fill decodes len(dst) elements. It stops at the first one that is not finite as a float32, or is an integer that float32 can't
 // represent exactly, and returns its index; len(dst) if there is none.
 func (d data) fill(dst []float32, b []byte) int {
-	if !d.big && (d.kind.Name == dtype.Float32.Name || d.kind.Name == dtype.BFloat16.Name) {
+	if !d.big && (d.kind.Name == ndarray.Float32.Name || d.kind.Name == ndarray.BFloat16.Name) {
 		return fillBits(dst, b, d.kind.Size)
 	}
 	limit := math.MaxFloat32
@@ -50,7 +50,7 @@ func fillBits(dst []float32, b []byte, size int) int {
 // copyBits is fill for the bits of bfloat16 or float16.
 func (d data) copyBits(dst []uint16, b []byte) int {
 	exponent := uint16(0xff << 7)
-	if d.kind.Name == dtype.Float16.Name {
+	if d.kind.Name == ndarray.Float16.Name {
 		exponent = 0x1f << 10
 	}
 	const lanes = 0x0001_0001_0001_0001

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/format/npy"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // soleArray is the name given to the unnamed array of an .npy file. numpy.savez uses the same name.
@@ -52,7 +52,7 @@ func listMember(f *zip.File) (t Tensor, err error) {
 
 // readNPY reads the header of an .npy file from r. all is the whole file, which has size bytes.
 func readNPY(r io.Reader, all source, size int64) (t Tensor, err error) {
-	h, err := npy.ReadHeader(r)
+	h, err := ndarray.ReadNPYHeader(r)
 	if err != nil {
 		return t, ended(err)
 	}

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -23,7 +22,7 @@ import (
 
 // storage is a flat array of elements.
 type storage struct {
-	kind dtype.Type
+	kind ndarray.DType
 	n    int // number of elements
 	key  string
 }
@@ -97,10 +96,10 @@ func newTorchPickle(code []byte) *pickle {
 }
 
 // torchKinds maps storage classes to element types.
-var torchKinds = map[global]dtype.Type{
-	"torch.FloatStorage": dtype.Float32, "torch.DoubleStorage": dtype.Float64, "torch.HalfStorage": dtype.Float16, "torch.BFloat16Storage": dtype.BFloat16,
-	"torch.LongStorage": dtype.Int64, "torch.IntStorage": dtype.Int32, "torch.ShortStorage": dtype.Int16, "torch.CharStorage": dtype.Int8,
-	"torch.ByteStorage": dtype.Uint8, "torch.BoolStorage": dtype.Bool,
+var torchKinds = map[global]ndarray.DType{
+	"torch.FloatStorage": ndarray.Float32, "torch.DoubleStorage": ndarray.Float64, "torch.HalfStorage": ndarray.Float16, "torch.BFloat16Storage": ndarray.BFloat16,
+	"torch.LongStorage": ndarray.Int64, "torch.IntStorage": ndarray.Int32, "torch.ShortStorage": ndarray.Int16, "torch.CharStorage": ndarray.Int8,
+	"torch.ByteStorage": ndarray.Uint8, "torch.BoolStorage": ndarray.Bool,
 }
 
 // openStorage parses the persistent ID ("storage", type, key, device, number of elements).

@@ -17,7 +17,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -146,7 +145,7 @@ func (f *File) ReadInto(dst []float32, t Tensor) error {
 
 // ReadBits is like [File.ReadInto] for a tensor of the Type bfloat16 or float16, but stores the bits of its elements.
 func (f *File) ReadBits(dst []uint16, t Tensor) error {
-	if t.Type != dtype.BFloat16.Name && t.Type != dtype.Float16.Name {
+	if t.Type != ndarray.BFloat16.Name && t.Type != ndarray.Float16.Name {
 		panic("weights: ReadBits: the tensor is " + t.Type)
 	}
 	return readInto(dst, t, t.data.copyBits)

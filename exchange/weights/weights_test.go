@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // The tensors of testdata/files.py. Number i of each is i/4 - 3.
@@ -147,7 +147,7 @@ func readSeed(t testing.TB, file string) []byte {
 }
 
 func TestCopyBitsStopsAtTheFirstInfinity(t *testing.T) {
-	for infinity, kind := range map[uint16]dtype.Type{0x7f80: dtype.BFloat16, 0xfc00: dtype.Float16} {
+	for infinity, kind := range map[uint16]ndarray.DType{0x7f80: ndarray.BFloat16, 0xfc00: ndarray.Float16} {
 		for at := range 12 {
 			want, got := make([]uint16, 11), make([]uint16, 11)
 			var b []byte

@@ -13,7 +13,7 @@ import (
 	"text/template"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -47,7 +47,7 @@ func TestAnExportStatesTheSettingsThatReadersWouldAssume(t *testing.T) {
 
 func TestWeightsOf16BitsAreRoundedToTheNearestEvenNumber(t *testing.T) {
 	t.Parallel()
-	for kind, infinity := range map[*dtype.Type]uint16{&dtype.Float16: 0x7c00, &dtype.BFloat16: 0x7f80} {
+	for kind, infinity := range map[*ndarray.DType]uint16{&ndarray.Float16: 0x7c00, &ndarray.BFloat16: 0x7f80} {
 		write := func(x ...float32) ([]byte, error) {
 			var file bytes.Buffer
 			tensor := safetensors.Lazy{Name: "x", Shape: []int{len(x)}, Data: func() ([]float32, error) { return x, nil }}

@@ -10,7 +10,6 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
@@ -102,9 +101,9 @@ func (f *ggufFile) rename() error {
 		} else if f.isTransposed(e) {
 			p.Shape = reorder(e.Shape, linearAxes)
 		} else if len(e.Shape) > 1 && e.Type == floats.BF16 {
-			p.Type = dtype.BFloat16.Name
+			p.Type = ndarray.BFloat16.Name
 		} else if len(e.Shape) > 1 && e.Type == floats.F16 {
-			p.Type = dtype.Float16.Name
+			p.Type = ndarray.Float16.Name
 		}
 		f.published, f.stored[t.Name], used[e.Name] = append(f.published, p), e, true
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -129,7 +129,7 @@ func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpo
 }
 
 // narrowTypes are the dtypes with 16 bits.
-var narrowTypes = map[string]floats.Type{dtype.BFloat16.Name: floats.BF16, dtype.Float16.Name: floats.F16}
+var narrowTypes = map[string]floats.Type{ndarray.BFloat16.Name: floats.BF16, ndarray.Float16.Name: floats.F16}
 
 // WeightBytes returns the bytes of memory for one frozen weight from a file: the mean of all weights for GGUF, and
 // otherwise the element size of the largest tensor. It is 0 if the file can't be read.

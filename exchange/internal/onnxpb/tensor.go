@@ -10,18 +10,18 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
-var dtypes = map[DataType]dtype.Type{
-	Float16: dtype.Float16, BFloat16: dtype.BFloat16, Float: dtype.Float32, Double: dtype.Float64,
-	Int8: dtype.Int8, Int16: dtype.Int16, Int32: dtype.Int32, Int64: dtype.Int64,
-	Uint8: dtype.Uint8, Uint16: dtype.Uint16, Uint32: dtype.Uint32, Uint64: dtype.Uint64,
-	Bool: dtype.Bool,
+var dtypes = map[DataType]ndarray.DType{
+	Float16: ndarray.Float16, BFloat16: ndarray.BFloat16, Float: ndarray.Float32, Double: ndarray.Float64,
+	Int8: ndarray.Int8, Int16: ndarray.Int16, Int32: ndarray.Int32, Int64: ndarray.Int64,
+	Uint8: ndarray.Uint8, Uint16: ndarray.Uint16, Uint32: ndarray.Uint32, Uint64: ndarray.Uint64,
+	Bool: ndarray.Bool,
 }
 
 // Type returns the element type; the zero value if it is not supported.
-func (t *TensorProto) Type() dtype.Type { return dtypes[DataType(t.DataType)] }
+func (t *TensorProto) Type() ndarray.DType { return dtypes[DataType(t.DataType)] }
 
 // Shape returns the tensor's dimensions and its number of elements.
 func (t *TensorProto) Shape() (shape []int, n int, err error) {
@@ -71,7 +71,7 @@ func (t *TensorProto) Ints(files fs.FS) ([]int64, error) {
 }
 
 // elements returns the element type, the number of elements, and a function that returns the bits of each.
-func (t *TensorProto) elements(files fs.FS) (f dtype.Type, n int, bits func(i int) uint64, err error) {
+func (t *TensorProto) elements(files fs.FS) (f ndarray.DType, n int, bits func(i int) uint64, err error) {
 	kind := DataType(t.DataType)
 	if f = t.Type(); f.Size == 0 || kind == Uint32 || kind == Uint64 { // uint64_data is not read
 		return f, 0, nil, fmt.Errorf("unsupported dtype %v", kind)
@@ -91,7 +91,7 @@ func (t *TensorProto) elements(files fs.FS) (f dtype.Type, n int, bits func(i in
 		if len(raw)%f.Size != 0 {
 			return f, 0, nil, fmt.Errorf("the data has %d bytes, which is not a multiple of the element size %d", len(raw), f.Size)
 		}
-		have, bits = len(raw)/f.Size, func(i int) uint64 { return dtype.Bits(raw[i*f.Size:], f.Size) }
+		have, bits = len(raw)/f.Size, func(i int) uint64 { return ndarray.Bits(raw[i*f.Size:], f.Size) }
 	case kind == Float:
 		have, bits = len(t.FloatData), func(i int) uint64 { return uint64(math.Float32bits(t.FloatData[i])) }
 	case kind == Double:

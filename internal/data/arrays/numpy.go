@@ -15,9 +15,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
-	"github.com/dlnode/dlnode/internal/format/npy"
 )
 
 // Reader reads a NumPy array sample by sample. An array in Fortran order is held in memory, since its samples are interleaved.
@@ -28,7 +26,7 @@ type Reader struct {
 	Sample []byte // the sample read last
 	offset int64  // offset in bytes
 
-	element   dtype.Type
+	element   ndarray.DType
 	bigEndian bool
 	fortran   []byte // the data of an array in Fortran order, from the first element of the next sample
 	places    []int  // offsets in fortran of the elements of that sample; nil for C order
@@ -48,7 +46,7 @@ func (a *Reader) Close() error {
 
 // header reads the header and checks that the array can be read sample by sample.
 func (a *Reader) header() error {
-	h, err := npy.ReadHeader(a.in)
+	h, err := ndarray.ReadNPYHeader(a.in)
 	a.Type = h.Type
 	a.element = h.Element()
 	a.bigEndian = h.BigEndian

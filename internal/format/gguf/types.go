@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // Type is an element type. It encodes blocks of consecutive elements of a row.
@@ -24,8 +24,8 @@ type Type struct {
 // The types in which any weights can be written.
 var (
 	F32  = &Type{Name: "F32", DType: "float32", code: 0, fileCode: 0, encode: appendF32}
-	F16  = &Type{Name: "F16", DType: "float16", code: 1, fileCode: 1, encode: halves(dtype.RoundFloat16)}
-	BF16 = &Type{Name: "BF16", DType: "bfloat16", code: 30, fileCode: 32, encode: halves(dtype.RoundBFloat16)}
+	F16  = &Type{Name: "F16", DType: "float16", code: 1, fileCode: 1, encode: halves(ndarray.RoundFloat16)}
+	BF16 = &Type{Name: "BF16", DType: "bfloat16", code: 30, fileCode: 32, encode: halves(ndarray.RoundBFloat16)}
 	Q8   = &Type{Name: "Q8_0", DType: "q8_0", code: 8, fileCode: 7, encode: appendQ8}
 )
 
@@ -92,7 +92,7 @@ func appendQ8(b []byte, x []float32) ([]byte, bool) {
 			largest = max(largest, math.Float32bits(v)&^(1<<31))
 		}
 		scale := math.Float32frombits(largest) / 127
-		bits, finite := dtype.RoundFloat16(scale)
+		bits, finite := ndarray.RoundFloat16(scale)
 		if !finite {
 			return b, false
 		}

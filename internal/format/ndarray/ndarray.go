@@ -1,4 +1,4 @@
-// Package ndarray rearranges row-major arrays. Callers validate shapes first.
+// Package ndarray rearranges row-major arrays, decodes their element types, and parses NumPy's headers. Callers validate shapes first.
 package ndarray
 
 // Size returns the number of elements of a shape.

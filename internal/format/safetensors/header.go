@@ -14,8 +14,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 const (
@@ -31,10 +31,10 @@ const (
 // directory, which has the SHA-256 of the file, or the digest of its pieces.
 var BasePath = regexp.MustCompile(`^\.\./\.\./(base-(?:pieces-)?[0-9a-f]{64})/frozen\.safetensors$`)
 
-var dtypes = map[string]dtype.Type{
-	"F16": dtype.Float16, "BF16": dtype.BFloat16, "F32": dtype.Float32, "F64": dtype.Float64, "BOOL": dtype.Bool,
-	"I8": dtype.Int8, "I16": dtype.Int16, "I32": dtype.Int32, "I64": dtype.Int64,
-	"U8": dtype.Uint8, "U16": dtype.Uint16, "U32": dtype.Uint32, "U64": dtype.Uint64,
+var dtypes = map[string]ndarray.DType{
+	"F16": ndarray.Float16, "BF16": ndarray.BFloat16, "F32": ndarray.Float32, "F64": ndarray.Float64, "BOOL": ndarray.Bool,
+	"I8": ndarray.Int8, "I16": ndarray.Int16, "I32": ndarray.Int32, "I64": ndarray.Int64,
+	"U8": ndarray.Uint8, "U16": ndarray.Uint16, "U32": ndarray.Uint32, "U64": ndarray.Uint64,
 	"F8_E4M3": {Name: "float8_e4m3", Size: 1}, "F8_E5M2": {Name: "float8_e5m2", Size: 1},
 }
 
@@ -42,7 +42,7 @@ var dtypes = map[string]dtype.Type{
 type Entry struct {
 	Name   string
 	DType  floats.Type // as the header names it
-	Type   dtype.Type
+	Type   ndarray.DType
 	Shape  []int
 	Offset int64 // of its data from the start of the file, in bytes
 	Size   int64 // of its data, in bytes
@@ -152,7 +152,7 @@ func (e *Entry) decode(dec *json.Decoder, strict bool) error {
 	}
 	e.DType, e.Type, e.Shape = floats.Type(fields.DType), dtypes[fields.DType], fields.Shape
 	if e.DType.Quantized() { // only in the shared base of a run; no block has more bytes than its elements in 16 bits
-		e.Type = dtype.Type{Name: fields.DType, Size: 2}
+		e.Type = ndarray.DType{Name: fields.DType, Size: 2}
 	}
 	switch {
 	case strict && fields.DType != "F32":

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -32,9 +31,9 @@ func (s Stream) WriteTo(w io.Writer) (n int64, err error) {
 	switch s.DType {
 	case "float32":
 	case "bfloat16":
-		code, size, round = "BF16", 2, dtype.RoundBFloat16
+		code, size, round = "BF16", 2, ndarray.RoundBFloat16
 	case "float16":
-		code, size, round = "F16", 2, dtype.RoundFloat16
+		code, size, round = "F16", 2, ndarray.RoundFloat16
 	default:
 		return 0, fmt.Errorf("cannot write the dtype %q (want float32, bfloat16 or float16)", s.DType)
 	}

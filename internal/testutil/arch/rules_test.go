@@ -112,7 +112,7 @@ var pure = []string{
 	"cluster/view/", "allreduce/*.go", "allreduce/exact/", "allreduce/packing/", "shard/", "nn/", "optim/", "tune/*.go", "dataset/augment/",
 	"dataset/picture/jpeg/", "dataset/picture/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",
-	"checkpoint/safetensors/", "internal/format/safetensors/", "internal/format/dtype/", "internal/net/wire/",
+	"checkpoint/safetensors/", "internal/format/safetensors/", "internal/format/ndarray/", "internal/net/wire/",
 	"internal/node/replica/[^f]*.go", // finals.go takes calls of other goroutines
 	"internal/engine/step/task.go", "internal/engine/step/identity.go", "internal/engine/step/state.go", "internal/engine/step/checksums.go",
 	"internal/engine/step/snapshot.go", "internal/engine/step/attempt.go", "internal/engine/step/header.go", "internal/engine/step/judge.go",

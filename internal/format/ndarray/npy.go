@@ -1,12 +1,4 @@
-// Package npy parses the header of NumPy's .npy format, as described by numpy.lib.format:
-//
-//	"\x93NUMPY"   magic
-//	2 bytes       major and minor version
-//	2 or 4 bytes  length of the dictionary, little-endian; 2 bytes in version 1
-//	dictionary    a Python literal, such as {'descr': '<f4', 'fortran_order': False, 'shape': (3, 4), }
-//
-// The elements follow the header. Callers decide which shapes they support.
-package npy
+package ndarray
 
 import (
 	"encoding/binary"
@@ -15,12 +7,17 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-
-	"github.com/dlnode/dlnode/internal/format/dtype"
 )
 
-// Header describes the array in an .npy file.
-type Header struct {
+// NPYHeader is the header of NumPy's .npy format, as described by numpy.lib.format:
+//
+//	"\x93NUMPY"   magic
+//	2 bytes       major and minor version
+//	2 or 4 bytes  length of the dictionary, little-endian; 2 bytes in version 1
+//	dictionary    a Python literal, such as {'descr': '<f4', 'fortran_order': False, 'shape': (3, 4), }
+//
+// The elements follow the header. Callers decide which shapes they support.
+type NPYHeader struct {
 	Descr     string // dtype as written, such as "<f4"
 	Type      string // dtype without its byte order, such as "f4"
 	BigEndian bool
@@ -29,14 +26,14 @@ type Header struct {
 	Size      int64 // bytes read: the offset of the elements or, after an error, of the error
 }
 
-var elements = map[string]dtype.Type{
-	"b1": dtype.Bool, "f2": dtype.Float16, "f4": dtype.Float32, "f8": dtype.Float64,
-	"i1": dtype.Int8, "i2": dtype.Int16, "i4": dtype.Int32, "i8": dtype.Int64,
-	"u1": dtype.Uint8, "u2": dtype.Uint16, "u4": dtype.Uint32, "u8": dtype.Uint64,
+var elements = map[string]DType{
+	"b1": Bool, "f2": Float16, "f4": Float32, "f8": Float64,
+	"i1": Int8, "i2": Int16, "i4": Int32, "i8": Int64,
+	"u1": Uint8, "u2": Uint16, "u4": Uint32, "u8": Uint64,
 }
 
 // Element returns the type of the elements. Its Size is 0 unless they are numbers or bools.
-func (h Header) Element() dtype.Type { return elements[h.Type] }
+func (h NPYHeader) Element() DType { return elements[h.Type] }
 
 // maxDictionary is the maximum length of the dictionary. It is well above the default limit of NumPy.
 const maxDictionary = 1 << 16
@@ -47,9 +44,9 @@ var (
 	shapeEntry   = regexp.MustCompile(`'shape':\s*\(([\d,\s]*)\)`)
 )
 
-// ReadHeader reads a header and leaves r at the first element. For a truncated header it returns io.EOF or io.ErrUnexpectedEOF.
+// ReadNPYHeader reads a header and leaves r at the first element. For a truncated header it returns io.EOF or io.ErrUnexpectedEOF.
 // Structured dtypes are an error.
-func ReadHeader(r io.Reader) (h Header, err error) {
+func ReadNPYHeader(r io.Reader) (h NPYHeader, err error) {
 	read := func(b []byte) error {
 		n, err := io.ReadFull(r, b)
 		h.Size += int64(n)
@@ -78,7 +75,7 @@ func ReadHeader(r io.Reader) (h Header, err error) {
 	return h, err
 }
 
-func (h *Header) parse(text string) error {
+func (h *NPYHeader) parse(text string) error {
 	descr := descrEntry.FindStringSubmatch(text)
 	fortran := fortranEntry.FindStringSubmatch(text)
 	shape := shapeEntry.FindStringSubmatch(text)

@@ -1,4 +1,4 @@
-package npy
+package ndarray
 
 import (
 	"encoding/binary"
@@ -19,7 +19,7 @@ func header(version byte, dictionary string) string {
 }
 
 func TestEveryVersionIsReadUpToTheElements(t *testing.T) {
-	for dictionary, want := range map[string]Header{
+	for dictionary, want := range map[string]NPYHeader{
 		"{'descr': '<f4', 'fortran_order': False, 'shape': (3, 4), }\n": {Descr: "<f4", Type: "f4", Shape: []int{3, 4}},
 		"{'shape': (0,), 'fortran_order': True, 'descr': '>i8'}":        {Descr: ">i8", Type: "i8", BigEndian: true, Fortran: true, Shape: []int{0}},
 		"{'descr': '|O', 'fortran_order': False, 'shape': ()}":          {Descr: "|O", Type: "O"},
@@ -27,7 +27,7 @@ func TestEveryVersionIsReadUpToTheElements(t *testing.T) {
 		for version := byte(1); version <= 3; version++ {
 			r := strings.NewReader(header(version, dictionary) + "data")
 			want.Size = r.Size() - 4
-			got, err := ReadHeader(r)
+			got, err := ReadNPYHeader(r)
 			if diff := cmp.Diff(want, got); diff != "" || err != nil || r.Len() != 4 {
 				t.Errorf("version %d, %s: %v, %d bytes left\n%s", version, dictionary, err, r.Len(), diff)
 			}
@@ -38,7 +38,7 @@ func TestEveryVersionIsReadUpToTheElements(t *testing.T) {
 func TestATruncatedHeaderReportsItsOffset(t *testing.T) {
 	whole := header(2, "{'descr': '<f4', 'fortran_order': False, 'shape': (3,)}")
 	for n := range len(whole) {
-		h, err := ReadHeader(strings.NewReader(whole[:n]))
+		h, err := ReadNPYHeader(strings.NewReader(whole[:n]))
 		if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) || h.Size != int64(n) {
 			t.Errorf("%d bytes: offset %d, %v", n, h.Size, err)
 		}
@@ -53,7 +53,7 @@ func TestInvalidHeadersAreRejected(t *testing.T) {
 		{header(1, "{'descr': [('a', '<f4')], 'fortran_order': False, 'shape': (3,)}"), "expected a plain dtype"},
 		{header(1, "{'descr': '<f4', 'fortran_order': False, 'shape': (99999999999999999999,)}"), "invalid shape"},
 	} {
-		if _, err := ReadHeader(strings.NewReader(c.file)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := ReadNPYHeader(strings.NewReader(c.file)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
 	}

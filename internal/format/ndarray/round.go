@@ -1,4 +1,4 @@
-package dtype
+package ndarray
 
 import "math"
 

@@ -1,5 +1,4 @@
-// Package dtype describes the element types of tensor files and decodes their values.
-package dtype
+package ndarray
 
 import (
 	"encoding/binary"
@@ -7,8 +6,8 @@ import (
 	"math/bits"
 )
 
-// Type is an element type.
-type Type struct {
+// DType is an element type.
+type DType struct {
 	Name    string                    // as in NumPy and PyTorch
 	Size    int                       // bytes per element
 	Convert func(bits uint64) float64 // nil if the values can't be decoded
@@ -16,23 +15,23 @@ type Type struct {
 
 // The types that can be decoded.
 var (
-	Float16  = Type{"float16", 2, float16}
-	BFloat16 = Type{"bfloat16", 2, func(b uint64) float64 { return float64(math.Float32frombits(uint32(b) << 16)) }}
-	Float32  = Type{"float32", 4, func(b uint64) float64 { return float64(math.Float32frombits(uint32(b))) }}
-	Float64  = Type{"float64", 8, math.Float64frombits}
-	Int8     = Type{"int8", 1, integer[int8]}
-	Int16    = Type{"int16", 2, integer[int16]}
-	Int32    = Type{"int32", 4, integer[int32]}
-	Int64    = Type{"int64", 8, integer[int64]}
-	Uint8    = Type{"uint8", 1, integer[uint8]}
-	Uint16   = Type{"uint16", 2, integer[uint16]}
-	Uint32   = Type{"uint32", 4, integer[uint32]}
-	Uint64   = Type{"uint64", 8, integer[uint64]}
-	Bool     = Type{"bool", 1, integer[uint8]}
+	Float16  = DType{"float16", 2, float16}
+	BFloat16 = DType{"bfloat16", 2, func(b uint64) float64 { return float64(math.Float32frombits(uint32(b) << 16)) }}
+	Float32  = DType{"float32", 4, func(b uint64) float64 { return float64(math.Float32frombits(uint32(b))) }}
+	Float64  = DType{"float64", 8, math.Float64frombits}
+	Int8     = DType{"int8", 1, integer[int8]}
+	Int16    = DType{"int16", 2, integer[int16]}
+	Int32    = DType{"int32", 4, integer[int32]}
+	Int64    = DType{"int64", 8, integer[int64]}
+	Uint8    = DType{"uint8", 1, integer[uint8]}
+	Uint16   = DType{"uint16", 2, integer[uint16]}
+	Uint32   = DType{"uint32", 4, integer[uint32]}
+	Uint64   = DType{"uint64", 8, integer[uint64]}
+	Bool     = DType{"bool", 1, integer[uint8]}
 )
 
 // Decode returns the value of the first element of b.
-func (t Type) Decode(b []byte, bigEndian bool) float64 {
+func (t DType) Decode(b []byte, bigEndian bool) float64 {
 	v := Bits(b, t.Size)
 	if bigEndian {
 		v = bits.ReverseBytes64(v) >> (64 - 8*t.Size)
