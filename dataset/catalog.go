@@ -15,7 +15,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/download"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // Entry describes a built-in dataset that [Get] can download.
@@ -175,7 +174,7 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 	if dir, err = e.download(ctx, env, from, own); err != nil {
 		return "", err
 	}
-	return dir, jsonfile.Write(filepath.Join(dir, ownName), own)
+	return dir, files.WriteJSON(filepath.Join(dir, ownName), own)
 }
 
 // checkArchive checks that an archive has the classes of the dataset, and returns its SHA-256.
@@ -209,7 +208,7 @@ func (e Entry) Adopted(cacheDir string) (f File, there bool) {
 // own is Adopted, but reports an invalid description as an error.
 func (e Entry) own(cache string) (f File, there bool, err error) {
 	path := filepath.Join(cache, e.Name, ownName)
-	if f, err = jsonfile.Read[File](path); errors.Is(err, fs.ErrNotExist) || !e.Own {
+	if f, err = files.ReadJSON[File](path); errors.Is(err, fs.ErrNotExist) || !e.Own {
 		return File{}, false, nil
 	}
 	valid := f.Name != "" && filepath.Base(f.Name) == f.Name && len(f.SHA256) == 2*sha256.Size && f.Size >= 0

@@ -20,7 +20,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // cacheLayout is part of the cache key. It changes when the entries of earlier releases lack something.
@@ -72,7 +71,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 		if err := decode(w); err != nil {
 			return err
 		}
-		return jsonfile.WriteIndented(filepath.Join(w.dir, versionsName), read, " ")
+		return files.WriteIndentedJSON(filepath.Join(w.dir, versionsName), read, " ")
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
 		return nil, nil, err

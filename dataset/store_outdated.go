@@ -10,7 +10,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // versionsName is the file in a decoded dataset that has the [source.Versions] of its sources. Each open split holds a shared lock on it,
@@ -34,7 +33,7 @@ func removeOutdated(decoded string, now source.Versions) error {
 			continue
 		}
 		dir := filepath.Join(decoded, e.Name())
-		if old, unknown := jsonfile.Read[source.Versions](filepath.Join(dir, versionsName)); unknown == nil && now.ChangedSince(old) {
+		if old, unknown := files.ReadJSON[source.Versions](filepath.Join(dir, versionsName)); unknown == nil && now.ChangedSince(old) {
 			err = errors.Join(err, removeUnused(dir))
 		}
 	}

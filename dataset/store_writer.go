@@ -19,7 +19,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // setWriter writes a packed dataset into a temporary directory.
@@ -85,7 +84,7 @@ func (w *setWriter) finish() error {
 		}
 		w.manifest.add(i, manifestPart{sum, print, p.counts})
 	}
-	return jsonfile.WriteIndented(filepath.Join(w.dir, manifestName), w.manifest, " ")
+	return files.WriteIndentedJSON(filepath.Join(w.dir, manifestName), w.manifest, " ")
 }
 
 // shuffled writes a split whose samples can only be read sequentially: it packs them once in source order, and again shuffled with

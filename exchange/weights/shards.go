@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/safetensors"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // indexSuffix ends the name of the file in which Transformers lists the shard of each tensor.
@@ -17,7 +17,7 @@ const indexSuffix = ".index.json"
 
 // readIndex returns the file name of each tensor.
 func readIndex(path string) (map[string]string, error) {
-	index, err := jsonfile.Read[struct {
+	index, err := files.ReadJSON[struct {
 		ShardOf map[string]string `json:"weight_map"`
 	}](path)
 	if err != nil {

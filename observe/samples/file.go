@@ -7,7 +7,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // FileName is the name of the file in a node's directory that stores its Results.
@@ -53,7 +52,7 @@ func (f *Files) read(path string) (Results, error) {
 	if known && os.SameFile(info, old) && info.ModTime().Equal(old.ModTime()) {
 		return old.results, nil
 	}
-	r, err := jsonfile.ReadOptional[Results](path)
+	r, err := files.ReadOptionalJSON[Results](path)
 	if err == nil {
 		f.known[path] = file{info, r}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
@@ -54,7 +53,7 @@ func New(dir string, log *slog.Logger) *Recorder {
 	r := &Recorder{path: rundir.Dir(dir).Samples(), log: log, stop: func() {}, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
 	r.wanted = func(int, bool) bool { return true }
 	var err error
-	if r.results, err = jsonfile.ReadOptional[Results](r.path); err != nil {
+	if r.results, err = files.ReadOptionalJSON[Results](r.path); err != nil {
 		r.warn(err)
 	}
 	return r
@@ -280,7 +279,7 @@ func (r *Recorder) save() {
 		return
 	}
 	r.written = time.Now()
-	if err := jsonfile.Write(r.path, results); err != nil {
+	if err := files.WriteJSON(r.path, results); err != nil {
 		r.warn(err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 	"github.com/dlnode/dlnode/observe"
@@ -146,7 +146,7 @@ func TestANewProcessResumes(t *testing.T) {
 	if before.Samples.Epoch != 2 || len(before.Samples.Earlier) != 1 || before.Confusion != nil {
 		t.Fatalf("before epoch 3: %+v", before)
 	}
-	if err := jsonfile.Write(filepath.Join(dir, FileName), before); err != nil {
+	if err := files.WriteJSON(filepath.Join(dir, FileName), before); err != nil {
 		t.Fatal(err)
 	}
 	if again := record(t, dir, task); cmp.Diff(whole, again) != "" { // epoch 1 replaces all
@@ -171,7 +171,7 @@ func TestNodesFillTheGapsOfOthers(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := jsonfile.Write(filepath.Join(dir, name, FileName), r); err != nil {
+		if err := files.WriteJSON(filepath.Join(dir, name, FileName), r); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -179,7 +179,7 @@ func TestNodesFillTheGapsOfOthers(t *testing.T) {
 	if got, err := f.Read(); err != nil || cmp.Diff(of(1, 2, 3, 4, 5), got) != "" {
 		t.Errorf("%v\n%s", err, cmp.Diff(of(1, 2, 3, 4, 5), got))
 	}
-	if err := jsonfile.Write(filepath.Join(dir, "b", FileName), of(2, 3, 4, 6)); err != nil {
+	if err := files.WriteJSON(filepath.Join(dir, "b", FileName), of(2, 3, 4, 6)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "a", FileName), []byte("{"), 0o644); err != nil {
@@ -199,7 +199,7 @@ func TestANodeThatJoinsLateGetsTheEarlierEpochs(t *testing.T) {
 	r.add(4, of(4))
 	r.Inherit(old)
 	r.Close()
-	if got, err := jsonfile.Read[Results](filepath.Join(dir, FileName)); err != nil || cmp.Diff(of(1, 2, 3, 4), got) != "" {
+	if got, err := files.ReadJSON[Results](filepath.Join(dir, FileName)); err != nil || cmp.Diff(of(1, 2, 3, 4), got) != "" {
 		t.Errorf("%v\n%s", err, cmp.Diff(of(1, 2, 3, 4), got))
 	}
 }
@@ -233,7 +233,7 @@ func TestACorruptFileIsReportedAndReplaced(t *testing.T) {
 	}
 	r.add(1, of(1))
 	r.Close()
-	if got, err := jsonfile.Read[Results](path); err != nil || cmp.Diff(of(1), got) != "" {
+	if got, err := files.ReadJSON[Results](path); err != nil || cmp.Diff(of(1), got) != "" {
 		t.Errorf("%v\n%s", err, cmp.Diff(of(1), got))
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
@@ -51,7 +51,7 @@ type Samples interface {
 // NewNode returns the Source of a node.
 func NewNode(cfg NodeConfig) *Node {
 	n := &Node{cfg: cfg, journal: newHistoryReader(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: notify.NewSignal(), read: notify.NewSignal()}
-	p, err := jsonfile.ReadOptional[*past](rundir.Dir(cfg.Dir).Past())
+	p, err := files.ReadOptionalJSON[*past](rundir.Dir(cfg.Dir).Past())
 	if err != nil {
 		cfg.Log.Warn("the live page is missing the start of the run", "error", err)
 	}

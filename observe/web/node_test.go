@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -215,7 +215,7 @@ func TestANodeThatJoinsLateKnowsThePast(t *testing.T) {
 		if r.Samples == nil || r.Samples.Epoch != 1 {
 			t.Errorf("predictions %+v, want those of epoch 1", r.Samples)
 		}
-		if p, err := jsonfile.ReadOptional[*past](rundir.Dir(n.cfg.Dir).Past()); err != nil || p == nil || p.Shift != 30 {
+		if p, err := files.ReadOptionalJSON[*past](rundir.Dir(n.cfg.Dir).Past()); err != nil || p == nil || p.Shift != 30 {
 			t.Errorf("for its next process there is %+v, %v", p, err)
 		}
 		again, err := n.Past(t.Context(), 0) // for the next one

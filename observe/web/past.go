@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
@@ -118,7 +118,7 @@ func (n *Node) take(ctx context.Context, answer []byte) error {
 		p.Run.Samples, p.Run.Confused, p.Run.Classes = nil, nil, nil
 	}
 	n.past.Store(p)
-	if err := jsonfile.Write(rundir.Dir(n.cfg.Dir).Past(), p); err != nil {
+	if err := files.WriteJSON(rundir.Dir(n.cfg.Dir).Past(), p); err != nil {
 		n.cfg.Log.Warn("cannot save the copied history; the live page will lose the start of the run if all nodes are stopped", "error", err)
 	}
 	return nil

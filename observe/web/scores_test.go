@@ -5,14 +5,14 @@ import (
 
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe"
 )
 
 func TestOnlyTheScoresOfTheFinalModelAreSent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := jsonfile.Write(rundir.Dir(dir).Scores(), scorecard.Card{Model: "ab"}); err != nil {
+	if err := files.WriteJSON(rundir.Dir(dir).Scores(), scorecard.Card{Model: "ab"}); err != nil {
 		t.Fatal(err)
 	}
 	for model, want := range map[string]bool{"ab": true, "cd": false} {

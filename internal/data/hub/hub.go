@@ -23,7 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Model is a directory with the files of a published model.
@@ -254,7 +254,7 @@ func (r *repository) fetchWeights(ctx context.Context, name string) error {
 
 // shardsOf returns the sorted names of the files that an index lists.
 func shardsOf(path string) ([]string, error) {
-	index, err := jsonfile.Read[struct {
+	index, err := files.ReadJSON[struct {
 		Shards map[string]string `json:"weight_map"`
 	}](path)
 	return slices.Compact(slices.Sorted(maps.Values(index.Shards))), err

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Ollama's store is only read:
@@ -71,7 +71,7 @@ func (m *Model) openOllama() error {
 	if err != nil {
 		return err
 	}
-	manifest, err := jsonfile.Read[struct {
+	manifest, err := files.ReadJSON[struct {
 		Layers []struct{ MediaType, Digest string }
 	}](file)
 	if err != nil {

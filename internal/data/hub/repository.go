@@ -16,7 +16,6 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // repository is one commit of a model's repository, and its directory in the cache:
@@ -119,7 +118,7 @@ func (r *repository) resolve(ctx context.Context, revision string) error {
 // list sets the file list. The list of a commit never changes, so it is requested only once.
 func (r *repository) list(ctx context.Context) error {
 	path := filepath.Join(r.dir, "trees", r.commit+".json")
-	t, err := jsonfile.Read[tree](path)
+	t, err := files.ReadJSON[tree](path)
 	if err == nil && t.Version == 1 && t.valid() {
 		r.files = t.Files
 		return nil

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -40,7 +40,7 @@ func TrialResults(dir string) (all []tune.Result, corrupt []error, err error) {
 			continue
 		}
 		path := rundir.Dir(rundir.Search(dir).Trials()).Node(e.Name()).TrialResult()
-		switch r, err := jsonfile.Read[tune.Result](path); {
+		switch r, err := files.ReadJSON[tune.Result](path); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			corrupt = append(corrupt, err)

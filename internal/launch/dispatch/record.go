@@ -13,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // A record is the file in a run directory that lists the run's machines. It exists from before the first machine gets
@@ -57,7 +56,7 @@ func randomID() string { return string(access.NewSecret()[:12]) }
 
 // readRecord returns nil if a run directory has no record.
 func readRecord(dir rundir.Dir) (*record, error) {
-	r, err := jsonfile.ReadOptional[*record](dir.Machines())
+	r, err := files.ReadOptionalJSON[*record](dir.Machines())
 	if err != nil || r == nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -31,8 +31,8 @@ func (r *Roster) drop(id string) {
 }
 
 // write replaces nodes.json atomically.
-func (r *Roster) write(dir rundir.Dir) error { return jsonfile.WriteIndented(dir.Roster(), r, "  ") }
+func (r *Roster) write(dir rundir.Dir) error { return files.WriteIndentedJSON(dir.Roster(), r, "  ") }
 
 // ReadRoster reads nodes.json of a run directory. The error is fs.ErrNotExist if no fleet is running.
 // A fleet that was killed leaves the file behind.
-func ReadRoster(dir rundir.Dir) (Roster, error) { return jsonfile.Read[Roster](dir.Roster()) }
+func ReadRoster(dir rundir.Dir) (Roster, error) { return files.ReadJSON[Roster](dir.Roster()) }

@@ -15,7 +15,6 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -34,7 +33,7 @@ func (d Dir) pieces() string     { return d.path("pieces") } // temporary pieces
 func (d Dir) run() rundir.Dir    { return rundir.Dir(d.path("run")) }
 
 // orders reads the orders, or returns nil if the directory has none.
-func (d Dir) orders() (*Orders, error) { return jsonfile.ReadOptional[*Orders](d.ordersFile()) }
+func (d Dir) orders() (*Orders, error) { return files.ReadOptionalJSON[*Orders](d.ordersFile()) }
 
 // ordersOf is like orders, but fails unless the orders belong to the run with the given ID.
 func (d Dir) ordersOf(id string) (*Orders, error) {
@@ -48,7 +47,7 @@ func (d Dir) ordersOf(id string) (*Orders, error) {
 // state reads the node's state. It returns the zero State if there is no state, or if the node failed in an earlier
 // attempt.
 func (d Dir) state(o *Orders) (State, error) {
-	s, err := jsonfile.ReadOptional[State](d.stateFile())
+	s, err := files.ReadOptionalJSON[State](d.stateFile())
 	if errors.As(err, new(*json.SyntaxError)) { // a power failure has truncated the file
 		return State{}, nil
 	}

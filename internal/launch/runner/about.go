@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/web"
@@ -30,7 +30,7 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 		},
 		Line: func(l train.Line) {
 			if about := known.Load(); about != nil && l.Ready != nil {
-				if err := jsonfile.Write(rundir.Dir(dir).About(), about); err != nil {
+				if err := files.WriteJSON(rundir.Dir(dir).About(), about); err != nil {
 					log.Warn("'dlnode view' will not show the settings and layers of this run", "error", err)
 				}
 			}
@@ -43,7 +43,7 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 func ReadAbout(dir rundir.Dir) (observe.Run, error) {
 	dirs, err := dir.WithNodes()
 	for _, d := range append(dirs[1:], dirs[0]) {
-		about, readErr := jsonfile.ReadOptional[*observe.Run](d.About())
+		about, readErr := files.ReadOptionalJSON[*observe.Run](d.About())
 		if about != nil {
 			return *about, nil
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/joining"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // joinedRun is what dlnode join needs to take part in a run.
@@ -62,13 +61,13 @@ func (r *joinedRun) met(addrs []string) {
 type joinRecord string
 
 // read returns nil if there is no record.
-func (r joinRecord) read() (*joinedRun, error) { return jsonfile.ReadOptional[*joinedRun](string(r)) }
+func (r joinRecord) read() (*joinedRun, error) { return files.ReadOptionalJSON[*joinedRun](string(r)) }
 
 func (r joinRecord) write(run *joinedRun) error {
 	if err := os.MkdirAll(filepath.Dir(string(r)), 0o777); err != nil {
 		return err
 	}
-	return jsonfile.Write(string(r), run)
+	return files.WriteJSON(string(r), run)
 }
 
 func (r joinRecord) remove() error {

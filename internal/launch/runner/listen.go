@@ -13,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
@@ -104,11 +103,11 @@ func (n *node) rememberPeers() {
 	if n.invites() {
 		file := rundir.Dir(n.Dir).Peers()
 		var err error
-		if n.earlier, err = jsonfile.ReadOptional[agent.Peers](file); err != nil {
+		if n.earlier, err = files.ReadOptionalJSON[agent.Peers](file); err != nil {
 			n.log.Warn("cannot read which machines have joined this run", "error", err)
 		}
 		n.met = func(p agent.Peers) {
-			if err := jsonfile.Write(file, p); err != nil {
+			if err := files.WriteJSON(file, p); err != nil {
 				n.log.Warn("cannot record which machines have joined this run", "error", err)
 			}
 		}

@@ -22,7 +22,6 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/observe/tensorboard"
@@ -322,7 +321,7 @@ func (n *node) observer() train.Observer {
 // record writes to the run directory where dlnode status finds this node, and where other commands find the job.
 func (n *node) record(ready train.Ready) {
 	dir, self := rundir.Dir(n.Dir), fleet.Roster{PID: ready.PID, Job: n.Job.Name, Started: time.Now(), Nodes: []train.Ready{ready}}
-	if err := jsonfile.Write(dir.Roster(), self); err != nil {
+	if err := files.WriteJSON(dir.Roster(), self); err != nil {
 		n.log.Warn("'dlnode status' will need the address of this node", "err", err)
 	}
 	if n.JobFile == "" {

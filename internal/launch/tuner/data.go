@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -47,7 +47,7 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 	now := Origin{Numerics: j.Numerics, Data: fmt.Sprintf("%x", d.train.Fingerprint())}
 	switch {
 	case stored == Origin{}:
-		err = jsonfile.Write(rundir.Search(dir).Origin(), now)
+		err = files.WriteJSON(rundir.Search(dir).Origin(), now)
 	case stored != now:
 		err = MismatchError{fmt.Errorf("tune: the data has changed since the search in %s started; choose another directory with --dir, or undo the change", dir)}
 	}

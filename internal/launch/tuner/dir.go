@@ -13,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -29,7 +28,7 @@ type Origin struct {
 
 // Origin returns that of the search in the directory, and the zero value if there is none yet.
 func (d Dir) Origin() (Origin, error) {
-	return jsonfile.ReadOptional[Origin](rundir.Search(d).Origin())
+	return files.ReadOptionalJSON[Origin](rundir.Search(d).Origin())
 }
 
 // Search returns the path of the search file.

@@ -26,7 +26,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 const (
@@ -51,7 +50,7 @@ func Open(run, jobFile string, secret []byte) (Dir, error) {
 			return Dir{}, fmt.Errorf("shared run directory: %w", err)
 		}
 	}
-	d, err := jsonfile.Read[Dir](filepath.Join(rundir.Dir(run).Rendezvous(), runName))
+	d, err := files.ReadJSON[Dir](filepath.Join(rundir.Dir(run).Rendezvous(), runName))
 	if err != nil {
 		return Dir{}, fmt.Errorf("shared run directory: %w", err)
 	}
@@ -72,7 +71,7 @@ func create(run, jobFile string, secret []byte) (err error) {
 	if err := files.ReplaceAs(filepath.Join(temp, secretName), secret, 0o600, -1); err != nil {
 		return err
 	}
-	if err := jsonfile.Write(filepath.Join(temp, runName), Dir{Label: rand.Text(), JobFile: jobFile}); err != nil {
+	if err := files.WriteJSON(filepath.Join(temp, runName), Dir{Label: rand.Text(), JobFile: jobFile}); err != nil {
 		return err
 	}
 	return files.Rename(temp, rundir.Dir(run).Rendezvous())
@@ -140,6 +139,6 @@ const (
 // released returns the number of the last node for which a stage is complete, or 0 if that is unknown. Later nodes can't rely on it: they
 // may have a different job.
 func (d Dir) released(s Stage) int {
-	number, _ := jsonfile.Read[int](d.file(string(s))) // the leader replaces a file that can't be read
+	number, _ := files.ReadJSON[int](d.file(string(s))) // the leader replaces a file that can't be read
 	return number
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -148,7 +147,7 @@ func (m *Member) release(numbers []int) (err error) {
 	last := slices.Max(append(numbers, m.Number))
 	for _, s := range m.complete {
 		if m.Leads() && m.released(s) < last {
-			err = errors.Join(err, jsonfile.Write(m.file(string(s)), last))
+			err = errors.Join(err, files.WriteJSON(m.file(string(s)), last))
 		}
 	}
 	return err

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // Variable is the environment variable that names the File of a process.
@@ -54,7 +53,7 @@ func (f File) set(dir string, from uint64, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return jsonfile.Write(string(f), setting{dir, from, delay})
+	return files.WriteJSON(string(f), setting{dir, from, delay})
 }
 
 // Release returns all nodes to full speed. The brake need not be applied.
@@ -68,7 +67,7 @@ func (f File) For(dir string) (Wait, error) {
 	if f == "" {
 		return nil, nil
 	}
-	s, err := jsonfile.Read[setting](string(f))
+	s, err := files.ReadJSON[setting](string(f))
 	if err != nil {
 		return nil, files.IgnoreMissing(err)
 	}

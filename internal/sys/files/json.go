@@ -1,0 +1,47 @@
+package files
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+)
+
+// maxJSONBytes is the size of the largest JSON file that is read.
+const maxJSONBytes = 1 << 30
+
+// WriteJSON replaces a file atomically by one line of JSON.
+func WriteJSON(path string, v any) error { return WriteIndentedJSON(path, v, "") }
+
+// WriteIndentedJSON is like WriteJSON with a line for each field.
+func WriteIndentedJSON(path string, v any, indent string) error {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetIndent("", indent)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	return Replace(path, text.Bytes())
+}
+
+// ReadJSON returns the value in a file, or the zero value and an error that names the file.
+func ReadJSON[T any](path string) (v T, err error) {
+	text, err := ReadFile(path, maxJSONBytes)
+	if err != nil {
+		return v, err
+	}
+	if err := json.Unmarshal(text, &v); err != nil {
+		return *new(T), fmt.Errorf("%s: %w", path, err)
+	}
+	return v, nil
+}
+
+// ReadOptionalJSON is like ReadJSON, but a missing file is no error.
+func ReadOptionalJSON[T any](path string) (T, error) {
+	v, err := ReadJSON[T](path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return v, nil
+	}
+	return v, err
+}
