@@ -25,7 +25,6 @@ type Guess struct {
 	// ChatLengths holds the numbers of tokens in a sample of the chats, in ascending order. It requires [Hints.Model].
 	ChatLengths []int
 
-	known   Hints
 	records int               // of chats or documents, valid or not
 	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently
 	losses  map[string]string // likewise, Env.Targets
@@ -57,7 +56,6 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		err = p.applyHints(g)
 	}
 	if err == nil {
-		g.known = known
 		return g, nil
 	}
 	err = withExample(fmt.Errorf("dataset: %w%s", err, p.alsoFailed), known)
@@ -152,7 +150,7 @@ func (p *probe) hasChatsWithoutModel(err error) bool {
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	train, test, err = g.open(ctx, env)
 	if err != nil || TraitsOf(g.Spec).Samples == trait.Chats { // chats often have such fields for other purposes, so they only get a warning
-		return train, test, withExample(err, g.known)
+		return train, test, err
 	}
 	if err := manifestOf(train).checkVerdicts(); err != nil {
 		return nil, nil, errors.Join(err, Close(train, test))

@@ -171,11 +171,7 @@ func TestTheErrorForOneNestedObjectShowsItsKeysAndTheRecordOfTheTask(t *testing.
 	} {
 		for _, content := range []string{export, strings.ReplaceAll(export, "{", "{\n  ")} {
 			path := filepath.Join(writeTree(t, map[string][]byte{"a.json": []byte(content)}), "a.json")
-			env := Env{CacheDir: t.TempDir()}
-			g, err := GuessSpec(t.Context(), path, known, env)
-			if err == nil {
-				_, _, err = g.Open(t.Context(), env)
-			}
+			_, err := GuessSpec(t.Context(), path, known, Env{CacheDir: t.TempDir()})
 			if got := fmt.Sprint(err); !strings.Contains(got, found) || !strings.Contains(got, record) {
 				t.Errorf("%+v: got %s", known, got)
 			}

@@ -126,6 +126,10 @@ func detectTagged(ctx context.Context, p *probe) (*Guess, error) {
 	case found != nil:
 		spec.Text, spec.Tags, spec.Header = found.Text, found.Tags, !found.NoHeader
 		p.note("The texts are in column %s, and their entities in column %s; --target selects another column to learn", found.Text, found.Tags)
+	default:
+		if err := p.checkNotNested(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return &Guess{Spec: spec}, nil
 }

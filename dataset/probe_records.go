@@ -56,6 +56,20 @@ func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *la
 	return g, err
 }
 
+// checkNotNested fails if the file is one nested JSON object. Other faults are reported when the data is opened.
+func (p *probe) checkNotNested(ctx context.Context) error {
+	rows := tableDefaults()
+	rows.Path, rows.Encoding = p.path, p.Encoding
+	src, err := rows.records(p.env)
+	if err == nil {
+		err = src.With(ctx, (*source.Records).Nested)
+	}
+	if errors.Is(err, diag.ErrNested) {
+		return err
+	}
+	return nil
+}
+
 // guessKeys chooses which keys of a header to read.
 func guessKeys(header []string, path string, known Hints) (*languageRecords, error) {
 	g := &languageRecords{}
