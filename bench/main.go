@@ -35,7 +35,7 @@ var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command, cores.Command,
 	cluster.Command, cluster.Torch, cluster.AllReduce, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
-	pretrained.Probabilities, pretrained.Answers,
+	pretrained.Probabilities, pretrained.Answers, pretrained.Sample,
 }
 
 func main() {

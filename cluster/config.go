@@ -58,8 +58,8 @@ type Config struct {
 	// It may keep the message. nil: messages are dropped.
 	Receive func(msg []byte)
 
-	// Exited is called with the last fact of each node whose exit message arrives. Events may lack that fact: if gossip about the exit
-	// overtakes the message, the node has already Failed with an older one. It must return quickly, and may be nil.
+	// Exited is called with the last fact of each node whose exit message arrives. Events may lack that fact: if the message is
+	// delayed by more than half a second, the node may already have Failed with an older one. It must return quickly, and may be nil.
 	Exited func(last view.Fact)
 
 	// Join lists seeds, nodes to join: "host:port", "host", "ip", "[ip6]:port". All addresses of a host name are tried,

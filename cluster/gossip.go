@@ -375,8 +375,10 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	}
 }
 
-// sendExit sends an exit message to all nodes, and waits for that until directTimeout at most.
+// sendExit sends an exit message to all nodes, and waits until they have handled it, for directTimeout at most. Gossip about the
+// exit must not overtake the message, since it looks like a failure.
 func (g *Gossip) sendExit(ctx context.Context, list *memberlist.Memberlist) {
+	g.net.exiting.Store(true)
 	ctx, sent := context.WithTimeout(ctx, directTimeout)
 	g.tasks.Go(func() {
 		defer sent()

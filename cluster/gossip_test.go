@@ -164,7 +164,10 @@ func TestAnExitIsSeenAtOnceAndIsFinal(t *testing.T) {
 		cfg := quick(name, join...)
 		cfg.SuspicionMult = int(time.Minute / cfg.ProbeInterval) // no node fails within the test
 		cfg.LeaveTimeout = time.Minute
-		cfg.Exited = func(view.Fact) { exits.Add(1) }
+		cfg.Exited = func(view.Fact) {
+			time.Sleep(directTimeout / 20) // a slow receiver
+			exits.Add(1)
+		}
 		return start(t, cfg)
 	}
 	a := patient("a")
@@ -172,8 +175,12 @@ func TestAnExitIsSeenAtOnceAndIsFinal(t *testing.T) {
 	c := patient("c", a.Addr())
 	eventually(t, "three see each other", everyoneSees(a, b, c))
 
-	// The gossip of Leave may overtake its exit message (see Config.Exited), so the message is first sent alone.
+	// Leave gossips when sendExit returns. Unless that has timed out, the others must have handled the message by then.
+	began := time.Now()
 	c.sendExit(t.Context(), c.list.Load())
+	if n := exits.Load(); n < 2 && time.Since(began) < directTimeout {
+		t.Errorf("%d of 2 nodes have handled the exit message", n)
+	}
 	eventually(t, "a and b have the exit message", func() bool { return exits.Load() == 2 })
 	eventually(t, "c has left", func() bool { return a.last(c.fact.Node()).Kind == Left && b.last(c.fact.Node()).Kind == Left })
 

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -38,6 +39,7 @@ type transport struct {
 	label    string // of this node
 	gate     *gate.Gate
 	rejected *gate.Log
+	exiting  atomic.Bool // the exit messages are being sent
 }
 
 // listen opens the sockets.
@@ -225,7 +227,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	if err != nil {
 		return nil, err
 	}
-	return &stream{Conn: conn, release: context.AfterFunc(t.ctx, func() { _ = conn.Close() })}, nil
+	return &stream{Conn: conn, confirms: t.exiting.Load(), release: context.AfterFunc(t.ctx, func() { _ = conn.Close() })}, nil
 }
 
 // stream is a connection that ends with a context.
@@ -233,6 +235,7 @@ type stream struct {
 	net.Conn
 	release  func() bool
 	answered bool // something was read
+	confirms bool // Close waits until the other node has handled a message that gets no answer
 }
 
 // Read implements net.Conn. A node that rejects this node's label responds with its own.
@@ -254,6 +257,9 @@ func (s *stream) Read(b []byte) (int, error) {
 
 // Close closes the connection and forgets the context.
 func (s *stream) Close() error {
+	if s.confirms && !s.answered && s.SetReadDeadline(time.Now().Add(directTimeout)) == nil {
+		_, _ = io.Copy(io.Discard, s.Conn) // memberlist closes its end after NotifyMsg; a node that is slower learns of the exit by gossip
+	}
 	s.release()
 	return s.Conn.Close()
 }

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -26,6 +27,9 @@ func (s *manifest) fieldNotes() (notes []Note) {
 		notes = []Note{{Text: schema.Describe(s.Fields)}}
 	}
 	for _, f := range s.Fields {
+		if f.Problem != "" {
+			notes = append(notes, Note{Warning: true, Text: f.Problem})
+		}
 		if f.Ratings != nil {
 			notes = append(notes, Note{Warning: true, Text: f.Doubt(withFlag) + " (in a job, that is the field where)"})
 		}
@@ -33,8 +37,12 @@ func (s *manifest) fieldNotes() (notes []Note) {
 	return notes
 }
 
-// checkVerdicts returns an error if an unused field looks like a rating, which messages call a verdict.
+// checkVerdicts returns an error if a filter names an unknown key, or if an unused field looks like a rating, which messages call a
+// verdict. It applies to a new job; an existing job gets the warnings of fieldNotes.
 func (s *manifest) checkVerdicts() error {
+	if i := slices.IndexFunc(s.Fields, func(f schema.Field) bool { return f.Problem != "" }); i >= 0 {
+		return fmt.Errorf("dataset: %s", s.Fields[i].Problem)
+	}
 	for _, f := range s.Fields {
 		if f.Ratings != nil {
 			return fmt.Errorf("dataset: %s", f.Doubt(withFlag))

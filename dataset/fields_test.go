@@ -47,6 +47,8 @@ func TestAFieldThatLooksLikeAVerdictMustBeSettled(t *testing.T) {
 		where string
 		want  []string
 	}{
+		{listed, pairs, "document.fist=true", []string{"error: ", `no entry of column document has the key "fist" (expected one of fits, text)`}},
+		{spans + `, "ok": $2}]}`, Hints{}, "spans.okay=1", []string{"error: ", `has the key "okay"`}},
 		{pair + `"similar": $2}`, pairs, "", []string{"error: ", "similar has values that look like a verdict (0, 1)", "--where similar=1"}},
 		{pair + `"similar": $2}`, pairs, "Similar=true", []string{"30 samples", "where selects 30 of 60 rows", "similar as filter"}},
 		{pair + `"similar": $2.0E+00}`, pairs, "similar=1", []string{"30 samples"}},
@@ -138,7 +140,7 @@ func TestExportsOfAnnotationTools(t *testing.T) {
 		},
 		"CRLF in a CSV file": {
 			map[string]string{"a.csv": "text,label\n\"good\r\n\r\nsoup film\",\"[[8, 12, \"\"X\"\"]]\"\n\"bad\nsoup\",\"[[4, 8, \"\"X\"\"]]\"\n"},
-			"texts: 2, with the entities X (2) 0} {false columns", "widened",
+			"texts: 2, with the entities X (2) 0 } {false columns", "widened",
 		},
 		"CRLF in a browser": {
 			map[string]string{"a.jsonl": `{"text": "good\r\n\r\n\r\nsoup film", "label": [[7, 11, "X"]]}`},

@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -174,5 +175,32 @@ func TestCopiesOfAnImageInATableAreOneGroup(t *testing.T) {
 	}
 	if !slices.Equal(keys[0], keys[1]) {
 		t.Error("the keys differ, so a fork would not recognize the records in the ledger of an earlier run")
+	}
+}
+
+func TestPairsOfAnOversizedGroupGetANote(t *testing.T) {
+	t.Parallel()
+	kind := repeatedKinds(t, nil)["scored pairs"]
+	for rows, want := range map[string]bool{
+		"soup %[1]d,soup %[2]d,1\nsoup %[2]d,soup %[1]d,1\n": true,  // a chain through all queries
+		"soup,film %[1]d,1\nsoup %[2]d,film,1\n":             false, // the rows of one query stay together, however many they are
+	} {
+		text, env := kind.header, Env{CacheDir: t.TempDir()}
+		for i := range 40 {
+			text += fmt.Sprintf(rows, i, i+1)
+		}
+		path := filepath.Join(t.TempDir(), "pairs.csv")
+		if err := os.WriteFile(path, []byte(text), 0o666); err != nil {
+			t.Fatal(err)
+		}
+		spec := kind.spec(path, &env)
+		train, test, err := Open(t.Context(), spec, env)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer Close(train, test)
+		if notes := fmt.Sprint(Notes(train)); strings.Contains(notes, "not kept on one side of a split") != want {
+			t.Errorf("%q: got the notes %s", rows, notes)
+		}
 	}
 }

@@ -79,7 +79,11 @@ func descriptorOf(spec any) descriptor {
 }
 
 // TraitsOf serves the other packages of this module. The fields of its result may change between releases; programs should use [Describe].
-func TraitsOf(spec any) trait.Set { return descriptorOf(spec).Set }
+func TraitsOf(spec any) trait.Set {
+	d := descriptorOf(spec)
+	d.Set.TestSplit = d.testSplit
+	return d.Set
+}
 
 // Kinds returns the kinds that [NewSpec] accepts, in display order.
 func Kinds() []string {

@@ -36,6 +36,7 @@ type Chats struct {
 	Encoding       string  `yaml:"encoding,later,omitempty" json:"encoding,omitempty"`   // character encoding, such as "windows-1252"; detected by default
 	Sheet          string  `yaml:"sheet,later,omitempty" json:"sheet,omitempty"`         // name of the sheet in an Excel workbook; the first sheet by default
 	Where          string  `yaml:"where,later,omitempty" json:"where,omitempty"`         // conditions that select the records, as for csv
+	Thinking       string  `yaml:"thinking,later,omitempty" json:"thinking,omitempty"`   // whether the prompts let a reasoning model think: "on" or "off"; by default on if an answer has reasoning
 	ChatKeys       `yaml:",inline"`
 	RowOrder       `yaml:",inline"`
 }
@@ -107,7 +108,7 @@ func detectChats(_ context.Context, p *probe) (*Guess, error) {
 		return nil, err
 	}
 	spec := newChats()
-	spec.Path, spec.Where, spec.ChatKeys = p.rows.Path, p.Where, found.keys
+	spec.Path, spec.Where, spec.ChatKeys, spec.Thinking = p.rows.Path, p.Where, found.keys, found.thinking
 	return &Guess{Spec: spec, Notes: found.notes, ChatLengths: found.lengths, records: found.count}, nil
 }
 
@@ -121,6 +122,7 @@ func (c *Chats) jobFields(bool) trait.Fields {
 	f.Add("system", c.System, "the system prompt")
 	f.Add("history", c.History, "earlier turns")
 	f.Add("tools", c.Tools, "the definitions of tools")
+	f.Add("thinking", c.Thinking, "on or off, in training, scores and exports")
 	f.Add("sequence_length", c.SequenceLength, "longer chats are truncated")
 	addSplit(&f, c.TestSplit, c.OnBroken)
 	return f
@@ -132,7 +134,8 @@ func (c *Chats) Validate() error {
 		return field.Given("path", c.Path, "the path of a JSON Lines file")
 	}
 	t := c.table()
-	return errors.Join(t.check(), field.Between("sequence_length", c.SequenceLength, 2, maxSequence))
+	return errors.Join(t.check(), field.Between("sequence_length", c.SequenceLength, 2, maxSequence),
+		field.Check(c.Thinking == "" || c.Thinking == chat.ThinkingOn || c.Thinking == chat.ThinkingOff, "thinking", c.Thinking, "on or off"))
 }
 
 // table returns the files as a table, in which each key is a column.
@@ -224,7 +227,9 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		return nil, nil, err
 	}
 	unchecked := numerics.UncheckedChats.In(env.Numerics) && c.unset()
+	encoder.AsFinished = numerics.FinishedChats.In(env.Numerics) && c.Thinking == ""
 	env.Fitted = nil
+	text = new(*text) // the writer completes it
 	if encoder.Template != nil {
 		encoder.Template.Approximate = numerics.ApproximateTemplates.In(env.Numerics) && c.unset()
 	}
@@ -244,6 +249,11 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		if err := writer.identify(ctx); err != nil {
 			return err
 		}
+		if !encoder.AsFinished {
+			if err := writer.chooseThinking(c.Thinking, part != ""); err != nil {
+				return err
+			}
+		}
 		rows.Arrange()
 		if err := writer.writeAll(ctx); err != nil || part != "" || unchecked {
 			return err
@@ -260,12 +270,16 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 }
 
 // identify gives the chats their keys. An edit of the system prompt makes no new record, unless it is what tells most chats apart.
+// It also finds out whether any chat has reasoning.
 func (c *chatWriter) identify(ctx context.Context) error {
 	by := func(rows *source.Records, scheme record.Scheme) error {
 		return rows.Identify(ctx, scheme, record.SameStart, func(dst []byte, _ int, fields [][]byte) []byte {
 			parsed, parseErr := c.parse(fields)
 			if parseErr != nil { // it is reported when it is encoded
 				return dst
+			}
+			if parsed.HasReasoning() {
+				c.reasoning.Store(true)
 			}
 			return parsed.AppendInputs(dst, scheme == record.ChatWithSystem)
 		})

@@ -1,12 +1,15 @@
 package dataset
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/chat"
 )
 
 // skippingChats opens JSON Lines for chatModel, and skips invalid records.
@@ -66,5 +69,36 @@ func TestHugeChatsAreRejectedByTheirLimit(t *testing.T) {
 	}
 	if got := SkippedText(skippingChats(t, chatWithSystem("a")+turns, 5)); got != "" {
 		t.Errorf("numerics version 5: %s", got)
+	}
+}
+
+func TestTheChoiceOfThinkingFollowsTheJobOrElseTheData(t *testing.T) {
+	t.Parallel()
+	const template = "{% for m in messages %}{{ m.content.split('</think>')[-1] }}:{% endfor %}{% if add_generation_prompt %}<think>\n{% endif %}"
+	const on, off = "a:<think>\n", "a:<think>\n\n</think>\n\n"
+	for _, c := range []struct {
+		stated, answer string
+		version        int
+		prompt, note   string
+	}{
+		{"", "b", 0, off, "to keep that ability"}, {"", "<think>so</think>b", 0, on, ""},
+		{"on", "b", 0, on, "no answer has reasoning"}, {"off", "<think>so</think>b", 0, off, "(set thinking: on)"},
+		{"", "b", 7, "a:", ""}, {"off", "b", 7, off, ""},
+	} {
+		spec := newChats()
+		spec.Path, spec.Thinking = "chats.csv", c.stated
+		model := &Windows{Tokenizer: tokenizer.Bytes(), Length: 64, Model: &LanguageSettings{Template: template}}
+		dir := writeTree(t, map[string][]byte{spec.Path: []byte("prompt,completion\na," + c.answer)})
+		d, _ := opened(t, spec, Env{Dir: dir, CacheDir: t.TempDir(), Numerics: c.version, Fitted: &Preprocessing{Preprocess: &Preprocess{Windows: model}}})
+		x, y := make([]float32, spec.SequenceLength), make([]float32, spec.SequenceLength)
+		_, errRead := d.Read(0, x, y)
+		asked, errAsk := d.Info().Preprocess.Windows.Ask([]byte(`[{"role": "user", "content": "a"}]`))
+		if err := errors.Join(errRead, errAsk); err != nil {
+			t.Fatal(err)
+		}
+		trained, served := model.Tokenizer.DecodeAll(chat.Turns(x, y)[0].Prompt), model.Tokenizer.DecodeAll(asked)
+		if trained != c.prompt || c.version == 0 && served != trained || !strings.Contains(fmt.Sprint(Notes(d)), c.note) {
+			t.Errorf("%+v: trained after %q, and asked with %q; notes: %v", c, trained, served, Notes(d))
+		}
 	}
 }

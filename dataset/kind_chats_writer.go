@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unique"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -28,6 +29,8 @@ type chatWriter struct {
 	parse   func(fields [][]byte) (*chat.Chat, error) // like read, without the checks of the template
 	facts   []chatFacts                               // by row
 	shared  chatPrefixes
+
+	reasoning atomic.Bool // some answer has reasoning; set by identify
 }
 
 // chatFacts describes a valid chat.

@@ -98,7 +98,7 @@ func (c *Corpus) jobFields(bool) trait.Fields {
 	f.Add("encoding", c.Encoding, "")
 	f.Add("text", c.Text, "the document")
 	f.Add("sequence_length", c.SequenceLength, "context length in tokens")
-	addSplit(&f, 0, c.OnBroken)
+	addSplit(&f, c.TestSplit, c.OnBroken)
 	return f
 }
 

@@ -22,7 +22,7 @@ import (
 // CSV reads a table of numeric and categorical columns. It normalizes numeric columns using statistics computed on the training
 // set, one-hot encodes categorical columns, and converts boolean columns to 1 or 0. By default, every column is a feature, except
 // for the target and the columns listed in Ignore. The type of each feature is inferred from the training rows. To select the
-// features explicitly, set Numeric or Categorical. Uninformative columns, such as row IDs, are dropped with a warning.
+// features explicitly, set Numeric or Categorical. Uninformative columns, such as row IDs, are dropped.
 //
 // The values in a numeric column may include thousands separators, a currency symbol or a unit. A numeric column may also contain a
 // small number of non-numeric values. Missing-value markers (such as an empty field, ?, -, NA, NaN, NULL and #DIV/0!) are handled
@@ -43,7 +43,7 @@ type CSV struct {
 	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
 	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
 	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1) or "none"
-	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the same options as Normalize; predictions and mean errors are reported in the original units, but the loss is not
+	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the options of Normalize, or "log" to standardize the logarithm of a single positive target; predictions and mean errors are reported in the original units, but the loss is not
 	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case missing categorical values are treated as a separate category
 	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // additional missing-value markers, for all columns ([-999, unknown]) or per column ({age: [99], income: [-1, declined]})
 	Decimal         string   `yaml:"decimal,later=auto" json:"decimal,omitempty"`                       // decimal separator: "point", "comma", or "auto" to detect it
@@ -87,6 +87,10 @@ func detectCSV(_ context.Context, p *probe) (*Guess, error) {
 	if t.Texts != nil {
 		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
 	}
+	spec.Names = t.Categories
+	if t.LogTarget {
+		spec.NormalizeTarget = "log"
+	}
 	if t.Impute {
 		spec.Missing = "median"
 	}
@@ -115,6 +119,8 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("texts", c.Texts, "columns of free text, each of which is an input of the model")
 		f.Add("text_options", options, "")
 	}
+	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
+	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
 	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
 	f.Add("dates", unless(c.Dates, "ignore"), "the year, month, day, weekday and hour are features")
 	if len(c.Ignore) > 0 {
@@ -139,7 +145,8 @@ func (c *CSV) Validate() error {
 		c.check(), c.RowRoles.validate(o.TargetNames()), field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
-		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none"),
+		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none", "log"),
+		field.Check(o.NormalizeTarget != "log" || len(c.Targets) < 2, "normalize_target", o.NormalizeTarget, "standard, minmax or none with several targets"),
 		field.OneOf("missing", o.Missing, "error", "drop", "mean", "median"),
 		field.OneOf("decimal", o.Decimal, "auto", "point", "comma"),
 		field.OneOf("dates", o.Dates, "ignore", "days", "parts"),

@@ -13,7 +13,9 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/urls"
 )
 
 // Packed reads a dataset that was created with the "dlnode data pack" command. The dataset can be stored in a directory, on a web
@@ -50,8 +52,7 @@ func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err er
 	return openRemote(ctx, env, src, text, func(name string, _ manifestPart) string { return name })
 }
 
-// rejectURLs returns an error if a path of the spec's data is a URL, which only [Packed] reads. It doesn't quote the URL, which may
-// contain a token.
+// rejectURLs returns an error if a path of the spec's data is a URL, which only [Packed] reads.
 func rejectURLs(spec Spec) error {
 	if _, packed := spec.(*Packed); packed {
 		return nil
@@ -61,11 +62,16 @@ func rejectURLs(spec Spec) error {
 		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 		isPath := f.Tag.Get("json") == "-" && name != "tokenizer" // paths are not part of a job's canonical form
 		if isPath && strings.Contains(v.FieldByIndex(f.Index).String(), "://") {
-			return fmt.Errorf("%s is a URL, but only packed data is read from URLs: download the data, and use the local path; "+
-				"to serve it to other machines, run 'dlnode data pack', upload the result, and pass its URL to --data", name)
+			return urls.NotPacked(name)
 		}
 	}
 	return nil
+}
+
+// isTableURL reports whether text is a URL whose path ends like the name of a table.
+func isTableURL(text string) bool {
+	path, _, _ := strings.Cut(text, "?")
+	return strings.Contains(path, "://") && source.HasRecords(path)
 }
 
 // remote returns the source of the packed data at a URL.
@@ -231,6 +237,9 @@ func (d *packed) verify(ctx context.Context, progress func(done, total int64)) e
 // paths.
 func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
 	if train, test, err = (&Packed{Path: env.Packed}).open(ctx, env); err != nil {
+		if isTableURL(env.Packed) {
+			err = urls.NotPacked("--data")
+		}
 		return nil, nil, err
 	}
 	err = manifestOf(train).sameAs(spec)

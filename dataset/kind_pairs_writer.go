@@ -128,11 +128,32 @@ func (c *pairWriter) scan(ctx context.Context) error {
 	return cmp.Or(err, rows.Failures.Err(len(rows.Rows("train"))))
 }
 
+// unite groups some rows, and counts those that a split may separate from the same pair in the other order. The rows of a group that is
+// too large still stay with their query.
+func (c *pairWriter) unite(own []int) (divided int) {
+	rows := c.rows
+	if rows.Unite(own, func(row int) record.Key { return c.queries[row] }) == 0 {
+		return 0
+	}
+	queries := map[record.Key][]record.Key{} // of the ungrouped rows with each pair
+	for _, row := range own {
+		if form := rows.Kin.Forms[rows.ID(row)]; form != 0 && rows.Group(rows.ID(row)) == 0 {
+			queries[form] = append(queries[form], c.queries[row])
+		}
+	}
+	for _, same := range queries {
+		if slices.Min(same) != slices.Max(same) {
+			divided += len(same)
+		}
+	}
+	return divided
+}
+
 // arrange shuffles the training rows by query, and cuts off the test set. The queries of a pair that occurs in both orders stay together.
 func (c *pairWriter) arrange() error {
 	rows, own := c.rows, c.rows.Rows("train")
 	held := rows.Train[len(own):]
-	rows.Unite(own, func(row int) record.Key { return c.queries[row] }) // the rows of a group that is too large still stay with their query
+	rows.Divided = c.unite(own)
 	record.Shuffle(rows.Order.Seed, own, func(row int) record.Key { return cmp.Or(rows.Group(rows.ID(row)), c.queries[row]) })
 	trained := map[record.Key]bool{}
 	for i, row := range own {

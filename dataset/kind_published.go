@@ -195,7 +195,7 @@ func (*TinyShakespeare) Kind() string { return "tiny_shakespeare" }
 
 func (d *TinyShakespeare) descriptor() descriptor {
 	own := published(d.Corpus.descriptor(), d.open)
-	own.mayHoldOut, own.openFor = true, nil // Corpus.openFor would not download the text
+	own.mayHoldOut, own.openFor = true, d.openFor
 	if n := d.SequenceLength; d.Path == "" && d.Tokenizer == byCharacter && n > 0 {
 		own.blank = placeholder{Info{Name: d.Kind(), Input: []int{n}, Target: n, Sequence: true, Classes: 65}, max(1, 1_115_393/n)}
 	}
@@ -211,6 +211,18 @@ func (d *TinyShakespeare) open(ctx context.Context, env Env) (train, test Datase
 		return nil, nil, err
 	}
 	return c.openAs(ctx, env, d)
+}
+
+// openFor reads the text with the tokenizer and the sequence length of a model.
+func (d *TinyShakespeare) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	c := d.Corpus
+	if !c.accepts(o.steps()) || o.Required || c.Test != "" { // Corpus.openFor selects no split
+		return o.openRaw(ctx, env)
+	}
+	if c.Path, err = tinyShakespeare().archive(ctx, env, c.Path); err != nil {
+		return nil, nil, err
+	}
+	return c.openFor(ctx, env, o)
 }
 
 // tinyShakespeare lists the checksum of the file in Karpathy's char-rnn repository.

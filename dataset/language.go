@@ -17,7 +17,7 @@ import (
 
 // LanguageSettings holds what the directory of a language model says about its texts, besides the tokenizer.
 type LanguageSettings struct {
-	Template   string            `json:"template,omitempty"`   // the chat template, in Jinja; empty if the model has none
+	Template   string            `json:"template,omitempty"`   // the chat template, in Jinja, with a job's choice of thinking; empty if the model has none
 	Tokens     map[string]string `json:"tokens,omitempty"`     // special tokens by name, such as bos_token
 	EndIDs     []int32           `json:"end_ids,omitempty"`    // the tokens that end a generated text
 	Generation map[string]any    `json:"generation,omitempty"` // the contents of generation_config.json
@@ -166,8 +166,8 @@ func (w *Windows) Ends() []int32 {
 // Special tokens in a content are read as text, except in the assistant's messages.
 func (w *Windows) Ask(messages []byte) ([]int32, error) { return w.AskWith(messages, ChatOptions{}) }
 
-// ChatOptions are what a chat template gets besides the messages. Tools holds the definitions of tools in JSON, and NoThinking sets
-// enable_thinking to false.
+// ChatOptions are what a chat template gets besides the messages. Tools holds the definitions of tools in JSON, and NoThinking
+// switches thinking off.
 type ChatOptions = chat.Options
 
 // AskWith is like [Windows.Ask] with options. It fails for one that the template does not use.

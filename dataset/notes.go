@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
@@ -15,13 +16,14 @@ type Note = diag.Note
 
 // Notes returns the notes made while the files of a training set were decoded and, for a table, the roles and types of its columns.
 func Notes(train Dataset) []Note {
-	notes := slices.Concat(manifestOf(train).Notes, manifestOf(train).fieldNotes())
+	columns := manifestOf(train).fieldNotes()
 	if p := train.Info().Preprocess; p != nil && p.Table != nil {
 		for _, line := range tabular.Summary(p.Table) {
-			notes = append(notes, Note{Text: line})
+			columns = append(columns, Note{Text: line})
 		}
+		columns = diag.About(diag.OnColumns, columns...)
 	}
-	return notes
+	return slices.Concat(manifestOf(train).Notes, columns)
 }
 
 // Skipped returns the files and rows that could not be decoded and were skipped, each with the reason.
@@ -37,7 +39,11 @@ func SkippedText(train Dataset) string {
 	s, reasons := manifestOf(train), Unused(train)
 	if len(s.Skipped) > 0 {
 		n := max(s.SkippedCount, len(s.Skipped))
-		reasons = append(reasons, fmt.Sprintf("%d files or rows that cannot be decoded; the first: %s", n, s.Skipped[0]))
+		what := "files or rows that cannot be decoded"
+		if !slices.ContainsFunc(s.Skipped[:min(len(s.Skipped), diag.MaxListed)], func(why string) bool { return !strings.Contains(why, column.ErrMissing.Error()) }) {
+			what = "rows with missing values"
+		}
+		reasons = append(reasons, fmt.Sprintf("%d %s; the first: %s", n, what, s.Skipped[0]))
 	}
 	for _, n := range s.Notes {
 		if n.Skipped > 0 {

@@ -21,11 +21,12 @@ const languageInput = "language"
 
 // languageRecords describes the records that a language model is trained on: chats, or else documents.
 type languageRecords struct {
-	text    string // the key of the documents; "" for chats
-	keys    ChatKeys
-	notes   []string // explain keys that are not the usual ones
-	lengths []int    // as Guess.ChatLengths
-	count   int      // of the records, valid or not
+	text     string // the key of the documents; "" for chats
+	keys     ChatKeys
+	notes    []string // explain keys that are not the usual ones
+	lengths  []int    // as Guess.ChatLengths
+	thinking string   // as Chats.Thinking
+	count    int      // of the records, valid or not
 }
 
 func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *languageRecords, err error) {
@@ -49,7 +50,7 @@ func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *la
 		}
 		g.count = r.Failures.Total - r.Omitted
 		if g.text == "" && known.Model != nil {
-			g.lengths, err = measureChats(ctx, r, g.keys.mapping(), known.Model)
+			err = g.measure(ctx, r, known.Model)
 		}
 		return err
 	})
@@ -74,7 +75,7 @@ func (p *probe) checkNotNested(ctx context.Context) error {
 func guessKeys(header []string, path string, known Hints) (*languageRecords, error) {
 	g := &languageRecords{}
 	keys, err := chat.Keys{Prompt: columnList(known.Prompt, header), Completion: known.Target}.Resolve(header)
-	if m := known.Model; m != nil && m.Model != nil && strings.Contains(m.Model.Template, "</think>") {
+	if m := known.Model; m != nil && m.Model != nil && strings.Contains(m.Model.Template, "think>") {
 		keys.Reasoning = chat.ReasoningKey(chat.Others(header, keys.OfRecord()...))
 	}
 	if errors.Is(err, chat.ErrNoChats) {
@@ -115,17 +116,36 @@ const (
 	measuredTokens   = 2 << 20 // with this many, minMeasuredChats are enough
 )
 
-// measureChats returns the sorted lengths of a fixed random sample of the chats. Invalid ones are reported when the data is opened.
-func measureChats(ctx context.Context, r *source.Records, keys chat.Keys, model *Windows) (lengths []int, err error) {
+// measure sets thinking and lengths from a fixed random sample of the chats. Invalid ones are reported when the data is opened.
+func (g *languageRecords) measure(ctx context.Context, r *source.Records, model *Windows) error {
+	keys, err := g.keys.mapping().Resolve(r.Header)
+	if err != nil {
+		return err
+	}
+	rows, reasoning := split.Permutation(1, 0, r.Len())[:min(r.Len(), maxMeasuredChats)], false
+	if err := r.Each(ctx, rows, func(_ int, fields [][]byte) error {
+		c, invalid := keys.Read(r.Header, fields)
+		reasoning = reasoning || invalid == nil && c.HasReasoning()
+		return nil
+	}); err != nil {
+		return err
+	}
+	text, choice, err := model.withThinking(defaultThinking(reasoning))
+	if err != nil {
+		return err
+	}
+	g.thinking = choice
+	g.lengths, err = measureChats(ctx, r, rows, keys, &text)
+	return err
+}
+
+// measureChats returns the sorted lengths of the valid chats among some rows.
+func measureChats(ctx context.Context, r *source.Records, rows []int, keys chat.Keys, model *Windows) (lengths []int, err error) {
 	encoder, err := model.chatEncoder()
 	if err != nil {
 		return nil, err
 	}
-	if keys, err = keys.Resolve(r.Header); err != nil {
-		return nil, err
-	}
 	tokens := 0
-	rows := split.Permutation(1, 0, r.Len())[:min(r.Len(), maxMeasuredChats)]
 	err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
 		if tokens > measuredTokens && len(lengths) >= minMeasuredChats {
 			return nil

@@ -116,7 +116,7 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 				w.Note("records that share their input with more than 1 %% of all, and so are not kept on one side of a split: %d", r.Divided)
 			}
 			w.validationFrom, w.together = r.ValidationID, r.Together
-			return w.writeKeys(record.List{Scheme: r.Scheme, Keys: r.Keys, Files: r.Files(), Kin: r.Kin, Series: r.Series})
+			return w.writeKeys(record.List{Scheme: r.Scheme, Keys: r.Keys, Files: r.Files(), Kin: r.Kin, Series: r.Series, Times: r.Times})
 		})
 	})
 }

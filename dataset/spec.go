@@ -77,7 +77,7 @@ type Description struct {
 func Describe(spec Spec) Description {
 	t := descriptorOf(spec)
 	if t.testSplit != nil {
-		t.TestSplit = *t.testSplit
+		t.Description.TestSplit = *t.testSplit
 	}
 	return t.Description
 }

@@ -97,7 +97,11 @@ func noteTexts(w *setWriter, s text.Stats, tok *text.Tokenizer) {
 		w.Note("the longest training text has %d %s; reduce maxlen to speed up training", s.Longest, unit)
 	}
 	if s.Empty > 0 {
-		w.Warn("training texts without any words: %d", s.Empty)
+		say := w.Detail
+		if 100*s.Empty >= s.Texts {
+			say = w.Warn
+		}
+		say("training texts without any words: %d (remove them, unless other inputs describe their samples)", s.Empty)
 	}
 	warnOfTokens(w, "training texts", s, tok)
 	if s.Unsplit() && !tok.CharLevel && tok.Subwords == nil {

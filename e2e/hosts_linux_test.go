@@ -54,6 +54,7 @@ func newSite(t *testing.T, up ...string) *site {
 	key := filepath.Join(s.dir, "key") // of the user and of all hosts
 	output(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key))
 	config := fmt.Sprintf("User tester\nIdentityFile %s\nIdentitiesOnly yes\nUserKnownHostsFile %s\n", key, filepath.Join(s.dir, "known"))
+	config += "RequestTTY yes\nRemoteCommand tmux new\n" // scp works with these
 	var known string
 	for i, name := range hostNames {
 		config += fmt.Sprintf("Host %s\n  HostName %s\n", name, s.IP(i))
@@ -231,6 +232,9 @@ func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
 	_, err := first.Kill()
 	check(t, err)
 
+	if logins := strings.Count(readFile(t, filepath.Join(s.dir, "a.log")), "Accepted publickey"); logins != 1 {
+		t.Errorf("the command has logged in %d times", logins)
+	}
 	var record struct{ Secret string }
 	check(t, json.Unmarshal([]byte(readFile(t, s.record())), &record))
 	if info, err := os.Stat(s.record()); err != nil || info.Mode().Perm() != 0o600 || len(record.Secret) != 64 {
@@ -241,7 +245,8 @@ func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
 		t.Errorf("the secret is in:\n%s", public)
 	}
 	s.start("status", "runs/chats").exits(0, `view +generation \d+, 2 nodes|on standby`)
-	s.start("history", "runs/chats").exits(3, "is on other machines")
+	s.start("fetch", "runs/chats").exits(0, "the run stays on its machines")
+	s.start("history", "runs/chats").exits(0, "is on other machines")
 	s.train().exits(2, "is on other machines", "dlnode stop runs/chats")
 	s.writeChats(201)
 	s.train("--hosts", "a,b").exits(4, "this has changed since it started:\n  data: records added: 1,", "To stop and fetch it")
@@ -282,10 +287,10 @@ func TestARunOnHostsOutlivesTheFirstAndKeepsItsResult(t *testing.T) {
 			t.Fatal("the nodes have not ended")
 		}
 	}
-	s.start("status").exits(0, "chats: finished")
+	s.start("status").exits(0, "chats: finished", first+" +unknown .*Connection refused")
 	c = s.train("--hosts", "a,b,c")
 	c.finishes()
-	c.says(`To remove them:\n  ssh ` + first + ` rm -rf \.dlnode/runs/\w+-` + first)
+	c.says(`To remove them:\n  dlnode runs remove \w+ --hosts ` + first)
 	s.isClean(others...)
 }
 
@@ -320,8 +325,49 @@ func TestARunIsSentAgainIfItsOnlyHostDies(t *testing.T) {
 	c.says(training)
 	s.powerOff("a")
 	s.powerOn("b")
-	c.says(`sending it to b. Unless one returns, steps 1 to \d+ are computed again`)
+	c.says(`(?s)Any later steps of a are computed again.*sending the run to b.*` + training)
+	check(t, c.Signal(syscall.SIGTERM))
+	c.exits(0)
+	s.start("stop", "runs/chats").exits(1, "a does not answer, and may have a later checkpoint")
+	c = s.train("--hosts", "b")
+	c.says(`attaching to the run on b\n`)
 	c.finishes()
+}
+
+func TestARunOutlivesItsAddressAndItsDirectory(t *testing.T) {
+	s := newSite(t, "a")
+	c := s.train("--hosts", "a")
+	c.says(training)
+	check(t, c.Signal(syscall.SIGTERM))
+	c.exits(0)
+
+	c = s.train("--hosts", "a,"+s.IP(0), "--grpc", ":7947", "--tensorboard") // the node saves its state, and restarts
+	c.says("it is the same machine as a")
+	step := c.says(`starts with step ([1-9]\d*)`)
+	s.start("status").exits(0, `asked +a at \S+:7947`)
+	s.start("fetch", "runs/chats").exits(0, "has the checkpoint of step")
+	s.start("eval", "runs/chats").exits(0)
+	check(t, c.Signal(syscall.SIGTERM))
+	c.exits(0)
+
+	s.powerOff("a")
+	check(t, os.Rename(filepath.Join(s.home("a"), ".dlnode"), filepath.Join(s.home("b"), ".dlnode")))
+	s.powerOn("b")
+	check(t, os.RemoveAll(filepath.Join(s.laptop, "runs")))
+	id := s.start("runs", "list", "--hosts", "b").says(`(\w+) +chats +\S+@.* idle +the checkpoint of step \d+ +b`)
+	s.start("runs", "remove", id, "--hosts", "b").exits(2, `b +idle +the checkpoint of step \d+`, "nothing was removed", "dlnode runs adopt "+id)
+	s.start("runs", "adopt", id, "--hosts", "b", "--owner", "eve").exits(2, "belongs to")
+	s.start("runs", "adopt", id, "--hosts", "b").exits(0)
+	c = s.train("--hosts", "b", "--tensorboard")
+	c.says("b has the files of a, and takes its place")
+	if again := c.says(`starts with step (\d+)`); again == "0" {
+		t.Errorf("the run begins again, after step %s", step)
+	}
+	c.finishes()
+	s.isClean("b")
+	if events, _ := filepath.Glob(filepath.Join(s.laptop, "runs", "chats", "*", "train", "events.*")); events == nil { // the pattern is valid
+		t.Error("there are no files for TensorBoard")
+	}
 }
 
 func TestHostsThatCannotTakePartAreNamed(t *testing.T) {
@@ -349,7 +395,7 @@ func TestHostsThatCannotReachTheFirstTrainWithoutIt(t *testing.T) {
 	c.says("sending the run to a")
 	s.powerOn("b")
 	s.powerOn("c")
-	c.says("(?s)a is left out: b, c can't reach it.*has been copied to b, c")
+	c.says("(?s)b, c can't reach a; open the ports 7946.*continues from step [1-9].*has been copied to b, c")
 	c.finishes()
 	s.isClean("a", "b", "c")
 }

@@ -95,6 +95,8 @@ weights: {from: resnet18.safetensors}
 trainable_from: top
 loss: binary_crossentropy
 metrics: [accuracy]
+optimizer:
+  adam: {learning_rate: 0.001}
 batch: {global: 32, microbatch: 8}
 epochs: 20
 validation: {split: 0.2}

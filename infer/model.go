@@ -141,8 +141,8 @@ type Options struct {
 	// Pair names two text columns that a published text model reads as one sequence, such as the query and the passage of a
 	// cross-encoder. The model then takes tables and [Row] inputs.
 	Pair [2]string
-	// Tools holds the definitions of the tools that a chat model may call, as a JSON list. NoThinking sets the chat template's
-	// enable_thinking to false. A chat fails if the template does not use the option.
+	// Tools holds the definitions of the tools that a chat model may call, as a JSON list. NoThinking makes a reasoning model
+	// answer at once. A chat fails if the template does not use the option.
 	Tools      string
 	NoThinking bool
 }

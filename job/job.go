@@ -228,7 +228,8 @@ type EarlyStopping struct {
 	// Whether to minimize ("min") or maximize ("max") the monitored quantity. "auto" maximizes accuracies, precision,
 	// recall, F1 scores, AUCs and r2_score, and minimizes everything else.
 	Mode string `yaml:"mode"`
-	// Whether the final model uses the weights from the best epoch instead of the last epoch.
+	// Whether the final model uses the weights from the best epoch instead of the last epoch. Trained initial weights count as epoch 0,
+	// if a validation metric is monitored.
 	RestoreBest bool `yaml:"restore_best"`
 	// The number of initial epochs that are not monitored. These epochs do not count toward Patience and cannot be selected as the
 	// best epoch.

@@ -8,7 +8,7 @@ import (
 )
 
 // peftSynonyms maps the names of PEFT's LoraConfig to the fields of the section lora.
-var peftSynonyms = map[string]string{"r": "rank", "lora_alpha": "alpha", "target_modules": "layers", "modules_to_save": "trainable"}
+var peftSynonyms = map[string]string{"r": "rank", "lora_alpha": "alpha", "lora_dropout": "dropout", "target_modules": "layers", "modules_to_save": "trainable"}
 
 // peftLayers replaces each name by which PEFT selects modules of a published model, such as q_proj or all-linear, with the names of the
 // layers that hold their weights. The name of a layer keeps its meaning. head says whether the layers of a classifier can be selected.

@@ -24,7 +24,8 @@ type Pretrained struct {
 	// With "embedding", it trains a dense layer on the model's embeddings, and an export contains the embedding model, with that layer beside it.
 	// With "tagger", the default for tagged data, it classifies each token.
 	Head string `yaml:"head,omitempty"`
-	// The rate of the model's dropout layers, in [0, 1). The rates in the model's configuration are not used.
+	// The rate of the model's dropout layers, in [0, 1). The rates in the model's configuration are not used. For the adapters
+	// alone, use lora.dropout.
 	Dropout float64 `yaml:"dropout,omitempty"`
 	// The factor of the L2 penalty Σw² on the kernel of the output layer, at least 0. With 1/(2·C·samples), a head on a frozen backbone
 	// converges to the logistic regression that scikit-learn fits for a given C.

@@ -83,6 +83,9 @@ func rotated(l *RotaryEmbedding, x [][]float64, shape []int) [][]float64 {
 			v := row64(y[i], r, dim)
 			for c := range dim / 2 {
 				sin, cos := math.Sincos(float64(r/heads) * scaledFrequency(math.Pow(l.MaxWavelength, -2*float64(c)/float64(dim)), l.Scaling))
+				if length := l.Scaling.YarnAttention; length > 0 { // with the factor 1; internal/family tests YaRN's frequencies
+					sin, cos = length*sin, length*cos
+				}
 				v[c], v[dim/2+c] = v[c]*cos-v[dim/2+c]*sin, v[dim/2+c]*cos+v[c]*sin
 			}
 		}

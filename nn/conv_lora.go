@@ -28,6 +28,9 @@ func (c *Conv2D) withAdapter(b *builder, axes int) error {
 	}
 	out, main := b.shape, b.seal()
 	b.begin(nil, from)
+	if err := NewDropout(b.lora.Dropout).add(b); err != nil {
+		return err
+	}
 	a, err := b.adapt(Adapted{}, base.kernel, base.kernel.Len/c.Filters)
 	if err != nil {
 		return err

@@ -127,9 +127,7 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 		a.tokens.inputGradient(w, dx, dy, a.units)
 	}
 	if a.adapter.rank > 0 {
-		for r := range w.microbatches(a.mask, rows) {
-			a.adapter.backward(w, r, a.x, dy, a.units, dx)
-		}
+		a.adapter.backward(w, a.mask, a.x, dy, a.units, dx)
 		w.final(a.adapter.a)
 	}
 	return dx

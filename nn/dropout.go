@@ -89,9 +89,7 @@ func (d *dropout) forward(w *Workspace, x []float32) []float32 {
 	if !d.active {
 		return x
 	}
-	for i := range w.n {
-		d.streams[i] = d.stream(w, i)
-	}
+	d.seed(w)
 	y := w.output(len(x))
 	d.drop(w, y, x)
 	return y
@@ -102,6 +100,13 @@ func (d *dropout) backward(w *Workspace, dy []float32) []float32 {
 		d.drop(w, dy, dy)
 	}
 	return dy
+}
+
+// seed sets the streams for the current batch.
+func (d *dropout) seed(w *Workspace) {
+	for i := range w.n {
+		d.streams[i] = d.stream(w, i)
+	}
 }
 
 // stream returns the random stream of sample i.

@@ -56,6 +56,7 @@ func TestFusedMicrobatchesKeepTheirBits(t *testing.T) {
 	for name, spec := range map[string]Spec{
 		"int8":           {Layers: llamaLike(letters, 64, 64, 4, 2, 2, 0), Lora: &Lora{Rank: 2, Layers: all}, Precision: Int8, PoolSteps: true},
 		"dropout":        {Layers: llamaLike(letters, 16, 24, 4, 2, 2, 0.2), Lora: &Lora{Rank: 2, Layers: all}},
+		"lora dropout":   {Layers: llamaLike(letters, 16, 24, 4, 2, 2, 0), Lora: &Lora{Rank: 2, Layers: all, Dropout: 0.3}},
 		"tied tokens":    {Layers: llamaLike(letters, 16, 24, 4, 2, 1, 0), Lora: &Lora{Rank: 2, TrainableTokenIndices: tokens}},
 		"untied tokens":  {Layers: untied, Lora: &Lora{Rank: 2, TrainableTokenIndices: tokens}},
 		"trained head":   {Layers: untied, Lora: &Lora{Rank: 2, Trainable: []string{"head"}}, Precision: Int8},

@@ -24,6 +24,9 @@ type Lora struct {
 	Rank int `yaml:"rank" json:"rank"`
 	// Scaling factor: the output of an adapter is multiplied by alpha/rank. If 0, Alpha is set to Rank.
 	Alpha float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`
+	// The dropout rate of each adapter's input, in [0, 1), as lora_dropout in PEFT. The frozen layers get their whole input. With
+	// dropout, a prefix that chats share is computed for each of them.
+	Dropout float64 `yaml:"dropout,later,omitempty" json:"dropout,omitempty"`
 	// The layers to add adapters to, specified by their full name or its last component; * is a wildcard. The projections in an
 	// attention layer are named "query", "key", "value" and "attention_output". Defaults to all query and value projections, as in
 	// Keras Hub.
@@ -47,7 +50,7 @@ func (l *Lora) targets() []string {
 // Validate returns one error per invalid field, joined by errors.Join.
 func (l *Lora) Validate() error {
 	ids := slices.Compact(slices.Sorted(slices.Values(l.TrainableTokenIndices)))
-	return errors.Join(Adapted{l.Rank, l.Alpha}.validate(""),
+	return errors.Join(Adapted{l.Rank, l.Alpha}.validate(""), checkFraction("dropout", l.Dropout),
 		field.Check(len(ids) == len(l.TrainableTokenIndices) && (len(ids) == 0 || ids[0] >= 0), "trainable_token_indices", l.TrainableTokenIndices, "distinct token IDs"),
 		field.Check(l.Rank != 0, "rank", l.Rank, "at least 1"),
 		checkPatterns("layers", l.Layers), checkPatterns("trainable", l.Trainable))
@@ -147,6 +150,7 @@ type adapter struct {
 	in, units int
 	rank      int // 0: there is none
 	scale     float32
+	drop      dropout // of x; width 0: none
 
 	low []float32 // scale·x·A [rows, rank]
 }
@@ -170,6 +174,10 @@ func (b *builder) adapt(own Adapted, kernel Tensor, in int) (adapter, error) {
 	o := adapter{in: in, units: units, rank: own.LoraRank, scale: 1}
 	if own.LoraAlpha > 0 {
 		o.scale = float32(own.LoraAlpha / float64(own.LoraRank))
+	}
+	if b.dropsAdapterInputs() {
+		o.drop = newDropout(b.lora.Dropout, b.width, b.draw())
+		o.drop.time = b.time()
 	}
 	initializer := adapterUniform
 	if numerics.HeUniformAdapters.In(b.numerics) {
@@ -243,6 +251,9 @@ func (a *adapter) flops(rows int) int64 { return 2 * int64(rows) * int64(a.rank)
 
 // bind allocates buffers for up to the given number of rows.
 func (a *adapter) bind(mem *arena, rows int) {
+	if a.drop.width > 0 {
+		a.bindDropout(mem, rows)
+	}
 	rows = mem.fill.of(rows)
 	a.low = mem.take(rows * a.rank)
 	mem.share(rows * a.rank)
@@ -269,7 +280,7 @@ func (a *adapter) forward(w *Workspace, rows int, x, y []float32, stride int) {
 	if a.rank == 0 {
 		return
 	}
-	pass := adapterPass{adapter: a, x: x, y: y, kept: a.low, rows: rows, stride: stride}
+	pass := adapterPass{adapter: a, x: a.input(w, x), y: y, kept: a.low, rows: rows, stride: stride}
 	divide(w, pass.division(w), rows, pass, nil, nil, func(a adapterPass, p part) {
 		rows, low := p.hi-p.lo, p.rows(a.kept, a.rank)
 		kernel.GemmLowRank(p.s, false, false, rows, a.rank, a.in, a.x[p.lo*a.in:], a.in, a.a.of(p.w.params), a.rank, low, a.rank, false)
@@ -278,11 +289,27 @@ func (a *adapter) forward(w *Workspace, rows int, x, y []float32, stride int) {
 	})
 }
 
-// backward writes the gradients of A and B for some rows, and adds the gradient of x to dx, unless dx is nil.
-func (a *adapter) backward(w *Workspace, r interval, x, dy []float32, stride int, dx []float32) {
+// backward writes the gradients of A and B for each microbatch, and adds the gradient of x to dx, unless dx is nil. mask is that of the rows.
+func (a *adapter) backward(w *Workspace, mask int, x, dy []float32, stride int, dx []float32) {
 	if a.rank == 0 {
 		return
 	}
+	input, dInput, masked := a.input(w, x), dx, a.drops(w) && dx != nil
+	if masked {
+		_, dInput = a.dropBuffers(w, len(x))
+		clear(dInput)
+	}
+	for r := range w.microbatches(mask, len(x)/a.in) {
+		a.backwardRows(w, r, input, dy, stride, dInput)
+	}
+	if masked {
+		a.drop.drop(w, dInput, dInput)
+		w.apply2(kernel.Add, dx, dx, dInput)
+	}
+}
+
+// backwardRows is backward for the rows of one microbatch, after dropout.
+func (a *adapter) backwardRows(w *Workspace, r interval, x, dy []float32, stride int, dx []float32) {
 	pass := adapterPass{adapter: a, x: x[r.lo*a.in:], y: dy[r.lo*stride:], kept: a.low[r.lo*a.rank:], rows: r.len(), stride: stride}
 	if dx != nil {
 		pass.dx = dx[r.lo*a.in:]

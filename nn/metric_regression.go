@@ -3,6 +3,8 @@ package nn
 import (
 	"math"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // TargetScale describes one numeric target for the regression metrics.
@@ -12,6 +14,25 @@ type TargetScale struct {
 	// Typical and Spread are rough estimates of the labels' mean and standard deviation, or 0. They keep the sums of r2_score
 	// accurate for labels that are not standardized.
 	Typical, Spread float64
+	// Log is set if y·Scale + Center is the natural logarithm of the target.
+	Log bool
+}
+
+// linear converts a label or a prediction to a value that is linear in the target, with the scale of linearScale.
+func (s TargetScale) linear(y float32) float64 {
+	const largest = 30 // exponent; the squared error of a wild prediction must stay finite in float32
+	if !s.Log {
+		return float64(y)
+	}
+	return fmath.Exp(min(float64(float64(y)*s.Scale), largest))
+}
+
+// linearScale describes the results of linear. The unit of a logarithmic target is its geometric mean.
+func (s TargetScale) linearScale() TargetScale {
+	if !s.Log {
+		return s
+	}
+	return TargetScale{Scale: fmath.Exp(s.Center), Typical: 1}
 }
 
 // regression is a metric that is computed for each target and then averaged, as in scikit-learn: sums [targets, width].
@@ -45,7 +66,7 @@ func (r *regression) maxMarks(outputs int) int { return r.width * outputs }
 
 func (r *regression) count(t *tally, p, y []float32) {
 	for j, s := range r.scales {
-		terms := r.terms(s, float64(p[j]), float64(y[j]))
+		terms := r.terms(s.linearScale(), s.linear(p[j]), s.linear(y[j]))
 		for k, term := range terms[:r.width] {
 			t.add(j*r.width+k, term)
 		}
@@ -54,7 +75,7 @@ func (r *regression) count(t *tally, p, y []float32) {
 
 func (r *regression) perUnit(sums []float64, samples float64) (scores []float64) {
 	for j, s := range r.scales {
-		scores = append(scores, r.score(s, sums[j*r.width:], samples))
+		scores = append(scores, r.score(s.linearScale(), sums[j*r.width:], samples))
 	}
 	return scores
 }

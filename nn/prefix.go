@@ -24,7 +24,7 @@ type prefix struct{ sample, steps int }
 // canSharePrefixes reports whether a finished model is a causal model of padded sequences that skips their padding.
 func (b *builder) canSharePrefixes() bool {
 	m := b.m
-	if numerics.RepeatedPrefixes.In(b.numerics) || !b.ragged || len(m.masks) != 1 || blockedLossOf(m) == nil {
+	if numerics.RepeatedPrefixes.In(b.numerics) || !b.ragged || b.dropsAdapterInputs() || len(m.masks) != 1 || blockedLossOf(m) == nil {
 		return false
 	}
 	packed := m.masks[0].steps == m.input && m.masks[0].read.len() == 0 && m.heads[0].mask == 0

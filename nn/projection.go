@@ -165,9 +165,7 @@ func (p *projections) backward(w *Workspace, dy []float32) []float32 {
 		if p.inner {
 			c.inputGradient(w, rows, dy[c.at:], p.width, dx, i > 0)
 		}
-		for r := range w.microbatches(c.mask, rows) {
-			c.adapter.backward(w, r, p.x, dy[c.at:], p.width, dx)
-		}
+		c.adapter.backward(w, c.mask, p.x, dy[c.at:], p.width, dx)
 	}
 	if i := slices.IndexFunc(p.parts, func(c columns) bool { return c.adapter.rank > 0 }); i >= 0 {
 		w.final(p.parts[i].adapter.a)

@@ -107,12 +107,15 @@ func (r *rotation) rotate(w *Workspace, x []float32, reverse bool) []float32 {
 
 // RotaryScaling adapts rotary position embeddings to longer sequences by lowering their frequencies. If only Factor is set, all
 // frequencies are divided by it (linear scaling, Chen et al. 2023). With the other fields, only the low frequencies are divided, as
-// in Llama 3.1.
+// in Llama 3.1 or YaRN (Peng et al. 2023).
 type RotaryScaling struct {
 	Factor              float64 `yaml:"factor" json:"factor"`                               // divisor of the frequencies, at least 1
 	LowFrequencyFactor  float64 `yaml:"low_frequency_factor" json:"low_frequency_factor"`   // frequencies with fewer periods than this in original_length timesteps are divided by factor
 	HighFrequencyFactor float64 `yaml:"high_frequency_factor" json:"high_frequency_factor"` // frequencies with more periods than this are unchanged, and those in between are interpolated
 	OriginalLength      int     `yaml:"original_length" json:"original_length"`             // sequence length in pretraining; 0 selects linear scaling
+
+	// If set, selects YaRN, and is the factor of the rotated queries and keys, usually 1 + 0.1·ln(factor).
+	YarnAttention float64 `yaml:"yarn_attention,later,omitempty" json:"yarn_attention,omitempty"`
 }
 
 func (s RotaryScaling) validate() error {
@@ -123,6 +126,7 @@ func (s RotaryScaling) validate() error {
 	linear := s == RotaryScaling{Factor: s.Factor}
 	return errors.Join(
 		field.Check(s.Factor >= 1 && s.Factor <= 1e6, "factor", s.Factor, "a number from 1 to 1e6"),
+		field.Check(s.YarnAttention >= 0 && s.YarnAttention <= 100, "yarn_attention", s.YarnAttention, "a number from 0 to 100"),
 		field.Check(linear || s.OriginalLength > 0, "original_length", s.OriginalLength, "at least 1 when the frequency factors are set"),
 		field.Check(linear || low > 0 && low < high, "low_frequency_factor", low, "above 0 and below high_frequency_factor (%v)", high),
 	)

@@ -120,7 +120,7 @@ func drawnBlock(t *rapid.T, steps, at int) (layers []LayerSpec) {
 	b.Rotary = rapid.SampledFrom([]float64{0, 100}).Draw(t, "rotary")
 	b.Gated, b.QKVBias, b.KeyDim = yes.Draw(t, "gated"), yes.Draw(t, "qkv bias"), rapid.SampledFrom([]int{0, 6}).Draw(t, "key_dim")
 	if b.Rotary > 0 {
-		b.RotaryScaling = rapid.SampledFrom([]RotaryScaling{{}, {Factor: 2}, {4, 1, 4, 64}}).Draw(t, "scaling")
+		b.RotaryScaling = rapid.SampledFrom([]RotaryScaling{{}, {Factor: 2}, {4, 1, 4, 64, 0}, {1, 1, 4, 64, 1.25}}).Draw(t, "scaling")
 	}
 	b.Normalization = rapid.SampledFrom([]string{"layer_normalization", "rms_normalization"}).Draw(t, "normalization")
 	switch rapid.IntRange(0, 6).Draw(t, "block") {

@@ -95,7 +95,7 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 		}
 	case "end":
 		if r.Model != "" && j.Run == h.merger.Fingerprint() {
-			h.result.ModelSHA256, h.result.BestEpoch = r.Model, r.Epoch
+			h.result.ModelSHA256, h.result.BestEpoch, h.result.RestoredBase = r.Model, r.Epoch, r.RestoredBase
 		}
 	case "assessment":
 		if j.Run == h.merger.Fingerprint() {

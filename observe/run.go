@@ -63,8 +63,9 @@ type Progress struct {
 
 // Result is the outcome of a finished run.
 type Result struct {
-	ModelSHA256 string `json:"model_sha256,omitempty"`
-	BestEpoch   int    `json:"best_epoch,omitempty"`
+	ModelSHA256  string `json:"model_sha256,omitempty"`
+	BestEpoch    int    `json:"best_epoch,omitempty"`
+	RestoredBase bool   `json:"restored_base,omitempty"` // as in train.Result
 
 	Assessment *train.Assessment `json:"assessment,omitempty"` // once the final model has been compared with a baseline
 	Scores     *scorecard.Card   `json:"scores,omitempty"`     // the content of scores.json; only the live page sets it

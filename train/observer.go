@@ -109,6 +109,7 @@ func (e EpochState) Predictor() *Predictor { return e.public(bridge.Of(&e).Predi
 func (e EpochState) Last() bool { return bridge.Of(&e).Last() }
 
 // Restored returns the final model and its epoch if early stopping restores the best weights after this epoch. Otherwise m is nil.
+// Epoch 0 stands for the initial weights.
 func (e EpochState) Restored() (m *Predictor, epoch int) {
 	best, epoch := bridge.Of(&e).Restored()
 	return e.public(best), epoch

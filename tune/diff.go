@@ -37,6 +37,9 @@ func (s *Search) summary() []byte {
 			out[p.Name] = p.ends()
 		}
 	}
+	for name, x := range s.defaults() {
+		out["the default of "+name] = s.param(name).Text(x)
+	}
 	for _, name := range []string{"checkpoint", "min_nodes"} { // they do not affect results
 		delete(out, name)
 	}

@@ -90,18 +90,36 @@ func (s *Search) build(j *job.Job) (*nn.Model, error) {
 // tries is the number of points tested before a search space is rejected; maxDrawn applies if constraints exclude most points.
 const tries, maxDrawn = 300, 10_000
 
-// anyAllowed returns nil if the search space has a feasible point, and otherwise the most frequent error.
+// anyAllowed returns nil if the search space has a feasible point and feasible defaults. Without such a point, it returns the most
+// frequent error.
 func (s *Search) anyAllowed() error {
 	reasons := map[string]int{}
 	var often error
 	for _, v := range s.samples(tries) {
 		err := s.Allows(v)
 		if err == nil {
-			return nil
+			return s.checkDefaults()
 		}
 		if reasons[err.Error()]++; often == nil || reasons[err.Error()] > reasons[often.Error()] {
 			often = err
 		}
 	}
 	return fmt.Errorf("%w\n%s: none of %d points sampled from the search space is a valid configuration; the error above was the most frequent", often, s.File, tries)
+}
+
+// Probes returns valid jobs that span the search space: each bound and each choice of each range, and some points in between. They show
+// which fields differ between trials, and about how large a trial can be.
+func (s *Search) Probes() (all []*job.Job) {
+	points := s.samples(30)
+	for i := range s.Params {
+		for _, x := range s.Params[i].probes() {
+			points = append(points, s.with(&s.Params[i], x, 0), s.with(&s.Params[i], x, 1))
+		}
+	}
+	for _, v := range points {
+		if j, err := s.Job(v); err == nil && s.Allows(v) == nil {
+			all = append(all, j)
+		}
+	}
+	return all
 }

@@ -16,7 +16,7 @@ import (
 var rangeFields = map[string]string{
 	"min": "min", "min_value": "min", "low": "min",
 	"max": "max", "max_value": "max", "high": "max",
-	"step": "step", "log": "log", "sampling": "log", "name": "name",
+	"step": "step", "log": "log", "sampling": "log", "name": "name", "default": "default",
 	"choice": "choice", "choices": "choice", "values": "choice", "boolean": "boolean",
 }
 
@@ -46,7 +46,7 @@ func (r *reader) parameter(at place, n *yaml.Node, entries []job.Entry) *node {
 		name, ok := rangeFields[strings.ToLower(e.Key.Value)]
 		switch {
 		case !ok:
-			r.fail(e.Key, at.path, "unknown field %s in a range (want %s)", e.Key.Value, field.Options(e.Key.Value, []string{"min", "max", "step", "log", "choice", "name"}))
+			r.fail(e.Key, at.path, "unknown field %s in a range (want %s)", e.Key.Value, field.Options(e.Key.Value, []string{"min", "max", "step", "log", "choice", "default", "name"}))
 		case given[name] != nil:
 			r.fail(e.Key, at.path, "%s given twice", name)
 		default:
@@ -69,6 +69,9 @@ func (r *reader) parameter(at place, n *yaml.Node, entries []job.Entry) *node {
 		r.bounds(at, &p, n, given)
 		r.add(n, at, p, own)
 		out = &node{yaml: n}
+	}
+	if given["default"] != nil && len(r.errs) == before {
+		r.setDefault(at, r.search.param(p.Name), given["default"])
 	}
 	out.param = p.Name
 	return out

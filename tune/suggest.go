@@ -111,6 +111,9 @@ func (s *Search) models() bool { return s.method(0) == "gp" || s.method(0) == "t
 
 // next returns feasible, untried values for trial t, or nil if there are none.
 func (s *Search) next(t int, h *history) Values {
+	if v := s.defaults(); t == 0 && v != nil {
+		return v
+	}
 	fits := func(v Values) bool { return !h.taken[s.key(v)] && s.Allows(v) == nil }
 	method := s.method(t)
 	if s.models() && len(finiteOnes(h.scores)) >= startupTrials {

@@ -58,9 +58,10 @@ type Param struct {
 	Ordered  bool        // the choices are ascending or descending numbers
 	When     []Condition // the parameter is active if all conditions are met
 
-	path   string // of the field, even if the range is named
-	line   int    // in the search file
-	counts bool   // it is the repeat count of a block
+	path    string   // of the field, even if the range is named
+	line    int      // in the search file
+	initial *float64 // the value in the first trial; nil if the range has no default
+	counts  bool     // it is the repeat count of a block
 }
 
 // Condition is met if a parameter has a value from Min to Max.

@@ -283,6 +283,7 @@ func (s *Search) identify(jobs []byte, constraints []string) string {
 		Lag          int
 		Seed         uint64
 		Constraints  []string
-	}{2, jobs, s.Params, s.Objective, s.Method, s.Stop, s.Lag, s.Seed, constraints})
+		Defaults     Values `json:",omitempty"`
+	}{2, jobs, s.Params, s.Objective, s.Method, s.Stop, s.Lag, s.Seed, constraints, s.defaults()})
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }

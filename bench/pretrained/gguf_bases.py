@@ -21,8 +21,9 @@ import numpy as np
 import peft
 import torch
 import transformers as hf
-from gguf_readers import QUESTIONS, post, serve
+from gguf_readers import QUESTIONS
 from readers import failures, report, run
+from servers import post, serve
 
 CHAT = [{"role": "user", "content": "Where is my parcel?"}, {"role": "assistant", "content": "It left our warehouse today, and arrives on Monday."}]
 RANK, RATE = 4, 1.0  # with a small rate, the rounding of the weights would hide their gradients

@@ -9,7 +9,7 @@ import json
 import pathlib
 import sys
 
-from gguf_readers import post, serve
+from servers import post, serve
 
 
 def main(model: str, path: str) -> None:

@@ -14,20 +14,15 @@ listen on free loopback ports, and Ollama keeps its models in the working direct
 from __future__ import annotations
 
 import argparse
-import contextlib
 import importlib
 import json
 import os
 import pathlib
 import shutil
-import socket
 import struct
 import subprocess
 import sys
 import tempfile
-import time
-import urllib.request
-from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, BinaryIO
 
@@ -35,6 +30,7 @@ import numpy as np
 import torch
 import transformers as hf
 from readers import failures, report, run
+from servers import post, serve
 from tokenizers import Tokenizer
 
 QUESTIONS = [
@@ -144,30 +140,6 @@ def check_converter(model: Model) -> None:
                     equal.add(name)
         names = sorted(ours.keys() | theirs.keys())
         report(f"{model.name}, converter", f"tensors in {kind}", [name if name in equal else "another tensor" for name in names], names)
-
-
-def post(address: str, path: str, body: dict[str, Any] | None = None) -> Any:
-    request = urllib.request.Request(f"http://{address}{path}", body and json.dumps(body).encode() or None, {"Content-Type": "application/json"})
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=600) as response:
-        return json.load(response)
-
-
-@contextlib.contextmanager
-def serve(command: str, health: str, **env: str) -> Iterator[str]:
-    """Runs a server on a free port, which replaces {port} in the command and in its environment, and yields its address."""
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    env = {key: value.format(port=port) for key, value in env.items()}
-    with open("servers.log", "a") as log, subprocess.Popen(command.format(port=port).split(), env=os.environ | env, stdout=log, stderr=log) as server:
-        try:
-            while server.poll() is None:
-                with contextlib.suppress(OSError):
-                    post(f"127.0.0.1:{port}", health)
-                    break
-                time.sleep(0.2)
-            yield f"127.0.0.1:{port}"
-        finally:
-            server.terminate()
 
 
 def check_llama_cpp(model: Model, kind: str) -> None:

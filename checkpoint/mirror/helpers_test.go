@@ -40,9 +40,10 @@ func newService() *service { return &service{objects: map[string]object{}} }
 // client is the access of one process.
 type client struct {
 	*service
-	left int          // requests until the process dies; negative: it lives
-	fail func() error // of each request; nil for none
-	cut  int          // bytes after which a connection breaks that reads; 0: none does
+	left   int          // requests until the process dies; negative: it lives
+	fail   func() error // of each request; nil for none
+	silent bool         // no request is answered
+	cut    int          // bytes after which a connection breaks that reads; 0: none does
 }
 
 func (s *service) client() *client { return &client{service: s, left: -1} }
@@ -51,6 +52,9 @@ var errDead = fmt.Errorf("this process is dead: %w", fs.ErrInvalid)
 
 // request begins a request and locks the service, unless it fails.
 func (c *client) request(ctx context.Context) error {
+	if c.silent {
+		<-ctx.Done()
+	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}

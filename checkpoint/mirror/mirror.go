@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // Config configures a Mirror.
@@ -84,7 +85,7 @@ func (e *LeftError) Error() string {
 func (e *LeftError) Unwrap() error { return e.Err }
 
 const (
-	// startTimeout is how long Open and Restore wait for an unreachable service. A supervisor retries later.
+	// startTimeout is how long Open and Restore wait for a service that is unreachable or silent. A supervisor retries later.
 	startTimeout = 20 * time.Second
 	// readTimeout is how long a read that has started is retried.
 	readTimeout = 2 * time.Minute
@@ -108,7 +109,11 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 		cfg: cfg, objects: cfg.Objects, log: cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 		gone: make(chan struct{}), wake: notify.NewSignal(), corrupt: map[string]bool{},
 	}
-	err := retry(ctx, startTimeout, func() error { return m.probe(ctx) })
+	wait, probing := retry.NewWait(ctx, m.objects.String(), m.log)
+	defer wait.Close()
+	err := wait.For(startTimeout, func() error {
+		return persist(probing, startTimeout, func() error { return m.probe(probing) })
+	})
 	switch {
 	case err == nil:
 	case cfg.MayBeAway && ctx.Err() == nil && transient(err):

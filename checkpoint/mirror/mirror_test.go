@@ -327,3 +327,35 @@ func TestRejectedCredentialsAreNamedUntilTheyAreRenewed(t *testing.T) {
 		}
 	})
 }
+
+func TestASilentServiceIsANamedWaitWithALimit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, log := newService().client(), &testlog.Text{}
+		cfg := mirror.Config{Objects: c, Log: slog.New(slog.NewTextHandler(log, nil))}
+		store, failed, err := cfg.Store(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour) // the limit does not run between two reads
+		c.silent = true
+		for i, call := range []struct {
+			name  string
+			limit time.Duration
+			do    func() error
+		}{
+			{"Open", 20 * time.Second, func() error { _, err := mirror.Open(t.Context(), cfg); return err }},
+			{"Store", 20 * time.Second, func() error { _, _, err := cfg.Store(t.Context()); return err }},
+			{"a later read", 2 * time.Minute, func() error { _, err := store.List(); return errors.Join(failed(), err) }},
+		} {
+			start := time.Now()
+			err := call.do()
+			if took := time.Since(start); err == nil || !strings.Contains(err.Error(), "mem://service has not answered") || took != call.limit {
+				t.Errorf("%s: %v after %v, want silence after %v", call.name, err, took, call.limit)
+			}
+			if strings.Count(log.String(), "waiting for mem://service") != i+1 {
+				t.Errorf("%s has not logged its wait once:\n%s", call.name, log)
+			}
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // readFS lets a checkpoint.Store read from Objects. It hides directories without a manifest, which are being written or removed.
@@ -20,10 +21,17 @@ import (
 // A Store treats any failed read as corruption and falls back to an older checkpoint. Reads are therefore retried while the service is
 // unavailable, and err records the first one that finally failed, after which the Store's results are meaningless.
 type readFS struct {
-	ctx     context.Context
+	ctx     context.Context // of wait
+	wait    *retry.Wait
 	objects Objects
-	timeout time.Duration // how long to retry a failing read
+	timeout time.Duration // how long to retry a failing read; a read without an answer gets at least startTimeout
 	err     error
+}
+
+func newReadFS(ctx context.Context, cfg Config, timeout time.Duration) *readFS {
+	f := &readFS{objects: cfg.Objects, timeout: timeout}
+	f.wait, f.ctx = retry.NewWait(ctx, cfg.Objects.String(), cfg.Log)
+	return f
 }
 
 // rel returns the name of an object for a path of the Store.
@@ -36,7 +44,7 @@ func (f *readFS) try(read func() error) error {
 	if f.err != nil {
 		return f.err
 	}
-	err := retry(f.ctx, f.timeout, read)
+	err := f.wait.For(max(f.timeout, startTimeout), func() error { return persist(f.ctx, f.timeout, read) })
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.err = err
 	}
@@ -149,8 +157,8 @@ func (f *readFS) Rename(string, string) error            { return errReadOnly }
 func (f *readFS) SyncDir(string) error                   { return errReadOnly }
 func (f *readFS) RemoveAll(string) error                 { return errReadOnly }
 
-// retry calls f until it succeeds, fails permanently or times out, with exponential backoff.
-func retry(ctx context.Context, timeout time.Duration, f func() error) error {
+// persist calls f until it succeeds, fails permanently or times out, with exponential backoff.
+func persist(ctx context.Context, timeout time.Duration, f func() error) error {
 	for start, n := time.Now(), 0; ; n++ {
 		err := f()
 		if err == nil || ctx.Err() != nil || permanent(err) {

@@ -15,8 +15,13 @@ import (
 // Store returns a read-only store of the checkpoints in Objects, and a function that returns the service's error, if there was one.
 // Once failed returns an error, the store's results are meaningless: it may have mistaken an unreachable checkpoint for a corrupt one.
 func Store(ctx context.Context, objects Objects) (store *checkpoint.Store, failed func() error, err error) {
-	reader := &readFS{ctx: ctx, objects: objects, timeout: startTimeout}
-	store, err = checkpoint.Open(reader, objects.String())
+	return Config{Objects: objects}.Store(ctx)
+}
+
+// Store is like the function [Store], and logs when it waits for the service.
+func (cfg Config) Store(ctx context.Context) (store *checkpoint.Store, failed func() error, err error) {
+	reader := newReadFS(ctx, cfg, startTimeout)
+	store, err = checkpoint.Open(reader, cfg.Objects.String())
 	reader.timeout = readTimeout
 	return store, func() error { return reader.err }, cmp.Or(reader.err, err)
 }
@@ -41,7 +46,7 @@ func (m *Mirror) Restore(ctx context.Context, local *checkpoint.Store, run [32]b
 }
 
 func (m *Mirror) restore(ctx context.Context, local *checkpoint.Store, run [32]byte, continued func(checkpoint.Run) bool) (skipped []checkpoint.Skipped, err error) {
-	remote, failed, err := Store(ctx, m.objects)
+	remote, failed, err := m.cfg.Store(ctx)
 	if err != nil {
 		return nil, err
 	}

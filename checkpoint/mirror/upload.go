@@ -231,7 +231,8 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 	if err != nil || bytes.Equal(text, e.Manifest.Encode()) {
 		return err == nil, err
 	}
-	reader := &readFS{ctx: ctx, objects: m.objects, timeout: readTimeout}
+	reader := newReadFS(ctx, Config{Objects: m.objects}, readTimeout)
+	defer reader.wait.Close()
 	store, err := checkpoint.Open(reader, m.objects.String())
 	if err != nil {
 		return false, err
@@ -253,7 +254,8 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 }
 
 func (m *Mirror) read(ctx context.Context, name string) ([]byte, error) {
-	reader := &readFS{ctx: ctx, objects: m.objects, timeout: reportAfter} // resumes after a broken connection
+	reader := newReadFS(ctx, Config{Objects: m.objects}, reportAfter) // resumes after a broken connection
+	defer reader.wait.Close()
 	r, size, err := reader.Open(name)
 	if err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ func newCheckpointLsCommand(m *Main) *cobra.Command {
 		Short:   "List checkpoints and report corrupt ones",
 		Long:    "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
 		RunE: func(_ *cobra.Command, args []string) error {
-			rows, err := listCheckpoints(args[0], quick)
+			rows, err := listCheckpoints(m, args[0], quick)
 			if err != nil {
 				return err
 			}
@@ -64,8 +64,8 @@ type checkpointRow struct {
 	Damage      string `json:"damage,omitempty"`
 }
 
-func listCheckpoints(dir string, quick bool) (rows []checkpointRow, err error) {
-	found, err := findCheckpoints(dir)
+func listCheckpoints(m *Main, dir string, quick bool) (rows []checkpointRow, err error) {
+	found, err := m.findCheckpoints(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -123,12 +123,13 @@ func newCheckpointVerifyCommand(m *Main) *cobra.Command {
 		Short: "Verify every byte of checkpoints",
 		Long: "Compare the size and SHA-256 of every file with the manifest, and check the run's ledger of trained\n" +
 			"records. The exit code is 1 if any is corrupt.\n" + checkpointDirHelp,
-		RunE: func(_ *cobra.Command, args []string) error { return verifyCheckpoints(m.stdout, args[0]) },
+		RunE: func(_ *cobra.Command, args []string) error { return verifyCheckpoints(m, args[0]) },
 	}
 }
 
-func verifyCheckpoints(out *printer, dir string) error {
-	found, err := findCheckpoints(dir)
+func verifyCheckpoints(m *Main, dir string) error {
+	out := m.stdout
+	found, err := m.findCheckpoints(dir)
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.chat, "chat", "", "`message` to answer, or - for standard input")
 	fl.StringVar(&cmd.system, "system", "", "system `prompt` for --chat (default: the one that nearly all training chats shared, or else that of the chat template)")
 	fl.StringVar(&cmd.tools, "tools", "", "JSON `file` with the definitions of tools for --chat")
-	fl.BoolVar(&cmd.noThinking, "no-thinking", false, "answer --chat without reasoning first, if the chat template has enable_thinking")
+	fl.BoolVar(&cmd.noThinking, "no-thinking", false, "answer --chat without reasoning first, if the model thinks")
 	fl.Float64Var(&cmd.sampling.Temperature, "temperature", 1, "sampling temperature: 0 always picks the most probable token, 1 samples from the unmodified distribution")
 	fl.IntVar(&cmd.sampling.TopK, "top-k", 0, "sample from this `number` of most probable tokens; 0 is all")
 	fl.Float64Var(&cmd.sampling.TopP, "top-p", 1, "sample from the most probable tokens that reach this cumulative `probability`")

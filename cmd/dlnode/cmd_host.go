@@ -4,11 +4,13 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 // newHostCommand returns the commands that "dlnode train --hosts" and "--kubernetes" run on each machine.
@@ -33,8 +35,11 @@ func newHostCommand(m *Main) *cobra.Command {
 			cfg.Reached = connection[2]
 		}
 		if cfg.Bases != "" { // a pod has a keeper already
-			cfg.Keeper = func() *exec.Cmd {
-				return exec.Command(program, "host", "keep", "--bases", cfg.Bases, "--", string(cfg.Dir))
+			prefix, survives := proc.OutliveLogin(ctx)
+			cfg.Mortal = !survives
+			cfg.Keeper = func(dir host.Dir) *exec.Cmd {
+				words := slices.Concat(prefix, []string{program, "host", "keep", "--bases", cfg.Bases, "--", string(dir)})
+				return exec.Command(words[0], words[1:]...)
 			}
 		}
 		return host.Serve(ctx, cfg, m.stdin, m.stdout)

@@ -18,9 +18,11 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -48,8 +50,10 @@ type initCommand struct {
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
+	tested   bool   // likewise
 
 	opened func(train dataset.Dataset) // if set, replaces printReading
+	notify func(text string)           // set together with opened; receives the assumptions instead of standard output
 }
 
 func newInitCommand(m *Main) *cobra.Command {
@@ -238,6 +242,9 @@ type jobSource func(context.Context) (string, error)
 
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (cmd *initCommand) findSource(data string) (jobSource, error) {
+	if strings.Contains(data, "://") {
+		return nil, exit(codeUsage, urls.NotPacked("DATA"))
+	}
 	_, err := os.Stat(data)
 	if files.IsPattern(data) {
 		err = nil
@@ -263,11 +270,12 @@ func (cmd *initCommand) request(name string) draft.Request {
 		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task, Where: strings.Join(cmd.where, "; ")},
 		Timer:    draft.Timer{Threads: cores.Among(supervise.Processors()), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
 		Override: cmd.override,
+		Tested:   cmd.tested,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
 		Opened:   func(train dataset.Dataset) { printReading(cmd.stdout, train) },
 	}
 	if cmd.opened != nil {
-		r.Opened = cmd.opened
+		r.Opened, r.Notify = cmd.opened, cmd.notify
 	}
 	if cmd.output == "-" { // the output is only the job
 		r.File = "job.yaml"
@@ -280,7 +288,9 @@ func (cmd *initCommand) request(name string) draft.Request {
 // printReading prints how the files of a dataset were interpreted.
 func printReading(out *printer, train dataset.Dataset) {
 	for _, n := range dataset.Notes(train) {
-		out.lines(run.NoteText(n))
+		if n.Topic != diag.Detail && n.Skipped == 0 { // SkippedText covers skipped rows
+			out.lines(run.NoteText(n))
+		}
 	}
 	if skipped := dataset.SkippedText(train); skipped != "" {
 		out.messagef("warning: %s\n", skipped)

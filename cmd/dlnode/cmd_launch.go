@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
@@ -134,9 +135,6 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	}
 	if o.Finished {
 		cmd.drawOwnCurves(cmd.dir)
-	}
-	if data.skipped != "" {
-		cmd.stdout.messagef("warning: %s\n", data.skipped)
 	}
 	bucket, resume := cmd.checkpoints.Bucket, cmd.resumeCommand(path)
 	outcome{Outcome: o, job: j, data: data.info, model: cmd.dir, dir: cmd.dir, bucket: bucket, resume: resume, assessment: o.Result.Assessment}.print(cmd.stdout)
@@ -299,7 +297,6 @@ func (cmd *launchCommand) resumeCommand(path string) string {
 type preparedData struct {
 	info    *dataset.Info // nil if the data was not opened
 	notes   []dataset.Note
-	skipped string // files or rows that were skipped, "" if none
 	hasTest bool
 	foreign bool // the directory holds another run, which the nodes report
 	forked  bool // the run is a fork, and the nodes find its starting state without --fork
@@ -335,7 +332,8 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	if data.notes, err = t.Notes(); err == nil && !data.foreign {
 		err = run.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
 	}
-	data.info, data.hasTest, data.skipped = new(t.Train.Info()), t.Test != nil, dataset.SkippedText(t.Train)
+	data.notes, _ = diag.Summary(data.notes) // the logs of the nodes have the details
+	data.info, data.hasTest = new(t.Train.Info()), t.Test != nil
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {
 		err = t.CheckMemory(cmd.nodeThreads(), cmd.nodes)
 	}

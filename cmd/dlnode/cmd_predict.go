@@ -75,7 +75,7 @@ func newPredictCommand(m *Main) *cobra.Command {
 	fl.IntVar(&cmd.Sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens in a language model's answer")
 	fl.Float64Var(&cmd.Sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
 	fl.StringVar(&cmd.tools, "tools", "", "JSON `file` with the definitions of tools for all prompts")
-	fl.BoolVar(&cmd.NoThinking, "no-thinking", false, "answer without reasoning first, if the chat template has enable_thinking")
+	fl.BoolVar(&cmd.NoThinking, "no-thinking", false, "answer without reasoning first, if the model thinks")
 	return c
 }
 

@@ -18,7 +18,9 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train"
 )
@@ -30,6 +32,7 @@ type nodeFlags struct {
 	shared, supervised bool
 	joins              bool // the command is dlnode join
 	end                endFlags
+	inputs             *run.Inputs // replace the files that the job names; nil except for a trial on a host
 
 	events, logFormatSet bool
 	logFormat, logLevel  string
@@ -60,6 +63,11 @@ func newRunCommand(m *Main) *cobra.Command {
 		},
 	}
 	cmd.add(c)
+	readInputs := func(path string) (err error) {
+		cmd.inputs, err = files.ReadJSON[*run.Inputs](path)
+		return err
+	}
+	c.Flags().VarPF(funcFlag{"file", readInputs}, "inputs", "", "`file` that locates the data and weights that 'dlnode tune --hosts' has sent").Hidden = true
 	return c
 }
 
@@ -145,7 +153,7 @@ func (f *nodeFlags) check() error {
 // options returns the node's options, from the flags and from the process.
 func (f *nodeFlags) options() (o runner.Options, err error) {
 	o = f.node
-	o.Loader, o.Stay, o.Background, o.Version, o.NoCurves = f.loader(), f.end.after == afterStay, f.background, release(), f.noCurves
+	o.Loader, o.Stay, o.Background, o.Version, o.NoCurves = f.loader().With(f.inputs), f.end.after == afterStay, f.background, release(), f.noCurves
 	o.ReserveProc = f.getenv("GOMAXPROCS") == "" // launch sets it for nodes that share a machine
 	o.Faults, err = f.faults()
 	return o, err
@@ -156,6 +164,9 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 		return err
 	}
 	if f.node.Job, err = loadJob(jobFile); err != nil {
+		return err
+	}
+	if err := f.inputs.Adopt(f.node.Job); err != nil {
 		return err
 	}
 	f.node.JobFile = jobFile

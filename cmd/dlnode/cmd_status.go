@@ -115,7 +115,7 @@ func (m *Main) findStatus(ctx context.Context, run, addr string, client access.C
 		return nil, notRunning(run)
 	}
 	if dispatch.IsDispatched(dir) {
-		return dispatch.Status(ctx, rundir.Dir(dir), release(), m.quietReporter())
+		return dispatch.Status(ctx, rundir.Dir(dir), dispatch.Options{Release: release()}, m.quietReporter())
 	}
 	r, err := fleet.ReadRoster(rundir.Dir(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -162,6 +162,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	}
 	if len(s.Members)+len(s.Others) == 0 { // it is in no cluster
 		w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
+		printMachines(w, s.Machines)
 		return
 	}
 	w.printf("run       fingerprint %s\n", short(s.Trajectory))
@@ -195,6 +196,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	}
 	w.lines("")
 	printMembers(w, s)
+	printMachines(w, s.Machines)
 	printHoldings(w, s.Holdings)
 	printCosts(w, s)
 	printEvents(w, s.Events, events)
@@ -224,6 +226,19 @@ func printMembers(w *printer, s *train.Status) {
 			w.printf("%s is on standby: its state is %.1f s behind, and is refreshed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
 		}
 	}
+}
+
+// printMachines prints the hosts or pods of a run, if it has any.
+func printMachines(w *printer, all []report.MachineStatus) {
+	if len(all) == 0 {
+		return
+	}
+	t := table{{"MACHINE", "STATE", "HAS", "NOTE"}}
+	for _, m := range all {
+		t.add(m.Name, m.State, cmp.Or(m.Has, "-"), cellIf(m.Reason != "", m.Reason))
+	}
+	w.lines("")
+	w.table(t)
 }
 
 // printHoldings prints what each node has, and whether its machine may be turned off.

@@ -36,7 +36,7 @@ func newStopCommand(m *Main) *cobra.Command {
 		Long: "Stop a whole run, and wait until all its nodes have the same checkpoint. ADDRESS is the host, or the\n" +
 			"host:port of --grpc, of any node. The cluster secret is needed, and is found as by 'dlnode join'.\n\n" +
 			"RUN is the run directory of train with --hosts or --kubernetes. The checkpoint is then fetched, and the\n" +
-			"run is removed from its machines.\n\n" +
+			"run is removed from its machines, unless one that does not answer may have a later checkpoint.\n\n" +
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
 			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +
@@ -111,12 +111,12 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 func (cmd *stopCommand) stopDispatched(ctx context.Context, dir rundir.Dir) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	result, err := dispatch.Stop(ctx, dir, release(), cmd.quietReporter())
+	result, err := dispatch.Stop(ctx, dir, dispatch.Options{Release: release()}, cmd.quietReporter())
 	if err != nil {
 		return err
 	}
 	switch {
-	case result.Finished:
+	case result.Final:
 		cmd.stdout.printf("%s: finished at step %d, and fetched\n", dir, result.Step)
 	case result.Step > 0:
 		cmd.stdout.printf("%s: stopped at step %d, and fetched\n", dir, result.Step)

@@ -142,12 +142,21 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 		var read dataset.Dataset // the run logs the dataset's notes, so they are printed here only if no run starts
 		in := cmd.init
 		in.Main, in.name, in.output, in.override, in.opened = cmd.Main, name, file, override, func(train dataset.Dataset) { read = train }
+		if cmd.machines.printManifests { // standard output is only for the objects
+			in.Main = new(*cmd.Main)
+			in.stdout = cmd.stderr
+		}
+		var notes []string
+		in.notify = func(text string) { notes = append(notes, text) }
 		text, err := in.job(ctx, arg)
+		if notes != nil {
+			in.stdout.lines("note: " + strings.Join(notes, ". "))
+		}
 		if ctx.Err() != nil {
 			return "", errInterrupted
 		}
 		if err != nil && read != nil {
-			printReading(cmd.stdout, read)
+			printReading(in.stdout, read)
 		}
 		return text, err
 	}, cmd.node.Group.Leads)

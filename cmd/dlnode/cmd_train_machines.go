@@ -36,6 +36,7 @@ func (f *machineFlags) add(fl *pflag.FlagSet) {
 	fl.StringVar(&f.pods.Image, "image", "", "`name` of an image with this release of dlnode, for --kubernetes")
 	fl.IntVar(&f.pods.CPUs, "cpus", 1, "`number` of CPUs and threads of each pod")
 	fl.StringVar(&f.pods.Patch, "kubernetes-patch", "", "`file` with a patch of the StatefulSet, such as tolerations or a pull secret")
+	fl.StringVar(&f.pods.StorageClass, "storage-class", "", "`name` of the StorageClass of the pods' volumes (default that of the cluster)")
 	fl.BoolVar(&f.printManifests, "print-manifests", false, "print the objects of --kubernetes instead of training; if they exist, the command uses them")
 }
 
@@ -45,7 +46,7 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 		return cmp.Or(slices.DeleteFunc(strings.Fields(names), func(name string) bool { return !fl.Changed(name) })...)
 	}
 	forHosts, forPods := given("hosts hostfile"), given("kubernetes")
-	switch only, local := given("image cpus kubernetes-patch print-manifests"), given(localFlags); {
+	switch only, local := given("image cpus storage-class kubernetes-patch print-manifests"), given(localFlags); {
 	case forHosts != "" && forPods != "":
 		return nil, usage("--%s cannot be combined with --kubernetes", forHosts)
 	case forPods == "" && only != "":
@@ -57,7 +58,7 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 	case local != "":
 		return nil, usage("--%s cannot be combined with --%s, with which this machine does not train", local, forHosts+forPods)
 	case forHosts != "":
-		o = &dispatch.Options{Programs: f.programs}
+		o = &dispatch.Options{Release: release(), Programs: f.programs}
 		if o.Hosts, err = dispatch.ReadHosts(f.hosts, f.hostfile); err == nil && o.Hosts == nil {
 			err = usage("--%s is empty", forHosts)
 		}
@@ -67,12 +68,12 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 	case given("bind grpc") != "":
 		return nil, usage("--%s cannot be combined with --kubernetes, whose pods have their own addresses", given("bind grpc"))
 	}
-	return &dispatch.Options{Kubernetes: &f.pods}, invalid(field.Check(f.pods.Pods > 0, "--kubernetes", f.pods.Pods, "1 or more"),
+	return &dispatch.Options{Release: release(), Kubernetes: &f.pods}, invalid(field.Check(f.pods.Pods > 0, "--kubernetes", f.pods.Pods, "1 or more"),
 		field.Check(f.pods.CPUs > 0, "--cpus", f.pods.CPUs, "1 or more"), needsProgram("kubectl", forPods))
 }
 
 // localFlags are the flags that apply only to a node on this machine.
-const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file http tensorboard background"
+const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file background"
 
 func needsProgram(name, flag string) error {
 	if _, err := exec.LookPath(name); err != nil {
@@ -81,8 +82,7 @@ func needsProgram(name, flag string) error {
 	return nil
 }
 
-// trainElsewhere is like nodeFlags.train, but trains on hosts or pods. Ctrl-C stops the run. A second Ctrl-C, or any
-// other signal, ends only this command.
+// trainElsewhere is like nodeFlags.train, but trains on hosts or pods.
 func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Result, err error) {
 	node, err := cmd.options()
 	if err != nil {
@@ -93,23 +93,12 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Resu
 		cmd.stdout.printf("%s", objects)
 		return result, err
 	}
-	attached, detach := context.WithCancel(ctx)
-	defer detach()
-	stop := make(chan struct{})
-	var signaled atomic.Bool
-	cmd.neverWaitForOutput(ctx, detach, signaled.Load)
-	unwatch := interrupt.Watch(func(s os.Signal) {
-		signaled.Store(true)
-		if s == os.Interrupt && !notify.Closed(stop) {
-			close(stop)
-		} else {
-			detach()
-		}
+	node.Page.Addr = cmp.Or(node.Page.Addr, loopbackPage())
+	signaled, err := cmd.attached(ctx, cmd.elsewhere, func(ctx context.Context) (err error) {
+		result, err = dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
+		return err
 	})
-	cmd.elsewhere.Stop = stop
-	result, err = dispatch.Train(attached, node, *cmd.elsewhere, cmd.newReporter())
-	unwatch()
-	if notify.Closed(stop) {
+	if notify.Closed(cmd.elsewhere.Stop) {
 		result.Saved = nil // Ctrl-C skips the scores
 	}
 	switch {
@@ -118,10 +107,32 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Resu
 	case is[*dispatch.DetachedError](err):
 		cmd.stderr.messagef("%v\n", err)
 		return result, runner.ErrLeft
-	case err != nil && result.Job == nil && signaled.Load():
+	case err != nil && result.Job == nil && signaled:
 		return result, errInterrupted
 	}
 	return result, err
+}
+
+// attached calls a function that is attached to work on other machines, and reports whether a signal has arrived. Ctrl-C
+// closes o.Stop, which stops the work. A second Ctrl-C, or any other signal, ends only the function's context.
+func (m *Main) attached(ctx context.Context, o *dispatch.Options, do func(context.Context) error) (bool, error) {
+	attached, detach := context.WithCancel(ctx)
+	defer detach()
+	stop := make(chan struct{})
+	var signaled atomic.Bool
+	m.neverWaitForOutput(ctx, detach, signaled.Load)
+	unwatch := interrupt.Watch(func(s os.Signal) {
+		signaled.Store(true)
+		if s == os.Interrupt && !notify.Closed(stop) {
+			close(stop)
+		} else {
+			detach()
+		}
+	})
+	defer unwatch()
+	o.Stop = stop
+	err := do(attached)
+	return signaled.Load(), err
 }
 
 // quietReporter returns the reporter for a command that only queries the machines of a run.

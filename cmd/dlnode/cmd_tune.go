@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"slices"
@@ -16,6 +15,8 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/chart"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -25,6 +26,9 @@ import (
 // tuneCommand is dlnode tune.
 type tuneCommand struct {
 	*Main
+	machines                               machineFlags
+	elsewhere                              *dispatch.Options // the hosts or pods that search; nil if this machine searches
+	init                                   initCommand
 	workers, threads                       int
 	dir, bind, advertise, name, secretFile string
 	join                                   []string
@@ -36,20 +40,34 @@ type tuneCommand struct {
 func newTuneCommand(m *Main) *cobra.Command {
 	cmd := &tuneCommand{Main: m}
 	c := &cobra.Command{
-		Use:   "tune search.yaml",
+		Use:   "tune DATA|search.yaml",
 		Short: "Run a hyperparameter search",
 		Long: "Train a job with many hyperparameter values, and find the best. The search file is a job file with\n" +
 			"ranges in place of values, and a tune section. The result is the same for any number of workers.\n\n" +
+			"For DATA, a small search around the job of 'dlnode train' is written to NAME-tune.yaml, where you can\n" +
+			"edit it. At the end, the best model is scored on held-out records.\n\n" +
+			"With --hosts or --kubernetes, other machines share the trials, and this one gets the result.\n\n" +
 			"The same command resumes a search that was interrupted, killed or given more trials.",
+		Example: "  dlnode tune houses.csv --target price\n  dlnode tune chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
-			cmd.command = commandLine(c, args[0])
-			return cmd.run(c.Context(), args[0])
+			if err := invalid(checkCount("--workers", cmd.workers, "the number of CPUs"), checkCount("--threads", cmd.threads, "a share of the CPUs")); err != nil {
+				return err
+			}
+			if err := cmd.checkMachines(c.Flags()); err != nil {
+				return err
+			}
+			file, err := cmd.searchFile(c, args[0])
+			if err != nil {
+				return err
+			}
+			cmd.command = commandLine(c, file, tuneInitFlags...)
+			return cmd.run(c.Context(), file)
 		},
 	}
 	host, _ := os.Hostname() // without one, the gossip asks for --name
 	fl := c.Flags()
-	fl.IntVarP(&cmd.workers, "workers", "n", 0, "`number` of trials to train in parallel (default the number of CPUs)")
+	fl.IntVarP(&cmd.workers, "workers", "n", 0, "`number` of trials to train in parallel, as far as memory allows (default the number of CPUs)")
 	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads per trial (default its share of the CPUs)")
 	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, after the job or else the search file)")
 	fl.StringSliceVar(&cmd.join, "join", nil, "`host:port` of other machines that run the same search, comma-separated")
@@ -59,6 +77,8 @@ func newTuneCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
 	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
 	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
+	cmd.addInitFlags(c)
+	cmd.machines.add(fl)
 	c.AddCommand(newTuneShowCommand(m), newTuneBestCommand(m))
 	return c
 }
@@ -72,10 +92,6 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	if err != nil {
 		return exit(codeUsage, err)
 	}
-	if err := invalid(checkCount("--workers", cmd.workers, "the number of CPUs"), checkCount("--threads", cmd.threads, "a share of the CPUs")); err != nil {
-		return err
-	}
-	cmd.workers, cmd.threads = tuner.Parallelism(s, cmd.workers, cmd.threads)
 	if cmd.dir == "" {
 		cmd.dir = string(rundir.ForSearch(s.Name(), s.File, func(d rundir.Search) bool { return tuner.Dir(d).Has(s) }))
 	}
@@ -85,51 +101,107 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 		return loadError(ctx, err)
 	}
 	defer lock.Release() // also released when the process exits
-	program, err := os.Executable()
-	if err != nil {
-		return fmt.Errorf("cannot locate the dlnode executable to start trials: %w", err)
-	}
-	gossip, err := cmd.gossip()
-	if err != nil {
+	cfg := tuner.Config{Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Data: cmd.loader()}
+	if cmd.machines.printManifests {
+		objects, err := dispatch.SearchManifests(ctx, cfg, cmd.machines.pods)
+		cmd.stdout.printf("%s", objects)
 		return err
 	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
 	d := cmd.stdout.display()
-	d.Event(fmt.Sprintf("%s on %s, run directory %s", ui.Plural(s.Trials, "trial"), ui.Plural(cmd.workers, "worker"), cmd.dir))
-	if cmd.workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
-		d.Event(fmt.Sprintf("at most %s at the same time (tune.lag); the other workers join them", ui.Plural(s.Lag, "trial")))
-	}
-	cfg := tuner.Config{
-		Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Program: program, Env: cmd.env, Gossip: gossip,
-		Data:  cmd.loader(),
-		Ended: func(e tuner.Ended) { d.Event(endedLine(s, e)) },
-		Warn:  func(err error) { d.Event("warning: " + err.Error()) },
-	}
+	cfg.Ended = func(e tuner.Ended) { d.Event(endedLine(s, e)) }
 	if cmd.stdout.interactive() {
-		cfg.Progress = func(ended int, running map[int]float64) { d.Progress(searchProgress(s, ended, running)) }
+		cfg.Progress = func(ended int, running string) {
+			d.Progress(ui.Progress{Title: "trials", Step: uint64(ended), Steps: uint64(s.Trials), Note: running})
+		}
 	}
-	if cmd.tensorboard {
-		cfg.Args = []string{"--tensorboard"}
+	search := cmd.searchHere
+	if cmd.elsewhere != nil {
+		search = cmd.searchElsewhere
 	}
-	results, err := tuner.Run(ctx, cfg)
+	results, err := search(ctx, cfg, d)
 	if err == nil || len(results) > 0 {
 		cmd.drawOptional("the plots of the search", func() error {
 			_, err := chart.SaveSearch(cmd.dir, s, results)
 			return err
 		})
 	}
-	if err = errors.Join(err, d.Close()); err != nil {
-		return loadError(ctx, err)
-	}
-	if ctx.Err() != nil {
+	switch closeErr := d.Close(); {
+	case errors.Is(err, runner.ErrLeft):
 		cmd.stdout.printf("stopped; to resume:\n  %s\n", cmd.command)
-		return nil
+		return closeErr
+	case is[*dispatch.DetachedError](err):
+		cmd.stderr.messagef("%v\n", err)
+		return closeErr
+	case err != nil || closeErr != nil:
+		return errors.Join(err, closeErr)
 	}
 	if len(results) < s.Trials {
 		cmd.stdout.printf("the search space is exhausted after %s\n", ui.Plural(len(results), "trial"))
 	}
-	return printBest(cmd.Main, s, results, cmd.dir)
+	if err := printBest(cmd.Main, s, results, cmd.dir); err != nil {
+		return err
+	}
+	cmd.printModel(ctx, s, s.Ranking(results)[0])
+	return nil
+}
+
+// searchHere runs the workers of this machine. The error is runner.ErrLeft after Ctrl-C.
+func (cmd *tuneCommand) searchHere(ctx context.Context, cfg tuner.Config, d *ui.Display) (results []tune.Result, err error) {
+	if cfg.Program, err = os.Executable(); err != nil {
+		return nil, fmt.Errorf("cannot locate the dlnode executable to start trials: %w", err)
+	}
+	if cfg.Gossip, err = cmd.gossip(); err != nil {
+		return nil, err
+	}
+	cfg.Env, cfg.Notify = cmd.env, d.Event
+	cfg.Started = func(p tuner.Parallelism) { cmd.announce(d, cfg.Search, p) }
+	cfg.Warn = func(err error) { d.Event("warning: " + err.Error()) }
+	if cmd.tensorboard {
+		cfg.Args = []string{"--tensorboard"}
+	}
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	if results, err = tuner.Run(ctx, cfg); err == nil && ctx.Err() != nil {
+		err = runner.ErrLeft
+	}
+	return results, loadError(ctx, err)
+}
+
+// announce prints how the search divides this machine.
+func (cmd *tuneCommand) announce(d *ui.Display, s *tune.Search, p tuner.Parallelism) {
+	d.Event(fmt.Sprintf("%s on %s, run directory %s", ui.Plural(s.Trials, "trial"), ui.Plural(p.Workers, "worker"), cmd.dir))
+	if p.Workers < p.Wanted {
+		d.Event(fmt.Sprintf("the free memory does not suffice for %d workers; a trial gets %s", p.Wanted, ui.Plural(p.Threads, "thread")))
+	}
+	if p.Workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
+		d.Event(fmt.Sprintf("at most %s at the same time (tune.lag); the other workers join them", ui.Plural(s.Lag, "trial")))
+	}
+}
+
+// printModel ends a search as dlnode train ends a run: with the commands that use the best trial's model, and with its scores. The search
+// has succeeded, so a failure here is only a warning.
+func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, best tune.Result) {
+	dir := tuner.Dir(cmd.dir)
+	if best.State != tune.Finished {
+		return
+	}
+	if !dir.HasModel(best) {
+		cmd.notef("the model of trial %d is not in %s, but on the machine that trained it", best.Trial, dir)
+		return
+	}
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	result, err := dir.OpenTrial(ctx, cmd.loader(), best)
+	if err != nil {
+		cmd.notef("warning: the model is saved, but not scored: %v", err)
+		return
+	}
+	outcome{job: result.Job, data: result.Data, model: cmd.dir, dir: strings.TrimSuffix(cmd.dir, "-tune"), solo: true}.printUses(cmd.stderr)
+	asTrain := nodeFlags{Main: cmd.Main, node: runner.Options{Mode: runner.Solo}}
+	asTrain.printFinalScores(ctx, result)
+	if result.Saved.HeldOut == "validation" && strings.HasPrefix(s.Objective.Name, "val_") {
+		cmd.stderr.messagef("The validation records also chose the trial, so scores on them are optimistic; the data has no test set.\n")
+	}
 }
 
 // gossip returns how the search finds other machines, nil if it searches alone.
@@ -158,12 +230,6 @@ func isLoopback(addr string) bool {
 	host := access.HostOf(addr)
 	ip := net.ParseIP(strings.Trim(host, "[]"))
 	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
-// searchProgress is the last line on a terminal.
-func searchProgress(s *tune.Search, ended int, running map[int]float64) ui.Progress {
-	note := joinFunc(slices.Sorted(maps.Keys(running)), ", ", func(t int) string { return fmt.Sprintf("trial %d: %.0f %%", t, 100*running[t]) })
-	return ui.Progress{Title: "trials", Step: uint64(ended), Steps: uint64(s.Trials), Note: note}
 }
 
 // endedLine is the line for a trial that has ended.

@@ -37,12 +37,12 @@ func plotMistakes(dir, title string, p *evaluate.Plots) ([]string, error) {
 // maxShown is the maximum number of characters of a text in the table. The JSON output has the whole text.
 const maxShown = 100
 
-// printMistakes prints the worst mistakes as a table.
+// printMistakes prints the worst mistakes as a table. They are sorted by the margin of the predicted class over the true one.
 func printMistakes(out *printer, all []evaluate.Mistake) {
 	if len(all) == 0 {
 		return
 	}
-	t := table{{"SAMPLE", "ID", "CLASS", "PREDICTED", "PROBABILITY"}}
+	t := table{{"SAMPLE", "ID", "CLASS", "PREDICTED", "PROBABILITY", "MARGIN"}}
 	if all[0].Source != "" {
 		t[0] = append(t[0], "SOURCE")
 	}
@@ -50,7 +50,7 @@ func printMistakes(out *printer, all []evaluate.Mistake) {
 		t[0] = append(t[0], "TEXT AFTER TOKENIZATION")
 	}
 	for _, m := range all {
-		row := []any{m.Sample, m.ID, m.Class, m.Predicted, fmt.Sprintf("%.4f", m.Predicted.Probability)}
+		row := []any{m.Sample, m.ID, m.Class, m.Predicted, fmt.Sprintf("%.4f", m.Predicted.Probability), fmt.Sprintf("%.4f", m.Predicted.Probability-m.Class.Probability)}
 		if all[0].Source != "" {
 			row = append(row, m.Source)
 		}

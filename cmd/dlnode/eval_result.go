@@ -19,7 +19,9 @@ func printEvaluation(out *printer, r *evaluate.Result) {
 	if !run.IsPublished(r.Checkpoint) {
 		t.add("trained", fmt.Sprintf("%d steps, %d epochs", r.Step, r.Epoch))
 	}
-	if r.RestoredEpoch > 0 {
+	if r.RestoredBase {
+		t.add("weights", "restored from before training")
+	} else if r.RestoredEpoch > 0 {
 		t.add("weights", fmt.Sprintf("restored from epoch %d", r.RestoredEpoch))
 	}
 	t.add("data", fmt.Sprintf("%s, %d samples", cmp.Or(r.On, r.Split), r.Samples))

@@ -101,9 +101,9 @@ func checkCount(flag string, n int, zero string) error {
 	return field.Check(n >= 0, flag, n, "at least 1, or 0 for %s", zero)
 }
 
-// commandLine returns the command with the flags that were given, for a shell.
-func commandLine(c *cobra.Command, args ...string) string {
-	return shellText(slices.Concat(strings.Fields(c.CommandPath()), givenFlags(c), args))
+// commandLine returns the command with the flags that were given, except those named in but, for a shell.
+func commandLine(c *cobra.Command, arg string, but ...string) string {
+	return shellText(slices.Concat(strings.Fields(c.CommandPath()), givenFlags(c, but...), []string{arg}))
 }
 
 // givenFlags returns the flags that the command was given, as arguments, without those whose names are in but.

@@ -50,8 +50,8 @@ func TestABaseModelLearnsToStop(t *testing.T) {
 		run := filepath.Join(dir, name)
 		s.run("train", writeFile(t, dir, name+".yaml", job), "--dir", run, "--threads", "1", "--http", "off")
 		var result evaluate.Result
-		check(t, json.Unmarshal([]byte(s.run("eval", run, "--json")), &result))
-		a, frozen := result.Assessment, name == "frozen" // among six equal rows, the end token can't have more than a sixth
+		check(t, json.Unmarshal([]byte(s.run("eval", run, "--json", "--records", "0")), &result)) // greedy decoding would break the tie in favor of the end token
+		a, frozen := result.Assessment, name == "frozen"                                          // among six equal rows, the end token can't have more than a sixth
 		warned := strings.Contains(strings.Join(a.Warnings, ""), "may not stop")
 		if p := a.Comparisons[0].Model; warned != frozen || frozen && p > 0.167 || !frozen && p < 0.5 {
 			t.Errorf("%s: %v", name, a)

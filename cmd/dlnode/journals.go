@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -58,6 +59,9 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 		h, err := openHistory(dir)
 		if err != nil {
 			return nil, nil, err
+		}
+		if dispatch.IsDispatched(dir) {
+			m.notef("%s is on other machines; unless its command is attached, 'dlnode fetch' updates this copy", dir)
 		}
 		m.reportLines(dir, h.Flaws(), h.Torn())
 		runs, histories = append(runs, new(h.Run())), append(histories, h)

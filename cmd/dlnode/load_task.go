@@ -32,7 +32,7 @@ func loadJob(path string) (*job.Job, error) {
 
 // loader returns a loader that prints its progress and remarks, and also finds checkpoints in buckets.
 func (m *Main) loader() run.Loader {
-	return run.Loader{Env: m.dataEnv(), Opened: m.meter.end, Find: findRun, ReadJob: loadJob, Notify: m.Remark}
+	return run.Loader{Env: m.dataEnv(), Opened: m.meter.end, Find: m.findRun, ReadJob: loadJob, Notify: m.Remark}
 }
 
 // openTask opens the data of a job and builds its model, for commands that don't train.

@@ -108,7 +108,7 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
 	}
 	if i := slices.IndexFunc(args, dispatch.IsDispatched); i >= 0 && codeOf(err) == codeData {
-		err = fmt.Errorf("%w\nThe run in %s is on other machines. 'dlnode status %[2]s' shows it, and its 'dlnode train' command fetches it", err, args[i])
+		err = fmt.Errorf("%w\nThe run in %s is on other machines. 'dlnode status %[2]s' shows it, and 'dlnode fetch %[2]s' copies what it has saved", err, args[i])
 	}
 	return m.fail(err)
 }
@@ -152,7 +152,7 @@ func (m *Main) getenv(key string) string {
 func (m *Main) dataEnv() dataset.Env {
 	return dataset.Env{CacheDir: m.getenv("DLNODE_DATA"), Progress: m.meter.show, Buckets: func(address string) (dataset.Source, error) {
 		b, err := bucket.Open(address)
-		return bucket.Source{Bucket: b}, err
+		return bucket.Source{Bucket: b, Log: m.remarkLog()}, err
 	}}
 }
 

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/remote"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -31,9 +33,9 @@ const (
 const jobUsage = "job `file` with the paths of local data files (default: the one that started the run)"
 
 // findCheckpoints finds the checkpoints at a local path or a bucket URL.
-func findCheckpoints(path string) (*locate.Checkpoints, error) {
+func (m *Main) findCheckpoints(path string) (*locate.Checkpoints, error) {
 	if urls.IsBucket(path) {
-		found, err := remote.Find(path)
+		found, err := remote.Find(path, m.remarkLog())
 		return found, exit(codeData, err)
 	}
 	if err := bucket.CheckPath(path); err != nil {
@@ -46,9 +48,14 @@ func findCheckpoints(path string) (*locate.Checkpoints, error) {
 	return found, exit(codeData, suggestRun(err))
 }
 
+// remarkLog returns a log whose messages are printed as remarks.
+func (m *Main) remarkLog() *slog.Logger {
+	return slog.New(ui.Handler{Func: func(r slog.Record) { m.Remark(r.Message) }})
+}
+
 // findRun is like findCheckpoints for a path that must refer to a single run.
-func findRun(path string) (*locate.Checkpoints, error) {
-	found, err := findCheckpoints(path)
+func (m *Main) findRun(path string) (*locate.Checkpoints, error) {
+	found, err := m.findCheckpoints(path)
 	if err != nil {
 		return nil, err
 	}

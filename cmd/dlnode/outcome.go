@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -81,7 +82,7 @@ func (o outcome) print(w *printer) {
 	}
 	printConfusions(w, r.History, r.ClassNames)
 	if a := o.assessment; a != nil {
-		for _, c := range a.Comparisons {
+		for _, c := range diagnose.Unmentioned(a) {
 			row("saved model", c.String())
 		}
 		for _, text := range a.Warnings {

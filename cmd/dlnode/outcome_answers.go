@@ -12,7 +12,8 @@ import (
 )
 
 // printAnswers prints how a chat model answered some prompts before training, and how the saved model does. It takes the answers from the
-// final scores, which may be nil, or else from the run directory. It prints nothing for other models, or if no node has the answers.
+// final scores, which may be nil, or else from the run directory. It prints nothing for other models, if the saved model has
+// the initial weights, or if no node has the answers.
 func printAnswers(w *printer, dir string, savedEpoch int, card *scorecard.Card) {
 	results, err := samples.NewFiles(dir).Read()
 	if err != nil {
@@ -22,7 +23,7 @@ func printAnswers(w *printer, dir string, savedEpoch int, card *scorecard.Card) 
 		results = results.WithScored(card, savedEpoch, savedEpoch)
 	}
 	before, after := results.Of(0), results.Of(savedEpoch)
-	if after == nil || !slices.ContainsFunc(after.Samples, func(s observe.Prediction) bool { return s.Reply != nil }) {
+	if savedEpoch == 0 || after == nil || !slices.ContainsFunc(after.Samples, func(s observe.Prediction) bool { return s.Reply != nil }) {
 		return
 	}
 	w.messagef("\nAnswers to %s prompts:\n", cmp.Or(after.Part, observe.Validation))

@@ -55,6 +55,10 @@ func printStoredCard(out *printer, card *scorecard.Card) {
 	} else {
 		printCard(out, card, "model")
 	}
+	if card.Earlier != nil {
+		out.printf("\nThe data of the earlier run, %s:", ui.Clean(card.Earlier.Base))
+		printCard(out, card.Earlier, "tuned")
+	}
 }
 
 // scoreCommand returns the command with which the user can compute the scores after scoring has failed with err.

@@ -156,6 +156,10 @@ func structFields(t reflect.Type) (all []string) {
 		if strings.Contains(options, "omit") {
 			name += "?"
 		}
+		if f.Type == reflect.PointerTo(t) {
+			all = append(all, "."+name+" like its parent")
+			continue
+		}
 		for _, below := range jsonFields(f.Type) {
 			all = append(all, "."+name+below)
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -85,10 +86,19 @@ type personReporter struct {
 func (r *personReporter) Log() *slog.Logger { return r.log }
 func (r *personReporter) Interactive() bool { return true }
 
+// Pause lets ssh ask a question: see ui.Display.Pause.
+func (r *personReporter) Pause() (resume func()) {
+	r.loaded()
+	return r.display.Pause()
+}
+
 // show prints a log record as launch prints an event: without time and level, but marked if it is a warning or an error.
 func (r *personReporter) show(record slog.Record) {
 	text, kind := ui.RecordText(record)
-	if kind != report.EventViewRejected && (kind != report.EventView || !r.alone.Load()) { // normal parts of the protocol
+	switch {
+	case kind == report.EventViewRejected, kind == report.EventView && r.alone.Load(): // normal parts of the protocol
+	case kind == diag.Detail, kind == report.EventEarlyStop: // dlnode data show has the one, and the outcome the other
+	default:
 		r.display.Event(text)
 	}
 }

@@ -55,7 +55,8 @@ func newRootCommand(m *Main) *cobra.Command {
 	}
 	section("Get started", m.withBackground(awakeThroughout(newTrainCommand(m))), newDemoCommand(m), newInitCommand(m), newImportCommand(m))
 	section("Prepare data and jobs", newDataCommand(m), newJobCommand(m), newTokenizerCommand(m), newWeightsCommand(m))
-	section("Train with several nodes", newLaunchCommand(m), m.withBackground(newRunCommand(m)), newJoinCommand(m), newStopCommand(m), newTuneCommand(m))
+	section("Train with several nodes", newLaunchCommand(m), m.withBackground(newRunCommand(m)), newJoinCommand(m), newStopCommand(m),
+		newFetchCommand(m), newRunsCommand(m), newTuneCommand(m))
 	section("Monitor runs", newStatusCommand(m), newViewCommand(m), newPlotCommand(m), newHistoryCommand(m), newExplainCommand(m))
 	section("Evaluate and run inference",
 		newEvalCommand(m), newPredictCommand(m), newGenerateCommand(m), newEmbedCommand(m), newExportCommand(m))

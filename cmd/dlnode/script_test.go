@@ -260,7 +260,7 @@ func encode(ts *testscript.TestScript, args []string) {
 // saved RUN sets variables for the newest checkpoint in a run directory: T and N to the last parts of
 // its path, M to the SHA-256 of its model.
 func saved(ts *testscript.TestScript, args []string) {
-	found, err := findCheckpoints(ts.MkAbs(args[0]))
+	found, err := quietMain().findCheckpoints(ts.MkAbs(args[0]))
 	ts.Check(err)
 	newest := found.Entries[len(found.Entries)-1]
 	ts.Setenv("T", filepath.Base(filepath.Dir(newest.Path)))

@@ -45,7 +45,7 @@ func onTerminal(t *testing.T, dir, command string) string {
 var controls = regexp.MustCompile(`[^\n]*\r|\x1b\[[0-9;]*[mK]`)
 
 func TestTerminalOutput(t *testing.T) {
-	const rest = "loss: sparse_categorical_crossentropy\noptimizer: sgd\nepochs: 2\nbatch: {global: 16, microbatch: 8}\n"
+	const rest = "loss: sparse_categorical_crossentropy\noptimizer: sgd\nepochs: 2\nbatch: {global: 24, microbatch: 8}\n"
 	files := map[string]string{
 		"table.csv": "x,y\n" + strings.Repeat("1,a\n2,b\n", 16),
 		"job.yaml":  "data: {csv: {path: table.csv, target: y}}\nmodel: [{dense: {units: 2, activation: softmax}}]\n" + rest,
@@ -69,7 +69,7 @@ func TestTerminalOutput(t *testing.T) {
 		{"events", "dlnode run --events job.yaml", records, color + "|dlnode predict"},
 		{"pipe", "dlnode launch -n 1 job.yaml 2>&1 | cat", `\nwarning: few steps`, `\x1b|dlnode predict`},
 		{"error", "dlnode init nothing", `^\x1b\[1;31merror: init: nothing is not a file`, "dlnode:"},
-		{"help", "dlnode --help; dlnode run --help", `(?s)^dlnode: fault-tolerant, data-parallel.*\nTrain with several nodes:\n  join .*\n  launch `, `\x1b`},
+		{"help", "dlnode --help; dlnode run --help", `(?s)^dlnode: fault-tolerant, data-parallel.*\nTrain with several nodes:\n  fetch .*\n  join .*\n  launch `, `\x1b`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

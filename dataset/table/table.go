@@ -114,7 +114,7 @@ func (t *Table) Separator() byte { return t.format.sep }
 // Notes reports what was detected, what was skipped, and what is probably a mistake.
 func (t *Table) Notes() (notes []Note) {
 	for _, n := range t.notes {
-		notes = append(notes, Note(n))
+		notes = append(notes, Note{Warning: n.Warning, Text: n.Text, Skipped: n.Skipped})
 	}
 	return notes
 }

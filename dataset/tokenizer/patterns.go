@@ -2,6 +2,7 @@ package tokenizer
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -15,6 +16,9 @@ const (
 	llama3Pattern = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 	qwen2Pattern  = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 	qwen35Pattern = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?[\p{L}\p{M}]+|\p{N}| ?[^\s\p{L}\p{M}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+
+	// Mistral's Tekken in a GGUF file, where only ASCII letters have a case.
+	tekkenPattern = `[^\r\n\p{L}\p{N}]?(?:(?![a-z])[\p{L}\p{M}])*(?:(?![A-Z])[\p{L}\p{M}])+|[^\r\n\p{L}\p{N}]?[A-Z]+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n/]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 )
 
 // finder returns the first match in text that begins at from or later, or -1.
@@ -54,6 +58,8 @@ func (p pattern) finder() (finder, error) {
 		return match(func(text []byte, from int) int { return llama3Word(text, from, 1, letter) }), nil
 	case qwen35Pattern:
 		return match(func(text []byte, from int) int { return llama3Word(text, from, 1, letter|patternMark) }), nil
+	case tekkenPattern:
+		return match(tekkenWord), nil
 	}
 	return simple(*p.Regex)
 }
@@ -182,12 +188,44 @@ func llama3Word(text []byte, from, digits int, letters property) int {
 			return end
 		}
 	}
+	return symbolsOrSpaces(text, from, classes, "\r\n")
+}
+
+// tekkenWord returns the end of the match of tekkenPattern at from.
+func tekkenWord(text []byte, from int) int {
+	r, n := utf8.DecodeRune(text[from:])
+	if is(r, number) {
+		return from + n
+	}
+	start := from
+	if properties(r)&(letter|patternMark) == 0 && r != '\r' && r != '\n' {
+		start += n
+	}
+	at, end, lower := start, 0, false // end follows the last letter that is no capital
+	for ; at < len(text); at += n {
+		r, n = utf8.DecodeRune(text[at:])
+		capital := 'A' <= r && r <= 'Z'
+		if properties(r)&(letter|patternMark) == 0 || capital && lower {
+			break
+		}
+		if !capital {
+			end, lower = at+n, lower || r < utf8.RuneSelf
+		}
+	}
+	if at > start {
+		return cmp.Or(end, at)
+	}
+	return symbolsOrSpaces(text, from, letter|number|space, "\r\n/")
+}
+
+// symbolsOrSpaces returns the end of the match of ` ?[^CLASSES]+[TRAILING]*|\s*[\r\n]+|\s+(?!\S)|\s+` at from.
+func symbolsOrSpaces(text []byte, from int, classes property, trailing string) int {
 	at := from
-	if r == ' ' {
+	if text[from] == ' ' {
 		at++
 	}
 	if end := run(text, at, 0, classes); end > at {
-		for end < len(text) && (text[end] == '\r' || text[end] == '\n') {
+		for end < len(text) && strings.IndexByte(trailing, text[end]) >= 0 {
 			end++
 		}
 		return end

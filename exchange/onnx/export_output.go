@@ -47,5 +47,9 @@ func (g *graph) restored(y string, targets []dataset.Column) string {
 		scale, center = append(scale, c.Scale), append(center, c.Center)
 	}
 	y = g.on("Mul", g.cast(y, onnxpb.Double), g.doubles("output/scale", scale...))
-	return g.cast(g.on("Add", y, g.doubles("output/center", center...)), onnxpb.Float)
+	y = g.on("Add", y, g.doubles("output/center", center...))
+	if targets[0].Log { // then it is the only target
+		y = g.on("Exp", y)
+	}
+	return g.cast(y, onnxpb.Float)
 }

@@ -189,7 +189,7 @@ func planOf(d recipe.Data) recipe.Plan {
 
 func summary(d subject) string {
 	if len(d.Info.Labels) > 0 {
-		return fmt.Sprintf("a model with %d outputs and %d training samples.", len(d.Info.Labels), d.Samples)
+		return fmt.Sprintf("a model with %d outputs and %d samples for training and validation.", len(d.Info.Labels), d.Samples)
 	}
 	return planOf(d.Data).Summary
 }

@@ -143,9 +143,23 @@ func (c Command) Open(ctx context.Context, write Writer, mayEdit func() bool) (f
 	return f, nil
 }
 
+// checkOutput checks the name of the file that the command writes.
+func (c Command) checkOutput() error {
+	if c.JobFile != "" && !IsJobFile(c.JobFile) {
+		return run.Invalid("--output: %q is not allowed (want a file name that ends in .yaml)", c.JobFile)
+	}
+	return nil
+}
+
+// override returns Request.Override for a job file.
+func (c Command) override(file string) string {
+	return shellText([]string{"dlnode", "init", c.Data}, c.Flags, c.fieldFlags(), []string{"--output", file}) +
+		"\n  " + shellText([]string{"dlnode", "train", file})
+}
+
 func (f *File) writeJob(ctx context.Context, write Writer, mayEdit func() bool) error {
-	if f.JobFile != "" && !IsJobFile(f.JobFile) {
-		return run.Invalid("--output: %q is not allowed (want a file name that ends in .yaml)", f.JobFile)
+	if err := f.checkOutput(); err != nil {
+		return err
 	}
 	name := rundir.Name(cmp.Or(f.JobFile, f.Data))
 	f.JobFile = f.path()
@@ -154,9 +168,7 @@ func (f *File) writeJob(ctx context.Context, write Writer, mayEdit func() bool) 
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	override := shellText([]string{"dlnode", "init", f.Data}, f.Flags, f.fieldFlags(), []string{"--output", f.JobFile}) +
-		"\n  " + shellText([]string{"dlnode", "train", f.JobFile})
-	text, err := write(name, f.JobFile, override)
+	text, err := write(name, f.JobFile, f.override(f.JobFile))
 	if err != nil {
 		return err
 	}

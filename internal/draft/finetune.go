@@ -27,7 +27,9 @@ func fineTuning(d subject, from string, p recipe.Plan) firstJob {
 func (b *writer) tuningJob(f firstJob) {
 	d, from, m := f.subject, f.From, f.Plan.Method
 	summary := m.Name + ". Replace the data with your own."
-	if d.Samples > 0 {
+	if d.Samples > 0 && m.Validation > 0 {
+		summary = fmt.Sprintf("%s, with %d samples for training and validation.", m.Name, d.Samples)
+	} else if d.Samples > 0 {
 		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Samples)
 	}
 	b.header(d, summary, fmt.Sprintf("To use:      dlnode "+m.Command+"\n# To export:   dlnode export %[1]s %[2]s", "runs/"+d.Name, d.Name+ExportSuffix(from)))

@@ -25,6 +25,7 @@ type Request struct {
 	Settings Settings      // taken into account; the caller applies them to the finished text
 	Env      dataset.Env
 	Timer    Timer
+	Tested   bool // the job needs a test set, because its validation set will choose among trials
 
 	// Override, if set, rejects a job that would leave out much of the data. It is the command that trains such a job anyway.
 	Override string
@@ -150,7 +151,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		return "", err
 	}
 	r.addNotes(&d, p.Notes...)
-	if p.Method.Validation == 0 && base.input() != recipe.Language {
+	if p.Method.Validation == 0 && base.input() != recipe.Language && !r.Tested { // a search always validates
 		few := "samples per class"
 		if recipe.Embeds(p.Kind) {
 			few = "pairs"
@@ -164,6 +165,9 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 // read reads files and describes them.
 func (r Request) read(ctx context.Context, guess *dataset.Guess, env dataset.Env) (subject, error) {
 	train, test, err := guess.Open(ctx, env)
+	if err == nil && test == nil && r.Tested {
+		train, test, err = withTestSplit(ctx, guess, env, train)
+	}
 	if err != nil {
 		return subject{}, err
 	}

@@ -25,10 +25,12 @@ const (
 	MaxLength    = "max-length"
 	Base         = "from"
 
-	global     = "global"
-	microbatch = "microbatch"
-	workers    = "virtual-workers"
-	loss       = "loss"
+	global      = "global"
+	microbatch  = "microbatch"
+	workers     = "virtual-workers"
+	loss        = "loss"
+	dropout     = "dropout"
+	weightDecay = "weight-decay"
 )
 
 // settingFields matches the paths of the fields that hold each setting.
@@ -39,6 +41,8 @@ var settingFields = map[string]*regexp.Regexp{
 	MaxLength:    regexp.MustCompile(`^\.(data|model)\..*\.(sequence_length|maxlen)$`),
 	Base:         regexp.MustCompile(`^\.pretrained(\.from)?$`),
 	loss:         regexp.MustCompile(`^\.loss$`),
+	dropout:      regexp.MustCompile(`^\.model\.dropout\.rate$`),
+	weightDecay:  regexp.MustCompile(`^\.optimizer\.\w+\.weight_decay$`),
 	global:       regexp.MustCompile(`^\.batch\.global$`),
 	microbatch:   regexp.MustCompile(`^\.batch\.microbatch$`),
 	workers:      regexp.MustCompile(`^\.sync\.virtual_workers$`),
@@ -159,7 +163,7 @@ func scalars(text, name string) (found []*yaml.Node) {
 	return found
 }
 
-var samplesInHeader = regexp.MustCompile(`^# .* (\d+) training samples\.`)
+var samplesInHeader = regexp.MustCompile(`^# .* (\d+) (?:training samples|samples for training and validation)\.`)
 
 // outgrown returns the number of samples that a job was written for, and reports whether the data now has at least twice as many. The
 // epochs, the batch and the validation set of a first job all depend on that number.

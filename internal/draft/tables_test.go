@@ -131,7 +131,7 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 func TestTheJobForSeveralFilesReadsThemAll(t *testing.T) {
 	part := rows("x,label", 30, func(i int) string { return fmt.Sprintf("%d,%d", i%7, i%2) })
 	text, task := draftFor(t, map[string]string{"train-1.csv": part, "train-2.csv": part, "test.csv": part, "about.txt": "Two columns."}, "")
-	if !strings.Contains(text, " 60 training samples") || strings.Contains(text, "test_split") || task.Test.Len() != 30 {
+	if !strings.Contains(text, " 60 samples for training") || strings.Contains(text, "test_split") || task.Test.Len() != 30 {
 		t.Errorf("want 60 training samples and the test file in\n%s", text)
 	}
 }

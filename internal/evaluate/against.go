@@ -10,7 +10,6 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
@@ -52,9 +51,7 @@ func (e *evaluation) openReference(ctx context.Context) (err error) {
 	case e.Against.Checkpoints != nil:
 		e.warn(r.name + withoutLedger)
 	}
-	if own := e.set.systemPrompt(); own != r.set.systemPrompt() && (e.Data.isOther() || own == "") { // a run's own chats have its prompt
-		e.notef("the models have different default system prompts; in chats without a system message, each gets its own")
-	}
+	e.notePrompts()
 	if err := e.matchRecords(); err != nil {
 		return err
 	}
@@ -73,13 +70,8 @@ func (e *evaluation) openReference(ctx context.Context) (err error) {
 
 // noteUnknownRecords says that a local model directory has no ledger, unless it is the base of the run with which it is compared.
 func (e *evaluation) noteUnknownRecords(ctx context.Context, model, other *run.Run) {
-	if model.Checkpoints != nil || !files.Exists(model.Name) {
+	if model.Checkpoints != nil || !files.Exists(model.Name) || e.isBase(ctx, model, other) {
 		return
-	}
-	if other.Checkpoints != nil {
-		if match, _ := locate.MatchBase(ctx, model.Name, other.Snapshot.Job, e.Loader.Env); match != locate.Other && match != locate.Replaced {
-			return
-		}
 	}
 	e.notef("%s is not a run, so the records that it was trained on are unknown, and may be among these", model.Name)
 }
@@ -180,12 +172,4 @@ func (e *evaluation) matchRecords() error {
 		own.warn("%d further records are left out, because only the other model can read them", left.Unreadable)
 	}
 	return nil
-}
-
-// systemPrompt returns the system prompt that the model adds to chats without one, or "".
-func (s *set) systemPrompt() string {
-	if !s.task.PredictsTokens() {
-		return ""
-	}
-	return cmp.Or(s.data.Info().Preprocess.Windows.Model, &dataset.LanguageSettings{}).System
 }

@@ -30,6 +30,7 @@ type Data struct {
 	Validation *job.Validation // of the job file that has Spec; may be nil
 	Where      string          // selects the rows of a table at Path; by default, the conditions of the model's job do
 
+	heldOut   bool   // the default split must not be the training set
 	required  bool   // other data must have this split
 	inherited string // the value of Where, if it was taken from a job
 }
@@ -92,6 +93,9 @@ func (e *evaluation) chooseSplit(t *step.Task) (string, error) {
 		return "", run.Invalid("the job has no %s data (use --split %s)", e.Data.Split, strings.Join(have, " or --split "))
 	}
 	split := have[len(have)-1]
+	if split == "train" && e.Data.heldOut {
+		return "", errors.New("the run has none")
+	}
 	if split == "train" {
 		e.warn("the job has no test or validation data; the results on its training data are too optimistic (use --on with other data)")
 	} else {

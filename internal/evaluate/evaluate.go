@@ -44,6 +44,8 @@ type Request struct {
 	Generated func(Generated)    // the answers of chat models are complete
 
 	examples bool // add the example answers to the card
+	final    bool // the evaluation ends a run
+	reversed bool // the card has Against as its model, and Model as its base
 }
 
 // Scoring says when records are scored, which takes another pass over the data.
@@ -76,6 +78,7 @@ type Result struct {
 	PerClass   []ClassMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
 
 	RestoredEpoch int             `json:"restored_epoch,omitempty"` // the epoch of the weights, if it is not the last
+	RestoredBase  bool            `json:"restored_base,omitempty"`  // the weights are the initial ones
 	Positives     []task.Positive `json:"positive_classes,omitempty"`
 	Threshold     float64         `json:"threshold,omitempty"`
 	PerTarget     []TargetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
@@ -142,6 +145,9 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 		return run.Invalid("--where applies only to files that --on names (for a job or a dataset, set its field where)")
 	}
 	e.warn(e.Model.Unfinished())
+	if err := e.sharePrompts(ctx); err != nil {
+		return err
+	}
 	open := e.openJobData
 	if e.Data.isOther() {
 		open = e.openOtherData
@@ -158,11 +164,8 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 			return fmt.Errorf("--against %s: %w", e.Against.Name, err)
 		}
 	}
-	if err := e.set.countRelated(ctx); err != nil {
+	if err := e.checkOverlap(ctx); err != nil {
 		return err
-	}
-	if heldOut := !e.Data.isOther() && e.set.source.Split != "train"; heldOut && e.set.related == 0 {
-		e.set.warnOfDuplicates(ctx)
 	}
 	for _, n := range e.set.notes {
 		e.note(n)
@@ -179,6 +182,18 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	r.Samples, r.LeftOut, r.Trained, r.Related = e.set.data.Len(), e.set.leftOut, e.set.trained, e.set.related
 	r.ClassNames, r.Positives, r.PositiveClass, r.Language = t.ClassNames(), t.Positives(), t.PositiveText(), t.PredictsTokens()
 	return nil
+}
+
+// checkOverlap warns of records that the model was trained on in some form. A run has done that for its own training set at its start.
+func (e *evaluation) checkOverlap(ctx context.Context) error {
+	if known := e.set.known; e.final && (known == nil || len(known.Inherited) == 0) {
+		return nil
+	}
+	err := e.set.countRelated(ctx)
+	if heldOut := !e.Data.isOther() && e.set.source.Split != "train"; err == nil && heldOut && e.set.related == 0 && !e.final {
+		e.set.warnOfDuplicates(ctx)
+	}
+	return err
 }
 
 func (e *evaluation) close() {

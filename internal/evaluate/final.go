@@ -30,7 +30,7 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 	if req.Model, req.Against, err = req.Loader.OpenSaved(ctx, saved); err != nil {
 		return nil, err
 	}
-	req.Data, req.Scores, req.examples = Data{Split: saved.HeldOut}, AffordableScores, true
+	req.Data, req.Scores, req.examples, req.final = Data{Split: saved.HeldOut}, AffordableScores, true, true
 	r, err := Run(ctx, req)
 	if err != nil {
 		return nil, err

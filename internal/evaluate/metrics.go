@@ -30,12 +30,16 @@ func (e *evaluation) addMetrics(ctx context.Context) (err error) {
 	if !e.Baseline {
 		return nil
 	}
-	subject := diagnose.Subject{Task: &s.task.Task, Params: s.params, Data: s.data, Split: r.Split, Known: r.Values}
-	if subject.History, r.RestoredEpoch, err = step.HistoryOf(e.Model.Snapshot); err != nil {
+	course, err := s.task.CourseOf(e.Model.Snapshot)
+	if err != nil {
 		return fmt.Errorf("%s: %w", e.Model.Path, err)
 	}
-	if e.Data.isOther() { // the run's history does not describe other data
-		subject.History = nil
+	if course.Saved < len(course.History) {
+		r.RestoredEpoch, r.RestoredBase = course.Saved, course.Saved == 0
+	}
+	subject := diagnose.Subject{Task: &s.task.Task, Params: s.params, Data: s.data, Split: r.Split, Known: r.Values, Answered: e.Scores != NoScores}
+	if !e.Data.isOther() { // the run's history does not describe other data
+		subject.Course = course
 	}
 	r.Assessment = diagnose.Assess(ctx, subject)
 	return nil

@@ -119,6 +119,13 @@ func (m model) Losses(ctx context.Context) (losses []float64, err error) {
 	return losses, nil
 }
 
+func (m model) Weight(i int) float64 {
+	if weights := dataset.Weights(m.data); weights != nil {
+		return float64(weights.Weight(m.samples[i]))
+	}
+	return 1
+}
+
 // Generate returns the answers that evaluation.generate has generated for the requests.
 func (m model) Generate(_ context.Context, requests []recipe.Request) (answers []recipe.Completion, err error) {
 	for _, r := range requests {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
@@ -73,6 +74,9 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 		if s.against, err = models[1].results(ctx); err != nil {
 			return err
 		}
+		if e.reversed {
+			s.own, s.against, base = s.against, s.own, e.Model.Name
+		}
 		s.against.Model = base
 		if !slices.Equal(s.own.Measures, s.against.Measures) {
 			return inference.Incompatible(fmt.Errorf("the models have different tasks: one is scored by %s, and the other by %s", titlesOf(s.own), titlesOf(s.against)))
@@ -95,6 +99,25 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 		}
 	}
 	e.addAnswers(ctx, s)
+	return e.warnOfEndlessAnswers()
+}
+
+// warnOfEndlessAnswers warns if most answers of a run's chat model have reached their limit of tokens.
+func (e *evaluation) warnOfEndlessAnswers() error {
+	r := &e.result
+	if 2*r.Card.Cut <= r.Card.Records-r.Card.Truncated || e.Model.Checkpoints == nil || e.reversed {
+		return nil
+	}
+	course, err := e.set.task.CourseOf(e.Model.Snapshot)
+	if err != nil {
+		return fmt.Errorf("%s: %w", e.Model.Path, err)
+	}
+	text := diagnose.EndlessAnswers(&e.set.task.Task, course, "most of them reached the length limit")
+	if r.Assessment == nil {
+		e.warn(text)
+	} else if text != "" {
+		r.Assessment.Warnings = append(r.Assessment.Warnings, text)
+	}
 	return nil
 }
 

@@ -36,6 +36,7 @@ type peftConfig struct {
 	Revision     string             `json:"revision,omitempty"`
 	Rank         int                `json:"r"`
 	Alpha        float64            `json:"lora_alpha"`
+	Dropout      float64            `json:"lora_dropout,omitempty"`
 	Ranks        map[string]int     `json:"rank_pattern"`  // of the modules that hold several adapters
 	Alphas       map[string]float64 `json:"alpha_pattern"` // likewise
 	Targets      []string           `json:"target_modules"`
@@ -92,7 +93,7 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 // peftConfig returns the configuration of an adapter without its modules.
 func (r *Run) peftConfig(l *nn.Lora) *peftConfig {
 	c := &peftConfig{
-		Type: "LORA", Base: r.base.dir, Rank: l.Rank, Alpha: cmp.Or(l.Alpha, float64(l.Rank)),
+		Type: "LORA", Base: r.base.dir, Rank: l.Rank, Alpha: cmp.Or(l.Alpha, float64(l.Rank)), Dropout: l.Dropout,
 		Ranks: map[string]int{}, Alphas: map[string]float64{}, Tokens: map[string][]int{},
 	}
 	if c.Base == "" && r.Local {

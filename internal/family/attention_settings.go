@@ -49,6 +49,8 @@ func rotaryOf(s *settings, wavelength float64) (r nn.RotaryEmbedding) {
 	r.MaxWavelength = s.number("rope_theta", wavelength, 1, 1e12)
 	switch get(s, kind, "default") {
 	case "default":
+	case "yarn":
+		r.Scaling = yarnScaling(s)
 	case "llama3":
 		r.Scaling.OriginalLength = s.size("original_max_position_embeddings", 0)
 		r.Scaling.LowFrequencyFactor = s.number("low_freq_factor", 0, minEpsilon, maxSize)
@@ -57,7 +59,7 @@ func rotaryOf(s *settings, wavelength float64) (r nn.RotaryEmbedding) {
 	case "linear":
 		r.Scaling.Factor = s.number("factor", 0, 1, 1e6)
 	default:
-		s.reject(kind, "default, linear, llama3")
+		s.reject(kind, "default, linear, llama3, yarn")
 		s.harmless(slices.Collect(maps.Keys(s.values))...) // the type is reported, not each of its parameters
 	}
 	return r

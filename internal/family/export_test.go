@@ -83,7 +83,9 @@ func TestAModelfileGivesThePromptsOfTheChatTemplate(t *testing.T) {
 		{"<s>{% for m in messages %}{% if m.role == 'system' %}{{ raise_exception('no') }}{% endif %}{% endfor %}" + turns + prompt, "", ""},
 		{"<s>" + turns + prompt, "Say \"\"\"\nyes\tor no", ""},
 		{"<s>{% if tools %}{{ tools }}{% endif %}" + turns + prompt, "", "does not cover tools"},
-		{"<s>" + turns + prompt + "{% if enable_thinking %}!{% endif %}", "", "does not cover thinking"},
+		{"<s>" + turns + prompt + "{% if enable_thinking %}!{% endif %}", "", ""},
+		{"<s>{% for m in messages if m.role != 'system' %}<turn>{% if loop.last and messages[0].role == 'system' %}{{ messages[0].content }}: {% endif %}" +
+			"{{ m.content }}<end>{% endfor %}", "Be brief.", ""},
 		{"<s>{% for m in messages %}{{ loop.index }}. {{ m.content }}{% endfor %}", "", "no TEMPLATE, so add one before you use Ollama: the text"},
 		{"<s>{{ messages[-1].content }}", "", "does not write each message once"},
 	} {
@@ -123,6 +125,23 @@ func TestAModelfileGivesThePromptsOfTheChatTemplate(t *testing.T) {
 		must(t, template.Must(template.New("").Parse(value("TEMPLATE"))).Execute(got, map[string]any{"System": value("SYSTEM"), "Messages": chat}))
 		if got.String() != want {
 			t.Errorf("%q:\n got %q\nwant %q", c.source, got, want)
+		}
+	}
+}
+
+func TestAModelfileLetsOllamaSwitchAndSeparateThinking(t *testing.T) {
+	t.Parallel()
+	w, err := dataset.OpenWindows("../data/chat/testdata/model", 8)
+	must(t, err)
+	w.Model.Template = "{% for m in messages %}{{ m.content }}:{% endfor %}<think>{{ '\\n' }}"
+	source, err := ollamaTemplate(w)
+	must(t, err)
+	for think, want := range map[bool]string{true: "a:<think>\n", false: "a:<think>\n\n</think>\n\n"} {
+		var got strings.Builder
+		request := map[string]any{"IsThinkSet": true, "Think": think, "Messages": []map[string]string{{"Role": "user", "Content": "a"}}}
+		must(t, template.Must(template.New("").Parse(source)).Execute(&got, request))
+		if got.String() != want || !strings.Contains(source, "<think>{{ .Thinking }}</think>") {
+			t.Errorf("%s: got %q, want %q", source, got.String(), want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package family
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
@@ -45,7 +47,10 @@ type ggufConfig struct {
 
 // harmlessKeys are prefixes of metadata keys that may be ignored. A file with experts, Mamba layers or another
 // vocabulary is recognized by its tensors instead, and a vision part is dropped.
-var harmlessKeys = []string{"vocab_size", "expert_", "ssm.", "vision.", "mm.", "rope.scaling.original_context_length"}
+var harmlessKeys = []string{
+	"vocab_size", "expert_", "ssm.", "vision.", "mm.",
+	"rope.scaling.original_context_length", "rope.scaling.finetuned", "tensor_data_layout", "classifier.output_labels", // they only describe the model
+}
 
 // config returns the config.json of the file. It fails for any key of the architecture that it does not apply.
 func (f *ggufFile) config() (_ []byte, err error) {
@@ -154,8 +159,10 @@ func (c *ggufConfig) rotaryDecoder(modelType string) {
 		"rope_theta": gguf.Get(c.Fields, "rope.freq_base", 1e4),
 	})
 	switch kind, factor := gguf.Get(c.Fields, "rope.scaling.type", "linear"), gguf.Get(c.Fields, "rope.scaling.factor", 0.0); {
+	case kind == "yarn":
+		c.values["rope_scaling"] = c.yarn(cmp.Or(factor, 1))
 	case kind != "linear" && kind != "none":
-		c.Reject("rope.scaling.type", "%.100q is not supported (want linear or none)", kind)
+		c.Reject("rope.scaling.type", "%.100q is not supported (want linear, yarn or none)", kind)
 	case kind == "linear" && factor != 0:
 		c.values["rope_scaling"] = map[string]any{"rope_type": kind, "factor": factor}
 	}
@@ -172,8 +179,17 @@ func (c *ggufConfig) interleavedHeads(e gguf.Entry) (l ggufLayout) {
 // zeroCentered converts a norm's scale from llama.cpp's form to the zero-centered form.
 func zeroCentered(x float32) float32 { return x - 1 }
 
-// UnpackGGUF writes the settings of a GGUF file as a model directory without weights.
-func UnpackGGUF(dir, path string) error {
+// CheckGGUF returns an error unless the settings, the tensors and the tokenizer in a header are supported.
+func CheckGGUF(r *gguf.Reader) error {
+	if _, err := newGGUFFile(r); err != nil {
+		return err
+	}
+	_, err := gguf.ReadTokenizer(r.Metadata)
+	return err
+}
+
+// UnpackGGUF writes the settings of a GGUF file, and those that Ollama stores beside it, as a model directory without weights.
+func UnpackGGUF(dir, path string, stored hub.Modelfile) error {
 	f, err := openGGUFFile(path)
 	if err != nil {
 		return err
@@ -192,12 +208,13 @@ func UnpackGGUF(dir, path string) error {
 			}
 		}
 	}
+	keepModelfile(generation, stored)
 	all := contents{
 		ConfigFile: bytes.NewReader(f.configJSON), tokenizerFile: bytes.NewReader(t.JSON),
 		tokenizerConfigFile: jsonFile(t.Roles), "generation_config.json": jsonFile(generation),
 	}
 	if template := gguf.Get(m, templateKey, ""); template != "" {
-		all[templateFile] = strings.NewReader(template)
+		all[templateFile] = strings.NewReader(chat.WithSystem(template, stored.System))
 	}
 	if m.Err != nil {
 		return fmt.Errorf("%s: %w", path, m.Err)
@@ -215,7 +232,7 @@ func GGUFDoubts(path string) (doubts []string, err error) {
 		return nil, err
 	}
 	if f.Metadata[templateKey] == nil {
-		doubts = append(doubts, "the GGUF file has no Jinja chat template, and a TEMPLATE of Ollama is not read, so the model continues plain text "+
+		doubts = append(doubts, "the GGUF file has no Jinja chat template, and a TEMPLATE or SYSTEM of Ollama is not read, so the model continues plain text "+
 			"(for chats, use a newer file, or set data.chats.tokenizer to a directory with the model's tokenizer and template)")
 	}
 	if slices.ContainsFunc(f.Reader.Tensors, isVision) {

@@ -12,7 +12,9 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // testdata/ollama/qwen3_5.gguf is what "ollama create" of version 0.24 makes of testdata/qwen3_5. Its matrices are float16.
@@ -29,7 +31,7 @@ func TestOllamasFileOfQwen35HasThePublishedWeights(t *testing.T) {
 		return all
 	}
 	published, file, dir := filepath.Join("testdata", "qwen3_5"), filepath.Join("testdata", "ollama", "qwen3_5.gguf"), t.TempDir()
-	must(t, UnpackGGUF(dir, file))
+	must(t, UnpackGGUF(dir, file, hub.Modelfile{}))
 	got, want := weights(dir, file), weights(published, filepath.Join(published, weightsFile))
 	if !slices.EqualFunc(got, want, func(a, b float32) bool { return math.Abs(float64(a-b)) <= 1e-3*math.Abs(float64(b))+1e-6 }) {
 		t.Errorf("got %v\nwant %v", got, want)
@@ -102,5 +104,33 @@ func TestGemmasTemplatePutsASystemPromptIntoTheFirstTurn(t *testing.T) {
 	const want = "<bos><start_of_turn>user\nS\n\nA<end_of_turn>\n<start_of_turn>model\nB<end_of_turn>\n<start_of_turn>user\nC<end_of_turn>\n<start_of_turn>model\n"
 	if got != want {
 		t.Errorf("got %q (%v), want %q", got, err, want)
+	}
+}
+
+func TestOllamasGemma3AddsNoSpace(t *testing.T) {
+	t.Parallel()
+	const key = "tokenizer.ggml.add_space_prefix"
+	f, path := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf")
+	delete(f.Metadata, key)
+	must(t, files.Write(path, f))
+	read, err := openGGUFFile(path)
+	must(t, err)
+	must(t, read.Close())
+	if read.Metadata[key] != false {
+		t.Errorf("%s is %v", key, read.Metadata[key])
+	}
+}
+
+func TestRecurrentLayersMustAgreeWithTheTensors(t *testing.T) {
+	t.Parallel()
+	published := filepath.Join("testdata", "qwen3_5")
+	for want, list := range map[string][]bool{"": {true, false}, "block 1 is listed with linear_attention": {true, true}, "1 values for 2 blocks": {true}} {
+		f := ggufOf(t, published)
+		maps.Copy(f.Metadata, gguf.Metadata{"qwen35.attention.recurrent_layers": list, "qwen35.full_attention_interval": 4})
+		if dir, err := unpacked(t, f); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %q", list, err, want)
+		} else if err == nil {
+			checkOutputs(t, dir, readJSON[[]recorded](t, filepath.Join(published, "want.json"))...)
+		}
 	}
 }

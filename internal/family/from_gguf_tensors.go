@@ -63,14 +63,19 @@ func openGGUFFile(path string) (*ggufFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &ggufFile{Reader: r, stored: map[string]gguf.Entry{}, layoutOf: func(gguf.Entry) ggufLayout { return ggufLayout{} }}
-	if f.configJSON, err = f.config(); err == nil {
-		err = f.rename()
-	}
+	f, err := newGGUFFile(r)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), r.Close())
 	}
 	return f, nil
+}
+
+func newGGUFFile(r *gguf.Reader) (f *ggufFile, err error) {
+	f = &ggufFile{Reader: r, stored: map[string]gguf.Entry{}, layoutOf: func(gguf.Entry) ggufLayout { return ggufLayout{} }}
+	if f.configJSON, err = f.config(); err != nil {
+		return nil, err
+	}
+	return f, f.rename()
 }
 
 // rename finds the tensor for each row of the family's table.
@@ -79,7 +84,7 @@ func (f *ggufFile) rename() error {
 	if err != nil {
 		return err
 	}
-	used := map[string]bool{divisorsName: m.gguf.block.RotaryScaling.OriginalLength > 0}
+	used := map[string]bool{divisorsName: m.gguf.hasDivisors()}
 	var missing, unknown []string
 	for _, t := range m.Tensors {
 		names, err := m.gguf.names(t.Name, m.prefix)

@@ -1,7 +1,9 @@
 package family
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -12,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -26,13 +29,13 @@ func unpacked(t *testing.T, f gguf.File) (dir string, err error) {
 	t.Helper()
 	path, dir := filepath.Join(t.TempDir(), "a.gguf"), t.TempDir()
 	must(t, files.Write(path, f))
-	if err := UnpackGGUF(dir, path); err != nil {
+	if err := UnpackGGUF(dir, path, hub.Modelfile{}); err != nil {
 		return "", err
 	}
 	return dir, os.Rename(path, filepath.Join(dir, weightsFile))
 }
 
-func ggufOf(t *testing.T, dir string) gguf.File {
+func ggufOf(t testing.TB, dir string) gguf.File {
 	t.Helper()
 	f, err := openGGUF(t, dir).file()
 	must(t, err)
@@ -41,7 +44,7 @@ func ggufOf(t *testing.T, dir string) gguf.File {
 
 func TestAGGUFFileGivesTheOutputsOfTransformers(t *testing.T) {
 	t.Parallel()
-	for _, model := range []string{"llama", "qwen2", "gemma3", "gpt2", "granite", "granite-hybrid", "qwen3_5"} {
+	for _, model := range []string{"llama", "qwen2", "qwen3-yarn", "gemma3", "gpt2", "granite", "granite-hybrid", "qwen3_5"} {
 		t.Run(model, func(t *testing.T) {
 			published := filepath.Join("testdata", model)
 			dir, err := unpacked(t, ggufOf(t, published))
@@ -140,7 +143,9 @@ func TestWhatAGGUFFileCannotRunIsNamed(t *testing.T) {
 		{want: `architecture "mamba"`, metadata: gguf.Metadata{"general.architecture": "mamba"}},
 		{want: "LoRA adapter", metadata: gguf.Metadata{"general.type": "adapter"}},
 		{want: "llama.expert_count: 8", metadata: gguf.Metadata{"llama.expert_count": 8}},
-		{want: `"yarn" is not supported`, metadata: gguf.Metadata{"llama.rope.scaling.type": "yarn"}},
+		{want: `"longrope" is not supported`, metadata: gguf.Metadata{"llama.rope.scaling.type": "longrope"}},
+		{want: "yarn_beta_fast: 8", metadata: gguf.Metadata{"llama.rope.scaling.type": "yarn", "llama.rope.scaling.yarn_beta_fast": 8.0}},
+		{metadata: gguf.Metadata{"llama.rope.scaling.finetuned": true, "llama.tensor_data_layout": "pth"}, tensor: constant("mm.0.weight", 1, 8)},
 		{want: "llama.rope.dimension_count: 4", metadata: gguf.Metadata{"llama.rope.dimension_count": 4}},
 		{want: "llama.attention.clamp_kqv: this setting", metadata: gguf.Metadata{"llama.attention.clamp_kqv": 8.0}},
 		{want: "embedding model built on a decoder", metadata: gguf.Metadata{"llama.pooling_type": 3}},
@@ -226,6 +231,14 @@ func FuzzGGUFFile(f *testing.F) {
 		}
 		f.Add(b)
 	}
+	for _, model := range []string{"qwen3-yarn", "qwen3_5"} {
+		file := ggufOf(f, filepath.Join("testdata", model))
+		file.Metadata["qwen35.attention.recurrent_layers"] = []bool{true, false}
+		var b bytes.Buffer
+		_, err := file.WriteTo(&b)
+		must(f, err)
+		f.Add(b.Bytes())
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		path := filepath.Join(t.TempDir(), "a.gguf")
 		must(t, os.WriteFile(path, b, 0o600))
@@ -233,8 +246,11 @@ func FuzzGGUFFile(f *testing.F) {
 		if err != nil {
 			return
 		}
+		if tokenizer, err := gguf.ReadTokenizer(file.Metadata); err == nil && !json.Valid(tokenizer.JSON) {
+			t.Errorf("the tokenizer is %s", tokenizer.JSON)
+		}
 		for _, x := range file.Tensors() {
-			if data, err := file.Read(x); err == nil && len(data) > 2*len(b) {
+			if data, err := file.Read(x); err == nil && len(data) > 3*len(b) {
 				t.Errorf("%s has %d weights in %d bytes", x.Name, len(data), len(b))
 			}
 		}

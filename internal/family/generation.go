@@ -34,11 +34,11 @@ func startToken(w *dataset.Windows) (token string, prompted bool) {
 // stopTokens returns the tokens that end a generated text, including a special token that the chat template writes after an answer.
 func stopTokens(w *dataset.Windows) []int32 {
 	stops := w.Ends()
-	l, err := layoutOf(w)
+	l, err := layoutOf(w, false)
 	if err != nil { // the Modelfile warns of it
 		return stops
 	}
-	if after := w.Tokenizer.Encode(nil, strings.TrimSpace(l.afterAnswer), false); len(after) > 0 && !slices.Contains(stops, after[0]) {
+	if after := w.Tokenizer.Encode(nil, strings.TrimSpace(l[beforeNext]), false); len(after) > 0 && !slices.Contains(stops, after[0]) {
 		if token, _ := w.Tokenizer.Token(after[0]); slices.Contains(w.Tokenizer.Special(), token) {
 			stops = append(stops, after[0])
 		}

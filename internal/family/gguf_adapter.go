@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/nn"
@@ -53,7 +54,7 @@ func (r *Run) GGUFAdapter() (file gguf.File, err error) {
 // writes the same prompts.
 func (r *Run) AdapterTemplate() string {
 	w := r.Preprocessing.Preprocess.Windows
-	if w == nil || w.Model == nil || templateAsTrained(w) == w.Model.Template {
+	if w == nil || w.Model == nil || templateAsTrained(w) == w.Model.Template && chat.ThinkingOf(w.Model.Template) == "" {
 		return ""
 	}
 	return templateAsTrained(w)

@@ -52,8 +52,10 @@ func (n *network) runsAs(name string, blocks int, b nn.TransformerBlock, modules
 		s["rope.freq_base"] = b.Rotary
 	}
 	n.gguf = &architecture{name: name, block: b, settings: s, modules: modules}
-	if b.RotaryScaling.OriginalLength > 0 {
-		n.gguf.require(name == "llama", "the rope_type default or linear")
+	if b.RotaryScaling.YarnAttention > 0 {
+		n.gguf.scaleWithYarn(b.RotaryScaling)
+	} else if n.gguf.hasDivisors() {
+		n.gguf.require(name == "llama", "the rope_type default, linear or yarn")
 	} else if b.RotaryScaling.Factor > 0 {
 		s["rope.scaling.type"] = "linear"
 		s["rope.scaling.factor"] = b.RotaryScaling.Factor
@@ -106,7 +108,7 @@ func (a *architecture) tensors(published []safetensors.Lazy, prefix string) (all
 			all = append(all, t)
 		}
 	}
-	if a.block.RotaryScaling.OriginalLength > 0 {
+	if a.hasDivisors() {
 		all = append(all, frequencyDivisors(a.block))
 	}
 	return all, nil
@@ -136,6 +138,11 @@ func rewrite(t *gguf.Tensor, f func(dst, src []float32)) {
 
 // divisorsName is the name of the tensor that frequencyDivisors computes.
 const divisorsName = "rope_freqs.weight"
+
+// hasDivisors reports whether the model has the rotary scaling of Llama 3, which a file holds as a tensor.
+func (a *architecture) hasDivisors() bool {
+	return a.block.RotaryScaling.OriginalLength > 0 && a.block.RotaryScaling.YarnAttention == 0
+}
 
 // frequencyDivisors returns the rotary scaling of Llama 3 as the number by which it divides each frequency.
 func frequencyDivisors(b nn.TransformerBlock) gguf.Tensor {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
@@ -176,7 +177,7 @@ func TestAnAdapterThatIsNotFiniteIsNotExported(t *testing.T) {
 func TestAQuantizedFileIsExportedWithItsOwnBlocks(t *testing.T) {
 	t.Parallel()
 	base, dir, out := filepath.Join("testdata", "llama-quantized", "model.gguf"), t.TempDir(), filepath.Join(t.TempDir(), "a.gguf")
-	must(t, UnpackGGUF(dir, base))
+	must(t, UnpackGGUF(dir, base, hub.Modelfile{}))
 	m, err := Open(dir, Options{})
 	must(t, err)
 	g, err := m.GGUF()

@@ -19,7 +19,7 @@ import (
 
 // bench/pretrained/gguf_readers.py runs the files in llama.cpp and Ollama.
 
-func openGGUF(t *testing.T, dir string) *GGUF {
+func openGGUF(t testing.TB, dir string) *GGUF {
 	t.Helper()
 	m, err := Open(dir, Options{})
 	must(t, err)

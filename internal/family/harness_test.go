@@ -166,7 +166,7 @@ func readJSON[T any](t *testing.T, path string) (v T) {
 	return v
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

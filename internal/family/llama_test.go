@@ -13,6 +13,11 @@ func TestLlama(t *testing.T) {
 		"partial_rotary_factor": 0.5, "rope_theta": 0, "quantization_config": {"bits": 4}}`)
 }
 
+func TestYarn(t *testing.T) {
+	t.Parallel()
+	checkFamily(t, "qwen3-yarn")
+}
+
 func TestRotarySettingsOfTransformers4(t *testing.T) {
 	t.Parallel()
 	old := changed(t, "llama-biases", ConfigFile, `{"rope_parameters": null, "rope_theta": 50, "rope_scaling": {"type": "linear", "factor": 2}}`)
@@ -22,10 +27,10 @@ func TestRotarySettingsOfTransformers4(t *testing.T) {
 func TestUnsupportedRotaryScalingIsRejectedOnce(t *testing.T) {
 	t.Parallel()
 	for object, want := range map[string]string{
-		`{"rope_parameters": {"rope_type": "yarn", "factor": 4, "beta_fast": 32}}`:    `rope_parameters.rope_type: "yarn" is not supported (want default, linear, llama3)`,
-		`{"rope_parameters": null, "rope_scaling": {"type": "dynamic", "factor": 2}}`: `rope_scaling.type: "dynamic" is not supported (want default, linear, llama3)`,
-		`{"rope_parameters": {"rope_type": "linear"}}`:                                `rope_parameters.factor: missing (want a number from 1 to 1e+06)`,
-		`{"rope_parameters": {"rope_type": "default", "mrope_section": [1]}}`:         `rope_parameters.mrope_section: unknown setting`,
+		`{"rope_parameters": {"rope_type": "longrope", "factor": 4, "long_factor": [1]}}`: `rope_parameters.rope_type: "longrope" is not supported (want default, linear, llama3, yarn)`,
+		`{"rope_parameters": null, "rope_scaling": {"type": "dynamic", "factor": 2}}`:     `rope_scaling.type: "dynamic" is not supported (want default, linear, llama3, yarn)`,
+		`{"rope_parameters": {"rope_type": "linear"}}`:                                    `rope_parameters.factor: missing (want a number from 1 to 1e+06)`,
+		`{"rope_parameters": {"rope_type": "default", "mrope_section": [1]}}`:             `rope_parameters.mrope_section: unknown setting`,
 	} {
 		if _, err := Open(changed(t, "llama", ConfigFile, object), Options{}); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: got %v, want only %s", object, err, want)

@@ -110,7 +110,32 @@ func (c *ggufConfig) qwen35() {
 		"linear_num_key_heads": net.keyHeads, "linear_key_head_dim": net.keyDim, "linear_num_value_heads": net.heads,
 		"linear_value_head_dim": net.valueDim, "linear_conv_kernel_dim": net.kernelSize,
 	})
+	c.recurrentLayers()
 	c.file.layoutOf = net.layoutOf
+}
+
+// recurrentLayers reads which blocks have linear attention, if the file lists them. The list overrides full_attention_interval, and
+// also covers the blocks for multi-token prediction.
+func (c *ggufConfig) recurrentLayers() {
+	const key = "attention.recurrent_layers"
+	if !c.Has(key) {
+		return
+	}
+	recurrent := gguf.Need[[]bool](c.Fields, key)
+	if all := c.size("block_count"); len(recurrent) != all {
+		c.Reject(key, "got %d values for %d blocks", len(recurrent), all)
+		return
+	}
+	types := slices.Repeat([]string{fullAttention}, c.blocks)
+	for i := range types {
+		if recurrent[i] {
+			types[i] = linearAttention
+		}
+		if recurrent[i] != c.file.has(fmt.Sprintf("blk.%d.ssm_a", i)) {
+			c.Reject(key, "block %d is listed with %s, unlike its tensors", i, types[i])
+		}
+	}
+	c.values["layer_types"] = types
 }
 
 // dropDraftBlocks removes the last blocks if they are for multi-token prediction, which only serves speculative decoding.

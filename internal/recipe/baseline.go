@@ -11,7 +11,7 @@ import (
 )
 
 // Baseline is a predictor that ignores its input, with the metric on which a model is compared with it. Labels, predictions and the
-// baseline are compared as vectors of numbers or of class IDs.
+// baseline are compared as vectors of numbers or of class IDs. Numbers are normalized, except that a logarithmic target has its own units.
 type Baseline struct {
 	Metric  string // as in report.Comparison
 	Rule    string // names the predictor, as in "most frequent class"

@@ -22,7 +22,7 @@ type Example struct {
 	Question, Expected string
 }
 
-// Examples chooses a few chats of a dataset. The choice depends only on the data.
+// Examples chooses a few chats of a dataset that have different questions. The choice depends only on the data.
 func Examples(ctx context.Context, data dataset.Dataset) (all []Example, err error) {
 	info, n := data.Info(), min(drawnChats, data.Len())
 	text, x, y := info.Preprocess.Windows, make([]float32, info.InputLen()), make([]float32, info.Target)
@@ -33,7 +33,10 @@ func Examples(ctx context.Context, data dataset.Dataset) (all []Example, err err
 		}
 		if turns := chatdata.Turns(x, y); len(turns) > 0 {
 			first := turns[0]
-			all = append(all, Example{Request{first.Prompt, exampleTokens}, i, Question(text, first.Prompt), text.Tokenizer.Decode(first.Answer)})
+			e := Example{Request{first.Prompt, exampleTokens}, i, Question(text, first.Prompt), text.Tokenizer.Decode(first.Answer)}
+			if !slices.ContainsFunc(all, func(other Example) bool { return other.Question == e.Question }) {
+				all = append(all, e)
+			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Example) int { return len(a.Prompt) - len(b.Prompt) })

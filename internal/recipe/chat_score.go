@@ -165,10 +165,10 @@ func scoredTurn(text *dataset.Windows, turns []chatdata.Turn) int {
 
 func callsTool(answer string) bool { return structureOf(afterReasoning(answer)).tools != nil }
 
-// emptyReasoning returns how many tokens at the start of an answer are an empty think block. In a prompt they switch thinking off, which
+// emptyReasoning returns how many tokens at the start of an answer end an empty think block. In a prompt they switch thinking off, which
 // would otherwise use up the tokens of a base model.
 func emptyReasoning(text *dataset.Windows, answer []int32) int {
-	const block = "<think>\n\n</think>\n\n"
+	block := chatdata.EmptyReasoning(text.Tokenizer.DecodeAll(answer))
 	for n := range min(len(answer), len(block)) + 1 {
 		if text.Tokenizer.DecodeAll(answer[:n]) == block {
 			return n

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -14,6 +15,9 @@ import (
 type classes struct{ supervised }
 
 const classLoss = "sparse_categorical_crossentropy"
+
+// imbalance is the ratio of the largest class to the smallest from which accuracy hides how well rare classes are predicted.
+const imbalance = 3
 
 func (classes) String() string { return "a classifier" }
 
@@ -29,9 +33,8 @@ func (k classes) plan(d Data, b *Base) (Plan, error) {
 	if d.Info.Classes == 2 && (b == nil || b.Outputs == 1) {
 		p = Plan{Kind: k, Loss: binaryLoss, Metrics: []string{"accuracy", "auc"}, Units: 1, Activation: "sigmoid"}
 	}
-	p.Summary = fmt.Sprintf("classification with %d classes and %d training samples.", d.Info.Classes, d.Samples)
+	p.Summary = fmt.Sprintf("classification with %d classes and %d samples for training and validation.", d.Info.Classes, d.Samples)
 
-	const imbalance = 3 // ratio of the largest class to the smallest from which accuracy hides how well rare classes are predicted
 	switch {
 	case d.Counts == nil || slices.Max(d.Counts) < imbalance*slices.Min(d.Counts):
 	case len(d.Counts) > 2:
@@ -128,9 +131,51 @@ func (o Output) Margin(out []float32) float32 {
 	return p[len(p)-1]
 }
 
+// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it.
 func (classes) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	names := o.Label.ClassNames
-	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
+	results, err := scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		return RecordResult{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: []float64{binaryValue(truth[0] == predicted[0])}}
 	}, Measure{"accuracy", "accuracy", Binary})
+	if err != nil {
+		return nil, err
+	}
+	sizes, truth := map[float32]int{}, o.Kind.Baseline(o).Truth
+	if err := s.Training(ctx, func(_, label []float32) { sizes[truth(label)[0]]++ }); err != nil {
+		return nil, err
+	}
+	if n := slices.Sorted(maps.Values(sizes)); o.weighted || n[len(n)-1] >= imbalance*n[0] {
+		results.Statistics = []Statistic{{
+			Name: "balanced_accuracy", Title: "balanced accuracy",
+			Of:      meanRecall(results.Records, func(r RecordResult) float64 { return r.Values[0] }),
+			Trivial: meanRecall(results.Records, func(r RecordResult) float64 { return r.Trivial[0] }),
+		}}
+	}
+	return results, nil
+}
+
+// meanRecall returns the mean recall of the classes that occur, as a Statistic.Of. right is 1 for a correct prediction, and otherwise 0.
+func meanRecall(records []RecordResult, right func(RecordResult) float64) func(counts []int) float64 {
+	ids, class, correct := map[string]int{}, make([]int, len(records)), make([]int, len(records))
+	for i, r := range records {
+		if _, seen := ids[r.Expected]; !seen {
+			ids[r.Expected] = len(ids)
+		}
+		class[i], correct[i] = ids[r.Expected], int(right(r))
+	}
+	return func(counts []int) float64 {
+		hits, sizes := make([]int, len(ids)), make([]int, len(ids))
+		for i, n := range counts {
+			hits[class[i]] += n * correct[i]
+			sizes[class[i]] += n
+		}
+		var sum, present float64
+		for c, n := range sizes {
+			if n > 0 {
+				sum += float64(hits[c]) / float64(n)
+				present++
+			}
+		}
+		return sum / present
+	}
 }

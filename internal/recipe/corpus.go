@@ -47,5 +47,8 @@ func (k corpus) plan(d Data, b *Base) (Plan, error) {
 const FewSequences = 20
 
 func (corpus) Score(ctx context.Context, o Output, s Model) (*Results, error) {
-	return scoreLosses(ctx, o, s, "loss", "loss per token")
+	if o.loss.Custom {
+		return scoreLosses(ctx, o, s, "loss", "loss per token", nil)
+	}
+	return scoreLosses(ctx, o, s, "loss", "loss per token", tokenFrequencies)
 }

@@ -153,9 +153,9 @@ func (t *tagger) dropUnannotated() int {
 func (l entityList) statistics() []Statistic {
 	of := func(some entityList, suffix, title string) []Statistic {
 		return []Statistic{
-			{"entity_f1" + suffix, title + " F1", some.shareRight(1, 1)},
-			{"entity_precision" + suffix, title + " precision", some.shareRight(0, 1)},
-			{"entity_recall" + suffix, title + " recall", some.shareRight(1, 0)},
+			{Name: "entity_f1" + suffix, Title: title + " F1", Of: some.shareRight(1, 1)},
+			{Name: "entity_precision" + suffix, Title: title + " precision", Of: some.shareRight(0, 1)},
+			{Name: "entity_recall" + suffix, Title: title + " recall", Of: some.shareRight(1, 0)},
 		}
 	}
 	all, byType := of(l, "", "entity"), map[string]entityList{}

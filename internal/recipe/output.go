@@ -20,13 +20,15 @@ type Output struct {
 	Units    int           // the number of these values; 0 if the model is not built
 	Decision nn.Decision   // names the positive class and the threshold
 
-	numerics int
-	texts    int // as in dataset.Info.Texts
-	lossName string
-	loss     nn.LossInfo
-	padded   bool                // sequences are filled with dataset.Padding
-	language bool                // the labels are the next tokens of a text
-	data     *dataset.Preprocess // may be nil
+	numerics  int
+	texts     int     // as in dataset.Info.Texts
+	smoothing float64 // of the labels
+	weighted  bool    // the classes have weights
+	lossName  string
+	loss      nn.LossInfo
+	padded    bool                // sequences are filled with dataset.Padding
+	language  bool                // the labels are the next tokens of a text
+	data      *dataset.Preprocess // may be nil
 }
 
 // Outputs returns the outputs of a job's model for some samples, with the default Decision. The job has the full names of its losses.
@@ -38,6 +40,7 @@ func Outputs(m *job.Maths, info dataset.Info, model *nn.Model) (all []Output) {
 			Name: objective.Layer, lossName: objective.Loss, loss: nn.LossOf(objective.Loss),
 			Label:  dataset.Label{Len: info.Target, Classes: info.Classes, ClassNames: info.ClassNames, Sequence: info.Sequence},
 			padded: info.Padded, language: language, data: info.Preprocess, numerics: m.Numerics, texts: info.Texts(),
+			smoothing: objective.LabelSmoothing, weighted: m.BalanceClasses || len(objective.ClassWeight)+len(objective.ClassWeightByName) > 0,
 		}
 		if o.Name != "" && i < len(info.Labels) {
 			o.Label = info.Labels[i]

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // regression predicts one or more numbers.
@@ -27,7 +28,7 @@ func (regression) suits(Data, *Base) bool { return true }
 func (k regression) plan(d Data, b *Base) (Plan, error) {
 	return k.fineTuning(Plan{
 		Kind: k, Loss: regressionLoss, Metrics: []string{"mean_absolute_error", "root_mean_squared_error", "r2_score"},
-		Units: d.Info.Target, Summary: fmt.Sprintf("regression with %d training samples.", d.Samples),
+		Units: d.Info.Target, Summary: fmt.Sprintf("regression with %d samples for training and validation.", d.Samples),
 	}, d, b), nil
 }
 
@@ -54,14 +55,18 @@ func (regression) Check(o Output) error {
 	return nil
 }
 
-// Baseline is nil for a custom loss, whose model may predict a quantile or a logit.
+// Baseline is nil for a custom loss, whose model may predict a quantile or a logit. Score compares its loss instead.
 func (regression) Baseline(o Output) *Baseline {
 	if o.loss.Custom {
 		return nil
 	}
+	linear := slices.Clone[[]float32]
+	if columns := o.Columns(); len(columns) == 1 && columns[0].Log {
+		linear = func(y []float32) []float32 { return []float32{tabular.Restore(&columns[0], y[0])} }
+	}
 	return &Baseline{
 		Metric: "root_mean_squared_error", Squared: "mean_squared_error", Rule: "mean", Numeric: true,
-		Truth: slices.Clone[[]float32], Predicted: slices.Clone[[]float32],
+		Truth: linear, Predicted: linear,
 		Fit: func(targets iter.Seq[Target]) []float32 { return means(targets, o.Units) },
 	}
 }
@@ -76,9 +81,9 @@ func (regression) Head(o Output) Head {
 func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	switch {
 	case o.loss.Custom && o.Name != "":
-		return scoreLosses(ctx, o, s, "total_loss", "weighted loss of all outputs")
+		return scoreLosses(ctx, o, s, "total_loss", "weighted loss of all outputs", nil)
 	case o.loss.Custom:
-		return scoreLosses(ctx, o, s, "loss", "loss")
+		return scoreLosses(ctx, o, s, "loss", "loss", bestConstant)
 	}
 	columns, absolute := o.Columns(), Measure{"mean_absolute_error", "mean absolute error", Error}
 	measures := []Measure{absolute}
@@ -89,7 +94,7 @@ func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error
 		}
 	}
 	original := func(values []float32, i int) float64 {
-		if len(columns) != len(values) || len(columns[i].Names) > 0 {
+		if len(columns) != len(values) || len(columns[i].Names) > 0 || columns[i].Log {
 			return float64(values[i])
 		}
 		return float64(float64(values[i])*columns[i].Scale) + columns[i].Center

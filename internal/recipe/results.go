@@ -187,7 +187,7 @@ func (s *Results) Join(output string, part *Results) {
 		s.Measures = append(s.Measures, m.of(output))
 	}
 	for _, statistic := range part.Statistics {
-		s.Statistics = append(s.Statistics, Statistic{output + "_" + statistic.Name, output + ": " + statistic.Title, statistic.Of})
+		s.Statistics = append(s.Statistics, Statistic{output + "_" + statistic.Name, output + ": " + statistic.Title, statistic.Of, statistic.Trivial})
 	}
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	if part.Baseline != "" {

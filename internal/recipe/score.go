@@ -26,6 +26,8 @@ type Model interface {
 	Forecasts(ctx context.Context) ([]Forecast, error)
 	// Losses returns the loss of each record: the weighted sum over all outputs of the model.
 	Losses(ctx context.Context) ([]float64, error)
+	// Weight returns the factor that Losses has applied to the loss of record i.
+	Weight(i int) float64
 	// Generate continues prompts by greedy decoding.
 	Generate(ctx context.Context, requests []Request) ([]Completion, error)
 	// Embed visits the embeddings of some texts, many at a time. what names the texts in a report of progress.
@@ -143,18 +145,6 @@ func scorePredictions(ctx context.Context, o Output, s Model, result func(truth,
 		results.Records[i].Trivial = values
 	}
 	return results, err
-}
-
-// scoreLosses implements Kind.Score for the tasks that have no single right answer.
-func scoreLosses(ctx context.Context, o Output, s Model, name, title string) (*Results, error) {
-	losses, err := s.Losses(ctx)
-	if err != nil {
-		return nil, err
-	}
-	results := &Results{Measures: []Measure{{name, title, Error}}}
-	return results, s.Samples(ctx, func(x, _ []float32) {
-		results.Records = append(results.Records, RecordResult{Input: o.text(x), Values: []float64{errorValue(losses[len(results.Records)])}})
-	})
 }
 
 // text returns the text of a sample, or "" if it has none.

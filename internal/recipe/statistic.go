@@ -9,12 +9,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
-// A Statistic is a score that is not a mean over the records, such as an F1 score or a correlation. Higher is better,
-// and the baseline has 0. Its interval and its verdict come from a paired bootstrap.
+// A Statistic is a score that is not a mean over the records, such as an F1 score or a correlation. Higher is better.
+// Its interval and its verdict come from a paired bootstrap.
 type Statistic struct {
 	Name, Title string // as in scorecard.Score
 	// Of returns the score if record i of the results occurred counts[i] times, or NaN if it is undefined. It is called a thousand times.
 	Of func(counts []int) float64
+	// Trivial is Of for the baseline. If it is nil, the baseline has 0.
+	Trivial func(counts []int) float64
 }
 
 // enoughToResample is the number of records below which the intervals of a bootstrap are much too narrow.
@@ -46,15 +48,23 @@ func (s *Results) addStatistics(card *scorecard.Card, base *Results) {
 			continue
 		}
 		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records) - card.Unequal, Tuned: scorecard.Estimate(a.Interval())}
-		zero := !slices.ContainsFunc(a, func(v float64) bool { return math.Abs(v) > 0 })
-		score.Baseline = &scorecard.Baseline{Verdict: verdict(zero, few || score.Tuned.Low <= 0 && score.Tuned.High >= 0, score.Tuned.Value > 0)}
+		trivial := make(confidence.Replicates, len(a))
+		if statistic.Trivial != nil {
+			trivial = confidence.Bootstrap(len(s.Records), statistic.Trivial)[0]
+		}
+		score.Baseline = &scorecard.Baseline{Value: trivial[0], Verdict: resampledVerdict(a.Minus(trivial), few)}
 		if base != nil {
-			same := !slices.ContainsFunc(differences, func(v float64) bool { return math.Abs(v) > 0 })
 			score.Base, score.Difference = new(scorecard.Estimate(b.Interval())), new(scorecard.Estimate(d))
-			score.Verdict = verdict(same, few || d.Low <= 0 && d.High >= 0, d.Value > 0)
+			score.Verdict = resampledVerdict(differences, few)
 		}
 		card.Scores = append(card.Scores, score)
 	}
+}
+
+// resampledVerdict interprets the replicates of a difference. With few records, any difference may be chance.
+func resampledVerdict(differences confidence.Replicates, few bool) scorecard.Verdict {
+	same, d := !slices.ContainsFunc(differences, func(v float64) bool { return math.Abs(v) > 0 }), differences.Interval()
+	return verdict(same, few || d.Low <= 0 && d.High >= 0, d.Value > 0)
 }
 
 // bootstrap returns the replicates of the statistics by name.

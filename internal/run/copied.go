@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -34,7 +35,12 @@ func (r *Run) copiedData() (*job.Job, string) {
 	return nil, ""
 }
 
-func (l Loader) copiedLimit() int64 { return cmp.Or(l.Env.KeepBytes, PeersCache) }
+func (l Loader) copiedLimit() int64 {
+	if l.inputs != nil { // no peer could replace an evicted block
+		return math.MaxInt64 / 2
+	}
+	return cmp.Or(l.Env.KeepBytes, PeersCache)
+}
 
 // noPeers is the dataset source for blocks that a joined node's copy lacks. Reading from it fails.
 type noPeers struct{}

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -52,7 +53,9 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 		return nil, nil, DataError{Err: err}
 	}
 	if found, findErr := l.find(source); findErr == nil && found.IsRun() {
-		l.inheritRecords(ctx, own, found, snap)
+		if sameData := l.inheritRecords(ctx, own, found, snap); !sameData {
+			own.Source = absolute(source)
+		}
 	} else if t.Job.Pretrained == nil { // a weights file, which names its job if it is an export
 		exportOf, _, _ := describeFile(source) // it has just been loaded
 		own.Partial = len(exportOf) > 0
@@ -71,17 +74,27 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 }
 
 // inheritRecords adds the trained records of a run to a ledger, or marks that as partial. snap is a checkpoint of the run, or nil.
-func (l Loader) inheritRecords(ctx context.Context, own *ledger.Ledger, found *locate.Checkpoints, snap *checkpoint.Snapshot) {
+func (l Loader) inheritRecords(ctx context.Context, own *ledger.Ledger, found *locate.Checkpoints, snap *checkpoint.Snapshot) (sameData bool) {
 	earlier, ledgerErr := l.ledgerOf(ctx, found, snap)
 	switch {
 	case ledgerErr == nil:
 		own.Inherit(earlier)
+		return earlier.Data == own.Data
 	case step.DataUseOf(snap).Fingerprint == own.Data: // the split is the same
 		own.Partial = descendsFromRun(snap)
-	default:
-		own.Partial = true
-		l.notify("%s has no list of its records, and its data was not found unchanged", found.Path)
+		return true
 	}
+	own.Partial = true
+	l.notify("%s has no list of its records, and its data was not found unchanged", found.Path)
+	return false
+}
+
+// absolute returns the absolute form of a local path, and any other name as it is.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil && files.Exists(abs) {
+		return abs
+	}
+	return path
 }
 
 // ledgerOf returns the ledger of a run. If it has none, as older runs don't, its data is read again. snap is one of its checkpoints, or nil.

@@ -38,8 +38,9 @@ type Loader struct {
 	// Skipped receives the error of each corrupt checkpoint that Notify has reported.
 	Skipped func(error)
 
-	stateless bool   // tasks are built by step.WithoutState
-	copied    string // the directory from which all data is read: see Run.copiedData
+	stateless bool    // tasks are built by step.WithoutState
+	copied    string  // the directory from which all data is read: see Run.copiedData
+	inputs    *Inputs // see Loader.With
 }
 
 func (l Loader) notify(format string, args ...any) {
@@ -73,6 +74,9 @@ func (l Loader) OpenData(ctx context.Context, j *job.Job) (train, test dataset.D
 	}
 	if l.copied != "" {
 		train, test, err = dataset.OpenPeers(ctx, j.Data.(dataset.Spec), dataset.Env{Peers: noPeers{}, KeepDir: l.copied, KeepBytes: l.copiedLimit()})
+		if err == nil {
+			train, test, err = task.WithLabels(j, train, test)
+		}
 	} else {
 		train, test, err = task.OpenData(ctx, j, l.Env)
 	}

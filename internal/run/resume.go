@@ -88,6 +88,9 @@ func ForkStart(store *checkpoint.Store, run [32]byte) (*checkpoint.Snapshot, err
 // InitialState returns the checkpoint that a run starts from, or nil if it is not a fork. fork is the path of a checkpoint or a run,
 // or "". A fork that has started resumes without that path, and ignores newer checkpoints of the run that it was forked from.
 func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, error) {
+	if l.inputs != nil {
+		return l.inputs.start()
+	}
 	if fork == "" {
 		return e.start()
 	}

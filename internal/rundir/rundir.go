@@ -9,6 +9,7 @@
 //	    nodes.json              the addresses of the running nodes
 //	    peers.json              the machines that have joined an unfinished run
 //	    machines.json           the hosts or pods of a run that is not yet fetched from them, and its secret
+//	    .fetch-lock             held while files are copied from those machines
 //	    checkpoints/            FINGERPRINT/VERSION/, and the ledger
 //	    curves.svg, curves.png  of a finished run
 //	    scores.json             of its final model
@@ -25,6 +26,8 @@
 //	runs/NAME-tune/             a search
 //	    search.yaml             the search file with which it was started or resumed
 //	    origin.json             what it depends on beside that file
+//	    inputs/                 while it is sent to other machines: the initial state of its trials
+//	    inputs.json             on such a machine: where its copy of that state and of the data is
 //	    trials/007/             the run of a trial
 //	        job.yaml
 //	        result.json         once the trial has ended or is paused
@@ -59,6 +62,7 @@ const (
 	rosterName       = "nodes.json"
 	peersName        = "peers.json"
 	machinesName     = "machines.json"
+	fetchLockName    = ".fetch-lock"
 	scoresName       = "scores.json"
 	logsName         = "logs"
 	rendezvousName   = ".nodes"
@@ -73,7 +77,7 @@ const (
 func Names() []string {
 	return []string{
 		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, machinesName, CheckpointsName, scoresName, logsName, rendezvousName,
-		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName,
+		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName, fetchLockName,
 	}
 }
 
@@ -93,6 +97,9 @@ func (d Dir) Peers() string { return d.path(peersName) }
 
 // Machines returns the file that exists while the run is on other machines.
 func (d Dir) Machines() string { return d.path(machinesName) }
+
+// FetchLock returns the file that a command locks while it copies from those machines.
+func (d Dir) FetchLock() string { return d.path(fetchLockName) }
 
 // Curves returns the plot of the learning curves, without its extension.
 func (d Dir) Curves() string { return d.path(CurvesName) }
@@ -170,6 +177,12 @@ func (s Search) File() string { return Dir(s).path(searchName) }
 
 // Origin returns the file that records what a search depends on besides its search file.
 func (s Search) Origin() string { return Dir(s).path(OriginName) }
+
+// Inputs returns the run directory from which the initial state of the trials is sent to other machines.
+func (s Search) Inputs() Dir { return Dir(s).Node("inputs") }
+
+// InputsFile returns the file that locates a machine's copy of the data and the initial state.
+func (s Search) InputsFile() string { return Dir(s).path("inputs.json") }
 
 // Trials returns the parent of the trials' directories, whose names are their numbers.
 func (s Search) Trials() string { return Dir(s).path(TrialsName) }

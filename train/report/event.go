@@ -80,5 +80,5 @@ const (
 	EventCorrupt          EventKind = "damaged"           // a corrupt checkpoint was skipped
 	EventResume           EventKind = "resume"            // the node resumes from a checkpoint
 	EventFork             EventKind = "fork"              // the node abandons its run and joins a fork that the other nodes train
-	EventBucket           EventKind = "bucket"            // uploading checkpoints to object storage failed, or works again
+	EventBucket           EventKind = "bucket"            // uploading checkpoints to object storage failed or works again, or it has this job on other data
 )

@@ -33,6 +33,17 @@ type Status struct {
 	Goroutines int            `json:"goroutines"`               // number of goroutines in this process
 
 	PositiveClass string `json:"positive_class,omitempty"` // the class that metrics such as recall describe, as in "fraud (precision, recall)"
+
+	Machines []MachineStatus `json:"machines,omitempty"` // all hosts or pods of a run with --hosts or --kubernetes
+}
+
+// MachineStatus describes a host or a pod, as the command has just seen it.
+type MachineStatus struct {
+	Name   string `json:"name"`             // as the user typed it, or the name of the pod
+	State  string `json:"state"`            // running, scoring, finished, stopped, failed, idle (no node), or unknown (no answer)
+	Step   uint64 `json:"step,omitempty"`   // of its newest checkpoint
+	Has    string `json:"has,omitempty"`    // its saved results in words, such as "the checkpoint of step 12"
+	Reason string `json:"reason,omitempty"` // why it does not take part in the run
 }
 
 // MemberStatus describes one node of the cluster, as the reporting node sees it.

@@ -26,7 +26,7 @@ import (
 // Config configures a search. Only Dir is required.
 type Config struct {
 	Dir     string            // run directory of the search; Run creates and locks it
-	Workers int               // number of concurrent trials; 0 means the number of CPUs
+	Workers int               // number of concurrent trials, as far as memory allows; 0 means the number of CPUs
 	Threads int               // number of compute threads of each trial; 0 means its share of the CPUs
 	Data    dataset.Env       // how the dataset is opened; the zero value uses the default cache directory
 	Ended   func(tune.Result) // called serially with each trial that ends; the workers wait for it
@@ -60,7 +60,7 @@ func Run(ctx context.Context, file string, cfg Config) (Result, error) {
 	}
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	run := tuner.Config{Search: s, Dir: tuner.Dir(cfg.Dir), Data: run.Loader{Env: cfg.Data}, Warn: func(err error) { log.Warn(err.Error()) }}
-	run.Workers, run.Threads = tuner.Parallelism(s, cfg.Workers, cfg.Threads)
+	run.Workers, run.Threads = cfg.Workers, cfg.Threads
 	run.Ended = func(e tuner.Ended) {
 		if cfg.Ended != nil {
 			cfg.Ended(e.Result)

@@ -20,6 +20,7 @@ TEXTS = [
 LLAMA3 = r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+"
 QWEN2 = LLAMA3.replace("{1,3}", "")
 QWEN35 = QWEN2.replace(r"\p{L}+", r"[\p{L}\p{M}]+").replace(r"\s\p{L}", r"\s\p{L}\p{M}")
+TEKKEN = r"[^\r\n\p{L}\p{N}]?(?:(?![a-z])[\p{L}\p{M}])*(?:(?![A-Z])[\p{L}\p{M}])+|[^\r\n\p{L}\p{N}]?[A-Z]+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n/]*|\s*[\r\n]+|\s+(?!\S)|\s+"
 SPECIAL = ["[UNK]", "[CLS]", "[SEP]", "[MASK]"]
 
 
@@ -76,7 +77,7 @@ def cases():
     yield "GPT-2", bpe(alphabet=alphabet, splitter=byte(add_prefix_space=False), decoder=level, processor=processors.ByteLevel(trim_offsets=False))
     yield "GPT-2 with a space", bpe(alphabet=alphabet, splitter=byte(add_prefix_space=True), decoder=level,
         processor=processors.RobertaProcessing(("[SEP]", 2), ("[CLS]", 1)))
-    for name, pattern in ("Llama 3", LLAMA3), ("Qwen 2", QWEN2), ("Qwen3.5", QWEN35):
+    for name, pattern in ("Llama 3", LLAMA3), ("Qwen 2", QWEN2), ("Qwen3.5", QWEN35), ("Tekken", TEKKEN):
         yield name, bpe(alphabet=alphabet, normalizer=N.NFC(), decoder=level, splitter=P.Sequence([P.Split(Regex(pattern), "isolated"), byte(False, use_regex=False)]),
             model={"ignore_merges": True})
     yield "StarCoder", bpe(alphabet=alphabet, splitter=P.Sequence([P.Digits(True), byte(False)]), decoder=level)

@@ -11876,6 +11876,676 @@ DATA vector12<>+56(SB)/4, $0x20202020
 DATA vector12<>+60(SB)/4, $0x20202020
 GLOBL vector12<>(SB), RODATA|NOPTR, $64
 
+// func unpackQ3KVec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ3KVec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 94(CX), Y0
+	VINSERTF128    $0x01, 94(SI), Y0, Y0
+	VBROADCASTI128 94(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 94(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 94(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 94(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 94(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 94(SI)(BX*1), Y3, Y3
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKHPD      Y1, Y0, Y0
+	VPSHUFB        vector4<>+0(SB), Y0, Y0
+	VMOVUPS        vector1<>+0(SB), Y1
+	VPERMD         Y0, Y1, Y0
+	VCVTPH2PS      X0, Y0
+	VBROADCASTSS   c3380000033800000<>+0(SB), Y1
+	VMULPS         Y1, Y0, Y0
+	VBROADCASTI128 92(CX), Y1
+	VINSERTF128    $0x01, 92(SI), Y1, Y1
+	VBROADCASTI128 92(CX)(DX*1), Y2
+	VINSERTF128    $0x01, 92(SI)(DX*1), Y2, Y2
+	VBROADCASTI128 92(CX)(DX*2), Y3
+	VINSERTF128    $0x01, 92(SI)(DX*2), Y3, Y3
+	VBROADCASTI128 92(CX)(BX*1), Y4
+	VINSERTF128    $0x01, 92(SI)(BX*1), Y4, Y4
+	VUNPCKLPS      Y2, Y1, Y5
+	VUNPCKLPS      Y4, Y3, Y6
+	VUNPCKHPD      Y6, Y5, Y5
+	VUNPCKHPS      Y2, Y1, Y1
+	VUNPCKHPS      Y4, Y3, Y2
+	VUNPCKLPD      Y2, Y1, Y3
+	VUNPCKHPD      Y2, Y1, Y1
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y2
+	VANDPS         vector2<>+0(SB), Y5, Y4
+	VPSLLD         $0x04, Y1, Y6
+	VANDPS         vector11<>+0(SB), Y6, Y6
+	VORPS          Y6, Y4, Y4
+	VPSUBB         vector12<>+0(SB), Y4, Y4
+	VPSHUFB        vector7<>+0(SB), Y4, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y0, Y6, Y6
+	VMOVUPS        Y6, 256(AX)
+	VMOVUPS        Y2, 320(AX)
+	VPSHUFB        vector8<>+0(SB), Y4, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y0, Y6, Y6
+	VMOVUPS        Y6, 640(AX)
+	VMOVUPS        Y2, 704(AX)
+	VPSHUFB        vector9<>+0(SB), Y4, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y0, Y6, Y6
+	VMOVUPS        Y6, 1024(AX)
+	VMOVUPS        Y2, 1088(AX)
+	VPSHUFB        vector10<>+0(SB), Y4, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y0, Y4, Y4
+	VMOVUPS        Y4, 1408(AX)
+	VMOVUPS        Y2, 1472(AX)
+	VANDPS         vector2<>+0(SB), Y3, Y4
+	VPSLLD         $0x02, Y1, Y6
+	VANDPS         vector11<>+0(SB), Y6, Y6
+	VORPS          Y6, Y4, Y4
+	VPSUBB         vector12<>+0(SB), Y4, Y4
+	VPSHUFB        vector7<>+0(SB), Y4, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y0, Y6, Y6
+	VMOVUPS        Y6, 1792(AX)
+	VMOVUPS        Y2, 1856(AX)
+	VPSHUFB        vector8<>+0(SB), Y4, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y0, Y6, Y6
+	VMOVUPS        Y6, 2176(AX)
+	VMOVUPS        Y2, 2240(AX)
+	VPSHUFB        vector9<>+0(SB), Y4, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y0, Y6, Y6
+	VMOVUPS        Y6, 2560(AX)
+	VMOVUPS        Y2, 2624(AX)
+	VPSHUFB        vector10<>+0(SB), Y4, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y0, Y4, Y4
+	VMOVUPS        Y4, 2944(AX)
+	VMOVUPS        Y2, 3008(AX)
+	VPSRLD         $0x04, Y5, Y4
+	VANDPS         vector2<>+0(SB), Y4, Y4
+	VANDPS         vector11<>+0(SB), Y1, Y5
+	VORPS          Y5, Y4, Y4
+	VPSUBB         vector12<>+0(SB), Y4, Y4
+	VPSHUFB        vector7<>+0(SB), Y4, Y5
+	VCVTDQ2PS      Y5, Y5
+	VMULPS         Y0, Y5, Y5
+	VMOVUPS        Y5, 3328(AX)
+	VMOVUPS        Y2, 3392(AX)
+	VPSHUFB        vector8<>+0(SB), Y4, Y5
+	VCVTDQ2PS      Y5, Y5
+	VMULPS         Y0, Y5, Y5
+	VMOVUPS        Y5, 3712(AX)
+	VMOVUPS        Y2, 3776(AX)
+	VPSHUFB        vector9<>+0(SB), Y4, Y5
+	VCVTDQ2PS      Y5, Y5
+	VMULPS         Y0, Y5, Y5
+	VMOVUPS        Y5, 4096(AX)
+	VMOVUPS        Y2, 4160(AX)
+	VPSHUFB        vector10<>+0(SB), Y4, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y0, Y4, Y4
+	VMOVUPS        Y4, 4480(AX)
+	VMOVUPS        Y2, 4544(AX)
+	VPSRLD         $0x04, Y3, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y1, Y1
+	VANDPS         vector11<>+0(SB), Y1, Y1
+	VORPS          Y1, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VPSHUFB        vector7<>+0(SB), Y3, Y1
+	VCVTDQ2PS      Y1, Y1
+	VMULPS         Y0, Y1, Y1
+	VMOVUPS        Y1, 4864(AX)
+	VMOVUPS        Y2, 4928(AX)
+	VPSHUFB        vector8<>+0(SB), Y3, Y1
+	VCVTDQ2PS      Y1, Y1
+	VMULPS         Y0, Y1, Y1
+	VMOVUPS        Y1, 5248(AX)
+	VMOVUPS        Y2, 5312(AX)
+	VPSHUFB        vector9<>+0(SB), Y3, Y1
+	VCVTDQ2PS      Y1, Y1
+	VMULPS         Y0, Y1, Y1
+	VMOVUPS        Y1, 5632(AX)
+	VMOVUPS        Y2, 5696(AX)
+	VPSHUFB        vector10<>+0(SB), Y3, Y1
+	VCVTDQ2PS      Y1, Y1
+	VMULPS         Y0, Y1, Y1
+	VMOVUPS        Y1, 6016(AX)
+	VMOVUPS        Y2, 6080(AX)
+	MOVQ           $0x00000002, R8
+
+runs:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VBROADCASTI128 32(CX), Y1
+	VINSERTF128    $0x01, 32(SI), Y1, Y1
+	VBROADCASTI128 32(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 32(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 32(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 32(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 32(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 32(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector13<>+0(SB), Y10, Y3
+	VPSLLD         $0x02, Y6, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, (AX)
+	VPSRLD         $0x02, Y10, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y6, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 768(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VANDPS         vector14<>+0(SB), Y6, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1536(AX)
+	VPSRLD         $0x06, Y10, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x01, Y6, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 2304(AX)
+	VANDPS         vector13<>+0(SB), Y8, Y3
+	VPSLLD         $0x02, Y4, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 64(AX)
+	VPSRLD         $0x02, Y8, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y4, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 832(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VANDPS         vector14<>+0(SB), Y4, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1600(AX)
+	VPSRLD         $0x06, Y8, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x01, Y4, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 2368(AX)
+	VANDPS         vector13<>+0(SB), Y5, Y3
+	VPSLLD         $0x02, Y2, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 128(AX)
+	VPSRLD         $0x02, Y5, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y2, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 896(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VANDPS         vector14<>+0(SB), Y2, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1664(AX)
+	VPSRLD         $0x06, Y5, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x01, Y2, Y5
+	VANDPS         vector14<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 2432(AX)
+	VANDPS         vector13<>+0(SB), Y1, Y3
+	VPSLLD         $0x02, Y0, Y5
+	VANDPS         vector14<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 192(AX)
+	VPSRLD         $0x02, Y1, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y0, Y5
+	VANDPS         vector14<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 960(AX)
+	VPSRLD         $0x04, Y1, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VANDPS         vector14<>+0(SB), Y0, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1728(AX)
+	VPSRLD         $0x06, Y1, Y1
+	VANDPS         vector13<>+0(SB), Y1, Y1
+	VPSRLD         $0x01, Y0, Y3
+	VANDPS         vector14<>+0(SB), Y3, Y3
+	VORPS          Y3, Y1, Y1
+	VPSUBB         vector14<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 2496(AX)
+	VBROADCASTI128 64(CX), Y1
+	VINSERTF128    $0x01, 64(SI), Y1, Y1
+	VBROADCASTI128 64(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 64(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 64(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 64(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 64(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 64(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector13<>+0(SB), Y10, Y3
+	VPSRLD         $0x02, Y6, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3072(AX)
+	VPSRLD         $0x02, Y10, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x03, Y6, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3840(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x04, Y6, Y7
+	VANDPS         vector14<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 4608(AX)
+	VPSRLD         $0x06, Y10, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x05, Y6, Y6
+	VANDPS         vector14<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 5376(AX)
+	VANDPS         vector13<>+0(SB), Y8, Y3
+	VPSRLD         $0x02, Y4, Y6
+	VANDPS         vector14<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3136(AX)
+	VPSRLD         $0x02, Y8, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x03, Y4, Y6
+	VANDPS         vector14<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3904(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x04, Y4, Y6
+	VANDPS         vector14<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 4672(AX)
+	VPSRLD         $0x06, Y8, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x05, Y4, Y4
+	VANDPS         vector14<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 5440(AX)
+	VANDPS         vector13<>+0(SB), Y5, Y3
+	VPSRLD         $0x02, Y2, Y4
+	VANDPS         vector14<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3200(AX)
+	VPSRLD         $0x02, Y5, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x03, Y2, Y4
+	VANDPS         vector14<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3968(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x04, Y2, Y4
+	VANDPS         vector14<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 4736(AX)
+	VPSRLD         $0x06, Y5, Y3
+	VANDPS         vector13<>+0(SB), Y3, Y3
+	VPSRLD         $0x05, Y2, Y2
+	VANDPS         vector14<>+0(SB), Y2, Y2
+	VORPS          Y2, Y3, Y3
+	VPSUBB         vector14<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 5504(AX)
+	VANDPS         vector13<>+0(SB), Y1, Y2
+	VPSRLD         $0x02, Y0, Y3
+	VANDPS         vector14<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VPSUBB         vector14<>+0(SB), Y2, Y2
+	VMOVUPS        Y2, 3264(AX)
+	VPSRLD         $0x02, Y1, Y2
+	VANDPS         vector13<>+0(SB), Y2, Y2
+	VPSRLD         $0x03, Y0, Y3
+	VANDPS         vector14<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VPSUBB         vector14<>+0(SB), Y2, Y2
+	VMOVUPS        Y2, 4032(AX)
+	VPSRLD         $0x04, Y1, Y2
+	VANDPS         vector13<>+0(SB), Y2, Y2
+	VPSRLD         $0x04, Y0, Y3
+	VANDPS         vector14<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VPSUBB         vector14<>+0(SB), Y2, Y2
+	VMOVUPS        Y2, 4800(AX)
+	VPSRLD         $0x06, Y1, Y1
+	VANDPS         vector13<>+0(SB), Y1, Y1
+	VPSRLD         $0x05, Y0, Y0
+	VANDPS         vector14<>+0(SB), Y0, Y0
+	VORPS          Y0, Y1, Y1
+	VPSUBB         vector14<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 5568(AX)
+	ADDQ           $+16, CX
+	ADDQ           $+16, SI
+	ADDQ           $+384, AX
+	DECQ           R8
+	JNZ            runs
+	ADDQ           $-32, CX
+	ADDQ           $-32, SI
+	ADDQ           $-768, AX
+	ADDQ           $+110, CX
+	ADDQ           $+110, SI
+	ADDQ           $+6144, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA vector13<>+0(SB)/4, $0x03030303
+DATA vector13<>+4(SB)/4, $0x03030303
+DATA vector13<>+8(SB)/4, $0x03030303
+DATA vector13<>+12(SB)/4, $0x03030303
+DATA vector13<>+16(SB)/4, $0x03030303
+DATA vector13<>+20(SB)/4, $0x03030303
+DATA vector13<>+24(SB)/4, $0x03030303
+DATA vector13<>+28(SB)/4, $0x03030303
+DATA vector13<>+32(SB)/4, $0x03030303
+DATA vector13<>+36(SB)/4, $0x03030303
+DATA vector13<>+40(SB)/4, $0x03030303
+DATA vector13<>+44(SB)/4, $0x03030303
+DATA vector13<>+48(SB)/4, $0x03030303
+DATA vector13<>+52(SB)/4, $0x03030303
+DATA vector13<>+56(SB)/4, $0x03030303
+DATA vector13<>+60(SB)/4, $0x03030303
+GLOBL vector13<>(SB), RODATA|NOPTR, $64
+
+DATA vector14<>+0(SB)/4, $0x04040404
+DATA vector14<>+4(SB)/4, $0x04040404
+DATA vector14<>+8(SB)/4, $0x04040404
+DATA vector14<>+12(SB)/4, $0x04040404
+DATA vector14<>+16(SB)/4, $0x04040404
+DATA vector14<>+20(SB)/4, $0x04040404
+DATA vector14<>+24(SB)/4, $0x04040404
+DATA vector14<>+28(SB)/4, $0x04040404
+DATA vector14<>+32(SB)/4, $0x04040404
+DATA vector14<>+36(SB)/4, $0x04040404
+DATA vector14<>+40(SB)/4, $0x04040404
+DATA vector14<>+44(SB)/4, $0x04040404
+DATA vector14<>+48(SB)/4, $0x04040404
+DATA vector14<>+52(SB)/4, $0x04040404
+DATA vector14<>+56(SB)/4, $0x04040404
+DATA vector14<>+60(SB)/4, $0x04040404
+GLOBL vector14<>(SB), RODATA|NOPTR, $64
+
+// func unpackIQ4NLVec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackIQ4NLVec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y0
+	VPSHUFB        vector0<>+0(SB), Y0, Y0
+	VMOVUPS        vector1<>+0(SB), Y1
+	VPERMD         Y0, Y1, Y0
+	VCVTPH2PS      X0, Y0
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y1
+	VMOVUPS        Y0, 256(AX)
+	VMOVUPS        Y1, 320(AX)
+	VMOVUPS        Y0, 640(AX)
+	VMOVUPS        Y1, 704(AX)
+	VMOVUPS        vector15<>+0(SB), Y0
+	VBROADCASTI128 2(CX), Y1
+	VINSERTF128    $0x01, 2(SI), Y1, Y1
+	VBROADCASTI128 2(CX)(DX*1), Y2
+	VINSERTF128    $0x01, 2(SI)(DX*1), Y2, Y2
+	VBROADCASTI128 2(CX)(DX*2), Y3
+	VINSERTF128    $0x01, 2(SI)(DX*2), Y3, Y3
+	VBROADCASTI128 2(CX)(BX*1), Y4
+	VINSERTF128    $0x01, 2(SI)(BX*1), Y4, Y4
+	VUNPCKLPS      Y2, Y1, Y5
+	VUNPCKLPS      Y4, Y3, Y6
+	VUNPCKLPD      Y6, Y5, Y7
+	VUNPCKHPD      Y6, Y5, Y5
+	VUNPCKHPS      Y2, Y1, Y1
+	VUNPCKHPS      Y4, Y3, Y2
+	VUNPCKLPD      Y2, Y1, Y3
+	VUNPCKHPD      Y2, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y7, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, (AX)
+	VPSRLD         $0x04, Y7, Y2
+	VANDPS         vector2<>+0(SB), Y2, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, 384(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, 64(AX)
+	VPSRLD         $0x04, Y5, Y2
+	VANDPS         vector2<>+0(SB), Y2, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, 448(AX)
+	VANDPS         vector2<>+0(SB), Y3, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, 128(AX)
+	VPSRLD         $0x04, Y3, Y2
+	VANDPS         vector2<>+0(SB), Y2, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, 512(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y2
+	VPSHUFB        Y2, Y0, Y2
+	VMOVUPS        Y2, 192(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSHUFB        Y1, Y0, Y1
+	VMOVUPS        Y1, 576(AX)
+	ADDQ           $+18, CX
+	ADDQ           $+18, SI
+	ADDQ           $+768, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA vector15<>+0(SB)/4, $0xbfad9881
+DATA vector15<>+4(SB)/4, $0xf6eaddcf
+DATA vector15<>+8(SB)/4, $0x26190d01
+DATA vector15<>+12(SB)/4, $0x71594535
+DATA vector15<>+16(SB)/4, $0xbfad9881
+DATA vector15<>+20(SB)/4, $0xf6eaddcf
+DATA vector15<>+24(SB)/4, $0x26190d01
+DATA vector15<>+28(SB)/4, $0x71594535
+DATA vector15<>+32(SB)/4, $0xbfad9881
+DATA vector15<>+36(SB)/4, $0xf6eaddcf
+DATA vector15<>+40(SB)/4, $0x26190d01
+DATA vector15<>+44(SB)/4, $0x71594535
+DATA vector15<>+48(SB)/4, $0xbfad9881
+DATA vector15<>+52(SB)/4, $0xf6eaddcf
+DATA vector15<>+56(SB)/4, $0x26190d01
+DATA vector15<>+60(SB)/4, $0x71594535
+GLOBL vector15<>(SB), RODATA|NOPTR, $64
+
+// func unpackIQ4XSVec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackIQ4XSVec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VPSHUFB        vector0<>+0(SB), Y2, Y1
+	VMOVUPS        vector1<>+0(SB), Y3
+	VPERMD         Y1, Y3, Y1
+	VCVTPH2PS      X1, Y1
+	VBROADCASTSS   c3380000033800000<>+0(SB), Y3
+	VMULPS         Y3, Y1, Y1
+	MOVQ           $0x00000008, R8
+
+runs:
+	VANDPS         vector2<>+0(SB), Y0, Y3
+	VPSRLD         $0x0c, Y2, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VPSHUFB        vector7<>+0(SB), Y3, Y3
+	VCVTDQ2PS      Y3, Y3
+	VMULPS         Y1, Y3, Y3
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y3, 256(AX)
+	VMOVUPS        Y4, 320(AX)
+	VMOVUPS        Y3, 640(AX)
+	VMOVUPS        Y4, 704(AX)
+	VMOVUPS        vector15<>+0(SB), Y3
+	VBROADCASTI128 8(CX), Y4
+	VINSERTF128    $0x01, 8(SI), Y4, Y4
+	VBROADCASTI128 8(CX)(DX*1), Y5
+	VINSERTF128    $0x01, 8(SI)(DX*1), Y5, Y5
+	VBROADCASTI128 8(CX)(DX*2), Y6
+	VINSERTF128    $0x01, 8(SI)(DX*2), Y6, Y6
+	VBROADCASTI128 8(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 8(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y5, Y4, Y8
+	VUNPCKLPS      Y7, Y6, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y5, Y4, Y4
+	VUNPCKHPS      Y7, Y6, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VANDPS         vector2<>+0(SB), Y10, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, (AX)
+	VPSRLD         $0x04, Y10, Y5
+	VANDPS         vector2<>+0(SB), Y5, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, 384(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, 64(AX)
+	VPSRLD         $0x04, Y8, Y5
+	VANDPS         vector2<>+0(SB), Y5, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, 448(AX)
+	VANDPS         vector2<>+0(SB), Y6, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, 128(AX)
+	VPSRLD         $0x04, Y6, Y5
+	VANDPS         vector2<>+0(SB), Y5, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, 512(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y5
+	VPSHUFB        Y5, Y3, Y5
+	VMOVUPS        Y5, 192(AX)
+	VPSRLD         $0x04, Y4, Y4
+	VANDPS         vector2<>+0(SB), Y4, Y4
+	VPSHUFB        Y4, Y3, Y4
+	VMOVUPS        Y4, 576(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VPSRLD         $0x02, Y2, Y2
+	ADDQ           $+16, CX
+	ADDQ           $+16, SI
+	ADDQ           $+768, AX
+	DECQ           R8
+	JNZ            runs
+	ADDQ           $-128, CX
+	ADDQ           $-128, SI
+	ADDQ           $-6144, AX
+	ADDQ           $+136, CX
+	ADDQ           $+136, SI
+	ADDQ           $+6144, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
 // func stripAsColumnsVec256(dst *float32, strip *uint32, runs int, stride int)
 // Requires: AVX, AVX2, FMA3
 TEXT ·stripAsColumnsVec256(SB), $0-32

@@ -15,6 +15,9 @@ var avx512Functions = map[string]any{
 	"unpackQ4K":          unpackQ4KAVX512,
 	"unpackQ5K":          unpackQ5KAVX512,
 	"unpackQ6K":          unpackQ6KAVX512,
+	"unpackQ3K":          unpackQ3KAVX512,
+	"unpackIQ4NL":        unpackIQ4NLAVX512,
+	"unpackIQ4XS":        unpackIQ4XSAVX512,
 	"stripAsColumns":     stripAsColumnsAVX512,
 	"stripAsRows":        stripAsRowsAVX512,
 	"multiplyStrip":      multiplyStripAVX512,
@@ -131,6 +134,9 @@ func unpackQ80AVX512(dst *uint32, src *byte, blocks, stride int)
 func unpackQ4KAVX512(dst *uint32, src *byte, blocks, stride int)
 func unpackQ5KAVX512(dst *uint32, src *byte, blocks, stride int)
 func unpackQ6KAVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ3KAVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackIQ4NLAVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackIQ4XSAVX512(dst *uint32, src *byte, blocks, stride int)
 func stripAsColumnsAVX512(dst *float32, strip *uint32, runs, stride int)
 func stripAsRowsAVX512(dst *float32, strip *uint32, runs, stride int)
 func multiplyStripAVX512(sums, a *float32, strip *uint32, rows, runs int, ahead uintptr, pace int)

@@ -21215,6 +21215,747 @@ runs:
 DATA c2020202020202020<>+0(SB)/8, $0x2020202020202020
 GLOBL c2020202020202020<>(SB), RODATA|NOPTR, $8
 
+// func unpackQ3KAVX512(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX512BW, AVX512DQ, AVX512F
+TEXT ·unpackQ3KAVX512(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	LEAQ (SI)(DX*4), DI
+	LEAQ (DI)(DX*4), R8
+	MOVQ blocks+16(FP), R9
+
+block:
+	VBROADCASTF32X4 94(CX), Z0
+	VINSERTF32X4    $0x01, 94(SI), Z0, Z0
+	VINSERTF32X4    $0x02, 94(DI), Z0, Z0
+	VINSERTF32X4    $0x03, 94(R8), Z0, Z0
+	VBROADCASTF32X4 94(CX)(DX*1), Z1
+	VINSERTF32X4    $0x01, 94(SI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x02, 94(DI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x03, 94(R8)(DX*1), Z1, Z1
+	VBROADCASTF32X4 94(CX)(DX*2), Z2
+	VINSERTF32X4    $0x01, 94(SI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x02, 94(DI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x03, 94(R8)(DX*2), Z2, Z2
+	VBROADCASTF32X4 94(CX)(BX*1), Z3
+	VINSERTF32X4    $0x01, 94(SI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x02, 94(DI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x03, 94(R8)(BX*1), Z3, Z3
+	VUNPCKHPS       Z1, Z0, Z0
+	VUNPCKHPS       Z3, Z2, Z1
+	VUNPCKHPD       Z1, Z0, Z0
+	VPSHUFB         vector2<>+0(SB), Z0, Z0
+	VMOVUPS         vector1<>+0(SB), Z1
+	VPERMD          Z0, Z1, Z0
+	VCVTPH2PS       Y0, Z0
+	VBROADCASTSS    c3380000033800000<>+0(SB), Z1
+	VMULPS          Z1, Z0, Z0
+	VBROADCASTF32X4 92(CX), Z1
+	VINSERTF32X4    $0x01, 92(SI), Z1, Z1
+	VINSERTF32X4    $0x02, 92(DI), Z1, Z1
+	VINSERTF32X4    $0x03, 92(R8), Z1, Z1
+	VBROADCASTF32X4 92(CX)(DX*1), Z2
+	VINSERTF32X4    $0x01, 92(SI)(DX*1), Z2, Z2
+	VINSERTF32X4    $0x02, 92(DI)(DX*1), Z2, Z2
+	VINSERTF32X4    $0x03, 92(R8)(DX*1), Z2, Z2
+	VBROADCASTF32X4 92(CX)(DX*2), Z3
+	VINSERTF32X4    $0x01, 92(SI)(DX*2), Z3, Z3
+	VINSERTF32X4    $0x02, 92(DI)(DX*2), Z3, Z3
+	VINSERTF32X4    $0x03, 92(R8)(DX*2), Z3, Z3
+	VBROADCASTF32X4 92(CX)(BX*1), Z4
+	VINSERTF32X4    $0x01, 92(SI)(BX*1), Z4, Z4
+	VINSERTF32X4    $0x02, 92(DI)(BX*1), Z4, Z4
+	VINSERTF32X4    $0x03, 92(R8)(BX*1), Z4, Z4
+	VUNPCKLPS       Z2, Z1, Z5
+	VUNPCKLPS       Z4, Z3, Z6
+	VUNPCKHPD       Z6, Z5, Z5
+	VUNPCKHPS       Z2, Z1, Z1
+	VUNPCKHPS       Z4, Z3, Z2
+	VUNPCKLPD       Z2, Z1, Z3
+	VUNPCKHPD       Z2, Z1, Z1
+	VBROADCASTSS    c8000000080000000<>+0(SB), Z2
+	VBROADCASTSS    c0f0f0f0f0f0f0f0f<>+0(SB), Z6
+	VANDPS          Z6, Z5, Z4
+	VBROADCASTSS    c3030303030303030<>+0(SB), Z8
+	VPSLLD          $0x04, Z1, Z7
+	VANDPS          Z8, Z7, Z7
+	VORPS           Z7, Z4, Z4
+	VBROADCASTSS    c2020202020202020<>+0(SB), Z7
+	VPSUBB          Z7, Z4, Z4
+	VPSHUFB         vector3<>+0(SB), Z4, Z9
+	VCVTDQ2PS       Z9, Z9
+	VMULPS          Z0, Z9, Z9
+	VMOVUPS         Z9, 512(AX)
+	VMOVUPS         Z2, 640(AX)
+	VPSHUFB         vector4<>+0(SB), Z4, Z9
+	VCVTDQ2PS       Z9, Z9
+	VMULPS          Z0, Z9, Z9
+	VMOVUPS         Z9, 1280(AX)
+	VMOVUPS         Z2, 1408(AX)
+	VPSHUFB         vector5<>+0(SB), Z4, Z9
+	VCVTDQ2PS       Z9, Z9
+	VMULPS          Z0, Z9, Z9
+	VMOVUPS         Z9, 2048(AX)
+	VMOVUPS         Z2, 2176(AX)
+	VPSHUFB         vector6<>+0(SB), Z4, Z4
+	VCVTDQ2PS       Z4, Z4
+	VMULPS          Z0, Z4, Z4
+	VMOVUPS         Z4, 2816(AX)
+	VMOVUPS         Z2, 2944(AX)
+	VANDPS          Z6, Z3, Z4
+	VPSLLD          $0x02, Z1, Z9
+	VANDPS          Z8, Z9, Z9
+	VORPS           Z9, Z4, Z4
+	VPSUBB          Z7, Z4, Z4
+	VPSHUFB         vector3<>+0(SB), Z4, Z9
+	VCVTDQ2PS       Z9, Z9
+	VMULPS          Z0, Z9, Z9
+	VMOVUPS         Z9, 3584(AX)
+	VMOVUPS         Z2, 3712(AX)
+	VPSHUFB         vector4<>+0(SB), Z4, Z9
+	VCVTDQ2PS       Z9, Z9
+	VMULPS          Z0, Z9, Z9
+	VMOVUPS         Z9, 4352(AX)
+	VMOVUPS         Z2, 4480(AX)
+	VPSHUFB         vector5<>+0(SB), Z4, Z9
+	VCVTDQ2PS       Z9, Z9
+	VMULPS          Z0, Z9, Z9
+	VMOVUPS         Z9, 5120(AX)
+	VMOVUPS         Z2, 5248(AX)
+	VPSHUFB         vector6<>+0(SB), Z4, Z4
+	VCVTDQ2PS       Z4, Z4
+	VMULPS          Z0, Z4, Z4
+	VMOVUPS         Z4, 5888(AX)
+	VMOVUPS         Z2, 6016(AX)
+	VPSRLD          $0x04, Z5, Z4
+	VANDPS          Z6, Z4, Z4
+	VANDPS          Z8, Z1, Z5
+	VORPS           Z5, Z4, Z4
+	VPSUBB          Z7, Z4, Z4
+	VPSHUFB         vector3<>+0(SB), Z4, Z5
+	VCVTDQ2PS       Z5, Z5
+	VMULPS          Z0, Z5, Z5
+	VMOVUPS         Z5, 6656(AX)
+	VMOVUPS         Z2, 6784(AX)
+	VPSHUFB         vector4<>+0(SB), Z4, Z5
+	VCVTDQ2PS       Z5, Z5
+	VMULPS          Z0, Z5, Z5
+	VMOVUPS         Z5, 7424(AX)
+	VMOVUPS         Z2, 7552(AX)
+	VPSHUFB         vector5<>+0(SB), Z4, Z5
+	VCVTDQ2PS       Z5, Z5
+	VMULPS          Z0, Z5, Z5
+	VMOVUPS         Z5, 8192(AX)
+	VMOVUPS         Z2, 8320(AX)
+	VPSHUFB         vector6<>+0(SB), Z4, Z4
+	VCVTDQ2PS       Z4, Z4
+	VMULPS          Z0, Z4, Z4
+	VMOVUPS         Z4, 8960(AX)
+	VMOVUPS         Z2, 9088(AX)
+	VPSRLD          $0x04, Z3, Z3
+	VANDPS          Z6, Z3, Z3
+	VPSRLD          $0x02, Z1, Z1
+	VANDPS          Z8, Z1, Z1
+	VORPS           Z1, Z3, Z3
+	VPSUBB          Z7, Z3, Z3
+	VPSHUFB         vector3<>+0(SB), Z3, Z1
+	VCVTDQ2PS       Z1, Z1
+	VMULPS          Z0, Z1, Z1
+	VMOVUPS         Z1, 9728(AX)
+	VMOVUPS         Z2, 9856(AX)
+	VPSHUFB         vector4<>+0(SB), Z3, Z1
+	VCVTDQ2PS       Z1, Z1
+	VMULPS          Z0, Z1, Z1
+	VMOVUPS         Z1, 10496(AX)
+	VMOVUPS         Z2, 10624(AX)
+	VPSHUFB         vector5<>+0(SB), Z3, Z1
+	VCVTDQ2PS       Z1, Z1
+	VMULPS          Z0, Z1, Z1
+	VMOVUPS         Z1, 11264(AX)
+	VMOVUPS         Z2, 11392(AX)
+	VPSHUFB         vector6<>+0(SB), Z3, Z1
+	VCVTDQ2PS       Z1, Z1
+	VMULPS          Z0, Z1, Z1
+	VMOVUPS         Z1, 12032(AX)
+	VMOVUPS         Z2, 12160(AX)
+	MOVQ            $0x00000002, R10
+
+runs:
+	VBROADCASTF32X4 (CX), Z0
+	VINSERTF32X4    $0x01, (SI), Z0, Z0
+	VINSERTF32X4    $0x02, (DI), Z0, Z0
+	VINSERTF32X4    $0x03, (R8), Z0, Z0
+	VBROADCASTF32X4 (CX)(DX*1), Z1
+	VINSERTF32X4    $0x01, (SI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x02, (DI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x03, (R8)(DX*1), Z1, Z1
+	VBROADCASTF32X4 (CX)(DX*2), Z2
+	VINSERTF32X4    $0x01, (SI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x02, (DI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x03, (R8)(DX*2), Z2, Z2
+	VBROADCASTF32X4 (CX)(BX*1), Z3
+	VINSERTF32X4    $0x01, (SI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x02, (DI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x03, (R8)(BX*1), Z3, Z3
+	VUNPCKLPS       Z1, Z0, Z4
+	VUNPCKLPS       Z3, Z2, Z5
+	VUNPCKLPD       Z5, Z4, Z6
+	VUNPCKHPD       Z5, Z4, Z4
+	VUNPCKHPS       Z1, Z0, Z0
+	VUNPCKHPS       Z3, Z2, Z1
+	VUNPCKLPD       Z1, Z0, Z2
+	VUNPCKHPD       Z1, Z0, Z0
+	VBROADCASTF32X4 32(CX), Z1
+	VINSERTF32X4    $0x01, 32(SI), Z1, Z1
+	VINSERTF32X4    $0x02, 32(DI), Z1, Z1
+	VINSERTF32X4    $0x03, 32(R8), Z1, Z1
+	VBROADCASTF32X4 32(CX)(DX*1), Z3
+	VINSERTF32X4    $0x01, 32(SI)(DX*1), Z3, Z3
+	VINSERTF32X4    $0x02, 32(DI)(DX*1), Z3, Z3
+	VINSERTF32X4    $0x03, 32(R8)(DX*1), Z3, Z3
+	VBROADCASTF32X4 32(CX)(DX*2), Z5
+	VINSERTF32X4    $0x01, 32(SI)(DX*2), Z5, Z5
+	VINSERTF32X4    $0x02, 32(DI)(DX*2), Z5, Z5
+	VINSERTF32X4    $0x03, 32(R8)(DX*2), Z5, Z5
+	VBROADCASTF32X4 32(CX)(BX*1), Z7
+	VINSERTF32X4    $0x01, 32(SI)(BX*1), Z7, Z7
+	VINSERTF32X4    $0x02, 32(DI)(BX*1), Z7, Z7
+	VINSERTF32X4    $0x03, 32(R8)(BX*1), Z7, Z7
+	VUNPCKLPS       Z3, Z1, Z8
+	VUNPCKLPS       Z7, Z5, Z9
+	VUNPCKLPD       Z9, Z8, Z10
+	VUNPCKHPD       Z9, Z8, Z8
+	VUNPCKHPS       Z3, Z1, Z1
+	VUNPCKHPS       Z7, Z5, Z3
+	VUNPCKLPD       Z3, Z1, Z5
+	VUNPCKHPD       Z3, Z1, Z1
+	VBROADCASTSS    c0303030303030303<>+0(SB), Z7
+	VANDPS          Z7, Z10, Z3
+	VBROADCASTSS    c0404040404040404<>+0(SB), Z11
+	VPSLLD          $0x02, Z6, Z9
+	VANDPS          Z11, Z9, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, (AX)
+	VPSRLD          $0x02, Z10, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSLLD          $0x01, Z6, Z9
+	VANDPS          Z11, Z9, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 1536(AX)
+	VPSRLD          $0x04, Z10, Z3
+	VANDPS          Z7, Z3, Z3
+	VANDPS          Z11, Z6, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 3072(AX)
+	VPSRLD          $0x06, Z10, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x01, Z6, Z9
+	VANDPS          Z11, Z9, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 4608(AX)
+	VANDPS          Z7, Z8, Z3
+	VPSLLD          $0x02, Z4, Z9
+	VANDPS          Z11, Z9, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 128(AX)
+	VPSRLD          $0x02, Z8, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSLLD          $0x01, Z4, Z9
+	VANDPS          Z11, Z9, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 1664(AX)
+	VPSRLD          $0x04, Z8, Z3
+	VANDPS          Z7, Z3, Z3
+	VANDPS          Z11, Z4, Z9
+	VORPS           Z9, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 3200(AX)
+	VPSRLD          $0x06, Z8, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x01, Z4, Z8
+	VANDPS          Z11, Z8, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 4736(AX)
+	VANDPS          Z7, Z5, Z3
+	VPSLLD          $0x02, Z2, Z8
+	VANDPS          Z11, Z8, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 256(AX)
+	VPSRLD          $0x02, Z5, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSLLD          $0x01, Z2, Z8
+	VANDPS          Z11, Z8, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 1792(AX)
+	VPSRLD          $0x04, Z5, Z3
+	VANDPS          Z7, Z3, Z3
+	VANDPS          Z11, Z2, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 3328(AX)
+	VPSRLD          $0x06, Z5, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x01, Z2, Z5
+	VANDPS          Z11, Z5, Z5
+	VORPS           Z5, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 4864(AX)
+	VANDPS          Z7, Z1, Z3
+	VPSLLD          $0x02, Z0, Z5
+	VANDPS          Z11, Z5, Z5
+	VORPS           Z5, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 384(AX)
+	VPSRLD          $0x02, Z1, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSLLD          $0x01, Z0, Z5
+	VANDPS          Z11, Z5, Z5
+	VORPS           Z5, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 1920(AX)
+	VPSRLD          $0x04, Z1, Z3
+	VANDPS          Z7, Z3, Z3
+	VANDPS          Z11, Z0, Z5
+	VORPS           Z5, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 3456(AX)
+	VPSRLD          $0x06, Z1, Z1
+	VANDPS          Z7, Z1, Z1
+	VPSRLD          $0x01, Z0, Z3
+	VANDPS          Z11, Z3, Z3
+	VORPS           Z3, Z1, Z1
+	VPSUBB          Z11, Z1, Z1
+	VMOVUPS         Z1, 4992(AX)
+	VBROADCASTF32X4 64(CX), Z1
+	VINSERTF32X4    $0x01, 64(SI), Z1, Z1
+	VINSERTF32X4    $0x02, 64(DI), Z1, Z1
+	VINSERTF32X4    $0x03, 64(R8), Z1, Z1
+	VBROADCASTF32X4 64(CX)(DX*1), Z3
+	VINSERTF32X4    $0x01, 64(SI)(DX*1), Z3, Z3
+	VINSERTF32X4    $0x02, 64(DI)(DX*1), Z3, Z3
+	VINSERTF32X4    $0x03, 64(R8)(DX*1), Z3, Z3
+	VBROADCASTF32X4 64(CX)(DX*2), Z5
+	VINSERTF32X4    $0x01, 64(SI)(DX*2), Z5, Z5
+	VINSERTF32X4    $0x02, 64(DI)(DX*2), Z5, Z5
+	VINSERTF32X4    $0x03, 64(R8)(DX*2), Z5, Z5
+	VBROADCASTF32X4 64(CX)(BX*1), Z8
+	VINSERTF32X4    $0x01, 64(SI)(BX*1), Z8, Z8
+	VINSERTF32X4    $0x02, 64(DI)(BX*1), Z8, Z8
+	VINSERTF32X4    $0x03, 64(R8)(BX*1), Z8, Z8
+	VUNPCKLPS       Z3, Z1, Z9
+	VUNPCKLPS       Z8, Z5, Z10
+	VUNPCKLPD       Z10, Z9, Z12
+	VUNPCKHPD       Z10, Z9, Z9
+	VUNPCKHPS       Z3, Z1, Z1
+	VUNPCKHPS       Z8, Z5, Z3
+	VUNPCKLPD       Z3, Z1, Z5
+	VUNPCKHPD       Z3, Z1, Z1
+	VANDPS          Z7, Z12, Z3
+	VPSRLD          $0x02, Z6, Z8
+	VANDPS          Z11, Z8, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 6144(AX)
+	VPSRLD          $0x02, Z12, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x03, Z6, Z8
+	VANDPS          Z11, Z8, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 7680(AX)
+	VPSRLD          $0x04, Z12, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x04, Z6, Z8
+	VANDPS          Z11, Z8, Z8
+	VORPS           Z8, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 9216(AX)
+	VPSRLD          $0x06, Z12, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x05, Z6, Z6
+	VANDPS          Z11, Z6, Z6
+	VORPS           Z6, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 10752(AX)
+	VANDPS          Z7, Z9, Z3
+	VPSRLD          $0x02, Z4, Z6
+	VANDPS          Z11, Z6, Z6
+	VORPS           Z6, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 6272(AX)
+	VPSRLD          $0x02, Z9, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x03, Z4, Z6
+	VANDPS          Z11, Z6, Z6
+	VORPS           Z6, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 7808(AX)
+	VPSRLD          $0x04, Z9, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x04, Z4, Z6
+	VANDPS          Z11, Z6, Z6
+	VORPS           Z6, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 9344(AX)
+	VPSRLD          $0x06, Z9, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x05, Z4, Z4
+	VANDPS          Z11, Z4, Z4
+	VORPS           Z4, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 10880(AX)
+	VANDPS          Z7, Z5, Z3
+	VPSRLD          $0x02, Z2, Z4
+	VANDPS          Z11, Z4, Z4
+	VORPS           Z4, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 6400(AX)
+	VPSRLD          $0x02, Z5, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x03, Z2, Z4
+	VANDPS          Z11, Z4, Z4
+	VORPS           Z4, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 7936(AX)
+	VPSRLD          $0x04, Z5, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x04, Z2, Z4
+	VANDPS          Z11, Z4, Z4
+	VORPS           Z4, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 9472(AX)
+	VPSRLD          $0x06, Z5, Z3
+	VANDPS          Z7, Z3, Z3
+	VPSRLD          $0x05, Z2, Z2
+	VANDPS          Z11, Z2, Z2
+	VORPS           Z2, Z3, Z3
+	VPSUBB          Z11, Z3, Z3
+	VMOVUPS         Z3, 11008(AX)
+	VANDPS          Z7, Z1, Z2
+	VPSRLD          $0x02, Z0, Z3
+	VANDPS          Z11, Z3, Z3
+	VORPS           Z3, Z2, Z2
+	VPSUBB          Z11, Z2, Z2
+	VMOVUPS         Z2, 6528(AX)
+	VPSRLD          $0x02, Z1, Z2
+	VANDPS          Z7, Z2, Z2
+	VPSRLD          $0x03, Z0, Z3
+	VANDPS          Z11, Z3, Z3
+	VORPS           Z3, Z2, Z2
+	VPSUBB          Z11, Z2, Z2
+	VMOVUPS         Z2, 8064(AX)
+	VPSRLD          $0x04, Z1, Z2
+	VANDPS          Z7, Z2, Z2
+	VPSRLD          $0x04, Z0, Z3
+	VANDPS          Z11, Z3, Z3
+	VORPS           Z3, Z2, Z2
+	VPSUBB          Z11, Z2, Z2
+	VMOVUPS         Z2, 9600(AX)
+	VPSRLD          $0x06, Z1, Z1
+	VANDPS          Z7, Z1, Z1
+	VPSRLD          $0x05, Z0, Z0
+	VANDPS          Z11, Z0, Z0
+	VORPS           Z0, Z1, Z1
+	VPSUBB          Z11, Z1, Z1
+	VMOVUPS         Z1, 11136(AX)
+	ADDQ            $+16, CX
+	ADDQ            $+16, SI
+	ADDQ            $+16, DI
+	ADDQ            $+16, R8
+	ADDQ            $+768, AX
+	DECQ            R10
+	JNZ             runs
+	ADDQ            $-32, CX
+	ADDQ            $-32, SI
+	ADDQ            $-32, DI
+	ADDQ            $-32, R8
+	ADDQ            $-1536, AX
+	ADDQ            $+110, CX
+	ADDQ            $+110, SI
+	ADDQ            $+110, DI
+	ADDQ            $+110, R8
+	ADDQ            $+12288, AX
+	DECQ            R9
+	JNZ             block
+	VZEROUPPER
+	RET
+
+DATA c0303030303030303<>+0(SB)/8, $0x0303030303030303
+GLOBL c0303030303030303<>(SB), RODATA|NOPTR, $8
+
+DATA c0404040404040404<>+0(SB)/8, $0x0404040404040404
+GLOBL c0404040404040404<>(SB), RODATA|NOPTR, $8
+
+// func unpackIQ4NLAVX512(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX512BW, AVX512DQ, AVX512F
+TEXT ·unpackIQ4NLAVX512(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	LEAQ (SI)(DX*4), DI
+	LEAQ (DI)(DX*4), R8
+	MOVQ blocks+16(FP), R9
+
+block:
+	VBROADCASTF32X4 (CX), Z0
+	VINSERTF32X4    $0x01, (SI), Z0, Z0
+	VINSERTF32X4    $0x02, (DI), Z0, Z0
+	VINSERTF32X4    $0x03, (R8), Z0, Z0
+	VBROADCASTF32X4 (CX)(DX*1), Z1
+	VINSERTF32X4    $0x01, (SI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x02, (DI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x03, (R8)(DX*1), Z1, Z1
+	VBROADCASTF32X4 (CX)(DX*2), Z2
+	VINSERTF32X4    $0x01, (SI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x02, (DI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x03, (R8)(DX*2), Z2, Z2
+	VBROADCASTF32X4 (CX)(BX*1), Z3
+	VINSERTF32X4    $0x01, (SI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x02, (DI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x03, (R8)(BX*1), Z3, Z3
+	VUNPCKLPS       Z1, Z0, Z0
+	VUNPCKLPS       Z3, Z2, Z1
+	VUNPCKLPD       Z1, Z0, Z0
+	VPSHUFB         vector0<>+0(SB), Z0, Z0
+	VMOVUPS         vector1<>+0(SB), Z1
+	VPERMD          Z0, Z1, Z0
+	VCVTPH2PS       Y0, Z0
+	VBROADCASTSS    c8000000080000000<>+0(SB), Z1
+	VMOVUPS         Z0, 512(AX)
+	VMOVUPS         Z1, 640(AX)
+	VMOVUPS         Z0, 1280(AX)
+	VMOVUPS         Z1, 1408(AX)
+	VMOVUPS         vector7<>+0(SB), Z0
+	VBROADCASTF32X4 2(CX), Z1
+	VINSERTF32X4    $0x01, 2(SI), Z1, Z1
+	VINSERTF32X4    $0x02, 2(DI), Z1, Z1
+	VINSERTF32X4    $0x03, 2(R8), Z1, Z1
+	VBROADCASTF32X4 2(CX)(DX*1), Z2
+	VINSERTF32X4    $0x01, 2(SI)(DX*1), Z2, Z2
+	VINSERTF32X4    $0x02, 2(DI)(DX*1), Z2, Z2
+	VINSERTF32X4    $0x03, 2(R8)(DX*1), Z2, Z2
+	VBROADCASTF32X4 2(CX)(DX*2), Z3
+	VINSERTF32X4    $0x01, 2(SI)(DX*2), Z3, Z3
+	VINSERTF32X4    $0x02, 2(DI)(DX*2), Z3, Z3
+	VINSERTF32X4    $0x03, 2(R8)(DX*2), Z3, Z3
+	VBROADCASTF32X4 2(CX)(BX*1), Z4
+	VINSERTF32X4    $0x01, 2(SI)(BX*1), Z4, Z4
+	VINSERTF32X4    $0x02, 2(DI)(BX*1), Z4, Z4
+	VINSERTF32X4    $0x03, 2(R8)(BX*1), Z4, Z4
+	VUNPCKLPS       Z2, Z1, Z5
+	VUNPCKLPS       Z4, Z3, Z6
+	VUNPCKLPD       Z6, Z5, Z7
+	VUNPCKHPD       Z6, Z5, Z5
+	VUNPCKHPS       Z2, Z1, Z1
+	VUNPCKHPS       Z4, Z3, Z2
+	VUNPCKLPD       Z2, Z1, Z3
+	VUNPCKHPD       Z2, Z1, Z1
+	VBROADCASTSS    c0f0f0f0f0f0f0f0f<>+0(SB), Z4
+	VANDPS          Z4, Z7, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, (AX)
+	VPSRLD          $0x04, Z7, Z2
+	VANDPS          Z4, Z2, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, 768(AX)
+	VANDPS          Z4, Z5, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, 128(AX)
+	VPSRLD          $0x04, Z5, Z2
+	VANDPS          Z4, Z2, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, 896(AX)
+	VANDPS          Z4, Z3, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, 256(AX)
+	VPSRLD          $0x04, Z3, Z2
+	VANDPS          Z4, Z2, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, 1024(AX)
+	VANDPS          Z4, Z1, Z2
+	VPSHUFB         Z2, Z0, Z2
+	VMOVUPS         Z2, 384(AX)
+	VPSRLD          $0x04, Z1, Z1
+	VANDPS          Z4, Z1, Z1
+	VPSHUFB         Z1, Z0, Z1
+	VMOVUPS         Z1, 1152(AX)
+	ADDQ            $+18, CX
+	ADDQ            $+18, SI
+	ADDQ            $+18, DI
+	ADDQ            $+18, R8
+	ADDQ            $+1536, AX
+	DECQ            R9
+	JNZ             block
+	VZEROUPPER
+	RET
+
+DATA vector7<>+0(SB)/4, $0xbfad9881
+DATA vector7<>+4(SB)/4, $0xf6eaddcf
+DATA vector7<>+8(SB)/4, $0x26190d01
+DATA vector7<>+12(SB)/4, $0x71594535
+DATA vector7<>+16(SB)/4, $0xbfad9881
+DATA vector7<>+20(SB)/4, $0xf6eaddcf
+DATA vector7<>+24(SB)/4, $0x26190d01
+DATA vector7<>+28(SB)/4, $0x71594535
+DATA vector7<>+32(SB)/4, $0xbfad9881
+DATA vector7<>+36(SB)/4, $0xf6eaddcf
+DATA vector7<>+40(SB)/4, $0x26190d01
+DATA vector7<>+44(SB)/4, $0x71594535
+DATA vector7<>+48(SB)/4, $0xbfad9881
+DATA vector7<>+52(SB)/4, $0xf6eaddcf
+DATA vector7<>+56(SB)/4, $0x26190d01
+DATA vector7<>+60(SB)/4, $0x71594535
+GLOBL vector7<>(SB), RODATA|NOPTR, $64
+
+// func unpackIQ4XSAVX512(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX512BW, AVX512DQ, AVX512F
+TEXT ·unpackIQ4XSAVX512(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	LEAQ (SI)(DX*4), DI
+	LEAQ (DI)(DX*4), R8
+	MOVQ blocks+16(FP), R9
+
+block:
+	VBROADCASTF32X4 (CX), Z0
+	VINSERTF32X4    $0x01, (SI), Z0, Z0
+	VINSERTF32X4    $0x02, (DI), Z0, Z0
+	VINSERTF32X4    $0x03, (R8), Z0, Z0
+	VBROADCASTF32X4 (CX)(DX*1), Z1
+	VINSERTF32X4    $0x01, (SI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x02, (DI)(DX*1), Z1, Z1
+	VINSERTF32X4    $0x03, (R8)(DX*1), Z1, Z1
+	VBROADCASTF32X4 (CX)(DX*2), Z2
+	VINSERTF32X4    $0x01, (SI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x02, (DI)(DX*2), Z2, Z2
+	VINSERTF32X4    $0x03, (R8)(DX*2), Z2, Z2
+	VBROADCASTF32X4 (CX)(BX*1), Z3
+	VINSERTF32X4    $0x01, (SI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x02, (DI)(BX*1), Z3, Z3
+	VINSERTF32X4    $0x03, (R8)(BX*1), Z3, Z3
+	VUNPCKLPS       Z1, Z0, Z0
+	VUNPCKLPS       Z3, Z2, Z1
+	VUNPCKLPD       Z1, Z0, Z2
+	VUNPCKHPD       Z1, Z0, Z0
+	VPSHUFB         vector0<>+0(SB), Z2, Z1
+	VMOVUPS         vector1<>+0(SB), Z3
+	VPERMD          Z1, Z3, Z1
+	VCVTPH2PS       Y1, Z1
+	VBROADCASTSS    c3380000033800000<>+0(SB), Z3
+	VMULPS          Z3, Z1, Z1
+	MOVQ            $0x00000008, R10
+
+runs:
+	VBROADCASTSS    c0f0f0f0f0f0f0f0f<>+0(SB), Z4
+	VANDPS          Z4, Z0, Z3
+	VBROADCASTSS    c3030303030303030<>+0(SB), Z6
+	VPSRLD          $0x0c, Z2, Z5
+	VANDPS          Z6, Z5, Z5
+	VORPS           Z5, Z3, Z3
+	VBROADCASTSS    c2020202020202020<>+0(SB), Z5
+	VPSUBB          Z5, Z3, Z3
+	VPSHUFB         vector3<>+0(SB), Z3, Z3
+	VCVTDQ2PS       Z3, Z3
+	VMULPS          Z1, Z3, Z3
+	VBROADCASTSS    c8000000080000000<>+0(SB), Z5
+	VMOVUPS         Z3, 512(AX)
+	VMOVUPS         Z5, 640(AX)
+	VMOVUPS         Z3, 1280(AX)
+	VMOVUPS         Z5, 1408(AX)
+	VMOVUPS         vector7<>+0(SB), Z3
+	VBROADCASTF32X4 8(CX), Z5
+	VINSERTF32X4    $0x01, 8(SI), Z5, Z5
+	VINSERTF32X4    $0x02, 8(DI), Z5, Z5
+	VINSERTF32X4    $0x03, 8(R8), Z5, Z5
+	VBROADCASTF32X4 8(CX)(DX*1), Z6
+	VINSERTF32X4    $0x01, 8(SI)(DX*1), Z6, Z6
+	VINSERTF32X4    $0x02, 8(DI)(DX*1), Z6, Z6
+	VINSERTF32X4    $0x03, 8(R8)(DX*1), Z6, Z6
+	VBROADCASTF32X4 8(CX)(DX*2), Z7
+	VINSERTF32X4    $0x01, 8(SI)(DX*2), Z7, Z7
+	VINSERTF32X4    $0x02, 8(DI)(DX*2), Z7, Z7
+	VINSERTF32X4    $0x03, 8(R8)(DX*2), Z7, Z7
+	VBROADCASTF32X4 8(CX)(BX*1), Z8
+	VINSERTF32X4    $0x01, 8(SI)(BX*1), Z8, Z8
+	VINSERTF32X4    $0x02, 8(DI)(BX*1), Z8, Z8
+	VINSERTF32X4    $0x03, 8(R8)(BX*1), Z8, Z8
+	VUNPCKLPS       Z6, Z5, Z9
+	VUNPCKLPS       Z8, Z7, Z10
+	VUNPCKLPD       Z10, Z9, Z11
+	VUNPCKHPD       Z10, Z9, Z9
+	VUNPCKHPS       Z6, Z5, Z5
+	VUNPCKHPS       Z8, Z7, Z6
+	VUNPCKLPD       Z6, Z5, Z7
+	VUNPCKHPD       Z6, Z5, Z5
+	VANDPS          Z4, Z11, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, (AX)
+	VPSRLD          $0x04, Z11, Z6
+	VANDPS          Z4, Z6, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, 768(AX)
+	VANDPS          Z4, Z9, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, 128(AX)
+	VPSRLD          $0x04, Z9, Z6
+	VANDPS          Z4, Z6, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, 896(AX)
+	VANDPS          Z4, Z7, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, 256(AX)
+	VPSRLD          $0x04, Z7, Z6
+	VANDPS          Z4, Z6, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, 1024(AX)
+	VANDPS          Z4, Z5, Z6
+	VPSHUFB         Z6, Z3, Z6
+	VMOVUPS         Z6, 384(AX)
+	VPSRLD          $0x04, Z5, Z5
+	VANDPS          Z4, Z5, Z5
+	VPSHUFB         Z5, Z3, Z5
+	VMOVUPS         Z5, 1152(AX)
+	VPSRLD          $0x04, Z0, Z0
+	VPSRLD          $0x02, Z2, Z2
+	ADDQ            $+16, CX
+	ADDQ            $+16, SI
+	ADDQ            $+16, DI
+	ADDQ            $+16, R8
+	ADDQ            $+1536, AX
+	DECQ            R10
+	JNZ             runs
+	ADDQ            $-128, CX
+	ADDQ            $-128, SI
+	ADDQ            $-128, DI
+	ADDQ            $-128, R8
+	ADDQ            $-12288, AX
+	ADDQ            $+136, CX
+	ADDQ            $+136, SI
+	ADDQ            $+136, DI
+	ADDQ            $+136, R8
+	ADDQ            $+12288, AX
+	DECQ            R9
+	JNZ             block
+	VZEROUPPER
+	RET
+
 // func stripAsColumnsAVX512(dst *float32, strip *uint32, runs int, stride int)
 // Requires: AVX, AVX512BW, AVX512F
 TEXT ·stripAsColumnsAVX512(SB), $0-32

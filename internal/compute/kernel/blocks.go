@@ -29,6 +29,9 @@ var BlockFormats = []*BlockFormat{
 	{"Q4_K", 256, 144, []int{0, 2}, decodeQ4K, define[unpackFunc]("unpackQ4K", nil)},
 	{"Q5_K", 256, 176, []int{0, 2}, decodeQ5K, define[unpackFunc]("unpackQ5K", nil)},
 	{"Q6_K", 256, 210, []int{208}, decodeQ6K, define[unpackFunc]("unpackQ6K", nil)},
+	{"Q3_K", 256, 110, []int{108}, decodeQ3K, define[unpackFunc]("unpackQ3K", nil)},
+	{"IQ4_NL", 32, 18, []int{0}, decodeIQ4NL, define[unpackFunc]("unpackIQ4NL", nil)},
+	{"IQ4_XS", 256, 136, []int{0}, decodeIQ4XS, define[unpackFunc]("unpackIQ4XS", nil)},
 }
 
 // Blocks is a vector of quantized elements.

@@ -15,6 +15,7 @@ type blockGrid struct {
 	step   func(block []byte, span int) float32 // may be zero or negative
 	code   func(i int) (low, high bitField)     // the bits of element i of a block
 	signed bool                                 // the code is an int8
+	levels bool                                 // the step multiplies iq4Levels[code], so the grid is not uniform
 }
 
 // bitField is a range of bits in one byte of a block. The zero value has no bits.
@@ -37,6 +38,10 @@ var blockGrids = map[string]blockGrid{
 	"Q4_K": {span: 32, step: groupStep, code: func(i int) (_, _ bitField) { return groupNibbleField(16, i), bitField{} }},
 	"Q5_K": {span: 32, step: groupStep, code: func(i int) (_, _ bitField) { return groupNibbleField(48, i), bitField{16 + i%32, i / 32, 1} }},
 	"Q6_K": {span: 16, step: q6kStep, code: q6kFields},
+	"Q3_K": {span: 16, step: q3kStep, code: q3kFields},
+
+	"IQ4_NL": {span: 32, step: leadingStep, code: func(i int) (_, _ bitField) { return nibbleField(2, i), bitField{} }, levels: true},
+	"IQ4_XS": {span: 32, step: iq4xsStep, code: func(i int) (_, _ bitField) { return nibbleField(8+i/32*16, i%32), bitField{} }, levels: true},
 }
 
 func leadingStep(block []byte, _ int) float32 { return float16At(block, 0) }
@@ -84,11 +89,15 @@ func (b Blocks) MeanStep() float64 {
 			sum += math.Abs(float64(g.step(b.Data[at:], span)))
 		}
 	}
+	if g.levels {
+		sum *= iq4MeanGap
+	}
 	return sum / float64(b.Len()/g.span)
 }
 
 // Move adds a finite update to the elements, in the stored order, by stochastic rounding on their grids. It changes no scale. An element
 // moves by one of the two integers next to update[i]/step, and by that quotient on average, unless its grid ends or its step is 0.
+// On a grid of levels, levelsApart takes the place of that quotient.
 //
 // Block k takes a single random number, word first+k of the stream. It is the initial value of a remainder that each element passes to
 // the next. The remainder therefore stays uniform, and the errors of a block add up to less than one step:
@@ -116,7 +125,10 @@ func (b Blocks) Move(update []float32, s rng.Stream, first int) {
 			}
 			perUnit := (1 << fraction) / step
 			for i, d := range update[k*f.Len+at:][:g.span] {
-				if d *= perUnit; d > most { // processors convert what is out of range differently
+				if g.levels {
+					code, _ := g.code(at + i)
+					d = levelsApart(code.get(block), d/step) * (1 << fraction)
+				} else if d *= perUnit; d > most { // processors convert what is out of range differently
 					d = most
 				} else if d < -most {
 					d = -most

@@ -20248,6 +20248,1333 @@ runs:
 	BNE block
 	RET
 
+TEXT ·unpackQ3KVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 94(R2), F0
+	FMOVQ 94(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 94(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 94(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 94(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 94(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 94(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 94(R12), F7
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 240(R0), F2
+	FMOVQ 240(R0), F3
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVQ 112(R0), F2
+	FMOVQ 144(R0), F3
+	WORD $0x4e231c42 // and v2.16b, v2.16b, v3.16b
+	FMOVQ 160(R0), F3
+	WORD $0x4ea39c42 // mul v2.4s, v2.4s, v3.4s
+	FMOVQ 176(R0), F3
+	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVQ 192(R0), F3
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	WORD $0x4e021020 // tbx v0.16b, {v1.16b}, v2.16b
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 400(R0), F2
+	WORD $0x6e22dc21 // fmul v1.4s, v1.4s, v2.4s
+	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
+	FMOVQ 92(R2), F2
+	FMOVQ 92(R5), F3
+	FMOVQ 92(R7), F4
+	FMOVQ 92(R8), F5
+	FMOVQ 92(R9), F6
+	FMOVQ 92(R10), F7
+	FMOVQ 92(R11), F8
+	FMOVQ 92(R12), F9
+	WORD $0x4e84384a // zip1 v10.4s, v2.4s, v4.4s
+	WORD $0x4e85386b // zip1 v11.4s, v3.4s, v5.4s
+	WORD $0x4e8838cc // zip1 v12.4s, v6.4s, v8.4s
+	WORD $0x4e8938ed // zip1 v13.4s, v7.4s, v9.4s
+	WORD $0x4ecc794a // zip2 v10.2d, v10.2d, v12.2d
+	WORD $0x4ecd796b // zip2 v11.2d, v11.2d, v13.2d
+	WORD $0x4e847842 // zip2 v2.4s, v2.4s, v4.4s
+	WORD $0x4e857863 // zip2 v3.4s, v3.4s, v5.4s
+	WORD $0x4e8878c4 // zip2 v4.4s, v6.4s, v8.4s
+	WORD $0x4e8978e5 // zip2 v5.4s, v7.4s, v9.4s
+	WORD $0x4ec43846 // zip1 v6.2d, v2.2d, v4.2d
+	WORD $0x4ec53867 // zip1 v7.2d, v3.2d, v5.2d
+	WORD $0x4ec47842 // zip2 v2.2d, v2.2d, v4.2d
+	WORD $0x4ec57863 // zip2 v3.2d, v3.2d, v5.2d
+	FMOVQ 80(R0), F4
+	FMOVQ 208(R0), F5
+	FMOVQ 208(R0), F8
+	WORD $0x4e251d45 // and v5.16b, v10.16b, v5.16b
+	WORD $0x4e281d68 // and v8.16b, v11.16b, v8.16b
+	WORD $0x4f245449 // shl v9.4s, v2.4s, #4
+	WORD $0x4f24546c // shl v12.4s, v3.4s, #4
+	FMOVQ 512(R0), F13
+	FMOVQ 512(R0), F14
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4ea91ca5 // orr v5.16b, v5.16b, v9.16b
+	WORD $0x4eac1d08 // orr v8.16b, v8.16b, v12.16b
+	FMOVQ 528(R0), F9
+	FMOVQ 528(R0), F12
+	WORD $0x6e2984a5 // sub v5.16b, v5.16b, v9.16b
+	WORD $0x6e2c8508 // sub v8.16b, v8.16b, v12.16b
+	FMOVQ 448(R0), F9
+	FMOVQ 448(R0), F12
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c010c // tbl v12.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	FSTPQ (F9, F12), 256(R1)
+	FSTPQ (F4, F4), 320(R1)
+	FMOVQ 464(R0), F9
+	FMOVQ 464(R0), F12
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c010c // tbl v12.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	FSTPQ (F9, F12), 640(R1)
+	FSTPQ (F4, F4), 704(R1)
+	FMOVQ 480(R0), F9
+	FMOVQ 480(R0), F12
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c010c // tbl v12.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	FSTPQ (F9, F12), 1024(R1)
+	FSTPQ (F4, F4), 1088(R1)
+	FMOVQ 496(R0), F9
+	FMOVQ 496(R0), F12
+	WORD $0x4e0900a5 // tbl v5.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c0108 // tbl v8.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dd08 // fmul v8.4s, v8.4s, v0.4s
+	FSTPQ (F5, F8), 1408(R1)
+	FSTPQ (F4, F4), 1472(R1)
+	FMOVQ 208(R0), F5
+	FMOVQ 208(R0), F8
+	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
+	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
+	WORD $0x4f225449 // shl v9.4s, v2.4s, #2
+	WORD $0x4f22546c // shl v12.4s, v3.4s, #2
+	FMOVQ 512(R0), F13
+	FMOVQ 512(R0), F14
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4ea91ca5 // orr v5.16b, v5.16b, v9.16b
+	WORD $0x4eac1d08 // orr v8.16b, v8.16b, v12.16b
+	FMOVQ 528(R0), F9
+	FMOVQ 528(R0), F12
+	WORD $0x6e2984a5 // sub v5.16b, v5.16b, v9.16b
+	WORD $0x6e2c8508 // sub v8.16b, v8.16b, v12.16b
+	FMOVQ 448(R0), F9
+	FMOVQ 448(R0), F12
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c010c // tbl v12.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	FSTPQ (F9, F12), 1792(R1)
+	FSTPQ (F4, F4), 1856(R1)
+	FMOVQ 464(R0), F9
+	FMOVQ 464(R0), F12
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c010c // tbl v12.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	FSTPQ (F9, F12), 2176(R1)
+	FSTPQ (F4, F4), 2240(R1)
+	FMOVQ 480(R0), F9
+	FMOVQ 480(R0), F12
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c010c // tbl v12.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	FSTPQ (F9, F12), 2560(R1)
+	FSTPQ (F4, F4), 2624(R1)
+	FMOVQ 496(R0), F9
+	FMOVQ 496(R0), F12
+	WORD $0x4e0900a5 // tbl v5.16b, {v5.16b}, v9.16b
+	WORD $0x4e0c0108 // tbl v8.16b, {v8.16b}, v12.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dd08 // fmul v8.4s, v8.4s, v0.4s
+	FSTPQ (F5, F8), 2944(R1)
+	FSTPQ (F4, F4), 3008(R1)
+	WORD $0x6f3c0545 // ushr v5.4s, v10.4s, #4
+	WORD $0x6f3c0568 // ushr v8.4s, v11.4s, #4
+	FMOVQ 208(R0), F9
+	FMOVQ 208(R0), F10
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
+	FMOVQ 512(R0), F9
+	FMOVQ 512(R0), F10
+	WORD $0x4e291c49 // and v9.16b, v2.16b, v9.16b
+	WORD $0x4e2a1c6a // and v10.16b, v3.16b, v10.16b
+	WORD $0x4ea91ca5 // orr v5.16b, v5.16b, v9.16b
+	WORD $0x4eaa1d08 // orr v8.16b, v8.16b, v10.16b
+	FMOVQ 528(R0), F9
+	FMOVQ 528(R0), F10
+	WORD $0x6e2984a5 // sub v5.16b, v5.16b, v9.16b
+	WORD $0x6e2a8508 // sub v8.16b, v8.16b, v10.16b
+	FMOVQ 448(R0), F9
+	FMOVQ 448(R0), F10
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0a010a // tbl v10.16b, {v8.16b}, v10.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd4a // fmul v10.4s, v10.4s, v0.4s
+	FSTPQ (F9, F10), 3328(R1)
+	FSTPQ (F4, F4), 3392(R1)
+	FMOVQ 464(R0), F9
+	FMOVQ 464(R0), F10
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0a010a // tbl v10.16b, {v8.16b}, v10.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd4a // fmul v10.4s, v10.4s, v0.4s
+	FSTPQ (F9, F10), 3712(R1)
+	FSTPQ (F4, F4), 3776(R1)
+	FMOVQ 480(R0), F9
+	FMOVQ 480(R0), F10
+	WORD $0x4e0900a9 // tbl v9.16b, {v5.16b}, v9.16b
+	WORD $0x4e0a010a // tbl v10.16b, {v8.16b}, v10.16b
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e20dd4a // fmul v10.4s, v10.4s, v0.4s
+	FSTPQ (F9, F10), 4096(R1)
+	FSTPQ (F4, F4), 4160(R1)
+	FMOVQ 496(R0), F9
+	FMOVQ 496(R0), F10
+	WORD $0x4e0900a5 // tbl v5.16b, {v5.16b}, v9.16b
+	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dd08 // fmul v8.4s, v8.4s, v0.4s
+	FSTPQ (F5, F8), 4480(R1)
+	FSTPQ (F4, F4), 4544(R1)
+	WORD $0x6f3c04c5 // ushr v5.4s, v6.4s, #4
+	WORD $0x6f3c04e6 // ushr v6.4s, v7.4s, #4
+	FMOVQ 208(R0), F7
+	FMOVQ 208(R0), F8
+	WORD $0x4e271ca5 // and v5.16b, v5.16b, v7.16b
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x6f3e0442 // ushr v2.4s, v2.4s, #2
+	WORD $0x6f3e0463 // ushr v3.4s, v3.4s, #2
+	FMOVQ 512(R0), F7
+	FMOVQ 512(R0), F8
+	WORD $0x4e271c42 // and v2.16b, v2.16b, v7.16b
+	WORD $0x4e281c63 // and v3.16b, v3.16b, v8.16b
+	WORD $0x4ea21ca2 // orr v2.16b, v5.16b, v2.16b
+	WORD $0x4ea31cc3 // orr v3.16b, v6.16b, v3.16b
+	FMOVQ 528(R0), F5
+	FMOVQ 528(R0), F6
+	WORD $0x6e258442 // sub v2.16b, v2.16b, v5.16b
+	WORD $0x6e268463 // sub v3.16b, v3.16b, v6.16b
+	FMOVQ 448(R0), F5
+	FMOVQ 448(R0), F6
+	WORD $0x4e050045 // tbl v5.16b, {v2.16b}, v5.16b
+	WORD $0x4e060066 // tbl v6.16b, {v3.16b}, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	FSTPQ (F5, F6), 4864(R1)
+	FSTPQ (F4, F4), 4928(R1)
+	FMOVQ 464(R0), F5
+	FMOVQ 464(R0), F6
+	WORD $0x4e050045 // tbl v5.16b, {v2.16b}, v5.16b
+	WORD $0x4e060066 // tbl v6.16b, {v3.16b}, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	FSTPQ (F5, F6), 5248(R1)
+	FSTPQ (F4, F4), 5312(R1)
+	FMOVQ 480(R0), F5
+	FMOVQ 480(R0), F6
+	WORD $0x4e050045 // tbl v5.16b, {v2.16b}, v5.16b
+	WORD $0x4e060066 // tbl v6.16b, {v3.16b}, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	FSTPQ (F5, F6), 5632(R1)
+	FSTPQ (F4, F4), 5696(R1)
+	FMOVQ 496(R0), F5
+	FMOVQ 496(R0), F6
+	WORD $0x4e050042 // tbl v2.16b, {v2.16b}, v5.16b
+	WORD $0x4e060063 // tbl v3.16b, {v3.16b}, v6.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc60 // fmul v0.4s, v3.4s, v0.4s
+	FSTPQ (F1, F0), 6016(R1)
+	FSTPQ (F4, F4), 6080(R1)
+	MOVD $2, R7
+
+runs:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R8
+	FMOVQ 0(R8), F2
+	ADD R3<<0, R5, R9
+	FMOVQ 0(R9), F3
+	ADD R3<<1, R2, R10
+	FMOVQ 0(R10), F4
+	ADD R3<<1, R5, R11
+	FMOVQ 0(R11), F5
+	ADD R4<<0, R2, R12
+	FMOVQ 0(R12), F6
+	ADD R4<<0, R5, R13
+	FMOVQ 0(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 32(R2), F2
+	FMOVQ 32(R5), F3
+	FMOVQ 32(R8), F6
+	FMOVQ 32(R9), F7
+	FMOVQ 32(R10), F10
+	FMOVQ 32(R11), F11
+	FMOVQ 32(R12), F14
+	FMOVQ 32(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f22558e // shl v14.4s, v12.4s, #2
+	WORD $0x4f2255af // shl v15.4s, v13.4s, #2
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 0(R1)
+	WORD $0x6f3e0686 // ushr v6.4s, v20.4s, #2
+	WORD $0x6f3e06a7 // ushr v7.4s, v21.4s, #2
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f21558e // shl v14.4s, v12.4s, #1
+	WORD $0x4f2155af // shl v15.4s, v13.4s, #1
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 768(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d8e // and v14.16b, v12.16b, v14.16b
+	WORD $0x4e2f1daf // and v15.16b, v13.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1536(R1)
+	WORD $0x6f3a0686 // ushr v6.4s, v20.4s, #6
+	WORD $0x6f3a06a7 // ushr v7.4s, v21.4s, #6
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3f058e // ushr v14.4s, v12.4s, #1
+	WORD $0x6f3f05af // ushr v15.4s, v13.4s, #1
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 2304(R1)
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f22550e // shl v14.4s, v8.4s, #2
+	WORD $0x4f22552f // shl v15.4s, v9.4s, #2
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 64(R1)
+	WORD $0x6f3e0606 // ushr v6.4s, v16.4s, #2
+	WORD $0x6f3e0627 // ushr v7.4s, v17.4s, #2
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f21550e // shl v14.4s, v8.4s, #1
+	WORD $0x4f21552f // shl v15.4s, v9.4s, #1
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 832(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d0e // and v14.16b, v8.16b, v14.16b
+	WORD $0x4e2f1d2f // and v15.16b, v9.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1600(R1)
+	WORD $0x6f3a0606 // ushr v6.4s, v16.4s, #6
+	WORD $0x6f3a0627 // ushr v7.4s, v17.4s, #6
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3f050e // ushr v14.4s, v8.4s, #1
+	WORD $0x6f3f052f // ushr v15.4s, v9.4s, #1
+	FMOVQ 160(R0), F16
+	FMOVQ 160(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 2368(R1)
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f22548e // shl v14.4s, v4.4s, #2
+	WORD $0x4f2254af // shl v15.4s, v5.4s, #2
+	FMOVQ 160(R0), F16
+	FMOVQ 160(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 128(R1)
+	WORD $0x6f3e0546 // ushr v6.4s, v10.4s, #2
+	WORD $0x6f3e0567 // ushr v7.4s, v11.4s, #2
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f21548e // shl v14.4s, v4.4s, #1
+	WORD $0x4f2154af // shl v15.4s, v5.4s, #1
+	FMOVQ 160(R0), F16
+	FMOVQ 160(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 896(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1c8e // and v14.16b, v4.16b, v14.16b
+	WORD $0x4e2f1caf // and v15.16b, v5.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1664(R1)
+	WORD $0x6f3a0546 // ushr v6.4s, v10.4s, #6
+	WORD $0x6f3a0567 // ushr v7.4s, v11.4s, #6
+	FMOVQ 544(R0), F10
+	FMOVQ 544(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x6f3f048a // ushr v10.4s, v4.4s, #1
+	WORD $0x6f3f04ab // ushr v11.4s, v5.4s, #1
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 160(R0), F10
+	FMOVQ 160(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 2432(R1)
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	WORD $0x4f22540a // shl v10.4s, v0.4s, #2
+	WORD $0x4f22542b // shl v11.4s, v1.4s, #2
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 160(R0), F10
+	FMOVQ 160(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 192(R1)
+	WORD $0x6f3e0446 // ushr v6.4s, v2.4s, #2
+	WORD $0x6f3e0467 // ushr v7.4s, v3.4s, #2
+	FMOVQ 544(R0), F10
+	FMOVQ 544(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4f21540a // shl v10.4s, v0.4s, #1
+	WORD $0x4f21542b // shl v11.4s, v1.4s, #1
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 160(R0), F10
+	FMOVQ 160(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 960(R1)
+	WORD $0x6f3c0446 // ushr v6.4s, v2.4s, #4
+	WORD $0x6f3c0467 // ushr v7.4s, v3.4s, #4
+	FMOVQ 544(R0), F10
+	FMOVQ 544(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	FMOVQ 160(R0), F10
+	FMOVQ 160(R0), F11
+	WORD $0x4e2a1c0a // and v10.16b, v0.16b, v10.16b
+	WORD $0x4e2b1c2b // and v11.16b, v1.16b, v11.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 160(R0), F10
+	FMOVQ 160(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 1728(R1)
+	WORD $0x6f3a0442 // ushr v2.4s, v2.4s, #6
+	WORD $0x6f3a0463 // ushr v3.4s, v3.4s, #6
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	WORD $0x6f3f0406 // ushr v6.4s, v0.4s, #1
+	WORD $0x6f3f0427 // ushr v7.4s, v1.4s, #1
+	FMOVQ 160(R0), F10
+	FMOVQ 160(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4ea61c42 // orr v2.16b, v2.16b, v6.16b
+	WORD $0x4ea71c63 // orr v3.16b, v3.16b, v7.16b
+	FMOVQ 160(R0), F6
+	FMOVQ 160(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 2496(R1)
+	FMOVQ 64(R2), F2
+	FMOVQ 64(R5), F3
+	FMOVQ 64(R8), F6
+	FMOVQ 64(R9), F7
+	FMOVQ 64(R10), F10
+	FMOVQ 64(R11), F11
+	FMOVQ 64(R12), F14
+	FMOVQ 64(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x6f3e058e // ushr v14.4s, v12.4s, #2
+	WORD $0x6f3e05af // ushr v15.4s, v13.4s, #2
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3072(R1)
+	WORD $0x6f3e0686 // ushr v6.4s, v20.4s, #2
+	WORD $0x6f3e06a7 // ushr v7.4s, v21.4s, #2
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3d058e // ushr v14.4s, v12.4s, #3
+	WORD $0x6f3d05af // ushr v15.4s, v13.4s, #3
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3840(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3c058e // ushr v14.4s, v12.4s, #4
+	WORD $0x6f3c05af // ushr v15.4s, v13.4s, #4
+	FMOVQ 160(R0), F18
+	FMOVQ 160(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 4608(R1)
+	WORD $0x6f3a0686 // ushr v6.4s, v20.4s, #6
+	WORD $0x6f3a06a7 // ushr v7.4s, v21.4s, #6
+	FMOVQ 544(R0), F14
+	FMOVQ 544(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3b058c // ushr v12.4s, v12.4s, #5
+	WORD $0x6f3b05ad // ushr v13.4s, v13.4s, #5
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 5376(R1)
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x6f3e050c // ushr v12.4s, v8.4s, #2
+	WORD $0x6f3e052d // ushr v13.4s, v9.4s, #2
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 3136(R1)
+	WORD $0x6f3e0606 // ushr v6.4s, v16.4s, #2
+	WORD $0x6f3e0627 // ushr v7.4s, v17.4s, #2
+	FMOVQ 544(R0), F12
+	FMOVQ 544(R0), F13
+	WORD $0x4e2c1cc6 // and v6.16b, v6.16b, v12.16b
+	WORD $0x4e2d1ce7 // and v7.16b, v7.16b, v13.16b
+	WORD $0x6f3d050c // ushr v12.4s, v8.4s, #3
+	WORD $0x6f3d052d // ushr v13.4s, v9.4s, #3
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 3904(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 544(R0), F12
+	FMOVQ 544(R0), F13
+	WORD $0x4e2c1cc6 // and v6.16b, v6.16b, v12.16b
+	WORD $0x4e2d1ce7 // and v7.16b, v7.16b, v13.16b
+	WORD $0x6f3c050c // ushr v12.4s, v8.4s, #4
+	WORD $0x6f3c052d // ushr v13.4s, v9.4s, #4
+	FMOVQ 160(R0), F14
+	FMOVQ 160(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 4672(R1)
+	WORD $0x6f3a0606 // ushr v6.4s, v16.4s, #6
+	WORD $0x6f3a0627 // ushr v7.4s, v17.4s, #6
+	FMOVQ 544(R0), F12
+	FMOVQ 544(R0), F13
+	WORD $0x4e2c1cc6 // and v6.16b, v6.16b, v12.16b
+	WORD $0x4e2d1ce7 // and v7.16b, v7.16b, v13.16b
+	WORD $0x6f3b0508 // ushr v8.4s, v8.4s, #5
+	WORD $0x6f3b0529 // ushr v9.4s, v9.4s, #5
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 5440(R1)
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x6f3e0488 // ushr v8.4s, v4.4s, #2
+	WORD $0x6f3e04a9 // ushr v9.4s, v5.4s, #2
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 3200(R1)
+	WORD $0x6f3e0546 // ushr v6.4s, v10.4s, #2
+	WORD $0x6f3e0567 // ushr v7.4s, v11.4s, #2
+	FMOVQ 544(R0), F8
+	FMOVQ 544(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x6f3d0488 // ushr v8.4s, v4.4s, #3
+	WORD $0x6f3d04a9 // ushr v9.4s, v5.4s, #3
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 3968(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 544(R0), F8
+	FMOVQ 544(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x6f3c0488 // ushr v8.4s, v4.4s, #4
+	WORD $0x6f3c04a9 // ushr v9.4s, v5.4s, #4
+	FMOVQ 160(R0), F12
+	FMOVQ 160(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 4736(R1)
+	WORD $0x6f3a0546 // ushr v6.4s, v10.4s, #6
+	WORD $0x6f3a0567 // ushr v7.4s, v11.4s, #6
+	FMOVQ 544(R0), F8
+	FMOVQ 544(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x6f3b0484 // ushr v4.4s, v4.4s, #5
+	WORD $0x6f3b04a5 // ushr v5.4s, v5.4s, #5
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	FMOVQ 160(R0), F6
+	FMOVQ 160(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 5504(R1)
+	FMOVQ 544(R0), F4
+	FMOVQ 544(R0), F5
+	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
+	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
+	WORD $0x6f3e0406 // ushr v6.4s, v0.4s, #2
+	WORD $0x6f3e0427 // ushr v7.4s, v1.4s, #2
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	FMOVQ 160(R0), F6
+	FMOVQ 160(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 3264(R1)
+	WORD $0x6f3e0444 // ushr v4.4s, v2.4s, #2
+	WORD $0x6f3e0465 // ushr v5.4s, v3.4s, #2
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x4e271ca5 // and v5.16b, v5.16b, v7.16b
+	WORD $0x6f3d0406 // ushr v6.4s, v0.4s, #3
+	WORD $0x6f3d0427 // ushr v7.4s, v1.4s, #3
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	FMOVQ 160(R0), F6
+	FMOVQ 160(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 4032(R1)
+	WORD $0x6f3c0444 // ushr v4.4s, v2.4s, #4
+	WORD $0x6f3c0465 // ushr v5.4s, v3.4s, #4
+	FMOVQ 544(R0), F6
+	FMOVQ 544(R0), F7
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x4e271ca5 // and v5.16b, v5.16b, v7.16b
+	WORD $0x6f3c0406 // ushr v6.4s, v0.4s, #4
+	WORD $0x6f3c0427 // ushr v7.4s, v1.4s, #4
+	FMOVQ 160(R0), F8
+	FMOVQ 160(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	FMOVQ 160(R0), F6
+	FMOVQ 160(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 4800(R1)
+	WORD $0x6f3a0442 // ushr v2.4s, v2.4s, #6
+	WORD $0x6f3a0463 // ushr v3.4s, v3.4s, #6
+	FMOVQ 544(R0), F4
+	FMOVQ 544(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6f3b0400 // ushr v0.4s, v0.4s, #5
+	WORD $0x6f3b0421 // ushr v1.4s, v1.4s, #5
+	FMOVQ 160(R0), F4
+	FMOVQ 160(R0), F5
+	WORD $0x4e241c00 // and v0.16b, v0.16b, v4.16b
+	WORD $0x4e251c21 // and v1.16b, v1.16b, v5.16b
+	WORD $0x4ea01c40 // orr v0.16b, v2.16b, v0.16b
+	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
+	FMOVQ 160(R0), F2
+	FMOVQ 160(R0), F3
+	WORD $0x6e228400 // sub v0.16b, v0.16b, v2.16b
+	WORD $0x6e238421 // sub v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 5568(R1)
+	ADD $16, R2, R2
+	ADD $16, R5, R5
+	ADD $384, R1, R1
+	SUBS $1, R7, R7
+	BNE runs
+	ADD $-32, R2, R2
+	ADD $-32, R5, R5
+	ADD $-768, R1, R1
+	ADD $110, R2, R2
+	ADD $110, R5, R5
+	ADD $6144, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackIQ4NLVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 0(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 0(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 0(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 0(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 0(R12), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23800 // zip1 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec33821 // zip1 v1.2d, v1.2d, v3.2d
+	FMOVQ 96(R0), F2
+	FMOVQ 96(R0), F3
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVQ 112(R0), F2
+	FMOVQ 144(R0), F3
+	WORD $0x4e231c42 // and v2.16b, v2.16b, v3.16b
+	FMOVQ 160(R0), F3
+	WORD $0x4ea39c42 // mul v2.4s, v2.4s, v3.4s
+	FMOVQ 176(R0), F3
+	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVQ 192(R0), F3
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	WORD $0x4e021020 // tbx v0.16b, {v1.16b}, v2.16b
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 80(R0), F2
+	FSTPQ (F1, F0), 256(R1)
+	FSTPQ (F2, F2), 320(R1)
+	FSTPQ (F1, F0), 640(R1)
+	FSTPQ (F2, F2), 704(R1)
+	FMOVQ 560(R0), F0
+	FMOVQ 560(R0), F1
+	FMOVQ 2(R2), F2
+	FMOVQ 2(R5), F3
+	FMOVQ 2(R7), F4
+	FMOVQ 2(R8), F5
+	FMOVQ 2(R9), F6
+	FMOVQ 2(R10), F7
+	FMOVQ 2(R11), F8
+	FMOVQ 2(R12), F9
+	WORD $0x4e84384a // zip1 v10.4s, v2.4s, v4.4s
+	WORD $0x4e85386b // zip1 v11.4s, v3.4s, v5.4s
+	WORD $0x4e8838cc // zip1 v12.4s, v6.4s, v8.4s
+	WORD $0x4e8938ed // zip1 v13.4s, v7.4s, v9.4s
+	WORD $0x4ecc394e // zip1 v14.2d, v10.2d, v12.2d
+	WORD $0x4ecd396f // zip1 v15.2d, v11.2d, v13.2d
+	WORD $0x4ecc794a // zip2 v10.2d, v10.2d, v12.2d
+	WORD $0x4ecd796b // zip2 v11.2d, v11.2d, v13.2d
+	WORD $0x4e847842 // zip2 v2.4s, v2.4s, v4.4s
+	WORD $0x4e857863 // zip2 v3.4s, v3.4s, v5.4s
+	WORD $0x4e8878c4 // zip2 v4.4s, v6.4s, v8.4s
+	WORD $0x4e8978e5 // zip2 v5.4s, v7.4s, v9.4s
+	WORD $0x4ec43846 // zip1 v6.2d, v2.2d, v4.2d
+	WORD $0x4ec53867 // zip1 v7.2d, v3.2d, v5.2d
+	WORD $0x4ec47842 // zip2 v2.2d, v2.2d, v4.2d
+	WORD $0x4ec57863 // zip2 v3.2d, v3.2d, v5.2d
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241dc4 // and v4.16b, v14.16b, v4.16b
+	WORD $0x4e251de5 // and v5.16b, v15.16b, v5.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 0(R1)
+	WORD $0x6f3c05c4 // ushr v4.4s, v14.4s, #4
+	WORD $0x6f3c05e5 // ushr v5.4s, v15.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 384(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241d44 // and v4.16b, v10.16b, v4.16b
+	WORD $0x4e251d65 // and v5.16b, v11.16b, v5.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 64(R1)
+	WORD $0x6f3c0544 // ushr v4.4s, v10.4s, #4
+	WORD $0x6f3c0565 // ushr v5.4s, v11.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 448(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241cc4 // and v4.16b, v6.16b, v4.16b
+	WORD $0x4e251ce5 // and v5.16b, v7.16b, v5.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 128(R1)
+	WORD $0x6f3c04c4 // ushr v4.4s, v6.4s, #4
+	WORD $0x6f3c04e5 // ushr v5.4s, v7.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x4e271ca5 // and v5.16b, v5.16b, v7.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 512(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
+	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
+	WORD $0x4e040004 // tbl v4.16b, {v0.16b}, v4.16b
+	WORD $0x4e050025 // tbl v5.16b, {v1.16b}, v5.16b
+	FSTPQ (F4, F5), 192(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FSTPQ (F0, F1), 576(R1)
+	ADD $18, R2, R2
+	ADD $18, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackIQ4XSVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R7
+	FMOVQ 0(R7), F3
+	ADD R3<<1, R2, R7
+	FMOVQ 0(R7), F4
+	ADD R3<<1, R5, R7
+	FMOVQ 0(R7), F5
+	ADD R4<<0, R2, R7
+	FMOVQ 0(R7), F6
+	ADD R4<<0, R5, R7
+	FMOVQ 0(R7), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 96(R0), F2
+	FMOVQ 96(R0), F3
+	WORD $0x4e020082 // tbl v2.16b, {v4.16b}, v2.16b
+	WORD $0x4e0300a3 // tbl v3.16b, {v5.16b}, v3.16b
+	FMOVQ 112(R0), F6
+	FMOVQ 144(R0), F7
+	WORD $0x4e271cc6 // and v6.16b, v6.16b, v7.16b
+	FMOVQ 160(R0), F7
+	WORD $0x4ea79cc6 // mul v6.4s, v6.4s, v7.4s
+	FMOVQ 176(R0), F7
+	WORD $0x4ea784c6 // add v6.4s, v6.4s, v7.4s
+	WORD $0x4e060042 // tbl v2.16b, {v2.16b}, v6.16b
+	FMOVQ 192(R0), F7
+	WORD $0x6e271cc6 // eor v6.16b, v6.16b, v7.16b
+	WORD $0x4e061062 // tbx v2.16b, {v3.16b}, v6.16b
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 400(R0), F6
+	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
+	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
+	MOVD $8, R7
+
+runs:
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
+	WORD $0x4e271c27 // and v7.16b, v1.16b, v7.16b
+	WORD $0x6f340488 // ushr v8.4s, v4.4s, #12
+	WORD $0x6f3404a9 // ushr v9.4s, v5.4s, #12
+	FMOVQ 512(R0), F10
+	FMOVQ 512(R0), F11
+	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
+	WORD $0x4e2b1d29 // and v9.16b, v9.16b, v11.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 528(R0), F8
+	FMOVQ 528(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FMOVQ 448(R0), F8
+	FMOVQ 448(R0), F9
+	WORD $0x4e0800c6 // tbl v6.16b, {v6.16b}, v8.16b
+	WORD $0x4e0900e7 // tbl v7.16b, {v7.16b}, v9.16b
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
+	WORD $0x6e23dcc6 // fmul v6.4s, v6.4s, v3.4s
+	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F6, F7), 256(R1)
+	FSTPQ (F8, F8), 320(R1)
+	FSTPQ (F6, F7), 640(R1)
+	FSTPQ (F8, F8), 704(R1)
+	FMOVQ 560(R0), F6
+	FMOVQ 560(R0), F7
+	FMOVQ 8(R2), F8
+	FMOVQ 8(R5), F9
+	ADD R3<<0, R2, R8
+	FMOVQ 8(R8), F10
+	ADD R3<<0, R5, R8
+	FMOVQ 8(R8), F11
+	ADD R3<<1, R2, R8
+	FMOVQ 8(R8), F12
+	ADD R3<<1, R5, R8
+	FMOVQ 8(R8), F13
+	ADD R4<<0, R2, R8
+	FMOVQ 8(R8), F14
+	ADD R4<<0, R5, R8
+	FMOVQ 8(R8), F15
+	WORD $0x4e8a3910 // zip1 v16.4s, v8.4s, v10.4s
+	WORD $0x4e8b3931 // zip1 v17.4s, v9.4s, v11.4s
+	WORD $0x4e8e3992 // zip1 v18.4s, v12.4s, v14.4s
+	WORD $0x4e8f39b3 // zip1 v19.4s, v13.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e8a7908 // zip2 v8.4s, v8.4s, v10.4s
+	WORD $0x4e8b7929 // zip2 v9.4s, v9.4s, v11.4s
+	WORD $0x4e8e798a // zip2 v10.4s, v12.4s, v14.4s
+	WORD $0x4e8f79ab // zip2 v11.4s, v13.4s, v15.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1e8a // and v10.16b, v20.16b, v10.16b
+	WORD $0x4e2b1eab // and v11.16b, v21.16b, v11.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 0(R1)
+	WORD $0x6f3c068a // ushr v10.4s, v20.4s, #4
+	WORD $0x6f3c06ab // ushr v11.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 384(R1)
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1e0a // and v10.16b, v16.16b, v10.16b
+	WORD $0x4e2b1e2b // and v11.16b, v17.16b, v11.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 64(R1)
+	WORD $0x6f3c060a // ushr v10.4s, v16.4s, #4
+	WORD $0x6f3c062b // ushr v11.4s, v17.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 448(R1)
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1d8a // and v10.16b, v12.16b, v10.16b
+	WORD $0x4e2b1dab // and v11.16b, v13.16b, v11.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 128(R1)
+	WORD $0x6f3c058a // ushr v10.4s, v12.4s, #4
+	WORD $0x6f3c05ab // ushr v11.4s, v13.4s, #4
+	FMOVQ 208(R0), F12
+	FMOVQ 208(R0), F13
+	WORD $0x4e2c1d4a // and v10.16b, v10.16b, v12.16b
+	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 512(R1)
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1d0a // and v10.16b, v8.16b, v10.16b
+	WORD $0x4e2b1d2b // and v11.16b, v9.16b, v11.16b
+	WORD $0x4e0a00ca // tbl v10.16b, {v6.16b}, v10.16b
+	WORD $0x4e0b00eb // tbl v11.16b, {v7.16b}, v11.16b
+	FSTPQ (F10, F11), 192(R1)
+	WORD $0x6f3c0508 // ushr v8.4s, v8.4s, #4
+	WORD $0x6f3c0529 // ushr v9.4s, v9.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
+	WORD $0x4e2b1d29 // and v9.16b, v9.16b, v11.16b
+	WORD $0x4e0800c6 // tbl v6.16b, {v6.16b}, v8.16b
+	WORD $0x4e0900e7 // tbl v7.16b, {v7.16b}, v9.16b
+	FSTPQ (F6, F7), 576(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	WORD $0x6f3e0484 // ushr v4.4s, v4.4s, #2
+	WORD $0x6f3e04a5 // ushr v5.4s, v5.4s, #2
+	ADD $16, R2, R2
+	ADD $16, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R7, R7
+	BNE runs
+	ADD $-128, R2, R2
+	ADD $-128, R5, R5
+	ADD $-6144, R1, R1
+	ADD $136, R2, R2
+	ADD $136, R5, R5
+	ADD $6144, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
 TEXT ·stripAsColumnsVec256(SB), $0-32
 	MOVD $constants<>(SB), R0
 	MOVD dst+0(FP), R1
@@ -21905,12 +23232,12 @@ TEXT ·winogradInputVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 544(R0), F0
-	FMOVQ 560(R0), F1
-	FMOVQ 576(R0), F2
-	FMOVQ 592(R0), F3
-	FMOVQ 608(R0), F4
-	FMOVQ 624(R0), F5
+	FMOVQ 576(R0), F0
+	FMOVQ 592(R0), F1
+	FMOVQ 608(R0), F2
+	FMOVQ 624(R0), F3
+	FMOVQ 640(R0), F4
+	FMOVQ 656(R0), F5
 
 next:
 	MOVD R1, R0
@@ -22004,12 +23331,12 @@ TEXT ·winogradInputGradVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 544(R0), F0
-	FMOVQ 640(R0), F1
-	FMOVQ 576(R0), F2
-	FMOVQ 592(R0), F3
-	FMOVQ 608(R0), F4
-	FMOVQ 624(R0), F5
+	FMOVQ 576(R0), F0
+	FMOVQ 672(R0), F1
+	FMOVQ 608(R0), F2
+	FMOVQ 624(R0), F3
+	FMOVQ 640(R0), F4
+	FMOVQ 656(R0), F5
 
 next:
 	MOVD R1, R11
@@ -22070,10 +23397,10 @@ vectors:
 	FLDPQ 0(R12), (F8, F9)
 	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
 	WORD $0x4e20cce9 // fmla v9.4s, v7.4s, v0.4s
-	FMOVQ 656(R0), F12
+	FMOVQ 688(R0), F12
 	WORD $0x4e2ccd48 // fmla v8.4s, v10.4s, v12.4s
 	WORD $0x4e2ccd69 // fmla v9.4s, v11.4s, v12.4s
-	FMOVQ 672(R0), F12
+	FMOVQ 704(R0), F12
 	WORD $0x4e2ccdc8 // fmla v8.4s, v14.4s, v12.4s
 	WORD $0x4e2ccde9 // fmla v9.4s, v15.4s, v12.4s
 	FMOVQ 64(R0), F12
@@ -22135,12 +23462,12 @@ TEXT ·winogradOutputVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 608(R0), F0
-	FMOVQ 624(R0), F1
-	FMOVQ 576(R0), F2
-	FMOVQ 592(R0), F3
-	FMOVQ 688(R0), F4
-	FMOVQ 704(R0), F5
+	FMOVQ 640(R0), F0
+	FMOVQ 656(R0), F1
+	FMOVQ 608(R0), F2
+	FMOVQ 624(R0), F3
+	FMOVQ 720(R0), F4
+	FMOVQ 736(R0), F5
 
 next:
 	MOVD R1, R11
@@ -22240,10 +23567,10 @@ TEXT ·winogradOutputGradVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 608(R0), F0
-	FMOVQ 624(R0), F1
-	FMOVQ 576(R0), F2
-	FMOVQ 592(R0), F3
+	FMOVQ 640(R0), F0
+	FMOVQ 656(R0), F1
+	FMOVQ 608(R0), F2
+	FMOVQ 624(R0), F3
 
 next:
 	MOVD R1, R0
@@ -22321,13 +23648,13 @@ TEXT ·winogradTapsVec256(SB), $0-96
 	SUB R1, R9, R9
 	LSL $2, R9, R9
 	LSL $2, R8, R8
-	FMOVQ 720(R0), F0
-	FMOVQ 736(R0), F1
-	FMOVQ 752(R0), F2
-	FMOVQ 576(R0), F3
-	FMOVQ 592(R0), F4
-	FMOVQ 768(R0), F5
-	FMOVQ 784(R0), F6
+	FMOVQ 752(R0), F0
+	FMOVQ 768(R0), F1
+	FMOVQ 784(R0), F2
+	FMOVQ 608(R0), F3
+	FMOVQ 624(R0), F4
+	FMOVQ 800(R0), F5
+	FMOVQ 816(R0), F6
 
 next:
 	MOVD R1, R0
@@ -22402,11 +23729,11 @@ TEXT ·winogradTapsGradVec256(SB), $0-96
 	LSL $2, R7, R7
 	ADD R7<<1, R6, R9
 	ADD R7, R9, R9
-	FMOVQ 720(R0), F0
-	FMOVQ 736(R0), F1
-	FMOVQ 752(R0), F2
-	FMOVQ 768(R0), F3
-	FMOVQ 784(R0), F4
+	FMOVQ 752(R0), F0
+	FMOVQ 768(R0), F1
+	FMOVQ 784(R0), F2
+	FMOVQ 800(R0), F3
+	FMOVQ 816(R0), F4
 
 next:
 	MOVD R1, R10
@@ -22453,10 +23780,10 @@ vectors:
 	FSTPQ (F9, F10), 0(R11)
 	ADD R7<<1, R9, R11
 	FLDPQ 0(R11), (F9, F10)
-	FMOVQ 800(R0), F11
+	FMOVQ 832(R0), F11
 	WORD $0x4e2bcca9 // fmla v9.4s, v5.4s, v11.4s
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
-	FMOVQ 816(R0), F5
+	FMOVQ 848(R0), F5
 	WORD $0x4e25cce9 // fmla v9.4s, v7.4s, v5.4s
 	WORD $0x4e25cd0a // fmla v10.4s, v8.4s, v5.4s
 	FMOVQ 64(R0), F5
@@ -22576,7 +23903,7 @@ TEXT ·sumF64Vec256(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 832(R0), F0
+	FMOVQ 864(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -22630,7 +23957,7 @@ TEXT ·sumShortVec256(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 832(R0), F0
+	FMOVQ 864(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -22698,7 +24025,7 @@ TEXT ·sumShortsVec256(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 832(R0), F0
+	FMOVQ 864(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -22820,7 +24147,7 @@ underloop:
 
 done:
 	WORD $0x4ea11c00 // orr v0.16b, v0.16b, v1.16b
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea11c00 // orr v0.16b, v0.16b, v1.16b
 	FMOVD F0, R0
@@ -22831,7 +24158,7 @@ TEXT ·lengthenVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
-	FMOVQ 832(R0), F0
+	FMOVQ 864(R0), F0
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -22889,14 +24216,14 @@ TEXT ·roundAddVec256(SB), $0-68
 	MOVD g_base+24(FP), R25
 	FMOVD scale+48(FP), F0
 	WORD $0x4e080400 // dup v0.2d, v0.d[0]
-	FMOVQ 832(R0), F1
+	FMOVQ 864(R0), F1
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVQ 864(R0), F3
+	FMOVQ 896(R0), F3
 	VMOV V2.B16, V4.B16
 	VMOV V2.B16, V5.B16
 	VMOV V2.B16, V6.B16
-	FMOVQ 880(R0), F7
-	FMOVQ 896(R0), F8
+	FMOVQ 912(R0), F7
+	FMOVQ 928(R0), F8
 	MOVD g_len+32(FP), R2
 
 loop:
@@ -23006,15 +24333,15 @@ underloop:
 
 done:
 	WORD $0x4ee684a0 // add v0.2d, v5.2d, v6.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R1
 	MOVD R1, ints+56(FP)
-	FMOVQ 848(R0), F0
+	FMOVQ 880(R0), F0
 	WORD $0x4e000080 // tbl v0.16b, {v4.16b}, v0.16b
 	WORD $0x6ea06480 // umax v0.4s, v4.4s, v0.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23027,14 +24354,14 @@ TEXT ·roundNewVec256(SB), $0-68
 	MOVD g_base+24(FP), R25
 	FMOVD scale+48(FP), F0
 	WORD $0x4e080400 // dup v0.2d, v0.d[0]
-	FMOVQ 832(R0), F1
+	FMOVQ 864(R0), F1
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVQ 864(R0), F3
+	FMOVQ 896(R0), F3
 	VMOV V2.B16, V4.B16
 	VMOV V2.B16, V5.B16
 	VMOV V2.B16, V6.B16
-	FMOVQ 880(R0), F7
-	FMOVQ 896(R0), F8
+	FMOVQ 912(R0), F7
+	FMOVQ 928(R0), F8
 	MOVD g_len+32(FP), R2
 
 loop:
@@ -23136,15 +24463,15 @@ underloop:
 
 done:
 	WORD $0x4ee684a0 // add v0.2d, v5.2d, v6.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R1
 	MOVD R1, ints+56(FP)
-	FMOVQ 848(R0), F0
+	FMOVQ 880(R0), F0
 	WORD $0x4e000080 // tbl v0.16b, {v4.16b}, v0.16b
 	WORD $0x6ea06480 // umax v0.4s, v4.4s, v0.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23161,8 +24488,8 @@ TEXT ·narrowVec256(SB), $0-64
 	VMOV V1.B16, V2.B16
 	VMOV V1.B16, V3.B16
 	FMOVQ 64(R0), F4
-	FMOVQ 880(R0), F5
-	FMOVQ 896(R0), F6
+	FMOVQ 912(R0), F5
+	FMOVQ 928(R0), F6
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -23269,7 +24596,7 @@ underloop:
 
 done:
 	WORD $0x4ee38440 // add v0.2d, v2.2d, v3.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R0
@@ -23288,8 +24615,8 @@ TEXT ·narrowDivVec256(SB), $0-72
 	VMOV V2.B16, V3.B16
 	VMOV V2.B16, V4.B16
 	FMOVQ 64(R0), F5
-	FMOVQ 880(R0), F6
-	FMOVQ 896(R0), F7
+	FMOVQ 912(R0), F6
+	FMOVQ 928(R0), F7
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -23400,7 +24727,7 @@ underloop:
 
 done:
 	WORD $0x4ee48460 // add v0.2d, v3.2d, v4.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R0
@@ -23434,7 +24761,7 @@ TEXT ·regridVec256(SB), $0-80
 	VMOV V1.B16, V9.B16
 	FMOVS c_factor+60(FP), F10
 	WORD $0x4e04054a // dup v10.4s, v10.s[0]
-	FMOVQ 864(R0), F11
+	FMOVQ 896(R0), F11
 	VMOV V0.B16, V12.B16
 	MOVD g_len+32(FP), R2
 
@@ -23528,37 +24855,37 @@ underloop:
 
 done:
 	WORD $0x4ea48462 // add v2.4s, v3.4s, v4.4s
-	FMOVQ 848(R0), F3
+	FMOVQ 880(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 912(R0), F3
+	FMOVQ 944(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, high+64(FP)
 	WORD $0x4ea784c2 // add v2.4s, v6.4s, v7.4s
-	FMOVQ 848(R0), F3
+	FMOVQ 880(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 912(R0), F3
+	FMOVQ 944(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, middle+68(FP)
 	WORD $0x4ea98421 // add v1.4s, v1.4s, v9.4s
-	FMOVQ 848(R0), F2
+	FMOVQ 880(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
-	FMOVQ 912(R0), F2
+	FMOVQ 944(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
 	FMOVS F1, R1
 	MOVW R1, low+72(FP)
 	WORD $0x6eac6400 // umax v0.4s, v0.4s, v12.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23592,7 +24919,7 @@ TEXT ·regridAddVec256(SB), $0-80
 	VMOV V1.B16, V9.B16
 	FMOVS c_factor+60(FP), F10
 	WORD $0x4e04054a // dup v10.4s, v10.s[0]
-	FMOVQ 864(R0), F11
+	FMOVQ 896(R0), F11
 	VMOV V0.B16, V12.B16
 	MOVD g_len+32(FP), R2
 
@@ -23693,37 +25020,37 @@ underloop:
 
 done:
 	WORD $0x4ea48462 // add v2.4s, v3.4s, v4.4s
-	FMOVQ 848(R0), F3
+	FMOVQ 880(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 912(R0), F3
+	FMOVQ 944(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, high+64(FP)
 	WORD $0x4ea784c2 // add v2.4s, v6.4s, v7.4s
-	FMOVQ 848(R0), F3
+	FMOVQ 880(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 912(R0), F3
+	FMOVQ 944(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, middle+68(FP)
 	WORD $0x4ea98421 // add v1.4s, v1.4s, v9.4s
-	FMOVQ 848(R0), F2
+	FMOVQ 880(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
-	FMOVQ 912(R0), F2
+	FMOVQ 944(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
 	FMOVS F1, R1
 	MOVW R1, low+72(FP)
 	WORD $0x6eac6400 // umax v0.4s, v0.4s, v12.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23733,7 +25060,7 @@ done:
 TEXT ·maxBitsVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
-	FMOVQ 864(R0), F0
+	FMOVQ 896(R0), F0
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x4e201c21 // and v1.16b, v1.16b, v0.16b
 	VMOV V1.B16, V2.B16
@@ -23768,10 +25095,10 @@ underloop:
 
 done:
 	WORD $0x6ea26420 // umax v0.4s, v1.4s, v2.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23781,7 +25108,7 @@ done:
 TEXT ·minusZeroVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
-	FMOVQ 864(R0), F0
+	FMOVQ 896(R0), F0
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x6e201c21 // eor v1.16b, v1.16b, v0.16b
 	VMOV V1.B16, V2.B16
@@ -23816,10 +25143,10 @@ underloop:
 
 done:
 	WORD $0x6ea26420 // umax v0.4s, v1.4s, v2.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23831,8 +25158,8 @@ TEXT ·unitVec256(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
 	MOVD src_len+32(FP), R3
-	FMOVQ 928(R0), F0
-	FMOVQ 944(R0), F1
+	FMOVQ 960(R0), F0
+	FMOVQ 976(R0), F1
 
 loop:
 	SUBS $8, R3, R3
@@ -23972,95 +25299,77 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 960(R0), F4
+	FMOVQ 992(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 960(R0), F0
+	FMOVQ 992(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F3
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 896(R0), F5
-	FMOVQ 992(R0), F7
+	FMOVQ 928(R0), F5
+	FMOVQ 1024(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 1008(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 1024(R0), F10
+	FMOVQ 1056(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 1040(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 1056(R0), F5
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F5
+	FMOVQ 1088(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
-	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 1072(R0), F12
-	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
-	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
-	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
-	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
-	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
-	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
-	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 1088(R0), F12
-	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
-	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
-	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
-	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
-	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
-	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
 	FMOVQ 1104(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
@@ -24121,6 +25430,24 @@ many:
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
+	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
+	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
+	FMOVQ 1216(R0), F12
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
+	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
+	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
+	FMOVQ 1232(R0), F12
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
 	WORD $0x6e64dd44 // fmul v4.2d, v10.2d, v4.2d
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
 	WORD $0x6e62dd62 // fmul v2.2d, v11.2d, v2.2d
@@ -24158,51 +25485,41 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 960(R0), F2
+	FMOVQ 992(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 1040(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1056(R0), F3
+	FMOVQ 1088(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1072(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1088(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
@@ -24235,6 +25552,16 @@ one:
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1200(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1216(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -24267,51 +25594,41 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 960(R0), F2
+	FMOVQ 992(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 976(R0), F1
+	FMOVQ 1008(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 1040(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1056(R0), F3
+	FMOVQ 1088(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1072(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1088(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
@@ -24344,6 +25661,16 @@ underone:
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1200(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1216(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -24378,99 +25705,81 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1216(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4e641c25 // bic v5.16b, v1.16b, v4.16b
 	WORD $0x4e641c06 // bic v6.16b, v0.16b, v4.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
 	WORD $0x4e201c80 // and v0.16b, v4.16b, v0.16b
-	FMOVQ 1232(R0), F4
+	FMOVQ 1264(R0), F4
 	WORD $0x6ee4e4a7 // fcmgt v7.2d, v5.2d, v4.2d
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ee4e4c5 // fcmgt v5.2d, v6.2d, v4.2d
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e67d4e4 // fadd v4.2d, v7.2d, v7.2d
 	WORD $0x4e65d4a5 // fadd v5.2d, v5.2d, v5.2d
-	FMOVQ 1216(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x4e661c67 // bic v7.16b, v3.16b, v6.16b
 	WORD $0x4e661c48 // bic v8.16b, v2.16b, v6.16b
 	WORD $0x4e231cc3 // and v3.16b, v6.16b, v3.16b
 	WORD $0x4e221cc2 // and v2.16b, v6.16b, v2.16b
-	FMOVQ 1232(R0), F6
+	FMOVQ 1264(R0), F6
 	WORD $0x6ee6e4e9 // fcmgt v9.2d, v7.2d, v6.2d
 	WORD $0x6e671cc9 // bsl v9.16b, v6.16b, v7.16b
 	WORD $0x6ee6e507 // fcmgt v7.2d, v8.2d, v6.2d
 	WORD $0x6e681cc7 // bsl v7.16b, v6.16b, v8.16b
 	WORD $0x4e69d526 // fadd v6.2d, v9.2d, v9.2d
 	WORD $0x4e67d4e7 // fadd v7.2d, v7.2d, v7.2d
-	FMOVQ 896(R0), F8
-	FMOVQ 992(R0), F9
+	FMOVQ 928(R0), F8
+	FMOVQ 1024(R0), F9
 	WORD $0x6e69dc8a // fmul v10.2d, v4.2d, v9.2d
 	WORD $0x6e69dca9 // fmul v9.2d, v5.2d, v9.2d
 	WORD $0x4e68d54a // fadd v10.2d, v10.2d, v8.2d
 	WORD $0x4e68d529 // fadd v9.2d, v9.2d, v8.2d
 	WORD $0x4ee8d54b // fsub v11.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
-	FMOVQ 1008(R0), F12
+	FMOVQ 1040(R0), F12
 	WORD $0x4eec854a // add v10.2d, v10.2d, v12.2d
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
-	FMOVQ 1024(R0), F12
+	FMOVQ 1056(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd0c // fmul v12.2d, v8.2d, v12.2d
 	WORD $0x4eedd484 // fsub v4.2d, v4.2d, v13.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
-	FMOVQ 1040(R0), F12
+	FMOVQ 1072(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd08 // fmul v8.2d, v8.2d, v12.2d
 	WORD $0x4eebd484 // fsub v4.2d, v4.2d, v11.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 896(R0), F8
-	FMOVQ 992(R0), F11
+	FMOVQ 928(R0), F8
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdccc // fmul v12.2d, v6.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4e68d58c // fadd v12.2d, v12.2d, v8.2d
 	WORD $0x4e68d56b // fadd v11.2d, v11.2d, v8.2d
 	WORD $0x4ee8d58d // fsub v13.2d, v12.2d, v8.2d
 	WORD $0x4ee8d568 // fsub v8.2d, v11.2d, v8.2d
-	FMOVQ 1008(R0), F14
+	FMOVQ 1040(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 1024(R0), F14
+	FMOVQ 1056(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edd0e // fmul v14.2d, v8.2d, v14.2d
 	WORD $0x4eefd4c6 // fsub v6.2d, v6.2d, v15.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
-	FMOVQ 1040(R0), F14
+	FMOVQ 1072(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edd08 // fmul v8.2d, v8.2d, v14.2d
 	WORD $0x4eedd4c6 // fsub v6.2d, v6.2d, v13.2d
 	WORD $0x4ee8d4e7 // fsub v7.2d, v7.2d, v8.2d
-	FMOVQ 1056(R0), F8
-	FMOVQ 1056(R0), F13
+	FMOVQ 1088(R0), F8
+	FMOVQ 1088(R0), F13
 	WORD $0x6e64dd0e // fmul v14.2d, v8.2d, v4.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddaf // fmul v15.2d, v13.2d, v6.2d
-	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 1072(R0), F16
-	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
-	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
-	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
-	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
-	WORD $0x6e64ddce // fmul v14.2d, v14.2d, v4.2d
-	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
-	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
-	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 1088(R0), F16
-	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
-	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
-	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
-	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
-	WORD $0x6e64ddce // fmul v14.2d, v14.2d, v4.2d
-	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
-	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
 	FMOVQ 1104(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
@@ -24531,18 +25840,36 @@ many:
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
 	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
+	WORD $0x6e64ddce // fmul v14.2d, v14.2d, v4.2d
+	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
+	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
+	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
+	FMOVQ 1216(R0), F16
+	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
+	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
+	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
+	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
+	WORD $0x6e64ddce // fmul v14.2d, v14.2d, v4.2d
+	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
+	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
+	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
+	FMOVQ 1232(R0), F16
+	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
+	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
+	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
+	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
 	WORD $0x6e64ddc4 // fmul v4.2d, v14.2d, v4.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e66dde6 // fmul v6.2d, v15.2d, v6.2d
 	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
 	WORD $0x6e6adc84 // fmul v4.2d, v4.2d, v10.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
-	FMOVQ 1200(R0), F8
+	FMOVQ 1232(R0), F8
 	WORD $0x4ee8d54a // fsub v10.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
 	WORD $0x4e6ad484 // fadd v4.2d, v4.2d, v10.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 1248(R0), F8
+	FMOVQ 1280(R0), F8
 	WORD $0x4e68d489 // fadd v9.2d, v4.2d, v8.2d
 	WORD $0x4e68d4a8 // fadd v8.2d, v5.2d, v8.2d
 	WORD $0x6e69fc84 // fdiv v4.2d, v4.2d, v9.2d
@@ -24551,12 +25878,12 @@ many:
 	WORD $0x4ea01ca0 // orr v0.16b, v5.16b, v0.16b
 	WORD $0x6e6cdcc4 // fmul v4.2d, v6.2d, v12.2d
 	WORD $0x6e6bdce5 // fmul v5.2d, v7.2d, v11.2d
-	FMOVQ 1200(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x4ee6d587 // fsub v7.2d, v12.2d, v6.2d
 	WORD $0x4ee6d566 // fsub v6.2d, v11.2d, v6.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	FMOVQ 1248(R0), F6
+	FMOVQ 1280(R0), F6
 	WORD $0x4e66d487 // fadd v7.2d, v4.2d, v6.2d
 	WORD $0x4e66d4a6 // fadd v6.2d, v5.2d, v6.2d
 	WORD $0x6e67fc84 // fdiv v4.2d, v4.2d, v7.2d
@@ -24588,53 +25915,43 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1216(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x4e621c23 // bic v3.16b, v1.16b, v2.16b
 	WORD $0x4e621c04 // bic v4.16b, v0.16b, v2.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
-	FMOVQ 1232(R0), F2
+	FMOVQ 1264(R0), F2
 	WORD $0x6ee2e465 // fcmgt v5.2d, v3.2d, v2.2d
 	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
 	WORD $0x4e65d4a2 // fadd v2.2d, v5.2d, v5.2d
 	WORD $0x4e63d463 // fadd v3.2d, v3.2d, v3.2d
-	FMOVQ 896(R0), F4
-	FMOVQ 992(R0), F5
+	FMOVQ 928(R0), F4
+	FMOVQ 1024(R0), F5
 	WORD $0x6e65dc46 // fmul v6.2d, v2.2d, v5.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee8d463 // fsub v3.2d, v3.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
-	FMOVQ 1056(R0), F4
+	FMOVQ 1088(R0), F4
 	WORD $0x6e62dc87 // fmul v7.2d, v4.2d, v2.2d
-	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 1072(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
-	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 1088(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
 	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
@@ -24669,16 +25986,26 @@ one:
 	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
+	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
+	FMOVQ 1216(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
+	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
+	FMOVQ 1232(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce2 // fmul v2.2d, v7.2d, v2.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x4ee4d4c6 // fsub v6.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
 	WORD $0x4e66d442 // fadd v2.2d, v2.2d, v6.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 1248(R0), F4
+	FMOVQ 1280(R0), F4
 	WORD $0x4e64d445 // fadd v5.2d, v2.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e65fc42 // fdiv v2.2d, v2.2d, v5.2d
@@ -24709,53 +26036,43 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1216(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x4e621c03 // bic v3.16b, v0.16b, v2.16b
 	WORD $0x4e621c24 // bic v4.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 1232(R0), F2
+	FMOVQ 1264(R0), F2
 	WORD $0x6ee2e465 // fcmgt v5.2d, v3.2d, v2.2d
 	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
 	WORD $0x4e65d4a2 // fadd v2.2d, v5.2d, v5.2d
 	WORD $0x4e63d463 // fadd v3.2d, v3.2d, v3.2d
-	FMOVQ 896(R0), F4
-	FMOVQ 992(R0), F5
+	FMOVQ 928(R0), F4
+	FMOVQ 1024(R0), F5
 	WORD $0x6e65dc46 // fmul v6.2d, v2.2d, v5.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee8d463 // fsub v3.2d, v3.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
-	FMOVQ 1056(R0), F4
+	FMOVQ 1088(R0), F4
 	WORD $0x6e62dc87 // fmul v7.2d, v4.2d, v2.2d
-	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 1072(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
-	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 1088(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
 	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
@@ -24790,16 +26107,26 @@ underone:
 	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
+	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
+	FMOVQ 1216(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
+	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
+	FMOVQ 1232(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce2 // fmul v2.2d, v7.2d, v2.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x4ee4d4c6 // fsub v6.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
 	WORD $0x4e66d442 // fadd v2.2d, v2.2d, v6.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 1248(R0), F4
+	FMOVQ 1280(R0), F4
 	WORD $0x4e64d445 // fadd v5.2d, v2.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e65fc42 // fdiv v2.2d, v2.2d, v5.2d
@@ -24832,101 +26159,83 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1216(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x6e241c21 // eor v1.16b, v1.16b, v4.16b
 	WORD $0x6e241c00 // eor v0.16b, v0.16b, v4.16b
-	FMOVQ 1216(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
 	WORD $0x6e241c42 // eor v2.16b, v2.16b, v4.16b
-	FMOVQ 960(R0), F4
+	FMOVQ 992(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 960(R0), F0
+	FMOVQ 992(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F3
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 896(R0), F5
-	FMOVQ 992(R0), F7
+	FMOVQ 928(R0), F5
+	FMOVQ 1024(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 1008(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 1024(R0), F10
+	FMOVQ 1056(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 1040(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 1056(R0), F5
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F5
+	FMOVQ 1088(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
-	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 1072(R0), F12
-	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
-	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
-	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
-	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
-	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
-	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
-	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 1088(R0), F12
-	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
-	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
-	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
-	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
-	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
-	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
 	FMOVQ 1104(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
@@ -24987,11 +26296,29 @@ many:
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
+	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
+	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
+	FMOVQ 1216(R0), F12
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
+	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
+	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
+	FMOVQ 1232(R0), F12
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
 	WORD $0x6e64dd44 // fmul v4.2d, v10.2d, v4.2d
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
 	WORD $0x6e62dd62 // fmul v2.2d, v11.2d, v2.2d
 	WORD $0x6e61dd21 // fmul v1.2d, v9.2d, v1.2d
-	FMOVQ 1200(R0), F5
+	FMOVQ 1232(R0), F5
 	WORD $0x6e66dc84 // fmul v4.2d, v4.2d, v6.2d
 	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
@@ -25000,7 +26327,7 @@ many:
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6e63fca3 // fdiv v3.2d, v5.2d, v3.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6e68dc42 // fmul v2.2d, v2.2d, v8.2d
 	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
 	WORD $0x4e68d442 // fadd v2.2d, v2.2d, v8.2d
@@ -25034,54 +26361,44 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1216(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
-	FMOVQ 960(R0), F2
+	FMOVQ 992(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 1040(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1056(R0), F3
+	FMOVQ 1088(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1072(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1088(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
@@ -25116,9 +26433,19 @@ one:
 	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1216(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1232(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
@@ -25151,54 +26478,44 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1216(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
-	FMOVQ 960(R0), F2
+	FMOVQ 992(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 976(R0), F1
+	FMOVQ 1008(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 1040(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1056(R0), F3
+	FMOVQ 1088(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1072(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1088(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
@@ -25233,9 +26550,19 @@ underone:
 	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1216(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1232(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
@@ -25283,95 +26610,77 @@ many:
 	WORD $0x4e291c6a // and v10.16b, v3.16b, v9.16b
 	WORD $0x6e641c20 // bsl v0.16b, v1.16b, v4.16b
 	WORD $0x6e631c29 // bsl v9.16b, v1.16b, v3.16b
-	FMOVQ 960(R0), F1
+	FMOVQ 992(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e4e4 // fcmgt v4.2d, v7.2d, v1.2d
 	WORD $0x6e671c24 // bsl v4.16b, v1.16b, v7.16b
-	FMOVQ 976(R0), F1
+	FMOVQ 1008(R0), F1
 	WORD $0x6ee3e425 // fcmgt v5.2d, v1.2d, v3.2d
 	WORD $0x6e631c25 // bsl v5.16b, v1.16b, v3.16b
 	WORD $0x6ee4e423 // fcmgt v3.2d, v1.2d, v4.2d
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
-	FMOVQ 960(R0), F1
+	FMOVQ 992(R0), F1
 	WORD $0x6ee1e404 // fcmgt v4.2d, v0.2d, v1.2d
 	WORD $0x6e601c24 // bsl v4.16b, v1.16b, v0.16b
 	WORD $0x6ee1e520 // fcmgt v0.2d, v9.2d, v1.2d
 	WORD $0x6e691c20 // bsl v0.16b, v1.16b, v9.16b
-	FMOVQ 976(R0), F1
+	FMOVQ 1008(R0), F1
 	WORD $0x6ee4e427 // fcmgt v7.2d, v1.2d, v4.2d
 	WORD $0x6e641c27 // bsl v7.16b, v1.16b, v4.16b
 	WORD $0x6ee0e424 // fcmgt v4.2d, v1.2d, v0.2d
 	WORD $0x6e601c24 // bsl v4.16b, v1.16b, v0.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dca9 // fmul v9.2d, v5.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d529 // fadd v9.2d, v9.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d52b // fsub v11.2d, v9.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F12
+	FMOVQ 1040(R0), F12
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4eec8421 // add v1.2d, v1.2d, v12.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F12
+	FMOVQ 1056(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdc0c // fmul v12.2d, v0.2d, v12.2d
 	WORD $0x4eedd4a5 // fsub v5.2d, v5.2d, v13.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
-	FMOVQ 1040(R0), F12
+	FMOVQ 1072(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 896(R0), F3
-	FMOVQ 992(R0), F11
+	FMOVQ 928(R0), F3
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdcec // fmul v12.2d, v7.2d, v11.2d
 	WORD $0x6e6bdc8b // fmul v11.2d, v4.2d, v11.2d
 	WORD $0x4e63d58c // fadd v12.2d, v12.2d, v3.2d
 	WORD $0x4e63d56b // fadd v11.2d, v11.2d, v3.2d
 	WORD $0x4ee3d58d // fsub v13.2d, v12.2d, v3.2d
 	WORD $0x4ee3d563 // fsub v3.2d, v11.2d, v3.2d
-	FMOVQ 1008(R0), F14
+	FMOVQ 1040(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 1024(R0), F14
+	FMOVQ 1056(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edc6e // fmul v14.2d, v3.2d, v14.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eeed484 // fsub v4.2d, v4.2d, v14.2d
-	FMOVQ 1040(R0), F14
+	FMOVQ 1072(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edc63 // fmul v3.2d, v3.2d, v14.2d
 	WORD $0x4eedd4e7 // fsub v7.2d, v7.2d, v13.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 1056(R0), F4
-	FMOVQ 1056(R0), F13
+	FMOVQ 1088(R0), F4
+	FMOVQ 1088(R0), F13
 	WORD $0x6e65dc8e // fmul v14.2d, v4.2d, v5.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddaf // fmul v15.2d, v13.2d, v7.2d
-	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 1072(R0), F16
-	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
-	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
-	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
-	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
-	WORD $0x6e65ddce // fmul v14.2d, v14.2d, v5.2d
-	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
-	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 1088(R0), F16
-	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
-	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
-	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
-	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
-	WORD $0x6e65ddce // fmul v14.2d, v14.2d, v5.2d
-	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
 	FMOVQ 1104(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
@@ -25432,13 +26741,31 @@ many:
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
 	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
+	WORD $0x6e65ddce // fmul v14.2d, v14.2d, v5.2d
+	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
+	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
+	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
+	FMOVQ 1216(R0), F16
+	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
+	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
+	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
+	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
+	WORD $0x6e65ddce // fmul v14.2d, v14.2d, v5.2d
+	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
+	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
+	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
+	FMOVQ 1232(R0), F16
+	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
+	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
+	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
+	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
 	WORD $0x6e65ddc5 // fmul v5.2d, v14.2d, v5.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
 	WORD $0x6e67dde4 // fmul v4.2d, v15.2d, v7.2d
 	WORD $0x6e63dda3 // fmul v3.2d, v13.2d, v3.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x4ee7d529 // fsub v9.2d, v9.2d, v7.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
@@ -25447,7 +26774,7 @@ many:
 	WORD $0x4e60d500 // fadd v0.2d, v8.2d, v0.2d
 	WORD $0x6e6cdc84 // fmul v4.2d, v4.2d, v12.2d
 	WORD $0x6e6bdc63 // fmul v3.2d, v3.2d, v11.2d
-	FMOVQ 1200(R0), F5
+	FMOVQ 1232(R0), F5
 	WORD $0x4ee5d586 // fsub v6.2d, v12.2d, v5.2d
 	WORD $0x4ee5d565 // fsub v5.2d, v11.2d, v5.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
@@ -25486,51 +26813,41 @@ one:
 	WORD $0x4e251c06 // and v6.16b, v0.16b, v5.16b
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6e601c25 // bsl v5.16b, v1.16b, v0.16b
-	FMOVQ 960(R0), F0
+	FMOVQ 992(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e4a2 // fcmgt v2.2d, v5.2d, v0.2d
 	WORD $0x6e651c02 // bsl v2.16b, v0.16b, v5.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e621c01 // bsl v1.16b, v0.16b, v2.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F2
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F2
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e62dc22 // fmul v2.2d, v1.2d, v2.2d
 	WORD $0x4e60d4a5 // fadd v5.2d, v5.2d, v0.2d
 	WORD $0x4e60d442 // fadd v2.2d, v2.2d, v0.2d
 	WORD $0x4ee0d4a7 // fsub v7.2d, v5.2d, v0.2d
 	WORD $0x4ee0d440 // fsub v0.2d, v2.2d, v0.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4ee88442 // add v2.2d, v2.2d, v8.2d
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
 	WORD $0x4f745442 // shl v2.2d, v2.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d463 // fsub v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d421 // fsub v1.2d, v1.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1056(R0), F1
+	FMOVQ 1088(R0), F1
 	WORD $0x6e63dc27 // fmul v7.2d, v1.2d, v3.2d
-	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 1072(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 1088(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
 	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
@@ -25565,11 +26882,21 @@ one:
 	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
+	FMOVQ 1216(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
+	FMOVQ 1232(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e60dc20 // fmul v0.2d, v1.2d, v0.2d
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x4ee3d442 // fsub v2.2d, v2.2d, v3.2d
 	WORD $0x4e65d421 // fadd v1.2d, v1.2d, v5.2d
@@ -25606,51 +26933,41 @@ underone:
 	WORD $0x4e251c46 // and v6.16b, v2.16b, v5.16b
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
-	FMOVQ 960(R0), F0
+	FMOVQ 992(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e4a2 // fcmgt v2.2d, v5.2d, v0.2d
 	WORD $0x6e651c02 // bsl v2.16b, v0.16b, v5.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e621c01 // bsl v1.16b, v0.16b, v2.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F2
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F2
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e62dc22 // fmul v2.2d, v1.2d, v2.2d
 	WORD $0x4e60d4a5 // fadd v5.2d, v5.2d, v0.2d
 	WORD $0x4e60d442 // fadd v2.2d, v2.2d, v0.2d
 	WORD $0x4ee0d4a7 // fsub v7.2d, v5.2d, v0.2d
 	WORD $0x4ee0d440 // fsub v0.2d, v2.2d, v0.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4ee88442 // add v2.2d, v2.2d, v8.2d
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
 	WORD $0x4f745442 // shl v2.2d, v2.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d463 // fsub v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d421 // fsub v1.2d, v1.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1056(R0), F1
+	FMOVQ 1088(R0), F1
 	WORD $0x6e63dc27 // fmul v7.2d, v1.2d, v3.2d
-	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 1072(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 1088(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
 	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
@@ -25685,11 +27002,21 @@ underone:
 	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
+	FMOVQ 1216(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
+	FMOVQ 1232(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e60dc20 // fmul v0.2d, v1.2d, v0.2d
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x4ee3d442 // fsub v2.2d, v2.2d, v3.2d
 	WORD $0x4e65d421 // fadd v1.2d, v1.2d, v5.2d
@@ -25723,69 +27050,51 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1216(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 1264(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e651ce6 // bsl v6.16b, v7.16b, v5.16b
-	FMOVQ 1216(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 1264(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 1280(R0), F5
+	FMOVQ 1312(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 1232(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 1296(R0), F11
+	FMOVQ 1328(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 1312(R0), F13
+	FMOVQ 1344(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 1280(R0), F13
+	FMOVQ 1312(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
-	FMOVQ 1200(R0), F15
+	FMOVQ 1232(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 1296(R0), F15
+	FMOVQ 1328(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 1312(R0), F17
+	FMOVQ 1344(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 1328(R0), F17
-	FMOVQ 1328(R0), F18
+	FMOVQ 1360(R0), F17
+	FMOVQ 1360(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
-	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1344(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
-	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
-	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
-	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1360(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
-	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
-	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
 	FMOVQ 1376(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
@@ -25873,11 +27182,29 @@ many:
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
 	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
+	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
+	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
+	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
+	FMOVQ 1536(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
+	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
+	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
+	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
+	FMOVQ 1552(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
 	WORD $0x6e6cde6c // fmul v12.2d, v19.2d, v12.2d
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 1536(R0), F17
+	FMOVQ 1568(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25888,83 +27215,65 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1552(R0), F15
+	FMOVQ 1584(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1552(R0), F17
+	FMOVQ 1584(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
-	FMOVQ 896(R0), F17
-	FMOVQ 992(R0), F18
+	FMOVQ 928(R0), F17
+	FMOVQ 1024(R0), F18
 	WORD $0x6e72ddb3 // fmul v19.2d, v13.2d, v18.2d
 	WORD $0x6e72ddd2 // fmul v18.2d, v14.2d, v18.2d
 	WORD $0x4e71d673 // fadd v19.2d, v19.2d, v17.2d
 	WORD $0x4e71d652 // fadd v18.2d, v18.2d, v17.2d
 	WORD $0x4ef1d674 // fsub v20.2d, v19.2d, v17.2d
 	WORD $0x4ef1d651 // fsub v17.2d, v18.2d, v17.2d
-	FMOVQ 1008(R0), F21
+	FMOVQ 1040(R0), F21
 	WORD $0x4ef58673 // add v19.2d, v19.2d, v21.2d
 	WORD $0x4ef58652 // add v18.2d, v18.2d, v21.2d
 	WORD $0x4f745673 // shl v19.2d, v19.2d, #52
 	WORD $0x4f745652 // shl v18.2d, v18.2d, #52
-	FMOVQ 1024(R0), F21
+	FMOVQ 1056(R0), F21
 	WORD $0x6e75de96 // fmul v22.2d, v20.2d, v21.2d
 	WORD $0x6e75de35 // fmul v21.2d, v17.2d, v21.2d
 	WORD $0x4ef6d5ad // fsub v13.2d, v13.2d, v22.2d
 	WORD $0x4ef5d5ce // fsub v14.2d, v14.2d, v21.2d
-	FMOVQ 1040(R0), F21
+	FMOVQ 1072(R0), F21
 	WORD $0x6e75de94 // fmul v20.2d, v20.2d, v21.2d
 	WORD $0x6e75de31 // fmul v17.2d, v17.2d, v21.2d
 	WORD $0x4ef4d5ad // fsub v13.2d, v13.2d, v20.2d
 	WORD $0x4ef1d5ce // fsub v14.2d, v14.2d, v17.2d
-	FMOVQ 896(R0), F17
-	FMOVQ 992(R0), F20
+	FMOVQ 928(R0), F17
+	FMOVQ 1024(R0), F20
 	WORD $0x6e74ddf5 // fmul v21.2d, v15.2d, v20.2d
 	WORD $0x6e74de14 // fmul v20.2d, v16.2d, v20.2d
 	WORD $0x4e71d6b5 // fadd v21.2d, v21.2d, v17.2d
 	WORD $0x4e71d694 // fadd v20.2d, v20.2d, v17.2d
 	WORD $0x4ef1d6b6 // fsub v22.2d, v21.2d, v17.2d
 	WORD $0x4ef1d691 // fsub v17.2d, v20.2d, v17.2d
-	FMOVQ 1008(R0), F23
+	FMOVQ 1040(R0), F23
 	WORD $0x4ef786b5 // add v21.2d, v21.2d, v23.2d
 	WORD $0x4ef78694 // add v20.2d, v20.2d, v23.2d
 	WORD $0x4f7456b5 // shl v21.2d, v21.2d, #52
 	WORD $0x4f745694 // shl v20.2d, v20.2d, #52
-	FMOVQ 1024(R0), F23
+	FMOVQ 1056(R0), F23
 	WORD $0x6e77ded8 // fmul v24.2d, v22.2d, v23.2d
 	WORD $0x6e77de37 // fmul v23.2d, v17.2d, v23.2d
 	WORD $0x4ef8d5ef // fsub v15.2d, v15.2d, v24.2d
 	WORD $0x4ef7d610 // fsub v16.2d, v16.2d, v23.2d
-	FMOVQ 1040(R0), F23
+	FMOVQ 1072(R0), F23
 	WORD $0x6e77ded6 // fmul v22.2d, v22.2d, v23.2d
 	WORD $0x6e77de31 // fmul v17.2d, v17.2d, v23.2d
 	WORD $0x4ef6d5ef // fsub v15.2d, v15.2d, v22.2d
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
-	FMOVQ 1056(R0), F17
-	FMOVQ 1056(R0), F22
+	FMOVQ 1088(R0), F17
+	FMOVQ 1088(R0), F22
 	WORD $0x6e6dde37 // fmul v23.2d, v17.2d, v13.2d
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fded8 // fmul v24.2d, v22.2d, v15.2d
-	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 1072(R0), F25
-	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
-	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
-	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
-	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
-	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
-	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
-	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
-	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 1088(R0), F25
-	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
-	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
-	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
-	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
-	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
-	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
-	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
 	FMOVQ 1104(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
@@ -26021,6 +27330,24 @@ many:
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
 	FMOVQ 1200(R0), F25
+	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
+	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
+	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
+	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
+	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
+	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
+	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
+	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
+	FMOVQ 1216(R0), F25
+	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
+	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
+	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
+	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
+	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
+	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
+	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
+	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
+	FMOVQ 1232(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -26083,38 +27410,28 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 1264(R0), F5
+	FMOVQ 1296(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1280(R0), F3
+	FMOVQ 1312(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1296(R0), F7
+	FMOVQ 1328(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1312(R0), F9
+	FMOVQ 1344(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1328(R0), F9
+	FMOVQ 1360(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1344(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1360(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
 	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -26164,53 +27481,53 @@ one:
 	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1536(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1552(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1536(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1552(R0), F9
+	FMOVQ 1584(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 896(R0), F9
-	FMOVQ 992(R0), F10
+	FMOVQ 928(R0), F9
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 1008(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 1024(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 1040(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1072(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1088(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
 	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
@@ -26243,6 +27560,16 @@ one:
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
 	FMOVQ 1200(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1216(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1232(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -26285,38 +27612,28 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 1264(R0), F5
+	FMOVQ 1296(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1280(R0), F3
+	FMOVQ 1312(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1296(R0), F7
+	FMOVQ 1328(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1312(R0), F9
+	FMOVQ 1344(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1328(R0), F9
+	FMOVQ 1360(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1344(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1360(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
 	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -26366,53 +27683,53 @@ underone:
 	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1536(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1552(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1536(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1552(R0), F9
+	FMOVQ 1584(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 896(R0), F9
-	FMOVQ 992(R0), F10
+	FMOVQ 928(R0), F9
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 1008(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 1024(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 1040(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1072(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1088(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
 	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
@@ -26445,6 +27762,16 @@ underone:
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
 	FMOVQ 1200(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1216(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1232(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -26491,69 +27818,51 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1216(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 1264(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e651ce6 // bsl v6.16b, v7.16b, v5.16b
-	FMOVQ 1216(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 1264(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 1280(R0), F5
+	FMOVQ 1312(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 1232(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 1296(R0), F11
+	FMOVQ 1328(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 1312(R0), F13
+	FMOVQ 1344(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 1280(R0), F13
+	FMOVQ 1312(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
-	FMOVQ 1200(R0), F15
+	FMOVQ 1232(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 1296(R0), F15
+	FMOVQ 1328(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 1312(R0), F17
+	FMOVQ 1344(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 1328(R0), F17
-	FMOVQ 1328(R0), F18
+	FMOVQ 1360(R0), F17
+	FMOVQ 1360(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
-	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1344(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
-	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
-	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
-	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1360(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
-	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
-	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
 	FMOVQ 1376(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
@@ -26641,11 +27950,29 @@ many:
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
 	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
+	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
+	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
+	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
+	FMOVQ 1536(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e6cde73 // fmul v19.2d, v19.2d, v12.2d
+	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
+	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
+	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
+	FMOVQ 1552(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
 	WORD $0x6e6cde6c // fmul v12.2d, v19.2d, v12.2d
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 1536(R0), F17
+	FMOVQ 1568(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -26656,83 +27983,65 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1552(R0), F15
+	FMOVQ 1584(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1552(R0), F17
+	FMOVQ 1584(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
-	FMOVQ 896(R0), F17
-	FMOVQ 992(R0), F18
+	FMOVQ 928(R0), F17
+	FMOVQ 1024(R0), F18
 	WORD $0x6e72ddb3 // fmul v19.2d, v13.2d, v18.2d
 	WORD $0x6e72ddd2 // fmul v18.2d, v14.2d, v18.2d
 	WORD $0x4e71d673 // fadd v19.2d, v19.2d, v17.2d
 	WORD $0x4e71d652 // fadd v18.2d, v18.2d, v17.2d
 	WORD $0x4ef1d674 // fsub v20.2d, v19.2d, v17.2d
 	WORD $0x4ef1d651 // fsub v17.2d, v18.2d, v17.2d
-	FMOVQ 1008(R0), F21
+	FMOVQ 1040(R0), F21
 	WORD $0x4ef58673 // add v19.2d, v19.2d, v21.2d
 	WORD $0x4ef58652 // add v18.2d, v18.2d, v21.2d
 	WORD $0x4f745673 // shl v19.2d, v19.2d, #52
 	WORD $0x4f745652 // shl v18.2d, v18.2d, #52
-	FMOVQ 1024(R0), F21
+	FMOVQ 1056(R0), F21
 	WORD $0x6e75de96 // fmul v22.2d, v20.2d, v21.2d
 	WORD $0x6e75de35 // fmul v21.2d, v17.2d, v21.2d
 	WORD $0x4ef6d5ad // fsub v13.2d, v13.2d, v22.2d
 	WORD $0x4ef5d5ce // fsub v14.2d, v14.2d, v21.2d
-	FMOVQ 1040(R0), F21
+	FMOVQ 1072(R0), F21
 	WORD $0x6e75de94 // fmul v20.2d, v20.2d, v21.2d
 	WORD $0x6e75de31 // fmul v17.2d, v17.2d, v21.2d
 	WORD $0x4ef4d5ad // fsub v13.2d, v13.2d, v20.2d
 	WORD $0x4ef1d5ce // fsub v14.2d, v14.2d, v17.2d
-	FMOVQ 896(R0), F17
-	FMOVQ 992(R0), F20
+	FMOVQ 928(R0), F17
+	FMOVQ 1024(R0), F20
 	WORD $0x6e74ddf5 // fmul v21.2d, v15.2d, v20.2d
 	WORD $0x6e74de14 // fmul v20.2d, v16.2d, v20.2d
 	WORD $0x4e71d6b5 // fadd v21.2d, v21.2d, v17.2d
 	WORD $0x4e71d694 // fadd v20.2d, v20.2d, v17.2d
 	WORD $0x4ef1d6b6 // fsub v22.2d, v21.2d, v17.2d
 	WORD $0x4ef1d691 // fsub v17.2d, v20.2d, v17.2d
-	FMOVQ 1008(R0), F23
+	FMOVQ 1040(R0), F23
 	WORD $0x4ef786b5 // add v21.2d, v21.2d, v23.2d
 	WORD $0x4ef78694 // add v20.2d, v20.2d, v23.2d
 	WORD $0x4f7456b5 // shl v21.2d, v21.2d, #52
 	WORD $0x4f745694 // shl v20.2d, v20.2d, #52
-	FMOVQ 1024(R0), F23
+	FMOVQ 1056(R0), F23
 	WORD $0x6e77ded8 // fmul v24.2d, v22.2d, v23.2d
 	WORD $0x6e77de37 // fmul v23.2d, v17.2d, v23.2d
 	WORD $0x4ef8d5ef // fsub v15.2d, v15.2d, v24.2d
 	WORD $0x4ef7d610 // fsub v16.2d, v16.2d, v23.2d
-	FMOVQ 1040(R0), F23
+	FMOVQ 1072(R0), F23
 	WORD $0x6e77ded6 // fmul v22.2d, v22.2d, v23.2d
 	WORD $0x6e77de31 // fmul v17.2d, v17.2d, v23.2d
 	WORD $0x4ef6d5ef // fsub v15.2d, v15.2d, v22.2d
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
-	FMOVQ 1056(R0), F17
-	FMOVQ 1056(R0), F22
+	FMOVQ 1088(R0), F17
+	FMOVQ 1088(R0), F22
 	WORD $0x6e6dde37 // fmul v23.2d, v17.2d, v13.2d
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fded8 // fmul v24.2d, v22.2d, v15.2d
-	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 1072(R0), F25
-	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
-	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
-	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
-	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
-	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
-	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
-	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
-	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 1088(R0), F25
-	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
-	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
-	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
-	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
-	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
-	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
-	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
 	FMOVQ 1104(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
@@ -26793,6 +28102,24 @@ many:
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
 	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
+	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
+	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
+	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
+	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
+	FMOVQ 1216(R0), F25
+	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
+	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
+	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
+	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
+	WORD $0x6e6ddef7 // fmul v23.2d, v23.2d, v13.2d
+	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
+	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
+	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
+	FMOVQ 1232(R0), F25
+	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
+	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
+	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
+	WORD $0x4e79d6d6 // fadd v22.2d, v22.2d, v25.2d
 	WORD $0x6e6ddeed // fmul v13.2d, v23.2d, v13.2d
 	WORD $0x6e6ede2e // fmul v14.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf0f // fmul v15.2d, v24.2d, v15.2d
@@ -26805,28 +28132,28 @@ many:
 	WORD $0x6e74de10 // fmul v16.2d, v16.2d, v20.2d
 	WORD $0x4e75d5ef // fadd v15.2d, v15.2d, v21.2d
 	WORD $0x4e74d610 // fadd v16.2d, v16.2d, v20.2d
-	FMOVQ 1568(R0), F17
+	FMOVQ 1600(R0), F17
 	WORD $0x6e71dd08 // fmul v8.2d, v8.2d, v17.2d
 	WORD $0x6e71dcc6 // fmul v6.2d, v6.2d, v17.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x6e68dda6 // fmul v6.2d, v13.2d, v8.2d
 	WORD $0x6e65ddc5 // fmul v5.2d, v14.2d, v5.2d
-	FMOVQ 1200(R0), F8
+	FMOVQ 1232(R0), F8
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee5d508 // fsub v8.2d, v8.2d, v5.2d
 	WORD $0x6ee1e442 // fcmgt v2.2d, v2.2d, v1.2d
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
 	WORD $0x6ea21d26 // bit v6.16b, v9.16b, v2.16b
 	WORD $0x6ea01d05 // bit v5.16b, v8.16b, v0.16b
-	FMOVQ 1568(R0), F0
+	FMOVQ 1600(R0), F0
 	WORD $0x6e60dd42 // fmul v2.2d, v10.2d, v0.2d
 	WORD $0x6e60dce0 // fmul v0.2d, v7.2d, v0.2d
 	WORD $0x4ee2d562 // fsub v2.2d, v11.2d, v2.2d
 	WORD $0x4ee0d580 // fsub v0.2d, v12.2d, v0.2d
 	WORD $0x6e62dde2 // fmul v2.2d, v15.2d, v2.2d
 	WORD $0x6e60de00 // fmul v0.2d, v16.2d, v0.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x4ee2d4e8 // fsub v8.2d, v7.2d, v2.2d
 	WORD $0x4ee0d4e7 // fsub v7.2d, v7.2d, v0.2d
 	WORD $0x6ee1e484 // fcmgt v4.2d, v4.2d, v1.2d
@@ -26870,38 +28197,28 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 1264(R0), F5
+	FMOVQ 1296(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1280(R0), F3
+	FMOVQ 1312(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1296(R0), F7
+	FMOVQ 1328(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1312(R0), F9
+	FMOVQ 1344(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1328(R0), F9
+	FMOVQ 1360(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1344(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1360(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
 	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -26951,53 +28268,53 @@ one:
 	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1536(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1552(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1536(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1552(R0), F9
+	FMOVQ 1584(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 896(R0), F9
-	FMOVQ 992(R0), F10
+	FMOVQ 928(R0), F9
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 1008(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 1024(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 1040(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1072(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1088(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
 	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
@@ -27032,20 +28349,30 @@ one:
 	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1216(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1232(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
 	WORD $0x6e68dd28 // fmul v8.2d, v9.2d, v8.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1568(R0), F9
+	FMOVQ 1600(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dce4 // fmul v4.2d, v7.2d, v5.2d
 	WORD $0x6e63dd03 // fmul v3.2d, v8.2d, v3.2d
-	FMOVQ 1200(R0), F5
+	FMOVQ 1232(R0), F5
 	WORD $0x4ee4d4a6 // fsub v6.2d, v5.2d, v4.2d
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x6ee1e442 // fcmgt v2.2d, v2.2d, v1.2d
@@ -27082,38 +28409,28 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 1264(R0), F5
+	FMOVQ 1296(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1280(R0), F3
+	FMOVQ 1312(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1296(R0), F7
+	FMOVQ 1328(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1312(R0), F9
+	FMOVQ 1344(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1328(R0), F9
+	FMOVQ 1360(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1344(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
-	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1360(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
 	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -27163,53 +28480,53 @@ underone:
 	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1536(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
+	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
+	FMOVQ 1552(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1536(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1552(R0), F9
+	FMOVQ 1584(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 896(R0), F9
-	FMOVQ 992(R0), F10
+	FMOVQ 928(R0), F9
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 1008(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 1024(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 1040(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1072(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 1088(R0), F13
-	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
-	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
-	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
 	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
@@ -27244,20 +28561,30 @@ underone:
 	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1216(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
+	FMOVQ 1232(R0), F13
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
 	WORD $0x6e68dd28 // fmul v8.2d, v9.2d, v8.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1568(R0), F9
+	FMOVQ 1600(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dce4 // fmul v4.2d, v7.2d, v5.2d
 	WORD $0x6e63dd03 // fmul v3.2d, v8.2d, v3.2d
-	FMOVQ 1200(R0), F5
+	FMOVQ 1232(R0), F5
 	WORD $0x4ee4d4a6 // fsub v6.2d, v5.2d, v4.2d
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
@@ -27297,101 +28624,83 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1584(R0), F5
+	FMOVQ 1616(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1600(R0), F5
+	FMOVQ 1632(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1584(R0), F5
+	FMOVQ 1616(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1600(R0), F5
+	FMOVQ 1632(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
-	FMOVQ 1216(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x6e251d09 // eor v9.16b, v8.16b, v5.16b
 	WORD $0x6e251cc5 // eor v5.16b, v6.16b, v5.16b
-	FMOVQ 1216(R0), F11
+	FMOVQ 1248(R0), F11
 	WORD $0x6e2b1d4c // eor v12.16b, v10.16b, v11.16b
 	WORD $0x6e2b1ceb // eor v11.16b, v7.16b, v11.16b
-	FMOVQ 896(R0), F13
-	FMOVQ 992(R0), F14
+	FMOVQ 928(R0), F13
+	FMOVQ 1024(R0), F14
 	WORD $0x6e6edd2f // fmul v15.2d, v9.2d, v14.2d
 	WORD $0x6e6edcae // fmul v14.2d, v5.2d, v14.2d
 	WORD $0x4e6dd5ef // fadd v15.2d, v15.2d, v13.2d
 	WORD $0x4e6dd5ce // fadd v14.2d, v14.2d, v13.2d
 	WORD $0x4eedd5f0 // fsub v16.2d, v15.2d, v13.2d
 	WORD $0x4eedd5cd // fsub v13.2d, v14.2d, v13.2d
-	FMOVQ 1008(R0), F17
+	FMOVQ 1040(R0), F17
 	WORD $0x4ef185ef // add v15.2d, v15.2d, v17.2d
 	WORD $0x4ef185ce // add v14.2d, v14.2d, v17.2d
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
-	FMOVQ 1024(R0), F17
+	FMOVQ 1056(R0), F17
 	WORD $0x6e71de12 // fmul v18.2d, v16.2d, v17.2d
 	WORD $0x6e71ddb1 // fmul v17.2d, v13.2d, v17.2d
 	WORD $0x4ef2d529 // fsub v9.2d, v9.2d, v18.2d
 	WORD $0x4ef1d4a5 // fsub v5.2d, v5.2d, v17.2d
-	FMOVQ 1040(R0), F17
+	FMOVQ 1072(R0), F17
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	WORD $0x6e71ddad // fmul v13.2d, v13.2d, v17.2d
 	WORD $0x4ef0d529 // fsub v9.2d, v9.2d, v16.2d
 	WORD $0x4eedd4a5 // fsub v5.2d, v5.2d, v13.2d
-	FMOVQ 896(R0), F13
-	FMOVQ 992(R0), F16
+	FMOVQ 928(R0), F13
+	FMOVQ 1024(R0), F16
 	WORD $0x6e70dd91 // fmul v17.2d, v12.2d, v16.2d
 	WORD $0x6e70dd70 // fmul v16.2d, v11.2d, v16.2d
 	WORD $0x4e6dd631 // fadd v17.2d, v17.2d, v13.2d
 	WORD $0x4e6dd610 // fadd v16.2d, v16.2d, v13.2d
 	WORD $0x4eedd632 // fsub v18.2d, v17.2d, v13.2d
 	WORD $0x4eedd60d // fsub v13.2d, v16.2d, v13.2d
-	FMOVQ 1008(R0), F19
+	FMOVQ 1040(R0), F19
 	WORD $0x4ef38631 // add v17.2d, v17.2d, v19.2d
 	WORD $0x4ef38610 // add v16.2d, v16.2d, v19.2d
 	WORD $0x4f745631 // shl v17.2d, v17.2d, #52
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
-	FMOVQ 1024(R0), F19
+	FMOVQ 1056(R0), F19
 	WORD $0x6e73de54 // fmul v20.2d, v18.2d, v19.2d
 	WORD $0x6e73ddb3 // fmul v19.2d, v13.2d, v19.2d
 	WORD $0x4ef4d58c // fsub v12.2d, v12.2d, v20.2d
 	WORD $0x4ef3d56b // fsub v11.2d, v11.2d, v19.2d
-	FMOVQ 1040(R0), F19
+	FMOVQ 1072(R0), F19
 	WORD $0x6e73de52 // fmul v18.2d, v18.2d, v19.2d
 	WORD $0x6e73ddad // fmul v13.2d, v13.2d, v19.2d
 	WORD $0x4ef2d58c // fsub v12.2d, v12.2d, v18.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 1056(R0), F13
-	FMOVQ 1056(R0), F18
+	FMOVQ 1088(R0), F13
+	FMOVQ 1088(R0), F18
 	WORD $0x6e69ddb3 // fmul v19.2d, v13.2d, v9.2d
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde54 // fmul v20.2d, v18.2d, v12.2d
-	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 1072(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
-	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
-	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 1088(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
-	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
 	FMOVQ 1104(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
@@ -27452,6 +28761,24 @@ many:
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
 	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
+	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
+	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
+	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
+	FMOVQ 1216(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
+	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
+	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
+	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
+	FMOVQ 1232(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
 	WORD $0x6e69de69 // fmul v9.2d, v19.2d, v9.2d
 	WORD $0x6e65dda5 // fmul v5.2d, v13.2d, v5.2d
 	WORD $0x6e6cde8c // fmul v12.2d, v20.2d, v12.2d
@@ -27460,7 +28787,7 @@ many:
 	WORD $0x6e6edca5 // fmul v5.2d, v5.2d, v14.2d
 	WORD $0x4e6fd529 // fadd v9.2d, v9.2d, v15.2d
 	WORD $0x4e6ed4a5 // fadd v5.2d, v5.2d, v14.2d
-	FMOVQ 1200(R0), F13
+	FMOVQ 1232(R0), F13
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x4e6dd4a5 // fadd v5.2d, v5.2d, v13.2d
 	WORD $0x6ee1e44d // fcmgt v13.2d, v2.2d, v1.2d
@@ -27473,7 +28800,7 @@ many:
 	WORD $0x6e70dd66 // fmul v6.2d, v11.2d, v16.2d
 	WORD $0x4e71d4a5 // fadd v5.2d, v5.2d, v17.2d
 	WORD $0x4e70d4c6 // fadd v6.2d, v6.2d, v16.2d
-	FMOVQ 1200(R0), F8
+	FMOVQ 1232(R0), F8
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x6ee1e488 // fcmgt v8.2d, v4.2d, v1.2d
@@ -27508,54 +28835,44 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1584(R0), F3
+	FMOVQ 1616(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1600(R0), F3
+	FMOVQ 1632(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x6e231cc5 // eor v5.16b, v6.16b, v3.16b
 	WORD $0x6e231c83 // eor v3.16b, v4.16b, v3.16b
-	FMOVQ 896(R0), F7
-	FMOVQ 992(R0), F8
+	FMOVQ 928(R0), F7
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dca9 // fmul v9.2d, v5.2d, v8.2d
 	WORD $0x6e68dc68 // fmul v8.2d, v3.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 1024(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 1056(R0), F7
+	FMOVQ 1088(R0), F7
 	WORD $0x6e65dcea // fmul v10.2d, v7.2d, v5.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 1072(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 1088(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -27590,13 +28907,23 @@ one:
 	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	FMOVQ 1216(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	FMOVQ 1232(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e68d463 // fadd v3.2d, v3.2d, v8.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x6ee1e447 // fcmgt v7.2d, v2.2d, v1.2d
@@ -27629,54 +28956,44 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1584(R0), F3
+	FMOVQ 1616(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1600(R0), F3
+	FMOVQ 1632(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x6e231cc5 // eor v5.16b, v6.16b, v3.16b
 	WORD $0x6e231c83 // eor v3.16b, v4.16b, v3.16b
-	FMOVQ 896(R0), F7
-	FMOVQ 992(R0), F8
+	FMOVQ 928(R0), F7
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dca9 // fmul v9.2d, v5.2d, v8.2d
 	WORD $0x6e68dc68 // fmul v8.2d, v3.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 1024(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 1056(R0), F7
+	FMOVQ 1088(R0), F7
 	WORD $0x6e65dcea // fmul v10.2d, v7.2d, v5.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 1072(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
-	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 1088(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -27711,13 +29028,23 @@ underone:
 	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	FMOVQ 1216(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
+	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
+	FMOVQ 1232(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e68d463 // fadd v3.2d, v3.2d, v8.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x6ee1e407 // fcmgt v7.2d, v0.2d, v1.2d
@@ -27753,101 +29080,83 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1584(R0), F4
+	FMOVQ 1616(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1600(R0), F0
+	FMOVQ 1632(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F0
+	FMOVQ 1616(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1600(R0), F0
+	FMOVQ 1632(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 1216(R0), F0
+	FMOVQ 1248(R0), F0
 	WORD $0x6e201c83 // eor v3.16b, v4.16b, v0.16b
 	WORD $0x6e201ca0 // eor v0.16b, v5.16b, v0.16b
-	FMOVQ 1216(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x6e261c47 // eor v7.16b, v2.16b, v6.16b
 	WORD $0x6e261c26 // eor v6.16b, v1.16b, v6.16b
-	FMOVQ 896(R0), F8
-	FMOVQ 992(R0), F9
+	FMOVQ 928(R0), F8
+	FMOVQ 1024(R0), F9
 	WORD $0x6e69dc6a // fmul v10.2d, v3.2d, v9.2d
 	WORD $0x6e69dc09 // fmul v9.2d, v0.2d, v9.2d
 	WORD $0x4e68d54a // fadd v10.2d, v10.2d, v8.2d
 	WORD $0x4e68d529 // fadd v9.2d, v9.2d, v8.2d
 	WORD $0x4ee8d54b // fsub v11.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
-	FMOVQ 1008(R0), F12
+	FMOVQ 1040(R0), F12
 	WORD $0x4eec854a // add v10.2d, v10.2d, v12.2d
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
-	FMOVQ 1024(R0), F12
+	FMOVQ 1056(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd0c // fmul v12.2d, v8.2d, v12.2d
 	WORD $0x4eedd463 // fsub v3.2d, v3.2d, v13.2d
 	WORD $0x4eecd400 // fsub v0.2d, v0.2d, v12.2d
-	FMOVQ 1040(R0), F12
+	FMOVQ 1072(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd08 // fmul v8.2d, v8.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 896(R0), F8
-	FMOVQ 992(R0), F11
+	FMOVQ 928(R0), F8
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdcec // fmul v12.2d, v7.2d, v11.2d
 	WORD $0x6e6bdccb // fmul v11.2d, v6.2d, v11.2d
 	WORD $0x4e68d58c // fadd v12.2d, v12.2d, v8.2d
 	WORD $0x4e68d56b // fadd v11.2d, v11.2d, v8.2d
 	WORD $0x4ee8d58d // fsub v13.2d, v12.2d, v8.2d
 	WORD $0x4ee8d568 // fsub v8.2d, v11.2d, v8.2d
-	FMOVQ 1008(R0), F14
+	FMOVQ 1040(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 1024(R0), F14
+	FMOVQ 1056(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edd0e // fmul v14.2d, v8.2d, v14.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eeed4c6 // fsub v6.2d, v6.2d, v14.2d
-	FMOVQ 1040(R0), F14
+	FMOVQ 1072(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edd08 // fmul v8.2d, v8.2d, v14.2d
 	WORD $0x4eedd4e7 // fsub v7.2d, v7.2d, v13.2d
 	WORD $0x4ee8d4c6 // fsub v6.2d, v6.2d, v8.2d
-	FMOVQ 1056(R0), F8
-	FMOVQ 1056(R0), F13
+	FMOVQ 1088(R0), F8
+	FMOVQ 1088(R0), F13
 	WORD $0x6e63dd0e // fmul v14.2d, v8.2d, v3.2d
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddaf // fmul v15.2d, v13.2d, v7.2d
-	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 1072(R0), F16
-	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
-	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
-	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
-	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
-	WORD $0x6e63ddce // fmul v14.2d, v14.2d, v3.2d
-	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
-	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
-	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 1088(R0), F16
-	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
-	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
-	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
-	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
-	WORD $0x6e63ddce // fmul v14.2d, v14.2d, v3.2d
-	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
-	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
 	FMOVQ 1104(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
@@ -27908,11 +29217,29 @@ many:
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
 	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
+	WORD $0x6e63ddce // fmul v14.2d, v14.2d, v3.2d
+	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
+	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
+	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
+	FMOVQ 1216(R0), F16
+	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
+	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
+	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
+	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
+	WORD $0x6e63ddce // fmul v14.2d, v14.2d, v3.2d
+	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
+	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
+	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
+	FMOVQ 1232(R0), F16
+	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
+	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
+	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
+	WORD $0x4e70d5ad // fadd v13.2d, v13.2d, v16.2d
 	WORD $0x6e63ddc3 // fmul v3.2d, v14.2d, v3.2d
 	WORD $0x6e60dd00 // fmul v0.2d, v8.2d, v0.2d
 	WORD $0x6e67dde7 // fmul v7.2d, v15.2d, v7.2d
 	WORD $0x6e66dda6 // fmul v6.2d, v13.2d, v6.2d
-	FMOVQ 1200(R0), F8
+	FMOVQ 1232(R0), F8
 	WORD $0x6e6adc63 // fmul v3.2d, v3.2d, v10.2d
 	WORD $0x6e69dc00 // fmul v0.2d, v0.2d, v9.2d
 	WORD $0x4e6ad463 // fadd v3.2d, v3.2d, v10.2d
@@ -27929,7 +29256,7 @@ many:
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6e6cdce5 // fmul v5.2d, v7.2d, v12.2d
 	WORD $0x6e6bdcc6 // fmul v6.2d, v6.2d, v11.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
@@ -27982,54 +29309,44 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1584(R0), F2
+	FMOVQ 1616(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1600(R0), F0
+	FMOVQ 1632(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 1216(R0), F0
+	FMOVQ 1248(R0), F0
 	WORD $0x6e201c41 // eor v1.16b, v2.16b, v0.16b
 	WORD $0x6e201c60 // eor v0.16b, v3.16b, v0.16b
-	FMOVQ 896(R0), F4
-	FMOVQ 992(R0), F5
+	FMOVQ 928(R0), F4
+	FMOVQ 1024(R0), F5
 	WORD $0x6e65dc26 // fmul v6.2d, v1.2d, v5.2d
 	WORD $0x6e65dc05 // fmul v5.2d, v0.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d421 // fsub v1.2d, v1.2d, v9.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4ee4d400 // fsub v0.2d, v0.2d, v4.2d
-	FMOVQ 1056(R0), F4
+	FMOVQ 1088(R0), F4
 	WORD $0x6e61dc87 // fmul v7.2d, v4.2d, v1.2d
-	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 1072(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
-	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 1088(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
@@ -28064,9 +29381,19 @@ one:
 	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
+	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
+	FMOVQ 1216(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
+	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
+	FMOVQ 1232(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce1 // fmul v1.2d, v7.2d, v1.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
@@ -28113,54 +29440,44 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1584(R0), F2
+	FMOVQ 1616(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1632(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 1216(R0), F0
+	FMOVQ 1248(R0), F0
 	WORD $0x6e201c41 // eor v1.16b, v2.16b, v0.16b
 	WORD $0x6e201c60 // eor v0.16b, v3.16b, v0.16b
-	FMOVQ 896(R0), F4
-	FMOVQ 992(R0), F5
+	FMOVQ 928(R0), F4
+	FMOVQ 1024(R0), F5
 	WORD $0x6e65dc26 // fmul v6.2d, v1.2d, v5.2d
 	WORD $0x6e65dc05 // fmul v5.2d, v0.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d421 // fsub v1.2d, v1.2d, v9.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4ee4d400 // fsub v0.2d, v0.2d, v4.2d
-	FMOVQ 1056(R0), F4
+	FMOVQ 1088(R0), F4
 	WORD $0x6e61dc87 // fmul v7.2d, v4.2d, v1.2d
-	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 1072(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
-	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 1088(R0), F8
-	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
@@ -28195,9 +29512,19 @@ underone:
 	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
+	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
+	FMOVQ 1216(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
+	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
+	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
+	FMOVQ 1232(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce1 // fmul v1.2d, v7.2d, v1.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
@@ -28247,115 +29574,97 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1616(R0), F5
+	FMOVQ 1648(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1632(R0), F5
+	FMOVQ 1664(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1616(R0), F5
+	FMOVQ 1648(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1632(R0), F5
+	FMOVQ 1664(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
 	WORD $0x6e68dd05 // fmul v5.2d, v8.2d, v8.2d
 	WORD $0x6e66dcc9 // fmul v9.2d, v6.2d, v6.2d
-	FMOVQ 1648(R0), F11
+	FMOVQ 1680(R0), F11
 	WORD $0x6e6bdca5 // fmul v5.2d, v5.2d, v11.2d
 	WORD $0x6e6bdd29 // fmul v9.2d, v9.2d, v11.2d
-	FMOVQ 1664(R0), F11
+	FMOVQ 1696(R0), F11
 	WORD $0x4e6bd4a5 // fadd v5.2d, v5.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x6e66dd29 // fmul v9.2d, v9.2d, v6.2d
 	WORD $0x6e6add4b // fmul v11.2d, v10.2d, v10.2d
 	WORD $0x6e67dcec // fmul v12.2d, v7.2d, v7.2d
-	FMOVQ 1648(R0), F13
+	FMOVQ 1680(R0), F13
 	WORD $0x6e6ddd6b // fmul v11.2d, v11.2d, v13.2d
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
-	FMOVQ 1664(R0), F13
+	FMOVQ 1696(R0), F13
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x6e6add6b // fmul v11.2d, v11.2d, v10.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
-	FMOVQ 896(R0), F13
-	FMOVQ 992(R0), F14
+	FMOVQ 928(R0), F13
+	FMOVQ 1024(R0), F14
 	WORD $0x6e6edcaf // fmul v15.2d, v5.2d, v14.2d
 	WORD $0x6e6edd2e // fmul v14.2d, v9.2d, v14.2d
 	WORD $0x4e6dd5ef // fadd v15.2d, v15.2d, v13.2d
 	WORD $0x4e6dd5ce // fadd v14.2d, v14.2d, v13.2d
 	WORD $0x4eedd5f0 // fsub v16.2d, v15.2d, v13.2d
 	WORD $0x4eedd5cd // fsub v13.2d, v14.2d, v13.2d
-	FMOVQ 1008(R0), F17
+	FMOVQ 1040(R0), F17
 	WORD $0x4ef185ef // add v15.2d, v15.2d, v17.2d
 	WORD $0x4ef185ce // add v14.2d, v14.2d, v17.2d
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
-	FMOVQ 1024(R0), F17
+	FMOVQ 1056(R0), F17
 	WORD $0x6e71de12 // fmul v18.2d, v16.2d, v17.2d
 	WORD $0x6e71ddb1 // fmul v17.2d, v13.2d, v17.2d
 	WORD $0x4ef2d4a5 // fsub v5.2d, v5.2d, v18.2d
 	WORD $0x4ef1d529 // fsub v9.2d, v9.2d, v17.2d
-	FMOVQ 1040(R0), F17
+	FMOVQ 1072(R0), F17
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	WORD $0x6e71ddad // fmul v13.2d, v13.2d, v17.2d
 	WORD $0x4ef0d4a5 // fsub v5.2d, v5.2d, v16.2d
 	WORD $0x4eedd529 // fsub v9.2d, v9.2d, v13.2d
-	FMOVQ 896(R0), F13
-	FMOVQ 992(R0), F16
+	FMOVQ 928(R0), F13
+	FMOVQ 1024(R0), F16
 	WORD $0x6e70dd71 // fmul v17.2d, v11.2d, v16.2d
 	WORD $0x6e70dd90 // fmul v16.2d, v12.2d, v16.2d
 	WORD $0x4e6dd631 // fadd v17.2d, v17.2d, v13.2d
 	WORD $0x4e6dd610 // fadd v16.2d, v16.2d, v13.2d
 	WORD $0x4eedd632 // fsub v18.2d, v17.2d, v13.2d
 	WORD $0x4eedd60d // fsub v13.2d, v16.2d, v13.2d
-	FMOVQ 1008(R0), F19
+	FMOVQ 1040(R0), F19
 	WORD $0x4ef38631 // add v17.2d, v17.2d, v19.2d
 	WORD $0x4ef38610 // add v16.2d, v16.2d, v19.2d
 	WORD $0x4f745631 // shl v17.2d, v17.2d, #52
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
-	FMOVQ 1024(R0), F19
+	FMOVQ 1056(R0), F19
 	WORD $0x6e73de54 // fmul v20.2d, v18.2d, v19.2d
 	WORD $0x6e73ddb3 // fmul v19.2d, v13.2d, v19.2d
 	WORD $0x4ef4d56b // fsub v11.2d, v11.2d, v20.2d
 	WORD $0x4ef3d58c // fsub v12.2d, v12.2d, v19.2d
-	FMOVQ 1040(R0), F19
+	FMOVQ 1072(R0), F19
 	WORD $0x6e73de52 // fmul v18.2d, v18.2d, v19.2d
 	WORD $0x6e73ddad // fmul v13.2d, v13.2d, v19.2d
 	WORD $0x4ef2d56b // fsub v11.2d, v11.2d, v18.2d
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
-	FMOVQ 1056(R0), F13
-	FMOVQ 1056(R0), F18
+	FMOVQ 1088(R0), F13
+	FMOVQ 1088(R0), F18
 	WORD $0x6e65ddb3 // fmul v19.2d, v13.2d, v5.2d
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde54 // fmul v20.2d, v18.2d, v11.2d
-	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 1072(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
-	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
-	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
-	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 1088(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
-	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
-	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
 	FMOVQ 1104(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
@@ -28416,6 +29725,24 @@ many:
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
 	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 1216(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 1232(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
 	WORD $0x6e65de65 // fmul v5.2d, v19.2d, v5.2d
 	WORD $0x6e69dda9 // fmul v9.2d, v13.2d, v9.2d
 	WORD $0x6e6bde8b // fmul v11.2d, v20.2d, v11.2d
@@ -28424,14 +29751,14 @@ many:
 	WORD $0x6e6edd29 // fmul v9.2d, v9.2d, v14.2d
 	WORD $0x4e6fd4a5 // fadd v5.2d, v5.2d, v15.2d
 	WORD $0x4e6ed529 // fadd v9.2d, v9.2d, v14.2d
-	FMOVQ 1200(R0), F13
+	FMOVQ 1232(R0), F13
 	WORD $0x4e6dd4a5 // fadd v5.2d, v5.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e71dd6b // fmul v11.2d, v11.2d, v17.2d
 	WORD $0x6e70dd8c // fmul v12.2d, v12.2d, v16.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e70d58c // fadd v12.2d, v12.2d, v16.2d
-	FMOVQ 1200(R0), F13
+	FMOVQ 1232(R0), F13
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x6ee1e44d // fcmgt v13.2d, v2.2d, v1.2d
@@ -28472,61 +29799,51 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1616(R0), F3
+	FMOVQ 1648(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1632(R0), F3
+	FMOVQ 1664(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
 	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
 	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
-	FMOVQ 1648(R0), F7
+	FMOVQ 1680(R0), F7
 	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	FMOVQ 1664(R0), F7
+	FMOVQ 1696(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
 	WORD $0x6e64dca5 // fmul v5.2d, v5.2d, v4.2d
-	FMOVQ 896(R0), F7
-	FMOVQ 992(R0), F8
+	FMOVQ 928(R0), F7
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dc69 // fmul v9.2d, v3.2d, v8.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 1024(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead463 // fsub v3.2d, v3.2d, v10.2d
 	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 1056(R0), F7
+	FMOVQ 1088(R0), F7
 	WORD $0x6e63dcea // fmul v10.2d, v7.2d, v3.2d
-	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 1072(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
-	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 1088(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
 	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -28561,13 +29878,23 @@ one:
 	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 1216(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 1232(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd43 // fmul v3.2d, v10.2d, v3.2d
 	WORD $0x6e65dce5 // fmul v5.2d, v7.2d, v5.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x4e69d463 // fadd v3.2d, v3.2d, v9.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6ee1e447 // fcmgt v7.2d, v2.2d, v1.2d
@@ -28600,61 +29927,51 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1616(R0), F3
+	FMOVQ 1648(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1632(R0), F3
+	FMOVQ 1664(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
 	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
 	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
-	FMOVQ 1648(R0), F7
+	FMOVQ 1680(R0), F7
 	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	FMOVQ 1664(R0), F7
+	FMOVQ 1696(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
 	WORD $0x6e64dca5 // fmul v5.2d, v5.2d, v4.2d
-	FMOVQ 896(R0), F7
-	FMOVQ 992(R0), F8
+	FMOVQ 928(R0), F7
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dc69 // fmul v9.2d, v3.2d, v8.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 1024(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead463 // fsub v3.2d, v3.2d, v10.2d
 	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 1056(R0), F7
+	FMOVQ 1088(R0), F7
 	WORD $0x6e63dcea // fmul v10.2d, v7.2d, v3.2d
-	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 1072(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
-	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 1088(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
-	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
 	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
@@ -28689,13 +30006,23 @@ underone:
 	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 1216(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 1232(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd43 // fmul v3.2d, v10.2d, v3.2d
 	WORD $0x6e65dce5 // fmul v5.2d, v7.2d, v5.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x4e69d463 // fadd v3.2d, v3.2d, v9.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1232(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6ee1e407 // fcmgt v7.2d, v0.2d, v1.2d
@@ -28731,115 +30058,97 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1616(R0), F4
+	FMOVQ 1648(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1632(R0), F0
+	FMOVQ 1664(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1616(R0), F0
+	FMOVQ 1648(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1632(R0), F0
+	FMOVQ 1664(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6e64dc80 // fmul v0.2d, v4.2d, v4.2d
 	WORD $0x6e65dca3 // fmul v3.2d, v5.2d, v5.2d
-	FMOVQ 1648(R0), F6
+	FMOVQ 1680(R0), F6
 	WORD $0x6e66dc07 // fmul v7.2d, v0.2d, v6.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1664(R0), F8
+	FMOVQ 1696(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x6e64dce7 // fmul v7.2d, v7.2d, v4.2d
 	WORD $0x6e65dcc6 // fmul v6.2d, v6.2d, v5.2d
 	WORD $0x6e62dc48 // fmul v8.2d, v2.2d, v2.2d
 	WORD $0x6e61dc29 // fmul v9.2d, v1.2d, v1.2d
-	FMOVQ 1648(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x6e6add0b // fmul v11.2d, v8.2d, v10.2d
 	WORD $0x6e6add2a // fmul v10.2d, v9.2d, v10.2d
-	FMOVQ 1664(R0), F12
+	FMOVQ 1696(R0), F12
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd4a // fmul v10.2d, v10.2d, v1.2d
-	FMOVQ 896(R0), F12
-	FMOVQ 992(R0), F13
+	FMOVQ 928(R0), F12
+	FMOVQ 1024(R0), F13
 	WORD $0x6e6ddcee // fmul v14.2d, v7.2d, v13.2d
 	WORD $0x6e6ddccd // fmul v13.2d, v6.2d, v13.2d
 	WORD $0x4e6cd5ce // fadd v14.2d, v14.2d, v12.2d
 	WORD $0x4e6cd5ad // fadd v13.2d, v13.2d, v12.2d
 	WORD $0x4eecd5cf // fsub v15.2d, v14.2d, v12.2d
 	WORD $0x4eecd5ac // fsub v12.2d, v13.2d, v12.2d
-	FMOVQ 1008(R0), F16
+	FMOVQ 1040(R0), F16
 	WORD $0x4ef085ce // add v14.2d, v14.2d, v16.2d
 	WORD $0x4ef085ad // add v13.2d, v13.2d, v16.2d
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
 	WORD $0x4f7455ad // shl v13.2d, v13.2d, #52
-	FMOVQ 1024(R0), F16
+	FMOVQ 1056(R0), F16
 	WORD $0x6e70ddf1 // fmul v17.2d, v15.2d, v16.2d
 	WORD $0x6e70dd90 // fmul v16.2d, v12.2d, v16.2d
 	WORD $0x4ef1d4e7 // fsub v7.2d, v7.2d, v17.2d
 	WORD $0x4ef0d4c6 // fsub v6.2d, v6.2d, v16.2d
-	FMOVQ 1040(R0), F16
+	FMOVQ 1072(R0), F16
 	WORD $0x6e70ddef // fmul v15.2d, v15.2d, v16.2d
 	WORD $0x6e70dd8c // fmul v12.2d, v12.2d, v16.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eecd4c6 // fsub v6.2d, v6.2d, v12.2d
-	FMOVQ 896(R0), F12
-	FMOVQ 992(R0), F15
+	FMOVQ 928(R0), F12
+	FMOVQ 1024(R0), F15
 	WORD $0x6e6fdd70 // fmul v16.2d, v11.2d, v15.2d
 	WORD $0x6e6fdd4f // fmul v15.2d, v10.2d, v15.2d
 	WORD $0x4e6cd610 // fadd v16.2d, v16.2d, v12.2d
 	WORD $0x4e6cd5ef // fadd v15.2d, v15.2d, v12.2d
 	WORD $0x4eecd611 // fsub v17.2d, v16.2d, v12.2d
 	WORD $0x4eecd5ec // fsub v12.2d, v15.2d, v12.2d
-	FMOVQ 1008(R0), F18
+	FMOVQ 1040(R0), F18
 	WORD $0x4ef28610 // add v16.2d, v16.2d, v18.2d
 	WORD $0x4ef285ef // add v15.2d, v15.2d, v18.2d
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
-	FMOVQ 1024(R0), F18
+	FMOVQ 1056(R0), F18
 	WORD $0x6e72de33 // fmul v19.2d, v17.2d, v18.2d
 	WORD $0x6e72dd92 // fmul v18.2d, v12.2d, v18.2d
 	WORD $0x4ef3d56b // fsub v11.2d, v11.2d, v19.2d
 	WORD $0x4ef2d54a // fsub v10.2d, v10.2d, v18.2d
-	FMOVQ 1040(R0), F18
+	FMOVQ 1072(R0), F18
 	WORD $0x6e72de31 // fmul v17.2d, v17.2d, v18.2d
 	WORD $0x6e72dd8c // fmul v12.2d, v12.2d, v18.2d
 	WORD $0x4ef1d56b // fsub v11.2d, v11.2d, v17.2d
 	WORD $0x4eecd54a // fsub v10.2d, v10.2d, v12.2d
-	FMOVQ 1056(R0), F12
-	FMOVQ 1056(R0), F17
+	FMOVQ 1088(R0), F12
+	FMOVQ 1088(R0), F17
 	WORD $0x6e67dd92 // fmul v18.2d, v12.2d, v7.2d
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde33 // fmul v19.2d, v17.2d, v11.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 1072(R0), F20
-	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
-	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
-	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
-	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
-	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
-	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
-	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 1088(R0), F20
-	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
-	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
-	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
-	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
-	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
-	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
-	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	FMOVQ 1104(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
@@ -28900,6 +30209,24 @@ many:
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
 	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 1216(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 1232(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
 	WORD $0x6e67de47 // fmul v7.2d, v18.2d, v7.2d
 	WORD $0x6e66dd86 // fmul v6.2d, v12.2d, v6.2d
 	WORD $0x6e6bde6b // fmul v11.2d, v19.2d, v11.2d
@@ -28908,25 +30235,25 @@ many:
 	WORD $0x6e6ddcc6 // fmul v6.2d, v6.2d, v13.2d
 	WORD $0x4e6ed4e7 // fadd v7.2d, v7.2d, v14.2d
 	WORD $0x4e6dd4c6 // fadd v6.2d, v6.2d, v13.2d
-	FMOVQ 1200(R0), F12
+	FMOVQ 1232(R0), F12
 	WORD $0x4e6cd4e7 // fadd v7.2d, v7.2d, v12.2d
 	WORD $0x4e6cd4c6 // fadd v6.2d, v6.2d, v12.2d
 	WORD $0x6e70dd6b // fmul v11.2d, v11.2d, v16.2d
 	WORD $0x6e6fdd4a // fmul v10.2d, v10.2d, v15.2d
 	WORD $0x4e70d56b // fadd v11.2d, v11.2d, v16.2d
 	WORD $0x4e6fd54a // fadd v10.2d, v10.2d, v15.2d
-	FMOVQ 1200(R0), F12
+	FMOVQ 1232(R0), F12
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	FMOVQ 1680(R0), F12
+	FMOVQ 1712(R0), F12
 	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
 	WORD $0x6e6cdc63 // fmul v3.2d, v3.2d, v12.2d
-	FMOVQ 1696(R0), F12
+	FMOVQ 1728(R0), F12
 	WORD $0x4e6cd400 // fadd v0.2d, v0.2d, v12.2d
 	WORD $0x4e6cd463 // fadd v3.2d, v3.2d, v12.2d
 	WORD $0x6e64dc00 // fmul v0.2d, v0.2d, v4.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6e67fc85 // fdiv v5.2d, v4.2d, v7.2d
 	WORD $0x6e66fc86 // fdiv v6.2d, v4.2d, v6.2d
 	WORD $0x4ee5d487 // fsub v7.2d, v4.2d, v5.2d
@@ -28937,15 +30264,15 @@ many:
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
-	FMOVQ 1680(R0), F4
+	FMOVQ 1712(R0), F4
 	WORD $0x6e64dd05 // fmul v5.2d, v8.2d, v4.2d
 	WORD $0x6e64dd24 // fmul v4.2d, v9.2d, v4.2d
-	FMOVQ 1696(R0), F6
+	FMOVQ 1728(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e61dc81 // fmul v1.2d, v4.2d, v1.2d
-	FMOVQ 1200(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6e6bfc85 // fdiv v5.2d, v4.2d, v11.2d
 	WORD $0x6e6afc86 // fdiv v6.2d, v4.2d, v10.2d
 	WORD $0x4ee5d487 // fsub v7.2d, v4.2d, v5.2d
@@ -28992,61 +30319,51 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1616(R0), F2
+	FMOVQ 1648(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1632(R0), F0
+	FMOVQ 1664(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
 	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
-	FMOVQ 1648(R0), F4
+	FMOVQ 1680(R0), F4
 	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
 	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
-	FMOVQ 1664(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 896(R0), F6
-	FMOVQ 992(R0), F7
+	FMOVQ 928(R0), F6
+	FMOVQ 1024(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc87 // fmul v7.2d, v4.2d, v7.2d
 	WORD $0x4e66d508 // fadd v8.2d, v8.2d, v6.2d
 	WORD $0x4e66d4e7 // fadd v7.2d, v7.2d, v6.2d
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee6d4e6 // fsub v6.2d, v7.2d, v6.2d
-	FMOVQ 1008(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 1024(R0), F10
+	FMOVQ 1056(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcca // fmul v10.2d, v6.2d, v10.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4eead484 // fsub v4.2d, v4.2d, v10.2d
-	FMOVQ 1040(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adcc6 // fmul v6.2d, v6.2d, v10.2d
 	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
 	WORD $0x4ee6d484 // fsub v4.2d, v4.2d, v6.2d
-	FMOVQ 1056(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x6e65dcc9 // fmul v9.2d, v6.2d, v5.2d
-	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 1072(R0), F10
-	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
-	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
-	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
-	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 1088(R0), F10
-	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
-	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
-	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
 	FMOVQ 1104(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
@@ -29081,24 +30398,34 @@ one:
 	FMOVQ 1200(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 1216(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 1232(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd25 // fmul v5.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
-	FMOVQ 1200(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	FMOVQ 1680(R0), F6
+	FMOVQ 1712(R0), F6
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
-	FMOVQ 1696(R0), F6
+	FMOVQ 1728(R0), F6
 	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
 	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
-	FMOVQ 1200(R0), F2
+	FMOVQ 1232(R0), F2
 	WORD $0x6e65fc43 // fdiv v3.2d, v2.2d, v5.2d
 	WORD $0x6e64fc44 // fdiv v4.2d, v2.2d, v4.2d
 	WORD $0x4ee3d445 // fsub v5.2d, v2.2d, v3.2d
@@ -29139,61 +30466,51 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1616(R0), F2
+	FMOVQ 1648(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1632(R0), F1
+	FMOVQ 1664(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
 	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
-	FMOVQ 1648(R0), F4
+	FMOVQ 1680(R0), F4
 	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
 	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
-	FMOVQ 1664(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 896(R0), F6
-	FMOVQ 992(R0), F7
+	FMOVQ 928(R0), F6
+	FMOVQ 1024(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc87 // fmul v7.2d, v4.2d, v7.2d
 	WORD $0x4e66d508 // fadd v8.2d, v8.2d, v6.2d
 	WORD $0x4e66d4e7 // fadd v7.2d, v7.2d, v6.2d
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee6d4e6 // fsub v6.2d, v7.2d, v6.2d
-	FMOVQ 1008(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 1024(R0), F10
+	FMOVQ 1056(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcca // fmul v10.2d, v6.2d, v10.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4eead484 // fsub v4.2d, v4.2d, v10.2d
-	FMOVQ 1040(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adcc6 // fmul v6.2d, v6.2d, v10.2d
 	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
 	WORD $0x4ee6d484 // fsub v4.2d, v4.2d, v6.2d
-	FMOVQ 1056(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x6e65dcc9 // fmul v9.2d, v6.2d, v5.2d
-	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 1072(R0), F10
-	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
-	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
-	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
-	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 1088(R0), F10
-	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
-	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
-	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
 	FMOVQ 1104(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
@@ -29228,24 +30545,34 @@ underone:
 	FMOVQ 1200(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 1216(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 1232(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd25 // fmul v5.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
-	FMOVQ 1200(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	FMOVQ 1680(R0), F6
+	FMOVQ 1712(R0), F6
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
-	FMOVQ 1696(R0), F6
+	FMOVQ 1728(R0), F6
 	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
 	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
-	FMOVQ 1200(R0), F2
+	FMOVQ 1232(R0), F2
 	WORD $0x6e65fc43 // fdiv v3.2d, v2.2d, v5.2d
 	WORD $0x6e64fc44 // fdiv v4.2d, v2.2d, v4.2d
 	WORD $0x4ee3d445 // fsub v5.2d, v2.2d, v3.2d
@@ -29288,7 +30615,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
 	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -29320,7 +30647,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edc21 // fmul v1.4s, v1.4s, v30.4s
 	WORD $0x6e3fdc42 // fmul v2.4s, v2.4s, v31.4s
-	FMOVQ 1712(R0), F3
+	FMOVQ 1744(R0), F3
 	WORD $0x4ebed464 // fsub v4.4s, v3.4s, v30.4s
 	WORD $0x4ebfd463 // fsub v3.4s, v3.4s, v31.4s
 	WORD $0x6e24dc3e // fmul v30.4s, v1.4s, v4.4s
@@ -29350,7 +30677,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc63 // fmul v3.4s, v3.4s, v3.4s
 	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -29382,7 +30709,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edfc3 // fmul v3.4s, v30.4s, v30.4s
 	WORD $0x6e3fdfe4 // fmul v4.4s, v31.4s, v31.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc3e // fmul v30.4s, v1.4s, v3.4s
@@ -29462,7 +30789,7 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4e25d466 // fadd v6.4s, v3.4s, v5.4s
 	WORD $0x4e25d485 // fadd v5.4s, v4.4s, v5.4s
 	WORD $0x6e26dc26 // fmul v6.4s, v1.4s, v6.4s
@@ -29497,7 +30824,7 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1712(R0), F3
+	FMOVQ 1744(R0), F3
 	WORD $0x4e23d7c4 // fadd v4.4s, v30.4s, v3.4s
 	WORD $0x4e23d7e3 // fadd v3.4s, v31.4s, v3.4s
 	WORD $0x6e24dc24 // fmul v4.4s, v1.4s, v4.4s
@@ -29524,7 +30851,7 @@ TEXT ·relu6Vec256(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1728(R0), F1
+	FMOVQ 1760(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD x_len+32(FP), R2
 
@@ -29596,7 +30923,7 @@ loop:
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1728(R0), F6
+	FMOVQ 1760(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -29631,7 +30958,7 @@ underloop:
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1728(R0), F4
+	FMOVQ 1760(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -29666,34 +30993,34 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1744(R0), F5
+	FMOVQ 1776(R0), F5
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6ee2e425 // fcmgt v5.2d, v1.2d, v2.2d
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1760(R0), F0
+	FMOVQ 1792(R0), F0
 	WORD $0x6ee0e4a6 // fcmgt v6.2d, v5.2d, v0.2d
 	WORD $0x6e651c06 // bsl v6.16b, v0.16b, v5.16b
 	WORD $0x6ee0e445 // fcmgt v5.2d, v2.2d, v0.2d
 	WORD $0x6e621c05 // bsl v5.16b, v0.16b, v2.16b
-	FMOVQ 1760(R0), F0
+	FMOVQ 1792(R0), F0
 	WORD $0x6e60fcc2 // fdiv v2.2d, v6.2d, v0.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 1744(R0), F5
+	FMOVQ 1776(R0), F5
 	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
 	WORD $0x6ee3e424 // fcmgt v4.2d, v1.2d, v3.2d
 	WORD $0x6e631c24 // bsl v4.16b, v1.16b, v3.16b
-	FMOVQ 1760(R0), F1
+	FMOVQ 1792(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
-	FMOVQ 1760(R0), F1
+	FMOVQ 1792(R0), F1
 	WORD $0x6e61fc63 // fdiv v3.2d, v3.2d, v1.2d
 	WORD $0x6e61fca1 // fdiv v1.2d, v5.2d, v1.2d
 	WORD $0x0e616842 // fcvtn v2.2s, v2.2d
@@ -29722,19 +31049,19 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1744(R0), F3
+	FMOVQ 1776(R0), F3
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1760(R0), F0
+	FMOVQ 1792(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1760(R0), F0
+	FMOVQ 1792(R0), F0
 	WORD $0x6e60fc21 // fdiv v1.2d, v1.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e616821 // fcvtn v1.2s, v1.2d
@@ -29761,19 +31088,19 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1744(R0), F3
+	FMOVQ 1776(R0), F3
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e621c20 // bsl v0.16b, v1.16b, v2.16b
-	FMOVQ 1760(R0), F1
+	FMOVQ 1792(R0), F1
 	WORD $0x6ee1e462 // fcmgt v2.2d, v3.2d, v1.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 1760(R0), F0
+	FMOVQ 1792(R0), F0
 	WORD $0x6e60fc41 // fdiv v1.2d, v2.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -29800,11 +31127,11 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1728(R0), F5
+	FMOVQ 1760(R0), F5
 	WORD $0x6e25fc21 // fdiv v1.4s, v1.4s, v5.4s
 	WORD $0x6e25fc42 // fdiv v2.4s, v2.4s, v5.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -29838,11 +31165,11 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1728(R0), F3
+	FMOVQ 1760(R0), F3
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	WORD $0x6e23fc42 // fdiv v2.4s, v2.4s, v3.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1712(R0), F4
+	FMOVQ 1744(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -29876,40 +31203,40 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1776(R0), F4
+	FMOVQ 1808(R0), F4
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee0e481 // fcmgt v1.2d, v4.2d, v0.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1744(R0), F0
+	FMOVQ 1776(R0), F0
 	WORD $0x4e60d4a4 // fadd v4.2d, v5.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1760(R0), F6
+	FMOVQ 1792(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e404 // fcmgt v4.2d, v0.2d, v6.2d
 	WORD $0x6e601cc4 // bsl v4.16b, v6.16b, v0.16b
 	WORD $0x6e67dca0 // fmul v0.2d, v5.2d, v7.2d
 	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
-	FMOVQ 1760(R0), F4
+	FMOVQ 1792(R0), F4
 	WORD $0x6e64fc00 // fdiv v0.2d, v0.2d, v4.2d
 	WORD $0x6e64fc21 // fdiv v1.2d, v1.2d, v4.2d
-	FMOVQ 1776(R0), F4
+	FMOVQ 1808(R0), F4
 	WORD $0x6ee3e485 // fcmgt v5.2d, v4.2d, v3.2d
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1744(R0), F2
+	FMOVQ 1776(R0), F2
 	WORD $0x4e62d4a4 // fadd v4.2d, v5.2d, v2.2d
 	WORD $0x4e62d462 // fadd v2.2d, v3.2d, v2.2d
-	FMOVQ 1760(R0), F6
+	FMOVQ 1792(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e444 // fcmgt v4.2d, v2.2d, v6.2d
 	WORD $0x6e621cc4 // bsl v4.16b, v6.16b, v2.16b
 	WORD $0x6e67dca2 // fmul v2.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
-	FMOVQ 1760(R0), F4
+	FMOVQ 1792(R0), F4
 	WORD $0x6e64fc42 // fdiv v2.2d, v2.2d, v4.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -29937,22 +31264,22 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1776(R0), F2
+	FMOVQ 1808(R0), F2
 	WORD $0x6ee1e443 // fcmgt v3.2d, v2.2d, v1.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee0e441 // fcmgt v1.2d, v2.2d, v0.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1744(R0), F0
+	FMOVQ 1776(R0), F0
 	WORD $0x4e60d462 // fadd v2.2d, v3.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1760(R0), F4
+	FMOVQ 1792(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e402 // fcmgt v2.2d, v0.2d, v4.2d
 	WORD $0x6e601c82 // bsl v2.16b, v4.16b, v0.16b
 	WORD $0x6e65dc60 // fmul v0.2d, v3.2d, v5.2d
 	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
-	FMOVQ 1760(R0), F2
+	FMOVQ 1792(R0), F2
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -29979,22 +31306,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1776(R0), F2
+	FMOVQ 1808(R0), F2
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee1e440 // fcmgt v0.2d, v2.2d, v1.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1744(R0), F1
+	FMOVQ 1776(R0), F1
 	WORD $0x4e61d462 // fadd v2.2d, v3.2d, v1.2d
 	WORD $0x4e61d401 // fadd v1.2d, v0.2d, v1.2d
-	FMOVQ 1760(R0), F4
+	FMOVQ 1792(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e422 // fcmgt v2.2d, v1.2d, v4.2d
 	WORD $0x6e611c82 // bsl v2.16b, v4.16b, v1.16b
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1760(R0), F2
+	FMOVQ 1792(R0), F2
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -30030,20 +31357,20 @@ many:
 	WORD $0x4e6178a5 // fcvtl2 v5.2d, v5.4s
 	WORD $0x4e62d447 // fadd v7.2d, v2.2d, v2.2d
 	WORD $0x4e60d408 // fadd v8.2d, v0.2d, v0.2d
-	FMOVQ 1744(R0), F9
+	FMOVQ 1776(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dcc7 // fmul v7.2d, v6.2d, v7.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
-	FMOVQ 1760(R0), F9
+	FMOVQ 1792(R0), F9
 	WORD $0x6e69fce7 // fdiv v7.2d, v7.2d, v9.2d
 	WORD $0x6e69fd08 // fdiv v8.2d, v8.2d, v9.2d
-	FMOVQ 1744(R0), F9
+	FMOVQ 1776(R0), F9
 	WORD $0x6e69e44a // fcmge v10.2d, v2.2d, v9.2d
 	WORD $0x6e69e409 // fcmge v9.2d, v0.2d, v9.2d
 	WORD $0x6eaa1cc7 // bit v7.16b, v6.16b, v10.16b
 	WORD $0x6ea91ca8 // bit v8.16b, v5.16b, v9.16b
-	FMOVQ 1776(R0), F5
+	FMOVQ 1808(R0), F5
 	WORD $0x6e62e4a2 // fcmge v2.2d, v5.2d, v2.2d
 	WORD $0x6e60e4a0 // fcmge v0.2d, v5.2d, v0.2d
 	WORD $0x6ea21c27 // bit v7.16b, v1.16b, v2.16b
@@ -30053,20 +31380,20 @@ many:
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
 	WORD $0x4e64d485 // fadd v5.2d, v4.2d, v4.2d
 	WORD $0x4e63d466 // fadd v6.2d, v3.2d, v3.2d
-	FMOVQ 1744(R0), F9
+	FMOVQ 1776(R0), F9
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dc45 // fmul v5.2d, v2.2d, v5.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
-	FMOVQ 1760(R0), F9
+	FMOVQ 1792(R0), F9
 	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
 	WORD $0x6e69fcc6 // fdiv v6.2d, v6.2d, v9.2d
-	FMOVQ 1744(R0), F9
+	FMOVQ 1776(R0), F9
 	WORD $0x6e69e48a // fcmge v10.2d, v4.2d, v9.2d
 	WORD $0x6e69e469 // fcmge v9.2d, v3.2d, v9.2d
 	WORD $0x6eaa1c45 // bit v5.16b, v2.16b, v10.16b
 	WORD $0x6ea91c06 // bit v6.16b, v0.16b, v9.16b
-	FMOVQ 1776(R0), F0
+	FMOVQ 1808(R0), F0
 	WORD $0x6e64e402 // fcmge v2.2d, v0.2d, v4.2d
 	WORD $0x6e63e400 // fcmge v0.2d, v0.2d, v3.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -30103,20 +31430,20 @@ one:
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
 	WORD $0x4e62d445 // fadd v5.2d, v2.2d, v2.2d
 	WORD $0x4e60d406 // fadd v6.2d, v0.2d, v0.2d
-	FMOVQ 1744(R0), F7
+	FMOVQ 1776(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc85 // fmul v5.2d, v4.2d, v5.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1760(R0), F7
+	FMOVQ 1792(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1744(R0), F7
+	FMOVQ 1776(R0), F7
 	WORD $0x6e67e448 // fcmge v8.2d, v2.2d, v7.2d
 	WORD $0x6e67e407 // fcmge v7.2d, v0.2d, v7.2d
 	WORD $0x6ea81c85 // bit v5.16b, v4.16b, v8.16b
 	WORD $0x6ea71c66 // bit v6.16b, v3.16b, v7.16b
-	FMOVQ 1776(R0), F3
+	FMOVQ 1808(R0), F3
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -30152,20 +31479,20 @@ underone:
 	WORD $0x4e617bc4 // fcvtl2 v4.2d, v30.4s
 	WORD $0x4e60d405 // fadd v5.2d, v0.2d, v0.2d
 	WORD $0x4e62d446 // fadd v6.2d, v2.2d, v2.2d
-	FMOVQ 1744(R0), F7
+	FMOVQ 1776(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x6e66dc86 // fmul v6.2d, v4.2d, v6.2d
-	FMOVQ 1760(R0), F7
+	FMOVQ 1792(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1744(R0), F7
+	FMOVQ 1776(R0), F7
 	WORD $0x6e67e408 // fcmge v8.2d, v0.2d, v7.2d
 	WORD $0x6e67e447 // fcmge v7.2d, v2.2d, v7.2d
 	WORD $0x6ea81c65 // bit v5.16b, v3.16b, v8.16b
 	WORD $0x6ea71c86 // bit v6.16b, v4.16b, v7.16b
-	FMOVQ 1776(R0), F3
+	FMOVQ 1808(R0), F3
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6ea01c25 // bit v5.16b, v1.16b, v0.16b
@@ -30197,101 +31524,83 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1216(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4ea51c46 // orr v6.16b, v2.16b, v5.16b
 	WORD $0x4ea51c05 // orr v5.16b, v0.16b, v5.16b
-	FMOVQ 1216(R0), F7
+	FMOVQ 1248(R0), F7
 	WORD $0x4ea71c88 // orr v8.16b, v4.16b, v7.16b
 	WORD $0x4ea71c67 // orr v7.16b, v3.16b, v7.16b
-	FMOVQ 960(R0), F9
+	FMOVQ 992(R0), F9
 	WORD $0x6ee9e4ca // fcmgt v10.2d, v6.2d, v9.2d
 	WORD $0x6e661d2a // bsl v10.16b, v9.16b, v6.16b
 	WORD $0x6ee9e4a6 // fcmgt v6.2d, v5.2d, v9.2d
 	WORD $0x6e651d26 // bsl v6.16b, v9.16b, v5.16b
-	FMOVQ 976(R0), F5
+	FMOVQ 1008(R0), F5
 	WORD $0x6eeae4a9 // fcmgt v9.2d, v5.2d, v10.2d
 	WORD $0x6e6a1ca9 // bsl v9.16b, v5.16b, v10.16b
 	WORD $0x6ee6e4aa // fcmgt v10.2d, v5.2d, v6.2d
 	WORD $0x6e661caa // bsl v10.16b, v5.16b, v6.16b
-	FMOVQ 960(R0), F5
+	FMOVQ 992(R0), F5
 	WORD $0x6ee5e506 // fcmgt v6.2d, v8.2d, v5.2d
 	WORD $0x6e681ca6 // bsl v6.16b, v5.16b, v8.16b
 	WORD $0x6ee5e4e8 // fcmgt v8.2d, v7.2d, v5.2d
 	WORD $0x6e671ca8 // bsl v8.16b, v5.16b, v7.16b
-	FMOVQ 976(R0), F5
+	FMOVQ 1008(R0), F5
 	WORD $0x6ee6e4a7 // fcmgt v7.2d, v5.2d, v6.2d
 	WORD $0x6e661ca7 // bsl v7.16b, v5.16b, v6.16b
 	WORD $0x6ee8e4a6 // fcmgt v6.2d, v5.2d, v8.2d
 	WORD $0x6e681ca6 // bsl v6.16b, v5.16b, v8.16b
-	FMOVQ 896(R0), F5
-	FMOVQ 992(R0), F8
+	FMOVQ 928(R0), F5
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dd2b // fmul v11.2d, v9.2d, v8.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x4e65d56b // fadd v11.2d, v11.2d, v5.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4ee5d56c // fsub v12.2d, v11.2d, v5.2d
 	WORD $0x4ee5d505 // fsub v5.2d, v8.2d, v5.2d
-	FMOVQ 1008(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed8508 // add v8.2d, v8.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 1024(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddcad // fmul v13.2d, v5.2d, v13.2d
 	WORD $0x4eeed529 // fsub v9.2d, v9.2d, v14.2d
 	WORD $0x4eedd54a // fsub v10.2d, v10.2d, v13.2d
-	FMOVQ 1040(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddca5 // fmul v5.2d, v5.2d, v13.2d
 	WORD $0x4eecd529 // fsub v9.2d, v9.2d, v12.2d
 	WORD $0x4ee5d545 // fsub v5.2d, v10.2d, v5.2d
-	FMOVQ 896(R0), F10
-	FMOVQ 992(R0), F12
+	FMOVQ 928(R0), F10
+	FMOVQ 1024(R0), F12
 	WORD $0x6e6cdced // fmul v13.2d, v7.2d, v12.2d
 	WORD $0x6e6cdccc // fmul v12.2d, v6.2d, v12.2d
 	WORD $0x4e6ad5ad // fadd v13.2d, v13.2d, v10.2d
 	WORD $0x4e6ad58c // fadd v12.2d, v12.2d, v10.2d
 	WORD $0x4eead5ae // fsub v14.2d, v13.2d, v10.2d
 	WORD $0x4eead58a // fsub v10.2d, v12.2d, v10.2d
-	FMOVQ 1008(R0), F15
+	FMOVQ 1040(R0), F15
 	WORD $0x4eef85ad // add v13.2d, v13.2d, v15.2d
 	WORD $0x4eef858c // add v12.2d, v12.2d, v15.2d
 	WORD $0x4f7455ad // shl v13.2d, v13.2d, #52
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
-	FMOVQ 1024(R0), F15
+	FMOVQ 1056(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fdd4f // fmul v15.2d, v10.2d, v15.2d
 	WORD $0x4ef0d4e7 // fsub v7.2d, v7.2d, v16.2d
 	WORD $0x4eefd4c6 // fsub v6.2d, v6.2d, v15.2d
-	FMOVQ 1040(R0), F15
+	FMOVQ 1072(R0), F15
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6fdd4a // fmul v10.2d, v10.2d, v15.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eead4c6 // fsub v6.2d, v6.2d, v10.2d
-	FMOVQ 1056(R0), F10
-	FMOVQ 1056(R0), F14
+	FMOVQ 1088(R0), F10
+	FMOVQ 1088(R0), F14
 	WORD $0x6e69dd4f // fmul v15.2d, v10.2d, v9.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67ddd0 // fmul v16.2d, v14.2d, v7.2d
-	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 1072(R0), F17
-	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
-	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
-	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
-	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
-	WORD $0x6e69ddef // fmul v15.2d, v15.2d, v9.2d
-	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
-	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
-	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 1088(R0), F17
-	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
-	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
-	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
-	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
-	WORD $0x6e69ddef // fmul v15.2d, v15.2d, v9.2d
-	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
-	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
 	FMOVQ 1104(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
@@ -30352,6 +31661,24 @@ many:
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
 	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
+	WORD $0x6e69ddef // fmul v15.2d, v15.2d, v9.2d
+	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
+	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
+	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
+	FMOVQ 1216(R0), F17
+	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
+	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
+	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
+	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
+	WORD $0x6e69ddef // fmul v15.2d, v15.2d, v9.2d
+	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
+	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
+	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
+	FMOVQ 1232(R0), F17
+	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
+	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
+	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
+	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
 	WORD $0x6e69dde9 // fmul v9.2d, v15.2d, v9.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
 	WORD $0x6e67de07 // fmul v7.2d, v16.2d, v7.2d
@@ -30364,43 +31691,25 @@ many:
 	WORD $0x6e6cdcc6 // fmul v6.2d, v6.2d, v12.2d
 	WORD $0x4e6dd4e7 // fadd v7.2d, v7.2d, v13.2d
 	WORD $0x4e6cd4c6 // fadd v6.2d, v6.2d, v12.2d
-	FMOVQ 1248(R0), F8
+	FMOVQ 1280(R0), F8
 	WORD $0x4e68d52a // fadd v10.2d, v9.2d, v8.2d
 	WORD $0x4e68d4a8 // fadd v8.2d, v5.2d, v8.2d
 	WORD $0x6e6afd29 // fdiv v9.2d, v9.2d, v10.2d
 	WORD $0x6e68fca5 // fdiv v5.2d, v5.2d, v8.2d
 	WORD $0x6e69dd28 // fmul v8.2d, v9.2d, v9.2d
 	WORD $0x6e65dcaa // fmul v10.2d, v5.2d, v5.2d
-	FMOVQ 1248(R0), F11
+	FMOVQ 1280(R0), F11
 	WORD $0x4e6bd4ec // fadd v12.2d, v7.2d, v11.2d
 	WORD $0x4e6bd4cb // fadd v11.2d, v6.2d, v11.2d
 	WORD $0x6e6cfce7 // fdiv v7.2d, v7.2d, v12.2d
 	WORD $0x6e6bfcc6 // fdiv v6.2d, v6.2d, v11.2d
 	WORD $0x6e67dceb // fmul v11.2d, v7.2d, v7.2d
 	WORD $0x6e66dccc // fmul v12.2d, v6.2d, v6.2d
-	FMOVQ 1792(R0), F13
-	FMOVQ 1792(R0), F14
+	FMOVQ 1824(R0), F13
+	FMOVQ 1824(R0), F14
 	WORD $0x6e68ddaf // fmul v15.2d, v13.2d, v8.2d
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bddd0 // fmul v16.2d, v14.2d, v11.2d
-	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1808(R0), F17
-	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
-	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
-	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
-	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
-	WORD $0x6e68ddef // fmul v15.2d, v15.2d, v8.2d
-	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
-	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
-	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1824(R0), F17
-	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
-	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
-	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
-	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
-	WORD $0x6e68ddef // fmul v15.2d, v15.2d, v8.2d
-	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
-	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
 	FMOVQ 1840(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
@@ -30470,11 +31779,29 @@ many:
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
 	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
+	WORD $0x6e68ddef // fmul v15.2d, v15.2d, v8.2d
+	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
+	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
+	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
+	FMOVQ 1968(R0), F17
+	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
+	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
+	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
+	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
+	WORD $0x6e68ddef // fmul v15.2d, v15.2d, v8.2d
+	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
+	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
+	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
+	FMOVQ 1984(R0), F17
+	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
+	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
+	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
+	WORD $0x4e71d5ce // fadd v14.2d, v14.2d, v17.2d
 	WORD $0x6e68dde8 // fmul v8.2d, v15.2d, v8.2d
 	WORD $0x6e6addaa // fmul v10.2d, v13.2d, v10.2d
 	WORD $0x6e6bde0b // fmul v11.2d, v16.2d, v11.2d
 	WORD $0x6e6cddcc // fmul v12.2d, v14.2d, v12.2d
-	FMOVQ 1248(R0), F13
+	FMOVQ 1280(R0), F13
 	WORD $0x4e6dd508 // fadd v8.2d, v8.2d, v13.2d
 	WORD $0x4e6dd54a // fadd v10.2d, v10.2d, v13.2d
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
@@ -30521,54 +31848,44 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4ea31c44 // orr v4.16b, v2.16b, v3.16b
 	WORD $0x4ea31c03 // orr v3.16b, v0.16b, v3.16b
-	FMOVQ 960(R0), F5
+	FMOVQ 992(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 976(R0), F3
+	FMOVQ 1008(R0), F3
 	WORD $0x6ee6e465 // fcmgt v5.2d, v3.2d, v6.2d
 	WORD $0x6e661c65 // bsl v5.16b, v3.16b, v6.16b
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
-	FMOVQ 896(R0), F3
-	FMOVQ 992(R0), F4
+	FMOVQ 928(R0), F3
+	FMOVQ 1024(R0), F4
 	WORD $0x6e64dca7 // fmul v7.2d, v5.2d, v4.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x4e63d4e7 // fadd v7.2d, v7.2d, v3.2d
 	WORD $0x4e63d484 // fadd v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d4e8 // fsub v8.2d, v7.2d, v3.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 1008(R0), F9
+	FMOVQ 1040(R0), F9
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
 	WORD $0x4ee98484 // add v4.2d, v4.2d, v9.2d
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
-	FMOVQ 1024(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dc69 // fmul v9.2d, v3.2d, v9.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	FMOVQ 1040(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
 	WORD $0x4ee3d4c3 // fsub v3.2d, v6.2d, v3.2d
-	FMOVQ 1056(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x6e65dcc8 // fmul v8.2d, v6.2d, v5.2d
-	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 1072(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
-	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
-	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 1088(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
-	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
 	FMOVQ 1104(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
@@ -30603,31 +31920,31 @@ one:
 	FMOVQ 1200(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
+	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
+	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
+	FMOVQ 1216(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
+	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
+	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
+	FMOVQ 1232(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc3 // fmul v3.2d, v6.2d, v3.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 1248(R0), F4
+	FMOVQ 1280(R0), F4
 	WORD $0x4e64d4a6 // fadd v6.2d, v5.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e66fca5 // fdiv v5.2d, v5.2d, v6.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1792(R0), F7
+	FMOVQ 1824(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
-	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1808(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
-	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
-	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1824(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
-	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
 	FMOVQ 1840(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
@@ -30667,9 +31984,19 @@ one:
 	FMOVQ 1952(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
+	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
+	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
+	FMOVQ 1968(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
+	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
+	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
+	FMOVQ 1984(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
 	WORD $0x6e66dce6 // fmul v6.2d, v7.2d, v6.2d
-	FMOVQ 1248(R0), F7
+	FMOVQ 1280(R0), F7
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e64dca4 // fmul v4.2d, v5.2d, v4.2d
@@ -30704,54 +32031,44 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4ea31c04 // orr v4.16b, v0.16b, v3.16b
 	WORD $0x4ea31c43 // orr v3.16b, v2.16b, v3.16b
-	FMOVQ 960(R0), F5
+	FMOVQ 992(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 976(R0), F3
+	FMOVQ 1008(R0), F3
 	WORD $0x6ee6e465 // fcmgt v5.2d, v3.2d, v6.2d
 	WORD $0x6e661c65 // bsl v5.16b, v3.16b, v6.16b
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
-	FMOVQ 896(R0), F3
-	FMOVQ 992(R0), F4
+	FMOVQ 928(R0), F3
+	FMOVQ 1024(R0), F4
 	WORD $0x6e64dca7 // fmul v7.2d, v5.2d, v4.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x4e63d4e7 // fadd v7.2d, v7.2d, v3.2d
 	WORD $0x4e63d484 // fadd v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d4e8 // fsub v8.2d, v7.2d, v3.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 1008(R0), F9
+	FMOVQ 1040(R0), F9
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
 	WORD $0x4ee98484 // add v4.2d, v4.2d, v9.2d
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
-	FMOVQ 1024(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dc69 // fmul v9.2d, v3.2d, v9.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	FMOVQ 1040(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
 	WORD $0x4ee3d4c3 // fsub v3.2d, v6.2d, v3.2d
-	FMOVQ 1056(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x6e65dcc8 // fmul v8.2d, v6.2d, v5.2d
-	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 1072(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
-	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
-	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 1088(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
-	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
 	FMOVQ 1104(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
@@ -30786,31 +32103,31 @@ underone:
 	FMOVQ 1200(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
+	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
+	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
+	FMOVQ 1216(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
+	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
+	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
+	FMOVQ 1232(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc3 // fmul v3.2d, v6.2d, v3.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 1248(R0), F4
+	FMOVQ 1280(R0), F4
 	WORD $0x4e64d4a6 // fadd v6.2d, v5.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e66fca5 // fdiv v5.2d, v5.2d, v6.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1792(R0), F7
+	FMOVQ 1824(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
-	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1808(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
-	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
-	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1824(R0), F9
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
-	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
 	FMOVQ 1840(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
@@ -30850,9 +32167,19 @@ underone:
 	FMOVQ 1952(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
+	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
+	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
+	FMOVQ 1968(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
+	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
+	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
+	FMOVQ 1984(R0), F9
+	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
+	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
 	WORD $0x6e66dce6 // fmul v6.2d, v7.2d, v6.2d
-	FMOVQ 1248(R0), F7
+	FMOVQ 1280(R0), F7
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e64dca4 // fmul v4.2d, v5.2d, v4.2d
@@ -30890,101 +32217,83 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1216(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x6e241c21 // eor v1.16b, v1.16b, v4.16b
 	WORD $0x6e241c00 // eor v0.16b, v0.16b, v4.16b
-	FMOVQ 1216(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
 	WORD $0x6e241c42 // eor v2.16b, v2.16b, v4.16b
-	FMOVQ 960(R0), F4
+	FMOVQ 992(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 960(R0), F0
+	FMOVQ 992(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F3
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1008(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 1024(R0), F8
+	FMOVQ 1056(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 1040(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 896(R0), F5
-	FMOVQ 992(R0), F7
+	FMOVQ 928(R0), F5
+	FMOVQ 1024(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 1008(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 1024(R0), F10
+	FMOVQ 1056(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 1040(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 1056(R0), F5
-	FMOVQ 1056(R0), F9
+	FMOVQ 1088(R0), F5
+	FMOVQ 1088(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
-	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 1072(R0), F12
-	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
-	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
-	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
-	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
-	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
-	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
-	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 1088(R0), F12
-	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
-	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
-	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
-	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
-	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
-	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
 	FMOVQ 1104(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
@@ -31045,28 +32354,46 @@ many:
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
+	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
+	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
+	FMOVQ 1216(R0), F12
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
+	WORD $0x6e64dd4a // fmul v10.2d, v10.2d, v4.2d
+	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
+	FMOVQ 1232(R0), F12
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd529 // fadd v9.2d, v9.2d, v12.2d
 	WORD $0x6e64dd44 // fmul v4.2d, v10.2d, v4.2d
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
 	WORD $0x6e62dd62 // fmul v2.2d, v11.2d, v2.2d
 	WORD $0x6e61dd21 // fmul v1.2d, v9.2d, v1.2d
 	WORD $0x6e66dc84 // fmul v4.2d, v4.2d, v6.2d
 	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
-	FMOVQ 1200(R0), F5
+	FMOVQ 1232(R0), F5
 	WORD $0x4ee5d4c6 // fsub v6.2d, v6.2d, v5.2d
 	WORD $0x4ee5d463 // fsub v3.2d, v3.2d, v5.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x6e68dc42 // fmul v2.2d, v2.2d, v8.2d
 	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x4ee3d505 // fsub v5.2d, v8.2d, v3.2d
 	WORD $0x4ee3d4e3 // fsub v3.2d, v7.2d, v3.2d
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
-	FMOVQ 1216(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x6e231c21 // eor v1.16b, v1.16b, v3.16b
 	FMOVQ 0(R2), F3
@@ -31105,54 +32432,44 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1216(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
-	FMOVQ 960(R0), F2
+	FMOVQ 992(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 976(R0), F0
+	FMOVQ 1008(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 1040(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1056(R0), F3
+	FMOVQ 1088(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1072(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1088(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
@@ -31187,16 +32504,26 @@ one:
 	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1216(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1232(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x4ee3d484 // fsub v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d421 // fsub v1.2d, v1.2d, v3.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 1216(R0), F1
+	FMOVQ 1248(R0), F1
 	WORD $0x6e211c42 // eor v2.16b, v2.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
 	FMOVQ 0(R2), F1
@@ -31229,54 +32556,44 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1216(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
-	FMOVQ 960(R0), F2
+	FMOVQ 992(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 976(R0), F1
+	FMOVQ 1008(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 896(R0), F0
-	FMOVQ 992(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 1024(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 1008(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 1024(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 1040(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 1056(R0), F3
+	FMOVQ 1088(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1072(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
-	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 1088(R0), F6
-	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
-	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
 	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
@@ -31311,16 +32628,26 @@ underone:
 	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1216(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
+	FMOVQ 1232(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 1200(R0), F3
+	FMOVQ 1232(R0), F3
 	WORD $0x4ee3d484 // fsub v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d421 // fsub v1.2d, v1.2d, v3.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 1216(R0), F1
+	FMOVQ 1248(R0), F1
 	WORD $0x6e211c42 // eor v2.16b, v2.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
 	MOVD R2, R25
@@ -31880,7 +33207,7 @@ TEXT ·maxKeyVec256(SB), $0-28
 	MOVD x_base+0(FP), R1
 	MOVD x_len+8(FP), R2
 	FMOVQ 64(R0), F0
-	FMOVQ 864(R0), F1
+	FMOVQ 896(R0), F1
 	FMOVQ 80(R0), F2
 	VMOV V2.B16, V3.B16
 	FMOVQ 80(R0), F4
@@ -31923,10 +33250,10 @@ underloop:
 	WORD $0x4ea46440 // smax v0.4s, v2.4s, v4.4s
 	WORD $0x4ea56461 // smax v1.4s, v3.4s, v5.4s
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
-	FMOVQ 912(R0), F1
+	FMOVQ 944(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -31945,7 +33272,7 @@ block:
 	MOVD R4, R5
 	CMP $128, R4
 	BLT slow
-	FMOVQ 1968(R0), F0
+	FMOVQ 2000(R0), F0
 	FMOVQ 0(R0), F1
 	VMOV V1.B16, V2.B16
 	FMOVQ 0(R0), F3
@@ -32000,21 +33327,21 @@ test:
 	CMP $512, R5
 	BLT test
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1984(R0), F7
+	FMOVQ 2016(R0), F7
 	WORD $0x6ea76c28 // umin v8.4s, v1.4s, v7.4s
 	WORD $0x6ea76c47 // umin v7.4s, v2.4s, v7.4s
 	WORD $0x6ea88c21 // cmeq v1.4s, v1.4s, v8.4s
 	WORD $0x6ea78c42 // cmeq v2.4s, v2.4s, v7.4s
 	WORD $0x4ea11c01 // orr v1.16b, v0.16b, v1.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 2000(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea26c67 // umin v7.4s, v3.4s, v2.4s
 	WORD $0x6ea26c82 // umin v2.4s, v4.4s, v2.4s
 	WORD $0x6ea78c63 // cmeq v3.4s, v3.4s, v7.4s
 	WORD $0x6ea28c82 // cmeq v2.4s, v4.4s, v2.4s
 	WORD $0x4ea31c21 // orr v1.16b, v1.16b, v3.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 2016(R0), F2
+	FMOVQ 2048(R0), F2
 	WORD $0x6ea26ca3 // umin v3.4s, v5.4s, v2.4s
 	WORD $0x6ea26cc2 // umin v2.4s, v6.4s, v2.4s
 	WORD $0x6ea38ca3 // cmeq v3.4s, v5.4s, v3.4s
@@ -32030,11 +33357,11 @@ test:
 slow:
 	SUB R5, R4, R4
 	FMOVQ 64(R0), F0
-	FMOVQ 1968(R0), F1
-	FMOVQ 1984(R0), F2
-	FMOVQ 2000(R0), F3
-	FMOVQ 1968(R0), F4
-	FMOVQ 2000(R0), F5
+	FMOVQ 2000(R0), F1
+	FMOVQ 2016(R0), F2
+	FMOVQ 2032(R0), F3
+	FMOVQ 2000(R0), F4
+	FMOVQ 2032(R0), F5
 
 vector:
 	CMP $8, R5
@@ -33047,10 +34374,10 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R3), (F2, F3)
-	FMOVQ 2032(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 2048(R0), F6
+	FMOVQ 2080(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
@@ -33063,16 +34390,16 @@ loop:
 	WORD $0x4e611c68 // bic v8.16b, v3.16b, v1.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
 	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
-	FMOVQ 2064(R0), F3
+	FMOVQ 2096(R0), F3
 	WORD $0x6ea3e4e9 // fcmgt v9.4s, v7.4s, v3.4s
 	WORD $0x6e671c69 // bsl v9.16b, v3.16b, v7.16b
 	WORD $0x6ea3e507 // fcmgt v7.4s, v8.4s, v3.4s
 	WORD $0x6e681c67 // bsl v7.16b, v3.16b, v8.16b
 	WORD $0x4e29d523 // fadd v3.4s, v9.4s, v9.4s
 	WORD $0x4e27d4e7 // fadd v7.4s, v7.4s, v7.4s
-	FMOVQ 2080(R0), F8
-	FMOVQ 2080(R0), F9
-	FMOVQ 2096(R0), F10
+	FMOVQ 2112(R0), F8
+	FMOVQ 2112(R0), F9
+	FMOVQ 2128(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -33080,16 +34407,16 @@ loop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
+	FMOVQ 2144(R0), F12
+	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
+	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
+	FMOVQ 2160(R0), F12
+	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
+	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
+	FMOVQ 2176(R0), F8
+	FMOVQ 2112(R0), F10
 	FMOVQ 2112(R0), F12
-	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
-	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2128(R0), F12
-	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
-	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2144(R0), F8
-	FMOVQ 2080(R0), F10
-	FMOVQ 2080(R0), F12
-	FMOVQ 2096(R0), F13
+	FMOVQ 2128(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcc6e // fmla v14.4s, v3.4s, v13.4s
 	WORD $0x4e2dccec // fmla v12.4s, v7.4s, v13.4s
@@ -33097,14 +34424,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2112(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 2128(R0), F15
+	FMOVQ 2160(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 2144(R0), F10
-	FMOVQ 2160(R0), F13
+	FMOVQ 2176(R0), F10
+	FMOVQ 2192(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cd0f // fmla v15.4s, v8.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -33112,7 +34439,7 @@ loop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e23cd48 // fmla v8.4s, v10.4s, v3.4s
 	WORD $0x4e27cd4d // fmla v13.4s, v10.4s, v7.4s
-	FMOVQ 2176(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -33120,7 +34447,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e23cd10 // fmla v16.4s, v8.4s, v3.4s
 	WORD $0x4e27cdaa // fmla v10.4s, v13.4s, v7.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V8.B16, V17.B16
@@ -33128,7 +34455,7 @@ loop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e23ce0f // fmla v15.4s, v16.4s, v3.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2240(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -33144,7 +34471,7 @@ loop:
 	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
 	WORD $0x4e23cd03 // fmla v3.4s, v8.4s, v3.4s
 	WORD $0x4e27cd47 // fmla v7.4s, v10.4s, v7.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V8.B16, V6.B16
@@ -33160,17 +34487,17 @@ loop:
 	WORD $0x4e24e488 // fcmeq v8.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca0 // bif v0.16b, v5.16b, v6.16b
 	WORD $0x6ee81ca4 // bif v4.16b, v5.16b, v8.16b
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4ea5d5c6 // fsub v6.4s, v14.4s, v5.4s
 	WORD $0x4ea5d588 // fsub v8.4s, v12.4s, v5.4s
 	WORD $0x4e2ecc66 // fmla v6.4s, v3.4s, v14.4s
 	WORD $0x4e2ccce8 // fmla v8.4s, v7.4s, v12.4s
-	FMOVQ 2224(R0), F3
+	FMOVQ 2256(R0), F3
 	WORD $0x4e23d4c7 // fadd v7.4s, v6.4s, v3.4s
 	WORD $0x4e23d503 // fadd v3.4s, v8.4s, v3.4s
 	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
 	WORD $0x6e23fd03 // fdiv v3.4s, v8.4s, v3.4s
-	FMOVQ 2208(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x6e29dcca // fmul v10.4s, v6.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea6e4a6 // fcmgt v6.4s, v5.4s, v6.4s
@@ -33192,10 +34519,10 @@ loop:
 	WORD $0x6e21dc81 // fmul v1.4s, v4.4s, v1.4s
 	FLDPQ 0(R2), (F2, F3)
 	FLDPQ 0(R4), (F4, F5)
-	FMOVQ 2032(R0), F6
+	FMOVQ 2064(R0), F6
 	WORD $0x6ea2e4c7 // fcmgt v7.4s, v6.4s, v2.4s
 	WORD $0x6ea3e4c6 // fcmgt v6.4s, v6.4s, v3.4s
-	FMOVQ 2048(R0), F8
+	FMOVQ 2080(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
@@ -33203,10 +34530,10 @@ loop:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2032(R0), F3
+	FMOVQ 2064(R0), F3
 	WORD $0x6ea4e469 // fcmgt v9.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 2048(R0), F10
+	FMOVQ 2080(R0), F10
 	WORD $0x6eaae48b // fcmgt v11.4s, v4.4s, v10.4s
 	WORD $0x6e641d4b // bsl v11.16b, v10.16b, v4.16b
 	WORD $0x6eaae4a4 // fcmgt v4.4s, v5.4s, v10.4s
@@ -33214,9 +34541,9 @@ loop:
 	FMOVQ 80(R0), F5
 	WORD $0x6e251d6a // eor v10.16b, v11.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 2080(R0), F5
-	FMOVQ 2080(R0), F11
-	FMOVQ 2096(R0), F12
+	FMOVQ 2112(R0), F5
+	FMOVQ 2112(R0), F11
+	FMOVQ 2128(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccd0d // fmla v13.4s, v8.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -33224,16 +34551,16 @@ loop:
 	WORD $0x4ea5d565 // fsub v5.4s, v11.4s, v5.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
+	FMOVQ 2144(R0), F14
+	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
+	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
+	FMOVQ 2160(R0), F14
+	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
+	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
+	FMOVQ 2176(R0), F5
+	FMOVQ 2112(R0), F12
 	FMOVQ 2112(R0), F14
-	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
-	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 2128(R0), F14
-	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
-	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 2144(R0), F5
-	FMOVQ 2080(R0), F12
-	FMOVQ 2080(R0), F14
-	FMOVQ 2096(R0), F15
+	FMOVQ 2128(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd50 // fmla v16.4s, v10.4s, v15.4s
 	WORD $0x4e2fcc8e // fmla v14.4s, v4.4s, v15.4s
@@ -33241,14 +34568,14 @@ loop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 2112(R0), F17
+	FMOVQ 2144(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 2128(R0), F17
+	FMOVQ 2160(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 2144(R0), F12
-	FMOVQ 2160(R0), F15
+	FMOVQ 2176(R0), F12
+	FMOVQ 2192(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e28ccb1 // fmla v17.4s, v5.4s, v8.4s
 	VMOV V15.B16, V18.B16
@@ -33256,7 +34583,7 @@ loop:
 	VMOV V15.B16, V5.B16
 	WORD $0x4e2acd85 // fmla v5.4s, v12.4s, v10.4s
 	WORD $0x4e24cd8f // fmla v15.4s, v12.4s, v4.4s
-	FMOVQ 2176(R0), F12
+	FMOVQ 2208(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e28ce33 // fmla v19.4s, v17.4s, v8.4s
 	VMOV V12.B16, V17.B16
@@ -33264,7 +34591,7 @@ loop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e2accb2 // fmla v18.4s, v5.4s, v10.4s
 	WORD $0x4e24cdec // fmla v12.4s, v15.4s, v4.4s
-	FMOVQ 2192(R0), F5
+	FMOVQ 2224(R0), F5
 	VMOV V5.B16, V15.B16
 	WORD $0x4e28ce6f // fmla v15.4s, v19.4s, v8.4s
 	VMOV V5.B16, V19.B16
@@ -33272,7 +34599,7 @@ loop:
 	VMOV V5.B16, V17.B16
 	WORD $0x4e2ace51 // fmla v17.4s, v18.4s, v10.4s
 	WORD $0x4e24cd85 // fmla v5.4s, v12.4s, v4.4s
-	FMOVQ 2208(R0), F12
+	FMOVQ 2240(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e28cdf2 // fmla v18.4s, v15.4s, v8.4s
 	VMOV V12.B16, V15.B16
@@ -33288,7 +34615,7 @@ loop:
 	WORD $0x6e24dd8c // fmul v12.4s, v12.4s, v4.4s
 	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
 	WORD $0x4e24cd84 // fmla v4.4s, v12.4s, v4.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	VMOV V5.B16, V12.B16
 	WORD $0x4e2dcd0c // fmla v12.4s, v8.4s, v13.4s
 	VMOV V5.B16, V8.B16
@@ -33304,7 +34631,7 @@ loop:
 	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
 	WORD $0x6ee71cc2 // bif v2.16b, v6.16b, v7.16b
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e30cd47 // fmla v7.4s, v10.4s, v16.4s
 	VMOV V6.B16, V8.B16
@@ -33338,16 +34665,16 @@ loop:
 	WORD $0x4e621c26 // bic v6.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 2064(R0), F2
+	FMOVQ 2096(R0), F2
 	WORD $0x6ea2e4a7 // fcmgt v7.4s, v5.4s, v2.4s
 	WORD $0x6e651c47 // bsl v7.16b, v2.16b, v5.16b
 	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
 	WORD $0x6e661c45 // bsl v5.16b, v2.16b, v6.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2080(R0), F6
-	FMOVQ 2080(R0), F7
-	FMOVQ 2096(R0), F8
+	FMOVQ 2112(R0), F6
+	FMOVQ 2112(R0), F7
+	FMOVQ 2128(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -33355,26 +34682,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2112(R0), F10
+	FMOVQ 2144(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2128(R0), F10
+	FMOVQ 2160(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2144(R0), F6
-	FMOVQ 2160(R0), F8
+	FMOVQ 2176(R0), F6
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccca // fmla v10.4s, v6.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2176(R0), F6
+	FMOVQ 2208(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2240(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -33382,17 +34709,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 2224(R0), F2
+	FMOVQ 2256(R0), F2
 	WORD $0x4e22d505 // fadd v5.4s, v8.4s, v2.4s
 	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e22fd42 // fdiv v2.4s, v10.4s, v2.4s
-	FMOVQ 2208(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -33443,10 +34770,10 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2048(R0), F4
+	FMOVQ 2080(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -33459,16 +34786,16 @@ underloop:
 	WORD $0x4e611fe6 // bic v6.16b, v31.16b, v1.16b
 	WORD $0x4e3e1c27 // and v7.16b, v1.16b, v30.16b
 	WORD $0x4e3f1c21 // and v1.16b, v1.16b, v31.16b
-	FMOVQ 2064(R0), F8
+	FMOVQ 2096(R0), F8
 	WORD $0x6ea8e4a9 // fcmgt v9.4s, v5.4s, v8.4s
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
 	WORD $0x6ea8e4c5 // fcmgt v5.4s, v6.4s, v8.4s
 	WORD $0x6e661d05 // bsl v5.16b, v8.16b, v6.16b
 	WORD $0x4e29d526 // fadd v6.4s, v9.4s, v9.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2080(R0), F8
-	FMOVQ 2080(R0), F9
-	FMOVQ 2096(R0), F10
+	FMOVQ 2112(R0), F8
+	FMOVQ 2112(R0), F9
+	FMOVQ 2128(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -33476,16 +34803,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
+	FMOVQ 2144(R0), F12
+	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
+	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
+	FMOVQ 2160(R0), F12
+	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
+	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
+	FMOVQ 2176(R0), F8
+	FMOVQ 2112(R0), F10
 	FMOVQ 2112(R0), F12
-	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
-	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2128(R0), F12
-	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
-	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2144(R0), F8
-	FMOVQ 2080(R0), F10
-	FMOVQ 2080(R0), F12
-	FMOVQ 2096(R0), F13
+	FMOVQ 2128(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccce // fmla v14.4s, v6.4s, v13.4s
 	WORD $0x4e2dccac // fmla v12.4s, v5.4s, v13.4s
@@ -33493,14 +34820,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2112(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 2128(R0), F15
+	FMOVQ 2160(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 2144(R0), F10
-	FMOVQ 2160(R0), F13
+	FMOVQ 2176(R0), F10
+	FMOVQ 2192(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -33508,7 +34835,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
 	WORD $0x4e25cd4d // fmla v13.4s, v10.4s, v5.4s
-	FMOVQ 2176(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -33516,7 +34843,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cd10 // fmla v16.4s, v8.4s, v6.4s
 	WORD $0x4e25cdaa // fmla v10.4s, v13.4s, v5.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -33524,7 +34851,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e26ce0f // fmla v15.4s, v16.4s, v6.4s
 	WORD $0x4e25cd48 // fmla v8.4s, v10.4s, v5.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2240(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -33540,7 +34867,7 @@ underloop:
 	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
 	WORD $0x4e26cd06 // fmla v6.4s, v8.4s, v6.4s
 	WORD $0x4e25cd45 // fmla v5.4s, v10.4s, v5.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -33556,17 +34883,17 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1712(R0), F3
+	FMOVQ 1744(R0), F3
 	WORD $0x4ea3d5c4 // fsub v4.4s, v14.4s, v3.4s
 	WORD $0x4ea3d588 // fsub v8.4s, v12.4s, v3.4s
 	WORD $0x4e2eccc4 // fmla v4.4s, v6.4s, v14.4s
 	WORD $0x4e2ccca8 // fmla v8.4s, v5.4s, v12.4s
-	FMOVQ 2224(R0), F5
+	FMOVQ 2256(R0), F5
 	WORD $0x4e25d486 // fadd v6.4s, v4.4s, v5.4s
 	WORD $0x4e25d505 // fadd v5.4s, v8.4s, v5.4s
 	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
-	FMOVQ 2208(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x6e29dc8a // fmul v10.4s, v4.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea4e464 // fcmgt v4.4s, v3.4s, v4.4s
@@ -33598,10 +34925,10 @@ underloop:
 	VMOV V31.B16, V3.B16
 	MOVD R4, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6ea3e484 // fcmgt v4.4s, v4.4s, v3.4s
-	FMOVQ 2048(R0), F6
+	FMOVQ 2080(R0), F6
 	WORD $0x6ea6e447 // fcmgt v7.4s, v2.4s, v6.4s
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
 	WORD $0x6ea6e462 // fcmgt v2.4s, v3.4s, v6.4s
@@ -33609,10 +34936,10 @@ underloop:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231ce6 // eor v6.16b, v7.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2032(R0), F3
+	FMOVQ 2064(R0), F3
 	WORD $0x6ebee467 // fcmgt v7.4s, v3.4s, v30.4s
 	WORD $0x6ebfe463 // fcmgt v3.4s, v3.4s, v31.4s
-	FMOVQ 2048(R0), F8
+	FMOVQ 2080(R0), F8
 	WORD $0x6ea8e7c9 // fcmgt v9.4s, v30.4s, v8.4s
 	WORD $0x6e7e1d09 // bsl v9.16b, v8.16b, v30.16b
 	WORD $0x6ea8e7ea // fcmgt v10.4s, v31.4s, v8.4s
@@ -33620,9 +34947,9 @@ underloop:
 	FMOVQ 80(R0), F8
 	WORD $0x6e281d29 // eor v9.16b, v9.16b, v8.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
-	FMOVQ 2080(R0), F10
-	FMOVQ 2080(R0), F11
-	FMOVQ 2096(R0), F12
+	FMOVQ 2112(R0), F10
+	FMOVQ 2112(R0), F11
+	FMOVQ 2128(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccccd // fmla v13.4s, v6.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -33630,16 +34957,16 @@ underloop:
 	WORD $0x4eaad56a // fsub v10.4s, v11.4s, v10.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
+	FMOVQ 2144(R0), F14
+	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
+	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
+	FMOVQ 2160(R0), F14
+	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
+	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
+	FMOVQ 2176(R0), F10
+	FMOVQ 2112(R0), F12
 	FMOVQ 2112(R0), F14
-	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
-	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 2128(R0), F14
-	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
-	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 2144(R0), F10
-	FMOVQ 2080(R0), F12
-	FMOVQ 2080(R0), F14
-	FMOVQ 2096(R0), F15
+	FMOVQ 2128(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd30 // fmla v16.4s, v9.4s, v15.4s
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
@@ -33647,14 +34974,14 @@ underloop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 2112(R0), F17
+	FMOVQ 2144(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 2128(R0), F17
+	FMOVQ 2160(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 2144(R0), F12
-	FMOVQ 2160(R0), F15
+	FMOVQ 2176(R0), F12
+	FMOVQ 2192(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e26cd51 // fmla v17.4s, v10.4s, v6.4s
 	VMOV V15.B16, V18.B16
@@ -33662,7 +34989,7 @@ underloop:
 	VMOV V15.B16, V10.B16
 	WORD $0x4e29cd8a // fmla v10.4s, v12.4s, v9.4s
 	WORD $0x4e28cd8f // fmla v15.4s, v12.4s, v8.4s
-	FMOVQ 2176(R0), F12
+	FMOVQ 2208(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e26ce33 // fmla v19.4s, v17.4s, v6.4s
 	VMOV V12.B16, V17.B16
@@ -33670,7 +34997,7 @@ underloop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e29cd52 // fmla v18.4s, v10.4s, v9.4s
 	WORD $0x4e28cdec // fmla v12.4s, v15.4s, v8.4s
-	FMOVQ 2192(R0), F10
+	FMOVQ 2224(R0), F10
 	VMOV V10.B16, V15.B16
 	WORD $0x4e26ce6f // fmla v15.4s, v19.4s, v6.4s
 	VMOV V10.B16, V19.B16
@@ -33678,7 +35005,7 @@ underloop:
 	VMOV V10.B16, V17.B16
 	WORD $0x4e29ce51 // fmla v17.4s, v18.4s, v9.4s
 	WORD $0x4e28cd8a // fmla v10.4s, v12.4s, v8.4s
-	FMOVQ 2208(R0), F12
+	FMOVQ 2240(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e26cdf2 // fmla v18.4s, v15.4s, v6.4s
 	VMOV V12.B16, V15.B16
@@ -33694,7 +35021,7 @@ underloop:
 	WORD $0x6e28dd8c // fmul v12.4s, v12.4s, v8.4s
 	WORD $0x4e29cd49 // fmla v9.4s, v10.4s, v9.4s
 	WORD $0x4e28cd88 // fmla v8.4s, v12.4s, v8.4s
-	FMOVQ 1712(R0), F10
+	FMOVQ 1744(R0), F10
 	VMOV V10.B16, V12.B16
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
 	VMOV V10.B16, V6.B16
@@ -33710,7 +35037,7 @@ underloop:
 	WORD $0x4e24e48a // fcmeq v10.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca2 // bif v2.16b, v5.16b, v6.16b
 	WORD $0x6eea1ca4 // bif v4.16b, v5.16b, v10.16b
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	VMOV V5.B16, V6.B16
 	WORD $0x4e30cd26 // fmla v6.4s, v9.4s, v16.4s
 	VMOV V5.B16, V9.B16
@@ -33752,16 +35079,16 @@ underloop:
 	WORD $0x4e601fe2 // bic v2.16b, v31.16b, v0.16b
 	WORD $0x4e3e1c04 // and v4.16b, v0.16b, v30.16b
 	WORD $0x4e3f1c00 // and v0.16b, v0.16b, v31.16b
-	FMOVQ 2064(R0), F5
+	FMOVQ 2096(R0), F5
 	WORD $0x6ea5e427 // fcmgt v7.4s, v1.4s, v5.4s
 	WORD $0x6e611ca7 // bsl v7.16b, v5.16b, v1.16b
 	WORD $0x6ea5e441 // fcmgt v1.4s, v2.4s, v5.4s
 	WORD $0x6e621ca1 // bsl v1.16b, v5.16b, v2.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e21d421 // fadd v1.4s, v1.4s, v1.4s
-	FMOVQ 2080(R0), F5
-	FMOVQ 2080(R0), F7
-	FMOVQ 2096(R0), F8
+	FMOVQ 2112(R0), F5
+	FMOVQ 2112(R0), F7
+	FMOVQ 2128(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cc27 // fmla v7.4s, v1.4s, v8.4s
@@ -33769,26 +35096,26 @@ underloop:
 	WORD $0x4ea5d4e5 // fsub v5.4s, v7.4s, v5.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2112(R0), F10
+	FMOVQ 2144(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 2128(R0), F10
+	FMOVQ 2160(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 2144(R0), F5
-	FMOVQ 2160(R0), F8
+	FMOVQ 2176(R0), F5
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccaa // fmla v10.4s, v5.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 2176(R0), F5
+	FMOVQ 2208(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 2208(R0), F5
+	FMOVQ 2240(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
@@ -33796,17 +35123,17 @@ underloop:
 	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e21cca1 // fmla v1.4s, v5.4s, v1.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4ea5d528 // fsub v8.4s, v9.4s, v5.4s
 	WORD $0x4ea5d4ea // fsub v10.4s, v7.4s, v5.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27cc2a // fmla v10.4s, v1.4s, v7.4s
-	FMOVQ 2224(R0), F1
+	FMOVQ 2256(R0), F1
 	WORD $0x4e21d502 // fadd v2.4s, v8.4s, v1.4s
 	WORD $0x4e21d541 // fadd v1.4s, v10.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e21fd41 // fdiv v1.4s, v10.4s, v1.4s
-	FMOVQ 2208(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4a8 // fcmgt v8.4s, v5.4s, v8.4s
@@ -33847,8 +35174,8 @@ TEXT ·lstmBackwardVec256(SB), $0-192
 	MOVD squashed_base+120(FP), R6
 	MOVD dh_base+144(FP), R25
 	MOVD dc_base+168(FP), R7
-	FMOVQ 1712(R0), F0
-	FMOVQ 2240(R0), F1
+	FMOVQ 1744(R0), F0
+	FMOVQ 2272(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD c_len+104(FP), R8
 
@@ -33874,7 +35201,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
 	WORD $0x6e26dd06 // fmul v6.4s, v8.4s, v6.4s
-	FMOVQ 864(R0), F7
+	FMOVQ 896(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -33901,7 +35228,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
 	WORD $0x6e26dd46 // fmul v6.4s, v10.4s, v6.4s
-	FMOVQ 864(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e291caa // and v10.16b, v5.16b, v9.16b
 	WORD $0x4e291cc9 // and v9.16b, v6.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -33919,7 +35246,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd65 // fmul v5.4s, v11.4s, v5.4s
 	WORD $0x6e26dd86 // fmul v6.4s, v12.4s, v6.4s
-	FMOVQ 864(R0), F7
+	FMOVQ 896(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -33941,7 +35268,7 @@ loop:
 	WORD $0x4ea6d40a // fsub v10.4s, v0.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 864(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -33955,7 +35282,7 @@ loop:
 	FSTPQ (F7, F8), 0(R2)
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 864(R0), F5
+	FMOVQ 896(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -34012,7 +35339,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
 	WORD $0x6e26dd06 // fmul v6.4s, v8.4s, v6.4s
-	FMOVQ 864(R0), F7
+	FMOVQ 896(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -34047,7 +35374,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
 	WORD $0x6e26dd46 // fmul v6.4s, v10.4s, v6.4s
-	FMOVQ 864(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e291caa // and v10.16b, v5.16b, v9.16b
 	WORD $0x4e291cc9 // and v9.16b, v6.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -34066,7 +35393,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd65 // fmul v5.4s, v11.4s, v5.4s
 	WORD $0x6e26dd86 // fmul v6.4s, v12.4s, v6.4s
-	FMOVQ 864(R0), F7
+	FMOVQ 896(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -34093,7 +35420,7 @@ underloop:
 	WORD $0x4ea6d400 // fsub v0.4s, v0.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e20dd00 // fmul v0.4s, v8.4s, v0.4s
-	FMOVQ 864(R0), F8
+	FMOVQ 896(R0), F8
 	WORD $0x4e281ce9 // and v9.16b, v7.16b, v8.16b
 	WORD $0x4e281c08 // and v8.16b, v0.16b, v8.16b
 	WORD $0x6ea9e429 // fcmgt v9.4s, v1.4s, v9.4s
@@ -34108,7 +35435,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e25dc60 // fmul v0.4s, v3.4s, v5.4s
 	WORD $0x6e26dc83 // fmul v3.4s, v4.4s, v6.4s
-	FMOVQ 864(R0), F4
+	FMOVQ 896(R0), F4
 	WORD $0x4e241c05 // and v5.16b, v0.16b, v4.16b
 	WORD $0x4e241c64 // and v4.16b, v3.16b, v4.16b
 	WORD $0x6ea5e425 // fcmgt v5.4s, v1.4s, v5.4s
@@ -34140,10 +35467,10 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R2), (F2, F3)
-	FMOVQ 2032(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 2048(R0), F6
+	FMOVQ 2080(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
@@ -34151,10 +35478,10 @@ loop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2032(R0), F1
+	FMOVQ 2064(R0), F1
 	WORD $0x6ea2e427 // fcmgt v7.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 2048(R0), F8
+	FMOVQ 2080(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
@@ -34162,9 +35489,9 @@ loop:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2080(R0), F3
-	FMOVQ 2080(R0), F9
-	FMOVQ 2096(R0), F10
+	FMOVQ 2112(R0), F3
+	FMOVQ 2112(R0), F9
+	FMOVQ 2128(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -34172,16 +35499,16 @@ loop:
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
+	FMOVQ 2144(R0), F12
+	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
+	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
+	FMOVQ 2160(R0), F12
+	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
+	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
+	FMOVQ 2176(R0), F3
+	FMOVQ 2112(R0), F10
 	FMOVQ 2112(R0), F12
-	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
-	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 2128(R0), F12
-	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
-	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 2144(R0), F3
-	FMOVQ 2080(R0), F10
-	FMOVQ 2080(R0), F12
-	FMOVQ 2096(R0), F13
+	FMOVQ 2128(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcd0e // fmla v14.4s, v8.4s, v13.4s
 	WORD $0x4e2dcc4c // fmla v12.4s, v2.4s, v13.4s
@@ -34189,14 +35516,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2112(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 2128(R0), F15
+	FMOVQ 2160(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 2144(R0), F10
-	FMOVQ 2160(R0), F13
+	FMOVQ 2176(R0), F10
+	FMOVQ 2192(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cc6f // fmla v15.4s, v3.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -34204,7 +35531,7 @@ loop:
 	VMOV V13.B16, V3.B16
 	WORD $0x4e28cd43 // fmla v3.4s, v10.4s, v8.4s
 	WORD $0x4e22cd4d // fmla v13.4s, v10.4s, v2.4s
-	FMOVQ 2176(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -34212,7 +35539,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e28cc70 // fmla v16.4s, v3.4s, v8.4s
 	WORD $0x4e22cdaa // fmla v10.4s, v13.4s, v2.4s
-	FMOVQ 2192(R0), F3
+	FMOVQ 2224(R0), F3
 	VMOV V3.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V3.B16, V17.B16
@@ -34220,7 +35547,7 @@ loop:
 	VMOV V3.B16, V15.B16
 	WORD $0x4e28ce0f // fmla v15.4s, v16.4s, v8.4s
 	WORD $0x4e22cd43 // fmla v3.4s, v10.4s, v2.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2240(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -34236,7 +35563,7 @@ loop:
 	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
 	WORD $0x4e28cc68 // fmla v8.4s, v3.4s, v8.4s
 	WORD $0x4e22cd42 // fmla v2.4s, v10.4s, v2.4s
-	FMOVQ 1712(R0), F3
+	FMOVQ 1744(R0), F3
 	VMOV V3.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V3.B16, V6.B16
@@ -34252,7 +35579,7 @@ loop:
 	WORD $0x4e23e466 // fcmeq v6.4s, v3.4s, v3.4s
 	WORD $0x6ee51c80 // bif v0.16b, v4.16b, v5.16b
 	WORD $0x6ee61c83 // bif v3.16b, v4.16b, v6.16b
-	FMOVQ 1712(R0), F4
+	FMOVQ 1744(R0), F4
 	VMOV V4.B16, V5.B16
 	WORD $0x4e2ecd05 // fmla v5.4s, v8.4s, v14.4s
 	VMOV V4.B16, V6.B16
@@ -34281,16 +35608,16 @@ loop:
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 2064(R0), F4
+	FMOVQ 2096(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2080(R0), F6
-	FMOVQ 2080(R0), F7
-	FMOVQ 2096(R0), F8
+	FMOVQ 2112(R0), F6
+	FMOVQ 2112(R0), F7
+	FMOVQ 2128(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -34298,26 +35625,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2112(R0), F10
+	FMOVQ 2144(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2128(R0), F10
+	FMOVQ 2160(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2144(R0), F6
-	FMOVQ 2160(R0), F8
+	FMOVQ 2176(R0), F6
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2176(R0), F6
+	FMOVQ 2208(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2240(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -34325,17 +35652,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 2224(R0), F4
+	FMOVQ 2256(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 2208(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -34352,7 +35679,7 @@ loop:
 	WORD $0x6ee51c82 // bif v2.16b, v4.16b, v5.16b
 	WORD $0x6ee61c81 // bif v1.16b, v4.16b, v6.16b
 	FSTPQ (F2, F1), 0(R3)
-	FMOVQ 1712(R0), F4
+	FMOVQ 1744(R0), F4
 	WORD $0x4ea0d485 // fsub v5.4s, v4.4s, v0.4s
 	WORD $0x4ea3d484 // fsub v4.4s, v4.4s, v3.4s
 	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
@@ -34392,10 +35719,10 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2048(R0), F4
+	FMOVQ 2080(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -34403,10 +35730,10 @@ underloop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2032(R0), F1
+	FMOVQ 2064(R0), F1
 	WORD $0x6ebee425 // fcmgt v5.4s, v1.4s, v30.4s
 	WORD $0x6ebfe421 // fcmgt v1.4s, v1.4s, v31.4s
-	FMOVQ 2048(R0), F6
+	FMOVQ 2080(R0), F6
 	WORD $0x6ea6e7c7 // fcmgt v7.4s, v30.4s, v6.4s
 	WORD $0x6e7e1cc7 // bsl v7.16b, v6.16b, v30.16b
 	WORD $0x6ea6e7e8 // fcmgt v8.4s, v31.4s, v6.4s
@@ -34414,9 +35741,9 @@ underloop:
 	FMOVQ 80(R0), F6
 	WORD $0x6e261ce7 // eor v7.16b, v7.16b, v6.16b
 	WORD $0x6e261d06 // eor v6.16b, v8.16b, v6.16b
-	FMOVQ 2080(R0), F8
-	FMOVQ 2080(R0), F9
-	FMOVQ 2096(R0), F10
+	FMOVQ 2112(R0), F8
+	FMOVQ 2112(R0), F9
+	FMOVQ 2128(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -34424,16 +35751,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
+	FMOVQ 2144(R0), F12
+	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
+	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
+	FMOVQ 2160(R0), F12
+	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
+	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
+	FMOVQ 2176(R0), F8
+	FMOVQ 2112(R0), F10
 	FMOVQ 2112(R0), F12
-	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
-	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2128(R0), F12
-	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
-	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2144(R0), F8
-	FMOVQ 2080(R0), F10
-	FMOVQ 2080(R0), F12
-	FMOVQ 2096(R0), F13
+	FMOVQ 2128(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccee // fmla v14.4s, v7.4s, v13.4s
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
@@ -34441,14 +35768,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2112(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 2128(R0), F15
+	FMOVQ 2160(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 2144(R0), F10
-	FMOVQ 2160(R0), F13
+	FMOVQ 2176(R0), F10
+	FMOVQ 2192(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -34456,7 +35783,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x4e26cd4d // fmla v13.4s, v10.4s, v6.4s
-	FMOVQ 2176(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -34464,7 +35791,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e27cd10 // fmla v16.4s, v8.4s, v7.4s
 	WORD $0x4e26cdaa // fmla v10.4s, v13.4s, v6.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -34472,7 +35799,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e27ce0f // fmla v15.4s, v16.4s, v7.4s
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2240(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -34488,7 +35815,7 @@ underloop:
 	WORD $0x6e26dd4a // fmul v10.4s, v10.4s, v6.4s
 	WORD $0x4e27cd07 // fmla v7.4s, v8.4s, v7.4s
 	WORD $0x4e26cd46 // fmla v6.4s, v10.4s, v6.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -34504,7 +35831,7 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1712(R0), F3
+	FMOVQ 1744(R0), F3
 	VMOV V3.B16, V4.B16
 	WORD $0x4e2ecce4 // fmla v4.4s, v7.4s, v14.4s
 	VMOV V3.B16, V7.B16
@@ -34541,16 +35868,16 @@ underloop:
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e231c83 // and v3.16b, v4.16b, v3.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 2064(R0), F4
+	FMOVQ 2096(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2080(R0), F6
-	FMOVQ 2080(R0), F7
-	FMOVQ 2096(R0), F8
+	FMOVQ 2112(R0), F6
+	FMOVQ 2112(R0), F7
+	FMOVQ 2128(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -34558,26 +35885,26 @@ underloop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2112(R0), F10
+	FMOVQ 2144(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2128(R0), F10
+	FMOVQ 2160(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2144(R0), F6
-	FMOVQ 2160(R0), F8
+	FMOVQ 2176(R0), F6
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2176(R0), F6
+	FMOVQ 2208(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2192(R0), F8
+	FMOVQ 2224(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2240(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -34585,17 +35912,17 @@ underloop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 2224(R0), F4
+	FMOVQ 2256(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 2208(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -34613,7 +35940,7 @@ underloop:
 	WORD $0x6ee41c3f // bif v31.16b, v1.16b, v4.16b
 	MOVD R3, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1712(R0), F1
+	FMOVQ 1744(R0), F1
 	WORD $0x4ea0d423 // fsub v3.4s, v1.4s, v0.4s
 	WORD $0x4ea2d421 // fsub v1.4s, v1.4s, v2.4s
 	WORD $0x6e3edc63 // fmul v3.4s, v3.4s, v30.4s
@@ -34643,8 +35970,8 @@ TEXT ·gruBackwardVec256(SB), $0-144
 	MOVD b_base+72(FP), R4
 	MOVD h_base+96(FP), R5
 	MOVD dh_base+120(FP), R6
-	FMOVQ 1712(R0), F0
-	FMOVQ 2240(R0), F1
+	FMOVQ 1744(R0), F0
+	FMOVQ 2272(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD h_len+104(FP), R7
 
@@ -34673,7 +36000,7 @@ loop:
 	WORD $0x6e26dd08 // fmul v8.4s, v8.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 864(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -34687,7 +36014,7 @@ loop:
 	FSTPQ (F7, F8), 0(R1)
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 864(R0), F5
+	FMOVQ 896(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -34709,7 +36036,7 @@ loop:
 	WORD $0x4ea4d408 // fsub v8.4s, v0.4s, v4.4s
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
-	FMOVQ 864(R0), F7
+	FMOVQ 896(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -34723,7 +36050,7 @@ loop:
 	FSTPQ (F5, F6), 0(R2)
 	WORD $0x6e2bdc63 // fmul v3.4s, v3.4s, v11.4s
 	WORD $0x6e2cdc84 // fmul v4.4s, v4.4s, v12.4s
-	FMOVQ 864(R0), F5
+	FMOVQ 896(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -34735,7 +36062,7 @@ loop:
 	WORD $0x6ee51c43 // bif v3.16b, v2.16b, v5.16b
 	WORD $0x6ee61c44 // bif v4.16b, v2.16b, v6.16b
 	FSTPQ (F3, F4), 0(R4)
-	FMOVQ 864(R0), F3
+	FMOVQ 896(R0), F3
 	WORD $0x4e231d64 // and v4.16b, v11.16b, v3.16b
 	WORD $0x4e231d83 // and v3.16b, v12.16b, v3.16b
 	WORD $0x6ea4e424 // fcmgt v4.4s, v1.4s, v4.4s
@@ -34797,7 +36124,7 @@ underloop:
 	WORD $0x6e26dd08 // fmul v8.4s, v8.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 864(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -34812,7 +36139,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 864(R0), F5
+	FMOVQ 896(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -34839,7 +36166,7 @@ underloop:
 	WORD $0x4ea4d400 // fsub v0.4s, v0.4s, v4.4s
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
-	FMOVQ 864(R0), F6
+	FMOVQ 896(R0), F6
 	WORD $0x4e261ca7 // and v7.16b, v5.16b, v6.16b
 	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
 	WORD $0x6ea7e427 // fcmgt v7.4s, v1.4s, v7.4s
@@ -34854,7 +36181,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e2bdc60 // fmul v0.4s, v3.4s, v11.4s
 	WORD $0x6e2cdc83 // fmul v3.4s, v4.4s, v12.4s
-	FMOVQ 864(R0), F4
+	FMOVQ 896(R0), F4
 	WORD $0x4e241c05 // and v5.16b, v0.16b, v4.16b
 	WORD $0x4e241c64 // and v4.16b, v3.16b, v4.16b
 	WORD $0x6ea5e425 // fcmgt v5.4s, v1.4s, v5.4s
@@ -34867,7 +36194,7 @@ underloop:
 	WORD $0x6ee31c5f // bif v31.16b, v2.16b, v3.16b
 	MOVD R4, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 864(R0), F0
+	FMOVQ 896(R0), F0
 	WORD $0x4e201d63 // and v3.16b, v11.16b, v0.16b
 	WORD $0x4e201d80 // and v0.16b, v12.16b, v0.16b
 	WORD $0x6ea3e423 // fcmgt v3.4s, v1.4s, v3.4s
@@ -34920,7 +36247,7 @@ begin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD R7, R11
@@ -34998,7 +36325,7 @@ tailbegin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD w_kh+80(FP), R10
@@ -35079,7 +36406,7 @@ loop:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -35146,7 +36473,7 @@ tail:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -42036,7 +43363,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, sum+32(FP)
@@ -42047,7 +43374,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, square+40(FP)
@@ -42575,7 +43902,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, sum+136(FP)
@@ -42586,7 +43913,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, dot+144(FP)
@@ -43035,38 +44362,30 @@ loop:
 	CMP $8, R2
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 864(R0), F2
+	FMOVQ 896(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 2256(R0), F4
+	FMOVQ 2288(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 2272(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1712(R0), F7
+	FMOVQ 1744(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 2288(R0), F7
-	FMOVQ 2304(R0), F8
+	FMOVQ 2320(R0), F7
+	FMOVQ 2336(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 2320(R0), F8
-	FMOVQ 2336(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2352(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	FMOVQ 2368(R0), F10
 	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2384(R0), F8
 	VMOV V8.B16, V12.B16
@@ -43088,16 +44407,24 @@ loop:
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2464(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2480(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x6e24dd84 // fmul v4.4s, v12.4s, v4.4s
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2464(R0), F9
+	FMOVQ 2496(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2480(R0), F9
-	FMOVQ 2496(R0), F10
-	FMOVQ 2512(R0), F11
+	FMOVQ 2512(R0), F9
+	FMOVQ 2528(R0), F10
+	FMOVQ 2544(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -43108,27 +44435,27 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2528(R0), F10
-	VMOV V10.B16, V13.B16
-	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
-	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2544(R0), F11
-	VMOV V11.B16, V14.B16
-	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
-	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
 	FMOVQ 2560(R0), F10
 	VMOV V10.B16, V13.B16
-	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
+	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
 	FMOVQ 2576(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1712(R0), F10
+	FMOVQ 2592(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2592(R0), F7
+	FMOVQ 2608(R0), F11
+	VMOV V11.B16, V14.B16
+	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
+	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
+	FMOVQ 1744(R0), F10
+	VMOV V10.B16, V13.B16
+	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
+	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
+	FMOVQ 2624(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
@@ -43164,38 +44491,30 @@ underloop:
 	FMOVS F0, R2
 	NEGW R2, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 864(R0), F0
+	FMOVQ 896(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 2256(R0), F2
+	FMOVQ 2288(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 2272(R0), F0
+	FMOVQ 2304(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 2288(R0), F5
-	FMOVQ 2304(R0), F6
+	FMOVQ 2320(R0), F5
+	FMOVQ 2336(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 2320(R0), F6
-	FMOVQ 2336(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2352(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
 	FMOVQ 2368(R0), F8
 	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2384(R0), F6
 	VMOV V6.B16, V10.B16
@@ -43217,16 +44536,24 @@ underloop:
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2464(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2480(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
 	WORD $0x6e22dd42 // fmul v2.4s, v10.4s, v2.4s
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2464(R0), F7
+	FMOVQ 2496(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2480(R0), F7
-	FMOVQ 2496(R0), F8
-	FMOVQ 2512(R0), F9
+	FMOVQ 2512(R0), F7
+	FMOVQ 2528(R0), F8
+	FMOVQ 2544(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -43237,27 +44564,27 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2528(R0), F8
-	VMOV V8.B16, V11.B16
-	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
-	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2544(R0), F9
-	VMOV V9.B16, V12.B16
-	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
-	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
 	FMOVQ 2560(R0), F8
 	VMOV V8.B16, V11.B16
-	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
+	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
 	FMOVQ 2576(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 2592(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2592(R0), F5
+	FMOVQ 2608(R0), F9
+	VMOV V9.B16, V12.B16
+	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
+	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
+	FMOVQ 1744(R0), F8
+	VMOV V8.B16, V11.B16
+	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
+	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
+	FMOVQ 2624(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
@@ -43294,38 +44621,30 @@ loop:
 	CMP $8, R3
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 864(R0), F2
+	FMOVQ 896(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 2256(R0), F4
+	FMOVQ 2288(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 2272(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1712(R0), F7
+	FMOVQ 1744(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 2288(R0), F7
-	FMOVQ 2304(R0), F8
+	FMOVQ 2320(R0), F7
+	FMOVQ 2336(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 2320(R0), F8
-	FMOVQ 2336(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2352(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	FMOVQ 2368(R0), F10
 	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2384(R0), F8
 	VMOV V8.B16, V12.B16
@@ -43347,16 +44666,24 @@ loop:
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2464(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2480(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x6e24dd84 // fmul v4.4s, v12.4s, v4.4s
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2464(R0), F9
+	FMOVQ 2496(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2480(R0), F9
-	FMOVQ 2496(R0), F10
-	FMOVQ 2512(R0), F11
+	FMOVQ 2512(R0), F9
+	FMOVQ 2528(R0), F10
+	FMOVQ 2544(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -43367,39 +44694,39 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2528(R0), F10
-	VMOV V10.B16, V13.B16
-	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
-	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2544(R0), F11
-	VMOV V11.B16, V14.B16
-	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
-	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
 	FMOVQ 2560(R0), F10
 	VMOV V10.B16, V13.B16
-	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
+	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
 	FMOVQ 2576(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1712(R0), F10
+	FMOVQ 2592(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2592(R0), F7
+	FMOVQ 2608(R0), F11
+	VMOV V11.B16, V14.B16
+	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
+	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
+	FMOVQ 1744(R0), F10
+	VMOV V10.B16, V13.B16
+	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
+	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
+	FMOVQ 2624(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x6e28dda8 // fmul v8.4s, v13.4s, v8.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
-	FMOVQ 2608(R0), F9
+	FMOVQ 2640(R0), F9
 	WORD $0x4ea9cca4 // fmls v4.4s, v5.4s, v9.4s
 	WORD $0x4ea9cc62 // fmls v2.4s, v3.4s, v9.4s
 	WORD $0x6e24dd03 // fmul v3.4s, v8.4s, v4.4s
 	WORD $0x6e22dce2 // fmul v2.4s, v7.4s, v2.4s
-	FMOVQ 1712(R0), F4
+	FMOVQ 1744(R0), F4
 	WORD $0x4ea3d485 // fsub v5.4s, v4.4s, v3.4s
 	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
 	WORD $0x6ea6e400 // fcmgt v0.4s, v0.4s, v6.4s
@@ -43431,38 +44758,30 @@ underloop:
 	FMOVS F0, R3
 	NEGW R3, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 864(R0), F0
+	FMOVQ 896(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 2256(R0), F2
+	FMOVQ 2288(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 2272(R0), F0
+	FMOVQ 2304(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 2288(R0), F5
-	FMOVQ 2304(R0), F6
+	FMOVQ 2320(R0), F5
+	FMOVQ 2336(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 2320(R0), F6
-	FMOVQ 2336(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2352(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
 	FMOVQ 2368(R0), F8
 	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2384(R0), F6
 	VMOV V6.B16, V10.B16
@@ -43484,16 +44803,24 @@ underloop:
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2464(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2480(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
 	WORD $0x6e22dd42 // fmul v2.4s, v10.4s, v2.4s
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2464(R0), F7
+	FMOVQ 2496(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2480(R0), F7
-	FMOVQ 2496(R0), F8
-	FMOVQ 2512(R0), F9
+	FMOVQ 2512(R0), F7
+	FMOVQ 2528(R0), F8
+	FMOVQ 2544(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -43504,39 +44831,39 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2528(R0), F8
-	VMOV V8.B16, V11.B16
-	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
-	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2544(R0), F9
-	VMOV V9.B16, V12.B16
-	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
-	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
 	FMOVQ 2560(R0), F8
 	VMOV V8.B16, V11.B16
-	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
+	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
 	FMOVQ 2576(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 2592(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2592(R0), F5
+	FMOVQ 2608(R0), F9
+	VMOV V9.B16, V12.B16
+	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
+	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
+	FMOVQ 1744(R0), F8
+	VMOV V8.B16, V11.B16
+	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
+	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
+	FMOVQ 2624(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
 	WORD $0x6e26dd66 // fmul v6.4s, v11.4s, v6.4s
 	WORD $0x6e25dd05 // fmul v5.4s, v8.4s, v5.4s
-	FMOVQ 2608(R0), F7
+	FMOVQ 2640(R0), F7
 	WORD $0x4ea7cc62 // fmls v2.4s, v3.4s, v7.4s
 	WORD $0x4ea7cc20 // fmls v0.4s, v1.4s, v7.4s
 	WORD $0x6e22dcc1 // fmul v1.4s, v6.4s, v2.4s
 	WORD $0x6e20dca0 // fmul v0.4s, v5.4s, v0.4s
-	FMOVQ 1712(R0), F2
+	FMOVQ 1744(R0), F2
 	WORD $0x4ea1d443 // fsub v3.4s, v2.4s, v1.4s
 	WORD $0x4ea0d442 // fsub v2.4s, v2.4s, v0.4s
 	WORD $0x6ea4e7c5 // fcmgt v5.4s, v30.4s, v4.4s
@@ -43570,10 +44897,10 @@ several:
 	FLDPQ 0(R25), (F0, F1)
 	FLDPQ 32(R25), (F2, F3)
 	FLDPQ 64(R25), (F4, F5)
-	FMOVQ 2032(R0), F6
+	FMOVQ 2064(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
-	FMOVQ 2048(R0), F8
+	FMOVQ 2080(R0), F8
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
@@ -43581,10 +44908,10 @@ several:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2032(R0), F1
+	FMOVQ 2064(R0), F1
 	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 2048(R0), F10
+	FMOVQ 2080(R0), F10
 	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
 	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
 	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
@@ -43592,10 +44919,10 @@ several:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2032(R0), F3
+	FMOVQ 2064(R0), F3
 	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 2048(R0), F12
+	FMOVQ 2080(R0), F12
 	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
 	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
 	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
@@ -43603,9 +44930,9 @@ several:
 	FMOVQ 80(R0), F5
 	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 2080(R0), F5
-	FMOVQ 2080(R0), F13
-	FMOVQ 2096(R0), F14
+	FMOVQ 2112(R0), F5
+	FMOVQ 2112(R0), F13
+	FMOVQ 2128(R0), F14
 	VMOV V13.B16, V15.B16
 	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
 	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
@@ -43613,16 +44940,16 @@ several:
 	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
+	FMOVQ 2144(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 2160(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 2176(R0), F5
+	FMOVQ 2112(R0), F14
 	FMOVQ 2112(R0), F16
-	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
-	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2128(R0), F16
-	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
-	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2144(R0), F5
-	FMOVQ 2080(R0), F14
-	FMOVQ 2080(R0), F16
-	FMOVQ 2096(R0), F17
+	FMOVQ 2128(R0), F17
 	VMOV V16.B16, V18.B16
 	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
 	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
@@ -43630,16 +44957,16 @@ several:
 	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
 	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
+	FMOVQ 2144(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 2160(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 2176(R0), F14
+	FMOVQ 2112(R0), F17
 	FMOVQ 2112(R0), F19
-	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
-	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2128(R0), F19
-	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
-	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2144(R0), F14
-	FMOVQ 2080(R0), F17
-	FMOVQ 2080(R0), F19
-	FMOVQ 2096(R0), F20
+	FMOVQ 2128(R0), F20
 	VMOV V19.B16, V21.B16
 	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
 	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
@@ -43647,14 +44974,14 @@ several:
 	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
 	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
 	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
-	FMOVQ 2112(R0), F22
+	FMOVQ 2144(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2128(R0), F22
+	FMOVQ 2160(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2144(R0), F17
-	FMOVQ 2160(R0), F20
+	FMOVQ 2176(R0), F17
+	FMOVQ 2192(R0), F20
 	VMOV V20.B16, V22.B16
 	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
 	VMOV V20.B16, V23.B16
@@ -43666,7 +44993,7 @@ several:
 	VMOV V20.B16, V14.B16
 	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
 	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
-	FMOVQ 2176(R0), F17
+	FMOVQ 2208(R0), F17
 	VMOV V17.B16, V25.B16
 	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
 	VMOV V17.B16, V22.B16
@@ -43678,7 +45005,7 @@ several:
 	VMOV V17.B16, V24.B16
 	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
 	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
-	FMOVQ 2192(R0), F14
+	FMOVQ 2224(R0), F14
 	VMOV V14.B16, V20.B16
 	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
 	VMOV V14.B16, V25.B16
@@ -43690,7 +45017,7 @@ several:
 	VMOV V14.B16, V5.B16
 	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
 	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
-	FMOVQ 2208(R0), F17
+	FMOVQ 2240(R0), F17
 	VMOV V17.B16, V24.B16
 	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
 	VMOV V17.B16, V20.B16
@@ -43714,7 +45041,7 @@ several:
 	WORD $0x6e24de2e // fmul v14.4s, v17.4s, v4.4s
 	WORD $0x4e2cccac // fmla v12.4s, v5.4s, v12.4s
 	WORD $0x4e24cdc4 // fmla v4.4s, v14.4s, v4.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	VMOV V5.B16, V14.B16
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
 	VMOV V5.B16, V8.B16
@@ -43725,7 +45052,7 @@ several:
 	WORD $0x6e28fca5 // fdiv v5.4s, v5.4s, v8.4s
 	WORD $0x4e671c00 // bic v0.16b, v0.16b, v7.16b
 	WORD $0x4e661ca5 // bic v5.16b, v5.16b, v6.16b
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e32cd47 // fmla v7.4s, v10.4s, v18.4s
 	VMOV V6.B16, V8.B16
@@ -43736,7 +45063,7 @@ several:
 	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
 	WORD $0x4e691c42 // bic v2.16b, v2.16b, v9.16b
 	WORD $0x4e611cc1 // bic v1.16b, v6.16b, v1.16b
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e35cd87 // fmla v7.4s, v12.4s, v21.4s
 	VMOV V6.B16, V8.B16
@@ -43748,7 +45075,7 @@ several:
 	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
 	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
 	FLDPQ 0(R25), (F6, F7)
-	FMOVQ 2032(R0), F8
+	FMOVQ 2064(R0), F8
 	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
 	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
 	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
@@ -43762,7 +45089,7 @@ several:
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
 	FSTPQ (F0, F5), 0(R1)
 	FLDPQ 32(R25), (F0, F5)
-	FMOVQ 2032(R0), F6
+	FMOVQ 2064(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
@@ -43776,7 +45103,7 @@ several:
 	WORD $0x6ee61c20 // bif v0.16b, v1.16b, v6.16b
 	FSTPQ (F2, F0), 32(R1)
 	FLDPQ 64(R25), (F0, F1)
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
 	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
 	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
@@ -43800,10 +45127,10 @@ loop:
 	CMP $8, R2
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2048(R0), F4
+	FMOVQ 2080(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -43811,9 +45138,9 @@ loop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2080(R0), F1
-	FMOVQ 2080(R0), F5
-	FMOVQ 2096(R0), F6
+	FMOVQ 2112(R0), F1
+	FMOVQ 2112(R0), F5
+	FMOVQ 2128(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
@@ -43821,26 +45148,26 @@ loop:
 	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2112(R0), F8
+	FMOVQ 2144(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2128(R0), F8
+	FMOVQ 2160(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2144(R0), F1
-	FMOVQ 2160(R0), F6
+	FMOVQ 2176(R0), F1
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2176(R0), F1
+	FMOVQ 2208(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
-	FMOVQ 2192(R0), F6
+	FMOVQ 2224(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2208(R0), F1
+	FMOVQ 2240(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
@@ -43848,7 +45175,7 @@ loop:
 	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
 	WORD $0x4e24ccc4 // fmla v4.4s, v6.4s, v4.4s
 	WORD $0x4e20cc20 // fmla v0.4s, v1.4s, v0.4s
-	FMOVQ 1712(R0), F1
+	FMOVQ 1744(R0), F1
 	VMOV V1.B16, V6.B16
 	WORD $0x4e27cc86 // fmla v6.4s, v4.4s, v7.4s
 	VMOV V1.B16, V4.B16
@@ -43860,7 +45187,7 @@ loop:
 	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	FLDPQ 0(R25), (F2, F3)
-	FMOVQ 2032(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
@@ -43888,10 +45215,10 @@ underloop:
 	FMOVS F0, R2
 	NEGW R2, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F0
+	FMOVQ 2064(R0), F0
 	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
 	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
-	FMOVQ 2048(R0), F2
+	FMOVQ 2080(R0), F2
 	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
@@ -43899,9 +45226,9 @@ underloop:
 	FMOVQ 80(R0), F2
 	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
 	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
-	FMOVQ 2080(R0), F4
-	FMOVQ 2080(R0), F5
-	FMOVQ 2096(R0), F6
+	FMOVQ 2112(R0), F4
+	FMOVQ 2112(R0), F5
+	FMOVQ 2128(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
 	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
@@ -43909,26 +45236,26 @@ underloop:
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2112(R0), F8
+	FMOVQ 2144(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2128(R0), F8
+	FMOVQ 2160(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2144(R0), F4
-	FMOVQ 2160(R0), F6
+	FMOVQ 2176(R0), F4
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2176(R0), F4
+	FMOVQ 2208(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
-	FMOVQ 2192(R0), F6
+	FMOVQ 2224(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2208(R0), F4
+	FMOVQ 2240(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
@@ -43936,7 +45263,7 @@ underloop:
 	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
 	WORD $0x4e23ccc3 // fmla v3.4s, v6.4s, v3.4s
 	WORD $0x4e22cc82 // fmla v2.4s, v4.4s, v2.4s
-	FMOVQ 1712(R0), F4
+	FMOVQ 1744(R0), F4
 	VMOV V4.B16, V6.B16
 	WORD $0x4e27cc66 // fmla v6.4s, v3.4s, v7.4s
 	VMOV V4.B16, V3.B16
@@ -43948,7 +45275,7 @@ underloop:
 	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
 	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
@@ -43979,10 +45306,10 @@ several:
 	FLDPQ 0(R25), (F0, F1)
 	FLDPQ 32(R25), (F2, F3)
 	FLDPQ 64(R25), (F4, F5)
-	FMOVQ 2032(R0), F6
+	FMOVQ 2064(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
-	FMOVQ 2048(R0), F8
+	FMOVQ 2080(R0), F8
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
@@ -43990,10 +45317,10 @@ several:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2032(R0), F1
+	FMOVQ 2064(R0), F1
 	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 2048(R0), F10
+	FMOVQ 2080(R0), F10
 	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
 	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
 	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
@@ -44001,10 +45328,10 @@ several:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2032(R0), F3
+	FMOVQ 2064(R0), F3
 	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 2048(R0), F12
+	FMOVQ 2080(R0), F12
 	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
 	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
 	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
@@ -44012,9 +45339,9 @@ several:
 	FMOVQ 80(R0), F5
 	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 2080(R0), F5
-	FMOVQ 2080(R0), F13
-	FMOVQ 2096(R0), F14
+	FMOVQ 2112(R0), F5
+	FMOVQ 2112(R0), F13
+	FMOVQ 2128(R0), F14
 	VMOV V13.B16, V15.B16
 	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
 	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
@@ -44022,16 +45349,16 @@ several:
 	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
+	FMOVQ 2144(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 2160(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 2176(R0), F5
+	FMOVQ 2112(R0), F14
 	FMOVQ 2112(R0), F16
-	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
-	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2128(R0), F16
-	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
-	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2144(R0), F5
-	FMOVQ 2080(R0), F14
-	FMOVQ 2080(R0), F16
-	FMOVQ 2096(R0), F17
+	FMOVQ 2128(R0), F17
 	VMOV V16.B16, V18.B16
 	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
 	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
@@ -44039,16 +45366,16 @@ several:
 	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
 	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
+	FMOVQ 2144(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 2160(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 2176(R0), F14
+	FMOVQ 2112(R0), F17
 	FMOVQ 2112(R0), F19
-	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
-	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2128(R0), F19
-	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
-	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2144(R0), F14
-	FMOVQ 2080(R0), F17
-	FMOVQ 2080(R0), F19
-	FMOVQ 2096(R0), F20
+	FMOVQ 2128(R0), F20
 	VMOV V19.B16, V21.B16
 	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
 	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
@@ -44056,14 +45383,14 @@ several:
 	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
 	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
 	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
-	FMOVQ 2112(R0), F22
+	FMOVQ 2144(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2128(R0), F22
+	FMOVQ 2160(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2144(R0), F17
-	FMOVQ 2160(R0), F20
+	FMOVQ 2176(R0), F17
+	FMOVQ 2192(R0), F20
 	VMOV V20.B16, V22.B16
 	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
 	VMOV V20.B16, V23.B16
@@ -44075,7 +45402,7 @@ several:
 	VMOV V20.B16, V14.B16
 	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
 	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
-	FMOVQ 2176(R0), F17
+	FMOVQ 2208(R0), F17
 	VMOV V17.B16, V25.B16
 	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
 	VMOV V17.B16, V22.B16
@@ -44087,7 +45414,7 @@ several:
 	VMOV V17.B16, V24.B16
 	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
 	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
-	FMOVQ 2192(R0), F14
+	FMOVQ 2224(R0), F14
 	VMOV V14.B16, V20.B16
 	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
 	VMOV V14.B16, V25.B16
@@ -44099,7 +45426,7 @@ several:
 	VMOV V14.B16, V5.B16
 	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
 	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
-	FMOVQ 2208(R0), F17
+	FMOVQ 2240(R0), F17
 	VMOV V17.B16, V24.B16
 	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
 	VMOV V17.B16, V20.B16
@@ -44123,7 +45450,7 @@ several:
 	WORD $0x6e24de2e // fmul v14.4s, v17.4s, v4.4s
 	WORD $0x4e2cccac // fmla v12.4s, v5.4s, v12.4s
 	WORD $0x4e24cdc4 // fmla v4.4s, v14.4s, v4.4s
-	FMOVQ 1712(R0), F5
+	FMOVQ 1744(R0), F5
 	VMOV V5.B16, V14.B16
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
 	VMOV V5.B16, V8.B16
@@ -44134,7 +45461,7 @@ several:
 	WORD $0x6e28fca5 // fdiv v5.4s, v5.4s, v8.4s
 	WORD $0x4e671c00 // bic v0.16b, v0.16b, v7.16b
 	WORD $0x4e661ca5 // bic v5.16b, v5.16b, v6.16b
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e32cd47 // fmla v7.4s, v10.4s, v18.4s
 	VMOV V6.B16, V8.B16
@@ -44145,7 +45472,7 @@ several:
 	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
 	WORD $0x4e691c42 // bic v2.16b, v2.16b, v9.16b
 	WORD $0x4e611cc1 // bic v1.16b, v6.16b, v1.16b
-	FMOVQ 1712(R0), F6
+	FMOVQ 1744(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e35cd87 // fmla v7.4s, v12.4s, v21.4s
 	VMOV V6.B16, V8.B16
@@ -44157,13 +45484,13 @@ several:
 	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
 	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
 	FLDPQ 0(R25), (F6, F7)
-	FMOVQ 2032(R0), F8
+	FMOVQ 2064(R0), F8
 	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
 	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
 	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
 	WORD $0x6e671d06 // bsl v6.16b, v8.16b, v7.16b
-	FMOVQ 1712(R0), F7
-	FMOVQ 2048(R0), F8
+	FMOVQ 1744(R0), F7
+	FMOVQ 2080(R0), F8
 	WORD $0x6ea8e52a // fcmgt v10.4s, v9.4s, v8.4s
 	WORD $0x6e691d0a // bsl v10.16b, v8.16b, v9.16b
 	WORD $0x6ea8e4c9 // fcmgt v9.4s, v6.4s, v8.4s
@@ -44185,13 +45512,13 @@ several:
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
 	FSTPQ (F0, F5), 0(R1)
 	FLDPQ 32(R25), (F0, F5)
-	FMOVQ 2032(R0), F6
+	FMOVQ 2064(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
 	WORD $0x6e651cc0 // bsl v0.16b, v6.16b, v5.16b
-	FMOVQ 1712(R0), F5
-	FMOVQ 2048(R0), F6
+	FMOVQ 1744(R0), F5
+	FMOVQ 2080(R0), F6
 	WORD $0x6ea6e4e8 // fcmgt v8.4s, v7.4s, v6.4s
 	WORD $0x6e671cc8 // bsl v8.16b, v6.16b, v7.16b
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
@@ -44213,13 +45540,13 @@ several:
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 32(R1)
 	FLDPQ 64(R25), (F0, F1)
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
 	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
 	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1712(R0), F1
-	FMOVQ 2048(R0), F2
+	FMOVQ 1744(R0), F1
+	FMOVQ 2080(R0), F2
 	WORD $0x6ea2e4a6 // fcmgt v6.4s, v5.4s, v2.4s
 	WORD $0x6e651c46 // bsl v6.16b, v2.16b, v5.16b
 	WORD $0x6ea2e405 // fcmgt v5.4s, v0.4s, v2.4s
@@ -44252,10 +45579,10 @@ loop:
 	CMP $8, R3
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2048(R0), F4
+	FMOVQ 2080(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -44263,9 +45590,9 @@ loop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2080(R0), F1
-	FMOVQ 2080(R0), F5
-	FMOVQ 2096(R0), F6
+	FMOVQ 2112(R0), F1
+	FMOVQ 2112(R0), F5
+	FMOVQ 2128(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
@@ -44273,26 +45600,26 @@ loop:
 	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2112(R0), F8
+	FMOVQ 2144(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2128(R0), F8
+	FMOVQ 2160(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2144(R0), F1
-	FMOVQ 2160(R0), F6
+	FMOVQ 2176(R0), F1
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2176(R0), F1
+	FMOVQ 2208(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
-	FMOVQ 2192(R0), F6
+	FMOVQ 2224(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2208(R0), F1
+	FMOVQ 2240(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
@@ -44300,7 +45627,7 @@ loop:
 	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
 	WORD $0x4e24ccc4 // fmla v4.4s, v6.4s, v4.4s
 	WORD $0x4e20cc20 // fmla v0.4s, v1.4s, v0.4s
-	FMOVQ 1712(R0), F1
+	FMOVQ 1744(R0), F1
 	VMOV V1.B16, V6.B16
 	WORD $0x4e27cc86 // fmla v6.4s, v4.4s, v7.4s
 	VMOV V1.B16, V4.B16
@@ -44312,13 +45639,13 @@ loop:
 	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	FLDPQ 0(R25), (F2, F3)
-	FMOVQ 2032(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
 	WORD $0x6e631c82 // bsl v2.16b, v4.16b, v3.16b
-	FMOVQ 1712(R0), F3
-	FMOVQ 2048(R0), F4
+	FMOVQ 1744(R0), F3
+	FMOVQ 2080(R0), F4
 	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
 	WORD $0x6e651c86 // bsl v6.16b, v4.16b, v5.16b
 	WORD $0x6ea4e445 // fcmgt v5.4s, v2.4s, v4.4s
@@ -44355,10 +45682,10 @@ underloop:
 	FMOVS F0, R3
 	NEGW R3, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F0
+	FMOVQ 2064(R0), F0
 	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
 	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
-	FMOVQ 2048(R0), F2
+	FMOVQ 2080(R0), F2
 	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
@@ -44366,9 +45693,9 @@ underloop:
 	FMOVQ 80(R0), F2
 	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
 	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
-	FMOVQ 2080(R0), F4
-	FMOVQ 2080(R0), F5
-	FMOVQ 2096(R0), F6
+	FMOVQ 2112(R0), F4
+	FMOVQ 2112(R0), F5
+	FMOVQ 2128(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
 	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
@@ -44376,26 +45703,26 @@ underloop:
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2112(R0), F8
+	FMOVQ 2144(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2128(R0), F8
+	FMOVQ 2160(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2144(R0), F4
-	FMOVQ 2160(R0), F6
+	FMOVQ 2176(R0), F4
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2176(R0), F4
+	FMOVQ 2208(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
-	FMOVQ 2192(R0), F6
+	FMOVQ 2224(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2208(R0), F4
+	FMOVQ 2240(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
@@ -44403,7 +45730,7 @@ underloop:
 	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
 	WORD $0x4e23ccc3 // fmla v3.4s, v6.4s, v3.4s
 	WORD $0x4e22cc82 // fmla v2.4s, v4.4s, v2.4s
-	FMOVQ 1712(R0), F4
+	FMOVQ 1744(R0), F4
 	VMOV V4.B16, V6.B16
 	WORD $0x4e27cc66 // fmla v6.4s, v3.4s, v7.4s
 	VMOV V4.B16, V3.B16
@@ -44415,13 +45742,13 @@ underloop:
 	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
 	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2032(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
 	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
-	FMOVQ 1712(R0), F2
-	FMOVQ 2048(R0), F5
+	FMOVQ 1744(R0), F2
+	FMOVQ 2080(R0), F5
 	WORD $0x6ea5e466 // fcmgt v6.4s, v3.4s, v5.4s
 	WORD $0x6e631ca6 // bsl v6.16b, v5.16b, v3.16b
 	WORD $0x6ea5e483 // fcmgt v3.4s, v4.4s, v5.4s
@@ -44554,10 +45881,10 @@ TEXT ·softmaxRowsVec256(SB), $0-92
 	LSL $2, R3, R3
 	FMOVS scale+88(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2480(R0), F1
-	FMOVQ 2496(R0), F2
+	FMOVQ 2512(R0), F1
+	FMOVQ 2528(R0), F2
 	MOVD stats_base+24(FP), R4
-	FMOVQ 2624(R0), F3
+	FMOVQ 2656(R0), F3
 
 row:
 	VMOV V3.B16, V4.B16
@@ -44633,11 +45960,11 @@ topend:
 	WORD $0x6e671ca4 // bsl v4.16b, v5.16b, v7.16b
 	WORD $0x6ea4e505 // fcmgt v5.4s, v8.4s, v4.4s
 	WORD $0x6e641d05 // bsl v5.16b, v8.16b, v4.16b
-	FMOVQ 848(R0), F4
+	FMOVQ 880(R0), F4
 	WORD $0x4e0400a4 // tbl v4.16b, {v5.16b}, v4.16b
 	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
-	FMOVQ 912(R0), F4
+	FMOVQ 944(R0), F4
 	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e641cc5 // bsl v5.16b, v6.16b, v4.16b
@@ -44665,14 +45992,14 @@ power:
 	WORD $0x4ea4d58c // fsub v12.4s, v12.4s, v4.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2512(R0), F13
+	FMOVQ 2544(R0), F13
 	WORD $0x6ea8e42e // fcmgt v14.4s, v1.4s, v8.4s
 	WORD $0x6e681c2e // bsl v14.16b, v1.16b, v8.16b
 	WORD $0x6eaae428 // fcmgt v8.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c28 // bsl v8.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d50f // fadd v15.4s, v8.4s, v2.4s
-	FMOVQ 2512(R0), F16
+	FMOVQ 2544(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -44687,7 +46014,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2528(R0), F19
+	FMOVQ 2560(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -44695,7 +46022,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2544(R0), F16
+	FMOVQ 2576(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -44703,7 +46030,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2560(R0), F13
+	FMOVQ 2592(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -44711,7 +46038,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2576(R0), F16
+	FMOVQ 2608(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -44719,7 +46046,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1712(R0), F13
+	FMOVQ 1744(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -44727,14 +46054,14 @@ power:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e31cec8 // fmla v8.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2592(R0), F11
+	FMOVQ 2624(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2592(R0), F14
+	FMOVQ 2624(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -44774,14 +46101,14 @@ powerrest:
 	WORD $0x4ea4d604 // fsub v4.4s, v16.4s, v4.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	FMOVQ 2512(R0), F16
+	FMOVQ 2544(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2512(R0), F19
+	FMOVQ 2544(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea4e42f // fcmgt v15.4s, v1.4s, v4.4s
@@ -44796,7 +46123,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2528(R0), F22
+	FMOVQ 2560(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -44804,7 +46131,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2544(R0), F19
+	FMOVQ 2576(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -44812,7 +46139,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2560(R0), F16
+	FMOVQ 2592(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -44820,7 +46147,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2576(R0), F19
+	FMOVQ 2608(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -44828,7 +46155,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1712(R0), F16
+	FMOVQ 1744(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -44836,14 +46163,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2592(R0), F15
+	FMOVQ 2624(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2592(R0), F17
+	FMOVQ 2624(R0), F17
 	WORD $0x4eb18484 // add v4.4s, v4.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375484 // shl v4.4s, v4.4s, #23
@@ -44879,13 +46206,13 @@ clearend:
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 848(R0), F5
+	FMOVQ 880(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 912(R0), F5
+	FMOVQ 944(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 2640(R0), F5
+	FMOVQ 2672(R0), F5
 	WORD $0x6e24fca7 // fdiv v7.4s, v5.4s, v4.4s
 	VMOV V7.S[0], V5.S[0]
 	WORD $0x4e26e486 // fcmeq v6.4s, v4.4s, v6.4s
@@ -44914,8 +46241,8 @@ TEXT ·softmaxRowsGradVec256(SB), $0-120
 	LSL $2, R4, R4
 	FMOVS scale+112(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2480(R0), F1
-	FMOVQ 2496(R0), F2
+	FMOVQ 2512(R0), F1
+	FMOVQ 2528(R0), F2
 	MOVD stats_base+48(FP), R5
 
 row:
@@ -44944,14 +46271,14 @@ power:
 	WORD $0x4ea3d58c // fsub v12.4s, v12.4s, v3.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2512(R0), F13
+	FMOVQ 2544(R0), F13
 	WORD $0x6ea9e42e // fcmgt v14.4s, v1.4s, v9.4s
 	WORD $0x6e691c2e // bsl v14.16b, v1.16b, v9.16b
 	WORD $0x6eaae429 // fcmgt v9.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c29 // bsl v9.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d52f // fadd v15.4s, v9.4s, v2.4s
-	FMOVQ 2512(R0), F16
+	FMOVQ 2544(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -44966,7 +46293,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2528(R0), F19
+	FMOVQ 2560(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -44974,7 +46301,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2544(R0), F16
+	FMOVQ 2576(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -44982,7 +46309,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2560(R0), F13
+	FMOVQ 2592(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -44990,7 +46317,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2576(R0), F16
+	FMOVQ 2608(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -44998,7 +46325,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1712(R0), F13
+	FMOVQ 1744(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -45006,14 +46333,14 @@ power:
 	VMOV V13.B16, V9.B16
 	WORD $0x4e31cec9 // fmla v9.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2592(R0), F11
+	FMOVQ 2624(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2592(R0), F14
+	FMOVQ 2624(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -45068,14 +46395,14 @@ powerrest:
 	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
-	FMOVQ 2512(R0), F16
+	FMOVQ 2544(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2512(R0), F19
+	FMOVQ 2544(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea3e42f // fcmgt v15.4s, v1.4s, v3.4s
@@ -45090,7 +46417,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2528(R0), F22
+	FMOVQ 2560(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -45098,7 +46425,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2544(R0), F19
+	FMOVQ 2576(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -45106,7 +46433,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2560(R0), F16
+	FMOVQ 2592(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -45114,7 +46441,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2576(R0), F19
+	FMOVQ 2608(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -45122,7 +46449,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1712(R0), F16
+	FMOVQ 1744(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -45130,14 +46457,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2592(R0), F15
+	FMOVQ 2624(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2592(R0), F17
+	FMOVQ 2624(R0), F17
 	WORD $0x4eb18463 // add v3.4s, v3.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375463 // shl v3.4s, v3.4s, #23
@@ -45173,10 +46500,10 @@ powerend:
 	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
-	FMOVQ 848(R0), F4
+	FMOVQ 880(R0), F4
 	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
-	FMOVQ 912(R0), F4
+	FMOVQ 944(R0), F4
 	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
 	WORD $0x4e25d464 // fadd v4.4s, v3.4s, v5.4s
@@ -45296,8 +46623,8 @@ TEXT ·dropVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
-	FMOVQ 2656(R0), F0
-	FMOVQ 2672(R0), F1
+	FMOVQ 2688(R0), F0
+	FMOVQ 2704(R0), F1
 	FMOVD first+56(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -45314,12 +46641,12 @@ loop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08485 // add v5.2d, v4.2d, v0.2d
 	WORD $0x4ee18486 // add v6.2d, v4.2d, v1.2d
-	FMOVQ 2688(R0), F7
+	FMOVQ 2720(R0), F7
 	WORD $0x4e8618a5 // uzp1 v5.4s, v5.4s, v6.4s
 	WORD $0x4e8718e6 // uzp1 v6.4s, v7.4s, v7.4s
 	WORD $0x2ea6c0a7 // umull v7.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e841888 // uzp1 v8.4s, v4.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c109 // umull v9.2d, v8.2s, v6.2s
@@ -45336,16 +46663,16 @@ loop:
 	WORD $0x6e231d8c // eor v12.16b, v12.16b, v3.16b
 	WORD $0x6e2b1c8b // eor v11.16b, v4.16b, v11.16b
 	WORD $0x6e2c1c84 // eor v4.16b, v4.16b, v12.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e8a1908 // uzp1 v8.4s, v8.4s, v10.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac10c // umull v12.2d, v8.2s, v10.2s
 	WORD $0x6eaac108 // umull2 v8.2d, v8.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac08b // umull v11.2d, v4.2s, v10.2s
@@ -45362,16 +46689,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2a1ce7 // eor v7.16b, v7.16b, v10.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8a1949 // uzp1 v9.4s, v10.4s, v10.4s
 	WORD $0x2ea9c0ca // umull v10.2d, v6.2s, v9.2s
 	WORD $0x6ea9c0c6 // umull2 v6.2d, v6.4s, v9.4s
-	FMOVQ 2704(R0), F9
+	FMOVQ 2736(R0), F9
 	WORD $0x4e8518e5 // uzp1 v5.4s, v7.4s, v5.4s
 	WORD $0x4e891927 // uzp1 v7.4s, v9.4s, v9.4s
 	WORD $0x2ea7c0a9 // umull v9.2d, v5.2s, v7.2s
@@ -45388,16 +46715,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1d08 // eor v8.16b, v8.16b, v13.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e8418e4 // uzp1 v4.4s, v7.4s, v4.4s
 	WORD $0x4e8c1987 // uzp1 v7.4s, v12.4s, v12.4s
 	WORD $0x2ea7c08c // umull v12.2d, v4.2s, v7.2s
 	WORD $0x6ea7c084 // umull2 v4.2d, v4.4s, v7.4s
-	FMOVQ 2704(R0), F7
+	FMOVQ 2736(R0), F7
 	WORD $0x4e881968 // uzp1 v8.4s, v11.4s, v8.4s
 	WORD $0x4e8718e7 // uzp1 v7.4s, v7.4s, v7.4s
 	WORD $0x2ea7c10b // umull v11.2d, v8.2s, v7.2s
@@ -45414,16 +46741,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -45440,16 +46767,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -45466,16 +46793,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e861906 // uzp1 v6.4s, v8.4s, v6.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0a9 // umull v9.2d, v5.2s, v8.2s
@@ -45492,16 +46819,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1ce7 // eor v7.16b, v7.16b, v13.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e841904 // uzp1 v4.4s, v8.4s, v4.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c08c // umull v12.2d, v4.2s, v8.2s
 	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e871967 // uzp1 v7.4s, v11.4s, v7.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0eb // umull v11.2d, v7.2s, v8.2s
@@ -45518,16 +46845,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -45544,16 +46871,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -45572,15 +46899,15 @@ loop:
 	WORD $0x6e231ca3 // eor v3.16b, v5.16b, v3.16b
 	WORD $0x4f605565 // shl v5.2d, v11.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2752(R0), F9
+	FMOVQ 2784(R0), F9
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
-	FMOVQ 2752(R0), F5
+	FMOVQ 2784(R0), F5
 	WORD $0x6e641c45 // bsl v5.16b, v2.16b, v4.16b
 	WORD $0x4f605582 // shl v2.2d, v12.2d, #32
 	WORD $0x4f6054e4 // shl v4.2d, v7.2d, #32
-	FMOVQ 2752(R0), F7
+	FMOVQ 2784(R0), F7
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
-	FMOVQ 2752(R0), F2
+	FMOVQ 2784(R0), F2
 	WORD $0x6e641c62 // bsl v2.16b, v3.16b, v4.16b
 	WORD $0x4ec73923 // zip1 v3.2d, v9.2d, v7.2d
 	WORD $0x4ec238a4 // zip1 v4.2d, v5.2d, v2.2d
@@ -45624,7 +46951,7 @@ loop:
 	WORD $0x6ee51c83 // bif v3.16b, v4.16b, v5.16b
 	WORD $0x6ee61c82 // bif v2.16b, v4.16b, v6.16b
 	FSTPQ (F3, F2), 32(R1)
-	FMOVQ 2768(R0), F2
+	FMOVQ 2800(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $64, R1, R1
@@ -45659,12 +46986,12 @@ underloop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
 	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
-	FMOVQ 2688(R0), F5
+	FMOVQ 2720(R0), F5
 	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
 	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
 	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
 	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
-	FMOVQ 2704(R0), F1
+	FMOVQ 2736(R0), F1
 	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
 	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
 	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
@@ -45681,16 +47008,16 @@ underloop:
 	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
 	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
 	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2704(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
@@ -45707,16 +47034,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2720(R0), F8
+	FMOVQ 2752(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2768(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2688(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
 	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
 	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
-	FMOVQ 2704(R0), F7
+	FMOVQ 2736(R0), F7
 	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
 	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
 	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
@@ -45733,16 +47060,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
 	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
 	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
 	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
-	FMOVQ 2704(R0), F5
+	FMOVQ 2736(R0), F5
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
 	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
@@ -45759,16 +47086,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2720(R0), F8
+	FMOVQ 2752(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2768(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2688(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -45785,16 +47112,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -45811,16 +47138,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2720(R0), F8
+	FMOVQ 2752(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2768(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2688(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
 	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
@@ -45837,16 +47164,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
 	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
@@ -45863,16 +47190,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2720(R0), F8
+	FMOVQ 2752(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2768(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2688(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -45889,16 +47216,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2720(R0), F10
+	FMOVQ 2752(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2768(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2688(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -45917,15 +47244,15 @@ underloop:
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2752(R0), F7
+	FMOVQ 2784(R0), F7
 	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
-	FMOVQ 2752(R0), F3
+	FMOVQ 2784(R0), F3
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
 	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
 	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
-	FMOVQ 2752(R0), F5
+	FMOVQ 2784(R0), F5
 	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
-	FMOVQ 2752(R0), F1
+	FMOVQ 2784(R0), F1
 	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
 	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
 	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
@@ -46751,7 +48078,7 @@ TEXT ·pack64Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2784(R0), F0
+	FMOVQ 2816(R0), F0
 	FMOVQ 0(R0), F1
 	FLDPQ 0(R2), (F2, F3)
 	WORD $0x4e201c44 // and v4.16b, v2.16b, v0.16b
@@ -46925,18 +48252,18 @@ block:
 	WORD $0x6ea06ce0 // umin v0.4s, v7.4s, v0.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	FMOVQ 848(R0), F3
+	FMOVQ 880(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
 	CBZ R4, zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16c00 // umin v0.4s, v0.4s, v1.4s
 	FMOVD F0, R5
 	WORD $0x6ea56480 // umax v0.4s, v4.4s, v5.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVD F0, R6
@@ -46985,7 +48312,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2784(R0), F5
+	FMOVQ 2816(R0), F5
 	FLDPQ 0(R2), (F7, F8)
 	WORD $0x4e251ce9 // and v9.16b, v7.16b, v5.16b
 	WORD $0x4e251d0a // and v10.16b, v8.16b, v5.16b
@@ -47368,12 +48695,12 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d21 // orr v1.16b, v9.16b, v1.16b
 	WORD $0x4ea01d40 // orr v0.16b, v10.16b, v0.16b
-	FMOVQ 2800(R0), F2
-	FMOVQ 2800(R0), F3
+	FMOVQ 2832(R0), F2
+	FMOVQ 2832(R0), F3
 	WORD $0x4e0200e2 // tbl v2.16b, {v7.16b}, v2.16b
 	WORD $0x4e030103 // tbl v3.16b, {v8.16b}, v3.16b
-	FMOVQ 2816(R0), F4
-	FMOVQ 2832(R0), F5
+	FMOVQ 2848(R0), F4
+	FMOVQ 2864(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -47394,15 +48721,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2848(R0), F3
-	FMOVQ 2848(R0), F4
+	FMOVQ 2880(R0), F3
+	FMOVQ 2880(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2864(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -47415,7 +48742,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2880(R0), F6
+	FMOVQ 2912(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -47428,7 +48755,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 2928(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -47437,12 +48764,12 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2800(R0), F4
-	FMOVQ 2800(R0), F5
+	FMOVQ 2832(R0), F4
+	FMOVQ 2832(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2816(R0), F4
-	FMOVQ 2832(R0), F5
+	FMOVQ 2848(R0), F4
+	FMOVQ 2864(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -47463,15 +48790,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2848(R0), F0
-	FMOVQ 2848(R0), F4
+	FMOVQ 2880(R0), F0
+	FMOVQ 2880(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2864(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -47484,7 +48811,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2880(R0), F6
+	FMOVQ 2912(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -47497,7 +48824,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 2928(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -47507,7 +48834,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2912, R0, R8
+	ADD $2944, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -47740,7 +49067,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2864(R0), F13
+	FMOVQ 2896(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -47753,7 +49080,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2880(R0), F13
+	FMOVQ 2912(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -47766,7 +49093,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2896(R0), F13
+	FMOVQ 2928(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -47782,7 +49109,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2864(R0), F10
+	FMOVQ 2896(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -47795,7 +49122,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2880(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -47808,7 +49135,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2896(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -47819,11 +49146,11 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $3056, R0, R8
+	ADD $3088, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 1216(R0), F7
+	FMOVQ 1248(R0), F7
 	FMOVQ 0(R2), F8
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F9
@@ -48466,7 +49793,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2864(R0), F13
+	FMOVQ 2896(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -48479,7 +49806,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2880(R0), F13
+	FMOVQ 2912(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -48492,7 +49819,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2896(R0), F13
+	FMOVQ 2928(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -48508,7 +49835,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2864(R0), F10
+	FMOVQ 2896(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -48521,7 +49848,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2880(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -48534,7 +49861,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2896(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -48545,12 +49872,12 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $3056, R0, R8
+	ADD $3088, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 1216(R0), F7
-	FMOVQ 832(R0), F8
+	FMOVQ 1248(R0), F7
+	FMOVQ 864(R0), F8
 	FMOVQ 0(R2), F9
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F10
@@ -49210,7 +50537,7 @@ TEXT ·pack32Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2784(R0), F0
+	FMOVQ 2816(R0), F0
 	FMOVQ 0(R0), F1
 	FMOVQ 0(R2), F2
 	WORD $0x2f20a443 // uxtl v3.2d, v2.2s
@@ -49448,18 +50775,18 @@ block:
 	WORD $0x6ea06ce0 // umin v0.4s, v7.4s, v0.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4ea21c62 // orr v2.16b, v3.16b, v2.16b
-	FMOVQ 848(R0), F3
+	FMOVQ 880(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
 	CBZ R4, zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16c00 // umin v0.4s, v0.4s, v1.4s
 	FMOVD F0, R5
 	WORD $0x6ea56480 // umax v0.4s, v4.4s, v5.4s
-	FMOVQ 848(R0), F1
+	FMOVQ 880(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVD F0, R6
@@ -49508,7 +50835,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2784(R0), F5
+	FMOVQ 2816(R0), F5
 	FMOVQ 0(R2), F7
 	WORD $0x2f20a4e8 // uxtl v8.2d, v7.2s
 	WORD $0x6f20a4e7 // uxtl2 v7.2d, v7.4s
@@ -49955,12 +51282,12 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d41 // orr v1.16b, v10.16b, v1.16b
 	WORD $0x4ea01d20 // orr v0.16b, v9.16b, v0.16b
-	FMOVQ 2800(R0), F2
-	FMOVQ 2800(R0), F3
+	FMOVQ 2832(R0), F2
+	FMOVQ 2832(R0), F3
 	WORD $0x4e020102 // tbl v2.16b, {v8.16b}, v2.16b
 	WORD $0x4e0300e3 // tbl v3.16b, {v7.16b}, v3.16b
-	FMOVQ 2816(R0), F4
-	FMOVQ 2832(R0), F5
+	FMOVQ 2848(R0), F4
+	FMOVQ 2864(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -49981,15 +51308,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2848(R0), F3
-	FMOVQ 2848(R0), F4
+	FMOVQ 2880(R0), F3
+	FMOVQ 2880(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2864(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -50002,7 +51329,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2880(R0), F6
+	FMOVQ 2912(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -50015,7 +51342,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 2928(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -50024,12 +51351,12 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2800(R0), F4
-	FMOVQ 2800(R0), F5
+	FMOVQ 2832(R0), F4
+	FMOVQ 2832(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2816(R0), F4
-	FMOVQ 2832(R0), F5
+	FMOVQ 2848(R0), F4
+	FMOVQ 2864(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -50050,15 +51377,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2848(R0), F0
-	FMOVQ 2848(R0), F4
+	FMOVQ 2880(R0), F0
+	FMOVQ 2880(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2864(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -50071,7 +51398,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2880(R0), F6
+	FMOVQ 2912(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -50084,7 +51411,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 2928(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -50094,7 +51421,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2912, R0, R8
+	ADD $2944, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -50331,7 +51658,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2864(R0), F13
+	FMOVQ 2896(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -50344,7 +51671,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2880(R0), F13
+	FMOVQ 2912(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -50357,7 +51684,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2896(R0), F13
+	FMOVQ 2928(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -50373,7 +51700,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2864(R0), F10
+	FMOVQ 2896(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -50386,7 +51713,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2880(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -50399,7 +51726,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2896(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -50410,11 +51737,11 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $3056, R0, R8
+	ADD $3088, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 1216(R0), F7
+	FMOVQ 1248(R0), F7
 	FMOVQ 0(R2), F8
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F9
@@ -50448,7 +51775,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50485,7 +51812,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50522,7 +51849,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50559,7 +51886,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50596,7 +51923,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50633,7 +51960,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50670,7 +51997,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50707,7 +52034,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50744,7 +52071,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50781,7 +52108,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50818,7 +52145,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50855,7 +52182,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50892,7 +52219,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50929,7 +52256,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -50966,7 +52293,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3200(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51003,7 +52330,7 @@ block:
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
 	WORD $0x6e211c41 // eor v1.16b, v2.16b, v1.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
-	FMOVQ 3200(R0), F2
+	FMOVQ 3232(R0), F2
 	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
 	FMOVQ 192(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
@@ -51166,8 +52493,8 @@ line:
 TEXT ·quantizeVec256(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
-	FMOVQ 2656(R0), F0
-	FMOVQ 2672(R0), F1
+	FMOVQ 2688(R0), F0
+	FMOVQ 2704(R0), F1
 	FMOVD first+32(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -51177,8 +52504,8 @@ TEXT ·quantizeVec256(SB), $0-40
 loop:
 	CMP $64, R2
 	BLT underloop
-	FMOVQ 864(R0), F2
-	FMOVQ 2240(R0), F3
+	FMOVQ 896(R0), F2
+	FMOVQ 2272(R0), F3
 	FLDPQ 0(R1), (F4, F5)
 	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
 	WORD $0x4e251c45 // and v5.16b, v2.16b, v5.16b
@@ -51221,10 +52548,10 @@ loop:
 	WORD $0x6ea26462 // umax v2.4s, v3.4s, v2.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
 	WORD $0x6ea26482 // umax v2.4s, v4.4s, v2.4s
-	FMOVQ 848(R0), F4
+	FMOVQ 880(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
-	FMOVQ 912(R0), F4
+	FMOVQ 944(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
 	FMOVS F2, R3
@@ -51249,12 +52576,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2688(R0), F9
+	FMOVQ 2720(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e83186a // uzp1 v10.4s, v3.4s, v3.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
@@ -51271,16 +52598,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2e1c6e // eor v14.16b, v3.16b, v14.16b
 	WORD $0x6e2f1c6f // eor v15.16b, v3.16b, v15.16b
-	FMOVQ 2720(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2736(R0), F16
+	FMOVQ 2768(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2688(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4e8d198c // uzp1 v12.4s, v12.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc190 // umull v16.2d, v12.2s, v13.2s
 	WORD $0x6eadc18c // umull2 v12.2d, v12.4s, v13.4s
-	FMOVQ 2704(R0), F13
+	FMOVQ 2736(R0), F13
 	WORD $0x4e8f19ce // uzp1 v14.4s, v14.4s, v15.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc1cf // umull v15.2d, v14.2s, v13.2s
@@ -51297,16 +52624,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2e1d29 // eor v9.16b, v9.16b, v14.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ce // umull v14.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2704(R0), F11
+	FMOVQ 2736(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -51323,16 +52650,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d8c // eor v12.16b, v12.16b, v17.16b
-	FMOVQ 2720(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2736(R0), F16
+	FMOVQ 2768(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2688(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4e8d1929 // uzp1 v9.4s, v9.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc130 // umull v16.2d, v9.2s, v13.2s
 	WORD $0x6eadc129 // umull2 v9.2d, v9.4s, v13.4s
-	FMOVQ 2704(R0), F13
+	FMOVQ 2736(R0), F13
 	WORD $0x4e8c19ec // uzp1 v12.4s, v15.4s, v12.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc18f // umull v15.2d, v12.2s, v13.2s
@@ -51349,16 +52676,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ae // umull v14.2d, v5.2s, v11.2s
 	WORD $0x6eabc0a5 // umull2 v5.2d, v5.4s, v11.4s
-	FMOVQ 2704(R0), F11
+	FMOVQ 2736(R0), F11
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8b196b // uzp1 v11.4s, v11.4s, v11.4s
 	WORD $0x2eabc0cd // umull v13.2d, v6.2s, v11.2s
@@ -51375,16 +52702,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2720(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2736(R0), F16
+	FMOVQ 2768(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2688(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4e8c196b // uzp1 v11.4s, v11.4s, v12.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2704(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -51401,16 +52728,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e861986 // uzp1 v6.4s, v12.4s, v6.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ce // umull v14.2d, v6.2s, v12.2s
 	WORD $0x6eacc0c6 // umull2 v6.2d, v6.4s, v12.4s
-	FMOVQ 2704(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4e8519a5 // uzp1 v5.4s, v13.4s, v5.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0ad // umull v13.2d, v5.2s, v12.2s
@@ -51427,16 +52754,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d6b // eor v11.16b, v11.16b, v17.16b
-	FMOVQ 2720(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2736(R0), F16
+	FMOVQ 2768(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2688(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4e891989 // uzp1 v9.4s, v12.4s, v9.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc130 // umull v16.2d, v9.2s, v12.2s
 	WORD $0x6eacc129 // umull2 v9.2d, v9.4s, v12.4s
-	FMOVQ 2704(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4e8b19eb // uzp1 v11.4s, v15.4s, v11.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc16f // umull v15.2d, v11.2s, v12.2s
@@ -51453,16 +52780,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e851985 // uzp1 v5.4s, v12.4s, v5.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ae // umull v14.2d, v5.2s, v12.2s
 	WORD $0x6eacc0a5 // umull2 v5.2d, v5.4s, v12.4s
-	FMOVQ 2704(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0cd // umull v13.2d, v6.2s, v12.2s
@@ -51479,16 +52806,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2720(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2736(R0), F16
+	FMOVQ 2768(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2688(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4e8b198b // uzp1 v11.4s, v12.4s, v11.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2704(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -51507,31 +52834,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055e8 // shl v8.2d, v15.2d, #32
 	WORD $0x4f605529 // shl v9.2d, v9.2d, #32
-	FMOVQ 2752(R0), F13
+	FMOVQ 2784(R0), F13
 	WORD $0x6e681d8d // bsl v13.16b, v12.16b, v8.16b
-	FMOVQ 2752(R0), F8
+	FMOVQ 2784(R0), F8
 	WORD $0x6e691cc8 // bsl v8.16b, v6.16b, v9.16b
 	WORD $0x4f605606 // shl v6.2d, v16.2d, #32
 	WORD $0x4f605569 // shl v9.2d, v11.2d, #32
-	FMOVQ 2752(R0), F11
+	FMOVQ 2784(R0), F11
 	WORD $0x6e661ceb // bsl v11.16b, v7.16b, v6.16b
-	FMOVQ 2752(R0), F6
+	FMOVQ 2784(R0), F6
 	WORD $0x6e691ca6 // bsl v6.16b, v5.16b, v9.16b
 	WORD $0x4ecb39a5 // zip1 v5.2d, v13.2d, v11.2d
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 3216(R0), F8
+	FMOVQ 3248(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 2208(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 3232(R0), F12
+	FMOVQ 3264(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -51546,10 +52873,10 @@ loop:
 	FSTPQ (F11, F8), 0(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
-	FMOVQ 2208(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 3232(R0), F8
+	FMOVQ 3264(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -51562,17 +52889,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 3216(R0), F5
+	FMOVQ 3248(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 2208(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 3232(R0), F9
+	FMOVQ 3264(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -51587,10 +52914,10 @@ loop:
 	FSTPQ (F7, F5), 32(R1)
 	WORD $0x4e21d905 // scvtf v5.4s, v8.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 2208(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 3232(R0), F7
+	FMOVQ 3264(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -51603,7 +52930,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 160(R1)
-	FMOVQ 2768(R0), F5
+	FMOVQ 2800(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d
 	WORD $0x4ee58425 // add v5.2d, v1.2d, v5.2d
 	FMOVS k0+24(FP), F7
@@ -51612,12 +52939,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2688(R0), F9
+	FMOVQ 2720(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2704(R0), F6
+	FMOVQ 2736(R0), F6
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
 	WORD $0x6ea6c146 // umull2 v6.2d, v10.4s, v6.4s
@@ -51633,16 +52960,16 @@ loop:
 	WORD $0x6e281dce // eor v14.16b, v14.16b, v8.16b
 	WORD $0x6e2d1c6d // eor v13.16b, v3.16b, v13.16b
 	WORD $0x6e2e1c63 // eor v3.16b, v3.16b, v14.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e8c194a // uzp1 v10.4s, v10.4s, v12.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc14e // umull v14.2d, v10.2s, v12.2s
 	WORD $0x6eacc14a // umull2 v10.2d, v10.4s, v12.4s
-	FMOVQ 2704(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc06d // umull v13.2d, v3.2s, v12.2s
@@ -51659,16 +52986,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2c1d29 // eor v9.16b, v9.16b, v12.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8c198b // uzp1 v11.4s, v12.4s, v12.4s
 	WORD $0x2eabc0cc // umull v12.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2704(R0), F11
+	FMOVQ 2736(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -51685,16 +53012,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d4a // eor v10.16b, v10.16b, v15.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e831923 // uzp1 v3.4s, v9.4s, v3.4s
 	WORD $0x4e8e19c9 // uzp1 v9.4s, v14.4s, v14.4s
 	WORD $0x2ea9c06e // umull v14.2d, v3.2s, v9.2s
 	WORD $0x6ea9c063 // umull2 v3.2d, v3.4s, v9.4s
-	FMOVQ 2704(R0), F9
+	FMOVQ 2736(R0), F9
 	WORD $0x4e8a19aa // uzp1 v10.4s, v13.4s, v10.4s
 	WORD $0x4e891929 // uzp1 v9.4s, v9.4s, v9.4s
 	WORD $0x2ea9c14d // umull v13.2d, v10.2s, v9.2s
@@ -51711,16 +53038,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -51737,16 +53064,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -51763,16 +53090,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e861946 // uzp1 v6.4s, v10.4s, v6.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0cc // umull v12.2d, v6.2s, v10.2s
 	WORD $0x6eaac0c6 // umull2 v6.2d, v6.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0ab // umull v11.2d, v5.2s, v10.2s
@@ -51789,16 +53116,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d29 // eor v9.16b, v9.16b, v15.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e831943 // uzp1 v3.4s, v10.4s, v3.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac06e // umull v14.2d, v3.2s, v10.2s
 	WORD $0x6eaac063 // umull2 v3.2d, v3.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e8919a9 // uzp1 v9.4s, v13.4s, v9.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac12d // umull v13.2d, v9.2s, v10.2s
@@ -51815,16 +53142,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2720(R0), F12
+	FMOVQ 2752(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2768(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2688(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -51841,16 +53168,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2720(R0), F14
+	FMOVQ 2752(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2736(R0), F14
+	FMOVQ 2768(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2688(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2704(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -51869,31 +53196,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055a8 // shl v8.2d, v13.2d, #32
 	WORD $0x4f605463 // shl v3.2d, v3.2d, #32
-	FMOVQ 2752(R0), F11
+	FMOVQ 2784(R0), F11
 	WORD $0x6e681d4b // bsl v11.16b, v10.16b, v8.16b
-	FMOVQ 2752(R0), F8
+	FMOVQ 2784(R0), F8
 	WORD $0x6e631cc8 // bsl v8.16b, v6.16b, v3.16b
 	WORD $0x4f6055c3 // shl v3.2d, v14.2d, #32
 	WORD $0x4f605526 // shl v6.2d, v9.2d, #32
-	FMOVQ 2752(R0), F9
+	FMOVQ 2784(R0), F9
 	WORD $0x6e631ce9 // bsl v9.16b, v7.16b, v3.16b
-	FMOVQ 2752(R0), F3
+	FMOVQ 2784(R0), F3
 	WORD $0x6e661ca3 // bsl v3.16b, v5.16b, v6.16b
 	WORD $0x4ec93965 // zip1 v5.2d, v11.2d, v9.2d
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 3216(R0), F8
+	FMOVQ 3248(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 3232(R0), F10
+	FMOVQ 3264(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -51908,10 +53235,10 @@ loop:
 	FSTPQ (F9, F8), 64(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 2208(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 3232(R0), F8
+	FMOVQ 3264(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -51924,17 +53251,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 3216(R0), F5
+	FMOVQ 3248(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x6f300463 // ushr v3.4s, v3.4s, #16
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 2208(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 3232(R0), F8
+	FMOVQ 3264(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -51949,10 +53276,10 @@ loop:
 	FSTPQ (F6, F5), 96(R1)
 	WORD $0x4e21d8e5 // scvtf v5.4s, v7.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2240(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 3232(R0), F6
+	FMOVQ 3264(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -51967,7 +53294,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 3248(R0), F2
+	FMOVQ 3280(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -51986,7 +53313,7 @@ TEXT ·quantizeInt8Vec256(SB), $0-68
 	MOVD lanes+48(FP), R4
 
 rotate:
-	FMOVQ 1712(R0), F0
+	FMOVQ 1744(R0), F0
 	PRFM 0(R2), PLDL1KEEP
 	ADD R1, R2, R5
 	PRFM 0(R5), PLDL1KEEP
@@ -53300,10 +54627,10 @@ rotate:
 	WORD $0x4e27d421 // fadd v1.4s, v1.4s, v7.4s
 	WORD $0x6ea46400 // umax v0.4s, v0.4s, v4.4s
 	WORD $0x6ea76463 // umax v3.4s, v3.4s, v7.4s
-	FMOVQ 2240(R0), F4
-	FMOVQ 3264(R0), F5
-	FMOVQ 3280(R0), F6
-	FMOVQ 3296(R0), F7
+	FMOVQ 2272(R0), F4
+	FMOVQ 3296(R0), F5
+	FMOVQ 3312(R0), F6
+	FMOVQ 3328(R0), F7
 	WORD $0x6e27dc00 // fmul v0.4s, v0.4s, v7.4s
 	WORD $0x6e27dc63 // fmul v3.4s, v3.4s, v7.4s
 	WORD $0x6eaa6487 // umax v7.4s, v4.4s, v10.4s
@@ -53334,11 +54661,11 @@ rotate:
 
 round:
 	FLDPQ 0(R2), (F0, F1)
-	FMOVQ 3312(R0), F2
-	FMOVQ 3328(R0), F3
+	FMOVQ 3344(R0), F2
+	FMOVQ 3360(R0), F3
 	FMOVS flip+64(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3344(R0), F5
+	FMOVQ 3376(R0), F5
 	FLDPQ 0(R3), (F6, F7)
 	VMOV V2.B16, V8.B16
 	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
@@ -54349,356 +55676,360 @@ DATA constants<>+512(SB)/8, $0x3030303030303030
 DATA constants<>+520(SB)/8, $0x3030303030303030
 DATA constants<>+528(SB)/8, $0x2020202020202020
 DATA constants<>+536(SB)/8, $0x2020202020202020
-DATA constants<>+544(SB)/8, $0x3f6100003f610000
-DATA constants<>+552(SB)/8, $0x3f6100003f610000
-DATA constants<>+560(SB)/8, $0x4029000040290000
-DATA constants<>+568(SB)/8, $0x4029000040290000
-DATA constants<>+576(SB)/8, $0x3ec800003ec80000
-DATA constants<>+584(SB)/8, $0x3ec800003ec80000
-DATA constants<>+592(SB)/8, $0x4010000040100000
-DATA constants<>+600(SB)/8, $0x4010000040100000
-DATA constants<>+608(SB)/8, $0x3f2000003f200000
-DATA constants<>+616(SB)/8, $0x3f2000003f200000
-DATA constants<>+624(SB)/8, $0x3fc000003fc00000
-DATA constants<>+632(SB)/8, $0x3fc000003fc00000
-DATA constants<>+640(SB)/8, $0xc0290000c0290000
-DATA constants<>+648(SB)/8, $0xc0290000c0290000
-DATA constants<>+656(SB)/8, $0xbfb40000bfb40000
-DATA constants<>+664(SB)/8, $0xbfb40000bfb40000
-DATA constants<>+672(SB)/8, $0xbf160000bf160000
-DATA constants<>+680(SB)/8, $0xbf160000bf160000
-DATA constants<>+688(SB)/8, $0x3e7a00003e7a0000
-DATA constants<>+696(SB)/8, $0x3e7a00003e7a0000
-DATA constants<>+704(SB)/8, $0x4058000040580000
-DATA constants<>+712(SB)/8, $0x4058000040580000
-DATA constants<>+720(SB)/8, $0x3f91a2b43f91a2b4
-DATA constants<>+728(SB)/8, $0x3f91a2b43f91a2b4
-DATA constants<>+736(SB)/8, $0xbf303b34bf303b34
-DATA constants<>+744(SB)/8, $0xbf303b34bf303b34
-DATA constants<>+752(SB)/8, $0x3df4c4013df4c401
-DATA constants<>+760(SB)/8, $0x3df4c4013df4c401
-DATA constants<>+768(SB)/8, $0xbedc4a01bedc4a01
-DATA constants<>+776(SB)/8, $0xbedc4a01bedc4a01
-DATA constants<>+784(SB)/8, $0x3e3793013e379301
-DATA constants<>+792(SB)/8, $0x3e3793013e379301
-DATA constants<>+800(SB)/8, $0xbe89ae41be89ae41
-DATA constants<>+808(SB)/8, $0xbe89ae41be89ae41
-DATA constants<>+816(SB)/8, $0x3e89ae413e89ae41
-DATA constants<>+824(SB)/8, $0x3e89ae413e89ae41
-DATA constants<>+832(SB)/8, $0x7ff8000000000000
-DATA constants<>+840(SB)/8, $0x7ff8000000000000
-DATA constants<>+848(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+856(SB)/8, $0x0706050403020100
-DATA constants<>+864(SB)/8, $0x7fffffff7fffffff
-DATA constants<>+872(SB)/8, $0x7fffffff7fffffff
-DATA constants<>+880(SB)/8, $0x44d8000000000000
-DATA constants<>+888(SB)/8, $0x44d8000000000000
-DATA constants<>+896(SB)/8, $0x4338000000000000
-DATA constants<>+904(SB)/8, $0x4338000000000000
-DATA constants<>+912(SB)/8, $0x0302010007060504
-DATA constants<>+920(SB)/8, $0x0b0a09080f0e0d0c
-DATA constants<>+928(SB)/8, $0x437f0000437f0000
-DATA constants<>+936(SB)/8, $0x437f0000437f0000
-DATA constants<>+944(SB)/8, $0x3b8080813b808081
-DATA constants<>+952(SB)/8, $0x3b8080813b808081
-DATA constants<>+960(SB)/8, $0x405a400000000000
-DATA constants<>+968(SB)/8, $0x405a400000000000
-DATA constants<>+976(SB)/8, $0xc05a400000000000
-DATA constants<>+984(SB)/8, $0xc05a400000000000
-DATA constants<>+992(SB)/8, $0x3ff71547652b82fe
-DATA constants<>+1000(SB)/8, $0x3ff71547652b82fe
-DATA constants<>+1008(SB)/8, $0x00000000000003ff
-DATA constants<>+1016(SB)/8, $0x00000000000003ff
-DATA constants<>+1024(SB)/8, $0x3fe62e42fefa3800
-DATA constants<>+1032(SB)/8, $0x3fe62e42fefa3800
-DATA constants<>+1040(SB)/8, $0x3d2ef35793c76730
-DATA constants<>+1048(SB)/8, $0x3d2ef35793c76730
-DATA constants<>+1056(SB)/8, $0x3e927e4fb7789f5c
-DATA constants<>+1064(SB)/8, $0x3e927e4fb7789f5c
-DATA constants<>+1072(SB)/8, $0x3ec71de3a556c734
-DATA constants<>+1080(SB)/8, $0x3ec71de3a556c734
-DATA constants<>+1088(SB)/8, $0x3efa01a01a01a01a
-DATA constants<>+1096(SB)/8, $0x3efa01a01a01a01a
-DATA constants<>+1104(SB)/8, $0x3f2a01a01a01a01a
-DATA constants<>+1112(SB)/8, $0x3f2a01a01a01a01a
-DATA constants<>+1120(SB)/8, $0x3f56c16c16c16c17
-DATA constants<>+1128(SB)/8, $0x3f56c16c16c16c17
-DATA constants<>+1136(SB)/8, $0x3f81111111111111
-DATA constants<>+1144(SB)/8, $0x3f81111111111111
-DATA constants<>+1152(SB)/8, $0x3fa5555555555555
-DATA constants<>+1160(SB)/8, $0x3fa5555555555555
-DATA constants<>+1168(SB)/8, $0x3fc5555555555555
-DATA constants<>+1176(SB)/8, $0x3fc5555555555555
-DATA constants<>+1184(SB)/8, $0x3fe0000000000000
-DATA constants<>+1192(SB)/8, $0x3fe0000000000000
-DATA constants<>+1200(SB)/8, $0x3ff0000000000000
-DATA constants<>+1208(SB)/8, $0x3ff0000000000000
-DATA constants<>+1216(SB)/8, $0x8000000000000000
-DATA constants<>+1224(SB)/8, $0x8000000000000000
-DATA constants<>+1232(SB)/8, $0x4030000000000000
-DATA constants<>+1240(SB)/8, $0x4030000000000000
-DATA constants<>+1248(SB)/8, $0x4000000000000000
-DATA constants<>+1256(SB)/8, $0x4000000000000000
-DATA constants<>+1264(SB)/8, $0x402d000000000000
-DATA constants<>+1272(SB)/8, $0x402d000000000000
-DATA constants<>+1280(SB)/8, $0x4014000000000000
-DATA constants<>+1288(SB)/8, $0x4014000000000000
-DATA constants<>+1296(SB)/8, $0x402ae58469ee5847
-DATA constants<>+1304(SB)/8, $0x402ae58469ee5847
-DATA constants<>+1312(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+1320(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+1328(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+1336(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+1344(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+1352(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+1360(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+1368(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+1376(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+1384(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+1392(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+1400(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+1408(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+1416(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+1424(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+1432(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+1440(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+1448(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+1456(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+1464(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+1472(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+1480(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+1488(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+1496(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+1504(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+1512(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+1520(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+1528(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+1536(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1544(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1552(SB)/8, $0xbfe0000000000000
-DATA constants<>+1560(SB)/8, $0xbfe0000000000000
-DATA constants<>+1568(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1576(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1584(SB)/8, $0x405c000000000000
-DATA constants<>+1592(SB)/8, $0x405c000000000000
-DATA constants<>+1600(SB)/8, $0xc05c000000000000
-DATA constants<>+1608(SB)/8, $0xc05c000000000000
-DATA constants<>+1616(SB)/8, $0x4026000000000000
-DATA constants<>+1624(SB)/8, $0x4026000000000000
-DATA constants<>+1632(SB)/8, $0xc026000000000000
-DATA constants<>+1640(SB)/8, $0xc026000000000000
-DATA constants<>+1648(SB)/8, $0xbfb2444f2a4d8b4b
-DATA constants<>+1656(SB)/8, $0xbfb2444f2a4d8b4b
-DATA constants<>+1664(SB)/8, $0xbff9884533d43651
-DATA constants<>+1672(SB)/8, $0xbff9884533d43651
-DATA constants<>+1680(SB)/8, $0x3fcb6676bf7450f1
-DATA constants<>+1688(SB)/8, $0x3fcb6676bf7450f1
-DATA constants<>+1696(SB)/8, $0x3ff9884533d43651
-DATA constants<>+1704(SB)/8, $0x3ff9884533d43651
-DATA constants<>+1712(SB)/8, $0x3f8000003f800000
-DATA constants<>+1720(SB)/8, $0x3f8000003f800000
-DATA constants<>+1728(SB)/8, $0x40c0000040c00000
-DATA constants<>+1736(SB)/8, $0x40c0000040c00000
-DATA constants<>+1744(SB)/8, $0x4008000000000000
-DATA constants<>+1752(SB)/8, $0x4008000000000000
-DATA constants<>+1760(SB)/8, $0x4018000000000000
-DATA constants<>+1768(SB)/8, $0x4018000000000000
-DATA constants<>+1776(SB)/8, $0xc008000000000000
-DATA constants<>+1784(SB)/8, $0xc008000000000000
-DATA constants<>+1792(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1800(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1808(SB)/8, $0x3fb8618618618618
-DATA constants<>+1816(SB)/8, $0x3fb8618618618618
-DATA constants<>+1824(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1832(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1840(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1848(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1856(SB)/8, $0x3fc1111111111111
-DATA constants<>+1864(SB)/8, $0x3fc1111111111111
-DATA constants<>+1872(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+1880(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+1888(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+1896(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+1904(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+1912(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+1920(SB)/8, $0x3fd2492492492492
-DATA constants<>+1928(SB)/8, $0x3fd2492492492492
-DATA constants<>+1936(SB)/8, $0x3fd999999999999a
-DATA constants<>+1944(SB)/8, $0x3fd999999999999a
-DATA constants<>+1952(SB)/8, $0x3fe5555555555555
-DATA constants<>+1960(SB)/8, $0x3fe5555555555555
-DATA constants<>+1968(SB)/8, $0x0000000100000001
-DATA constants<>+1976(SB)/8, $0x0000000100000001
-DATA constants<>+1984(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1992(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+2000(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+2008(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+2016(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+2024(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+2032(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+2040(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+2048(SB)/8, $0x42ae000042ae0000
-DATA constants<>+2056(SB)/8, $0x42ae000042ae0000
-DATA constants<>+2064(SB)/8, $0x4120000041200000
-DATA constants<>+2072(SB)/8, $0x4120000041200000
-DATA constants<>+2080(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+2088(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+2096(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+2104(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+2112(SB)/8, $0x3f3172183f317218
-DATA constants<>+2120(SB)/8, $0x3f3172183f317218
-DATA constants<>+2128(SB)/8, $0xb102e308b102e308
-DATA constants<>+2136(SB)/8, $0xb102e308b102e308
-DATA constants<>+2144(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+2152(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+2160(SB)/8, $0x3c091a383c091a38
-DATA constants<>+2168(SB)/8, $0x3c091a383c091a38
-DATA constants<>+2176(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+2184(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+2192(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+2200(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+2208(SB)/8, $0x3f0000003f000000
-DATA constants<>+2216(SB)/8, $0x3f0000003f000000
-DATA constants<>+2224(SB)/8, $0x4000000040000000
-DATA constants<>+2232(SB)/8, $0x4000000040000000
-DATA constants<>+2240(SB)/8, $0x0d8000000d800000
-DATA constants<>+2248(SB)/8, $0x0d8000000d800000
-DATA constants<>+2256(SB)/8, $0x4168000041680000
-DATA constants<>+2264(SB)/8, $0x4168000041680000
-DATA constants<>+2272(SB)/8, $0x40a0000040a00000
-DATA constants<>+2280(SB)/8, $0x40a0000040a00000
-DATA constants<>+2288(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+2296(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+2304(SB)/8, $0x41572c2341572c23
-DATA constants<>+2312(SB)/8, $0x41572c2341572c23
-DATA constants<>+2320(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+2328(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+2336(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+2344(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+2352(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+2360(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+2368(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+2376(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+2384(SB)/8, $0x3dac97513dac9751
-DATA constants<>+2392(SB)/8, $0x3dac97513dac9751
-DATA constants<>+2400(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+2408(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+2416(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+2424(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+2432(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2440(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2448(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2456(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2464(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2472(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2480(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2488(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2496(SB)/8, $0x4b4000004b400000
-DATA constants<>+2504(SB)/8, $0x4b4000004b400000
-DATA constants<>+2512(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2520(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2528(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2536(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2544(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2552(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2560(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2568(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2576(SB)/8, $0x3f3172153f317215
-DATA constants<>+2584(SB)/8, $0x3f3172153f317215
-DATA constants<>+2592(SB)/8, $0x0000007f0000007f
-DATA constants<>+2600(SB)/8, $0x0000007f0000007f
-DATA constants<>+2608(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2616(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2624(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2632(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2640(SB)/8, $0x000000003f800000
-DATA constants<>+2648(SB)/8, $0x0000000000000000
-DATA constants<>+2656(SB)/8, $0x0000000000000000
-DATA constants<>+2664(SB)/8, $0x0000000000000002
-DATA constants<>+2672(SB)/8, $0x0000000000000001
-DATA constants<>+2680(SB)/8, $0x0000000000000003
-DATA constants<>+2688(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2696(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2704(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2712(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2720(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2728(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2736(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2744(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2752(SB)/8, $0x00000000ffffffff
-DATA constants<>+2760(SB)/8, $0x00000000ffffffff
-DATA constants<>+2768(SB)/8, $0x0000000000000004
-DATA constants<>+2776(SB)/8, $0x0000000000000004
-DATA constants<>+2784(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2792(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2800(SB)/8, $0x0d0509010c040800
-DATA constants<>+2808(SB)/8, $0x0f070b030e060a02
-DATA constants<>+2816(SB)/8, $0x0000000400000000
-DATA constants<>+2824(SB)/8, $0x0000000500000001
-DATA constants<>+2832(SB)/8, $0x0000000600000002
-DATA constants<>+2840(SB)/8, $0x0000000700000003
-DATA constants<>+2848(SB)/8, $0x0706030205040100
-DATA constants<>+2856(SB)/8, $0x0f0e0b0a0d0c0908
-DATA constants<>+2864(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2872(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2880(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2888(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2896(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2904(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2912(SB)/8, $0x8080808080808080
-DATA constants<>+2920(SB)/8, $0x8080808080808080
-DATA constants<>+2928(SB)/8, $0x8080808080800800
-DATA constants<>+2936(SB)/8, $0x8080808080808080
-DATA constants<>+2944(SB)/8, $0x8080808009080100
+DATA constants<>+544(SB)/8, $0x0303030303030303
+DATA constants<>+552(SB)/8, $0x0303030303030303
+DATA constants<>+560(SB)/8, $0xf6eaddcfbfad9881
+DATA constants<>+568(SB)/8, $0x7159453526190d01
+DATA constants<>+576(SB)/8, $0x3f6100003f610000
+DATA constants<>+584(SB)/8, $0x3f6100003f610000
+DATA constants<>+592(SB)/8, $0x4029000040290000
+DATA constants<>+600(SB)/8, $0x4029000040290000
+DATA constants<>+608(SB)/8, $0x3ec800003ec80000
+DATA constants<>+616(SB)/8, $0x3ec800003ec80000
+DATA constants<>+624(SB)/8, $0x4010000040100000
+DATA constants<>+632(SB)/8, $0x4010000040100000
+DATA constants<>+640(SB)/8, $0x3f2000003f200000
+DATA constants<>+648(SB)/8, $0x3f2000003f200000
+DATA constants<>+656(SB)/8, $0x3fc000003fc00000
+DATA constants<>+664(SB)/8, $0x3fc000003fc00000
+DATA constants<>+672(SB)/8, $0xc0290000c0290000
+DATA constants<>+680(SB)/8, $0xc0290000c0290000
+DATA constants<>+688(SB)/8, $0xbfb40000bfb40000
+DATA constants<>+696(SB)/8, $0xbfb40000bfb40000
+DATA constants<>+704(SB)/8, $0xbf160000bf160000
+DATA constants<>+712(SB)/8, $0xbf160000bf160000
+DATA constants<>+720(SB)/8, $0x3e7a00003e7a0000
+DATA constants<>+728(SB)/8, $0x3e7a00003e7a0000
+DATA constants<>+736(SB)/8, $0x4058000040580000
+DATA constants<>+744(SB)/8, $0x4058000040580000
+DATA constants<>+752(SB)/8, $0x3f91a2b43f91a2b4
+DATA constants<>+760(SB)/8, $0x3f91a2b43f91a2b4
+DATA constants<>+768(SB)/8, $0xbf303b34bf303b34
+DATA constants<>+776(SB)/8, $0xbf303b34bf303b34
+DATA constants<>+784(SB)/8, $0x3df4c4013df4c401
+DATA constants<>+792(SB)/8, $0x3df4c4013df4c401
+DATA constants<>+800(SB)/8, $0xbedc4a01bedc4a01
+DATA constants<>+808(SB)/8, $0xbedc4a01bedc4a01
+DATA constants<>+816(SB)/8, $0x3e3793013e379301
+DATA constants<>+824(SB)/8, $0x3e3793013e379301
+DATA constants<>+832(SB)/8, $0xbe89ae41be89ae41
+DATA constants<>+840(SB)/8, $0xbe89ae41be89ae41
+DATA constants<>+848(SB)/8, $0x3e89ae413e89ae41
+DATA constants<>+856(SB)/8, $0x3e89ae413e89ae41
+DATA constants<>+864(SB)/8, $0x7ff8000000000000
+DATA constants<>+872(SB)/8, $0x7ff8000000000000
+DATA constants<>+880(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+888(SB)/8, $0x0706050403020100
+DATA constants<>+896(SB)/8, $0x7fffffff7fffffff
+DATA constants<>+904(SB)/8, $0x7fffffff7fffffff
+DATA constants<>+912(SB)/8, $0x44d8000000000000
+DATA constants<>+920(SB)/8, $0x44d8000000000000
+DATA constants<>+928(SB)/8, $0x4338000000000000
+DATA constants<>+936(SB)/8, $0x4338000000000000
+DATA constants<>+944(SB)/8, $0x0302010007060504
+DATA constants<>+952(SB)/8, $0x0b0a09080f0e0d0c
+DATA constants<>+960(SB)/8, $0x437f0000437f0000
+DATA constants<>+968(SB)/8, $0x437f0000437f0000
+DATA constants<>+976(SB)/8, $0x3b8080813b808081
+DATA constants<>+984(SB)/8, $0x3b8080813b808081
+DATA constants<>+992(SB)/8, $0x405a400000000000
+DATA constants<>+1000(SB)/8, $0x405a400000000000
+DATA constants<>+1008(SB)/8, $0xc05a400000000000
+DATA constants<>+1016(SB)/8, $0xc05a400000000000
+DATA constants<>+1024(SB)/8, $0x3ff71547652b82fe
+DATA constants<>+1032(SB)/8, $0x3ff71547652b82fe
+DATA constants<>+1040(SB)/8, $0x00000000000003ff
+DATA constants<>+1048(SB)/8, $0x00000000000003ff
+DATA constants<>+1056(SB)/8, $0x3fe62e42fefa3800
+DATA constants<>+1064(SB)/8, $0x3fe62e42fefa3800
+DATA constants<>+1072(SB)/8, $0x3d2ef35793c76730
+DATA constants<>+1080(SB)/8, $0x3d2ef35793c76730
+DATA constants<>+1088(SB)/8, $0x3e927e4fb7789f5c
+DATA constants<>+1096(SB)/8, $0x3e927e4fb7789f5c
+DATA constants<>+1104(SB)/8, $0x3ec71de3a556c734
+DATA constants<>+1112(SB)/8, $0x3ec71de3a556c734
+DATA constants<>+1120(SB)/8, $0x3efa01a01a01a01a
+DATA constants<>+1128(SB)/8, $0x3efa01a01a01a01a
+DATA constants<>+1136(SB)/8, $0x3f2a01a01a01a01a
+DATA constants<>+1144(SB)/8, $0x3f2a01a01a01a01a
+DATA constants<>+1152(SB)/8, $0x3f56c16c16c16c17
+DATA constants<>+1160(SB)/8, $0x3f56c16c16c16c17
+DATA constants<>+1168(SB)/8, $0x3f81111111111111
+DATA constants<>+1176(SB)/8, $0x3f81111111111111
+DATA constants<>+1184(SB)/8, $0x3fa5555555555555
+DATA constants<>+1192(SB)/8, $0x3fa5555555555555
+DATA constants<>+1200(SB)/8, $0x3fc5555555555555
+DATA constants<>+1208(SB)/8, $0x3fc5555555555555
+DATA constants<>+1216(SB)/8, $0x3fe0000000000000
+DATA constants<>+1224(SB)/8, $0x3fe0000000000000
+DATA constants<>+1232(SB)/8, $0x3ff0000000000000
+DATA constants<>+1240(SB)/8, $0x3ff0000000000000
+DATA constants<>+1248(SB)/8, $0x8000000000000000
+DATA constants<>+1256(SB)/8, $0x8000000000000000
+DATA constants<>+1264(SB)/8, $0x4030000000000000
+DATA constants<>+1272(SB)/8, $0x4030000000000000
+DATA constants<>+1280(SB)/8, $0x4000000000000000
+DATA constants<>+1288(SB)/8, $0x4000000000000000
+DATA constants<>+1296(SB)/8, $0x402d000000000000
+DATA constants<>+1304(SB)/8, $0x402d000000000000
+DATA constants<>+1312(SB)/8, $0x4014000000000000
+DATA constants<>+1320(SB)/8, $0x4014000000000000
+DATA constants<>+1328(SB)/8, $0x402ae58469ee5847
+DATA constants<>+1336(SB)/8, $0x402ae58469ee5847
+DATA constants<>+1344(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+1352(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+1360(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+1368(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+1376(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+1384(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+1392(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+1400(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+1408(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+1416(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+1424(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+1432(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+1440(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+1448(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+1456(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+1464(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+1472(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+1480(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+1488(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1496(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1504(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1512(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1520(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1528(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1536(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1544(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1552(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1560(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1568(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1576(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1584(SB)/8, $0xbfe0000000000000
+DATA constants<>+1592(SB)/8, $0xbfe0000000000000
+DATA constants<>+1600(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1608(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1616(SB)/8, $0x405c000000000000
+DATA constants<>+1624(SB)/8, $0x405c000000000000
+DATA constants<>+1632(SB)/8, $0xc05c000000000000
+DATA constants<>+1640(SB)/8, $0xc05c000000000000
+DATA constants<>+1648(SB)/8, $0x4026000000000000
+DATA constants<>+1656(SB)/8, $0x4026000000000000
+DATA constants<>+1664(SB)/8, $0xc026000000000000
+DATA constants<>+1672(SB)/8, $0xc026000000000000
+DATA constants<>+1680(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1688(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1696(SB)/8, $0xbff9884533d43651
+DATA constants<>+1704(SB)/8, $0xbff9884533d43651
+DATA constants<>+1712(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1720(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1728(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1736(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1744(SB)/8, $0x3f8000003f800000
+DATA constants<>+1752(SB)/8, $0x3f8000003f800000
+DATA constants<>+1760(SB)/8, $0x40c0000040c00000
+DATA constants<>+1768(SB)/8, $0x40c0000040c00000
+DATA constants<>+1776(SB)/8, $0x4008000000000000
+DATA constants<>+1784(SB)/8, $0x4008000000000000
+DATA constants<>+1792(SB)/8, $0x4018000000000000
+DATA constants<>+1800(SB)/8, $0x4018000000000000
+DATA constants<>+1808(SB)/8, $0xc008000000000000
+DATA constants<>+1816(SB)/8, $0xc008000000000000
+DATA constants<>+1824(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1832(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1840(SB)/8, $0x3fb8618618618618
+DATA constants<>+1848(SB)/8, $0x3fb8618618618618
+DATA constants<>+1856(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1864(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1872(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1880(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1888(SB)/8, $0x3fc1111111111111
+DATA constants<>+1896(SB)/8, $0x3fc1111111111111
+DATA constants<>+1904(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+1912(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+1920(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+1928(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+1936(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+1944(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+1952(SB)/8, $0x3fd2492492492492
+DATA constants<>+1960(SB)/8, $0x3fd2492492492492
+DATA constants<>+1968(SB)/8, $0x3fd999999999999a
+DATA constants<>+1976(SB)/8, $0x3fd999999999999a
+DATA constants<>+1984(SB)/8, $0x3fe5555555555555
+DATA constants<>+1992(SB)/8, $0x3fe5555555555555
+DATA constants<>+2000(SB)/8, $0x0000000100000001
+DATA constants<>+2008(SB)/8, $0x0000000100000001
+DATA constants<>+2016(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+2024(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+2032(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+2040(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+2048(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+2056(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+2064(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+2072(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+2080(SB)/8, $0x42ae000042ae0000
+DATA constants<>+2088(SB)/8, $0x42ae000042ae0000
+DATA constants<>+2096(SB)/8, $0x4120000041200000
+DATA constants<>+2104(SB)/8, $0x4120000041200000
+DATA constants<>+2112(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+2120(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+2128(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+2136(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+2144(SB)/8, $0x3f3172183f317218
+DATA constants<>+2152(SB)/8, $0x3f3172183f317218
+DATA constants<>+2160(SB)/8, $0xb102e308b102e308
+DATA constants<>+2168(SB)/8, $0xb102e308b102e308
+DATA constants<>+2176(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+2184(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+2192(SB)/8, $0x3c091a383c091a38
+DATA constants<>+2200(SB)/8, $0x3c091a383c091a38
+DATA constants<>+2208(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+2216(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+2224(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+2232(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+2240(SB)/8, $0x3f0000003f000000
+DATA constants<>+2248(SB)/8, $0x3f0000003f000000
+DATA constants<>+2256(SB)/8, $0x4000000040000000
+DATA constants<>+2264(SB)/8, $0x4000000040000000
+DATA constants<>+2272(SB)/8, $0x0d8000000d800000
+DATA constants<>+2280(SB)/8, $0x0d8000000d800000
+DATA constants<>+2288(SB)/8, $0x4168000041680000
+DATA constants<>+2296(SB)/8, $0x4168000041680000
+DATA constants<>+2304(SB)/8, $0x40a0000040a00000
+DATA constants<>+2312(SB)/8, $0x40a0000040a00000
+DATA constants<>+2320(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+2328(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+2336(SB)/8, $0x41572c2341572c23
+DATA constants<>+2344(SB)/8, $0x41572c2341572c23
+DATA constants<>+2352(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+2360(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+2368(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2376(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2384(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2392(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2400(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2408(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2416(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2424(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2432(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2440(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2448(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2456(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2464(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2472(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2480(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2488(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2496(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2504(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2512(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2520(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2528(SB)/8, $0x4b4000004b400000
+DATA constants<>+2536(SB)/8, $0x4b4000004b400000
+DATA constants<>+2544(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2552(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2560(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2568(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2576(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2584(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2592(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2600(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2608(SB)/8, $0x3f3172153f317215
+DATA constants<>+2616(SB)/8, $0x3f3172153f317215
+DATA constants<>+2624(SB)/8, $0x0000007f0000007f
+DATA constants<>+2632(SB)/8, $0x0000007f0000007f
+DATA constants<>+2640(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2648(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2656(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2664(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2672(SB)/8, $0x000000003f800000
+DATA constants<>+2680(SB)/8, $0x0000000000000000
+DATA constants<>+2688(SB)/8, $0x0000000000000000
+DATA constants<>+2696(SB)/8, $0x0000000000000002
+DATA constants<>+2704(SB)/8, $0x0000000000000001
+DATA constants<>+2712(SB)/8, $0x0000000000000003
+DATA constants<>+2720(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2728(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2736(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2744(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2752(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2760(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2768(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2776(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2784(SB)/8, $0x00000000ffffffff
+DATA constants<>+2792(SB)/8, $0x00000000ffffffff
+DATA constants<>+2800(SB)/8, $0x0000000000000004
+DATA constants<>+2808(SB)/8, $0x0000000000000004
+DATA constants<>+2816(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2824(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2832(SB)/8, $0x0d0509010c040800
+DATA constants<>+2840(SB)/8, $0x0f070b030e060a02
+DATA constants<>+2848(SB)/8, $0x0000000400000000
+DATA constants<>+2856(SB)/8, $0x0000000500000001
+DATA constants<>+2864(SB)/8, $0x0000000600000002
+DATA constants<>+2872(SB)/8, $0x0000000700000003
+DATA constants<>+2880(SB)/8, $0x0706030205040100
+DATA constants<>+2888(SB)/8, $0x0f0e0b0a0d0c0908
+DATA constants<>+2896(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2904(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2912(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2920(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2928(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2936(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2944(SB)/8, $0x8080808080808080
 DATA constants<>+2952(SB)/8, $0x8080808080808080
-DATA constants<>+2960(SB)/8, $0x80800a0908020100
+DATA constants<>+2960(SB)/8, $0x8080808080800800
 DATA constants<>+2968(SB)/8, $0x8080808080808080
-DATA constants<>+2976(SB)/8, $0x0b0a090803020100
+DATA constants<>+2976(SB)/8, $0x8080808009080100
 DATA constants<>+2984(SB)/8, $0x8080808080808080
-DATA constants<>+2992(SB)/8, $0x0a09080403020100
-DATA constants<>+3000(SB)/8, $0x8080808080800c0b
-DATA constants<>+3008(SB)/8, $0x0908050403020100
-DATA constants<>+3016(SB)/8, $0x808080800d0c0b0a
-DATA constants<>+3024(SB)/8, $0x0806050403020100
-DATA constants<>+3032(SB)/8, $0x80800e0d0c0b0a09
-DATA constants<>+3040(SB)/8, $0x0706050403020100
-DATA constants<>+3048(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+3056(SB)/8, $0x8080808080808080
-DATA constants<>+3064(SB)/8, $0x8080808080808080
-DATA constants<>+3072(SB)/8, $0x8080808080808000
-DATA constants<>+3080(SB)/8, $0x8080808080808001
-DATA constants<>+3088(SB)/8, $0x8080808080800100
-DATA constants<>+3096(SB)/8, $0x8080808080800302
-DATA constants<>+3104(SB)/8, $0x8080808080020100
-DATA constants<>+3112(SB)/8, $0x8080808080050403
-DATA constants<>+3120(SB)/8, $0x8080808003020100
-DATA constants<>+3128(SB)/8, $0x8080808007060504
-DATA constants<>+3136(SB)/8, $0x8080800403020100
-DATA constants<>+3144(SB)/8, $0x8080800908070605
-DATA constants<>+3152(SB)/8, $0x8080050403020100
-DATA constants<>+3160(SB)/8, $0x80800b0a09080706
-DATA constants<>+3168(SB)/8, $0x8006050403020100
-DATA constants<>+3176(SB)/8, $0x800d0c0b0a090807
-DATA constants<>+3184(SB)/8, $0x0706050403020100
-DATA constants<>+3192(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+3200(SB)/8, $0x0f0e0d0c07060504
-DATA constants<>+3208(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+3216(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+3224(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+3232(SB)/8, $0x3780000037800000
-DATA constants<>+3240(SB)/8, $0x3780000037800000
-DATA constants<>+3248(SB)/8, $0x0000000000000008
-DATA constants<>+3256(SB)/8, $0x0000000000000008
-DATA constants<>+3264(SB)/8, $0x4332000043320000
-DATA constants<>+3272(SB)/8, $0x4332000043320000
-DATA constants<>+3280(SB)/8, $0x3a3817033a381703
-DATA constants<>+3288(SB)/8, $0x3a3817033a381703
-DATA constants<>+3296(SB)/8, $0x4050000040500000
-DATA constants<>+3304(SB)/8, $0x4050000040500000
-DATA constants<>+3312(SB)/8, $0x4b4000804b400080
-DATA constants<>+3320(SB)/8, $0x4b4000804b400080
-DATA constants<>+3328(SB)/8, $0x4b4075404b407540
-DATA constants<>+3336(SB)/8, $0x4b4075404b407540
-DATA constants<>+3344(SB)/8, $0xd4002000d4002000
-DATA constants<>+3352(SB)/8, $0xd4002000d4002000
-GLOBL constants<>(SB), RODATA|NOPTR, $3360
+DATA constants<>+2992(SB)/8, $0x80800a0908020100
+DATA constants<>+3000(SB)/8, $0x8080808080808080
+DATA constants<>+3008(SB)/8, $0x0b0a090803020100
+DATA constants<>+3016(SB)/8, $0x8080808080808080
+DATA constants<>+3024(SB)/8, $0x0a09080403020100
+DATA constants<>+3032(SB)/8, $0x8080808080800c0b
+DATA constants<>+3040(SB)/8, $0x0908050403020100
+DATA constants<>+3048(SB)/8, $0x808080800d0c0b0a
+DATA constants<>+3056(SB)/8, $0x0806050403020100
+DATA constants<>+3064(SB)/8, $0x80800e0d0c0b0a09
+DATA constants<>+3072(SB)/8, $0x0706050403020100
+DATA constants<>+3080(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+3088(SB)/8, $0x8080808080808080
+DATA constants<>+3096(SB)/8, $0x8080808080808080
+DATA constants<>+3104(SB)/8, $0x8080808080808000
+DATA constants<>+3112(SB)/8, $0x8080808080808001
+DATA constants<>+3120(SB)/8, $0x8080808080800100
+DATA constants<>+3128(SB)/8, $0x8080808080800302
+DATA constants<>+3136(SB)/8, $0x8080808080020100
+DATA constants<>+3144(SB)/8, $0x8080808080050403
+DATA constants<>+3152(SB)/8, $0x8080808003020100
+DATA constants<>+3160(SB)/8, $0x8080808007060504
+DATA constants<>+3168(SB)/8, $0x8080800403020100
+DATA constants<>+3176(SB)/8, $0x8080800908070605
+DATA constants<>+3184(SB)/8, $0x8080050403020100
+DATA constants<>+3192(SB)/8, $0x80800b0a09080706
+DATA constants<>+3200(SB)/8, $0x8006050403020100
+DATA constants<>+3208(SB)/8, $0x800d0c0b0a090807
+DATA constants<>+3216(SB)/8, $0x0706050403020100
+DATA constants<>+3224(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+3232(SB)/8, $0x0f0e0d0c07060504
+DATA constants<>+3240(SB)/8, $0x1f1e1d1c17161514
+DATA constants<>+3248(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3256(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3264(SB)/8, $0x3780000037800000
+DATA constants<>+3272(SB)/8, $0x3780000037800000
+DATA constants<>+3280(SB)/8, $0x0000000000000008
+DATA constants<>+3288(SB)/8, $0x0000000000000008
+DATA constants<>+3296(SB)/8, $0x4332000043320000
+DATA constants<>+3304(SB)/8, $0x4332000043320000
+DATA constants<>+3312(SB)/8, $0x3a3817033a381703
+DATA constants<>+3320(SB)/8, $0x3a3817033a381703
+DATA constants<>+3328(SB)/8, $0x4050000040500000
+DATA constants<>+3336(SB)/8, $0x4050000040500000
+DATA constants<>+3344(SB)/8, $0x4b4000804b400080
+DATA constants<>+3352(SB)/8, $0x4b4000804b400080
+DATA constants<>+3360(SB)/8, $0x4b4075404b407540
+DATA constants<>+3368(SB)/8, $0x4b4075404b407540
+DATA constants<>+3376(SB)/8, $0xd4002000d4002000
+DATA constants<>+3384(SB)/8, $0xd4002000d4002000
+GLOBL constants<>(SB), RODATA|NOPTR, $3392

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
@@ -10,15 +11,23 @@ import (
 type RotaryScaling struct {
 	Factor, LowFrequencyFactor, HighFrequencyFactor float64
 	OriginalLength                                  int
+	YarnAttention                                   float64
 }
 
-// apply returns the scaled frequency, in radians per timestep.
-func (s RotaryScaling) apply(f float64) float64 {
+// frequency returns the scaled frequency of pair i, in radians per timestep.
+func (s RotaryScaling) frequency(i, dim int, wavelength float64) float64 {
+	f := fmath.Pow(wavelength, -float64(2*i)/float64(dim))
 	if s.Factor == 0 {
 		return f
 	}
 	kept := 0.0
-	if s.OriginalLength > 0 {
+	if s.YarnAttention > 0 && wavelength > 1 { // YaRN interpolates by the index of a pair, and Llama 3 by its number of turns
+		pair := func(turns float64) float64 {
+			return float64(dim) * fmath.Log(float64(s.OriginalLength)/(2*math.Pi*turns)) / (2 * fmath.Log(wavelength))
+		}
+		first, last := max(math.Floor(pair(s.HighFrequencyFactor)), 0), min(math.Ceil(pair(s.LowFrequencyFactor)), float64(dim-1))
+		kept = 1 - min(max((float64(i)-first)/cmp.Or(last-first, 1), 0), 1)
+	} else if s.OriginalLength > 0 {
 		turns := float64(float64(s.OriginalLength)*f) / (2 * math.Pi)
 		kept = min(max((turns-s.LowFrequencyFactor)/(s.HighFrequencyFactor-s.LowFrequencyFactor), 0), 1)
 	}
@@ -29,14 +38,16 @@ func (s RotaryScaling) apply(f float64) float64 {
 // and i below dim/2,
 //
 //	turns[t,i], turns[t,dim/2+i] = cos(t*f), sin(t*f)    with f = wavelength^(-2i/dim), scaled by s
+//
+// YaRN multiplies both by its attention factor.
 func (s RotaryScaling) Table(turns []float32, dim int, wavelength float64) {
-	half := dim / 2
+	half, length := dim/2, cmp.Or(s.YarnAttention, 1)
 	for i := range half {
-		f := s.apply(fmath.Pow(wavelength, -float64(2*i)/float64(dim)))
+		f := s.frequency(i, dim, wavelength)
 		for t := 0; t*dim < len(turns); t++ {
 			angle := float64(float64(t) * f)
-			turns[t*dim+i] = float32(fmath.Cos(angle))
-			turns[t*dim+half+i] = float32(fmath.Sin(angle))
+			turns[t*dim+i] = float32(length * fmath.Cos(angle))
+			turns[t*dim+half+i] = float32(length * fmath.Sin(angle))
 		}
 	}
 }

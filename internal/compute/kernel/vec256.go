@@ -15,6 +15,9 @@ var vec256Functions = map[string]any{
 	"unpackQ4K":          unpackQ4KVec256,
 	"unpackQ5K":          unpackQ5KVec256,
 	"unpackQ6K":          unpackQ6KVec256,
+	"unpackQ3K":          unpackQ3KVec256,
+	"unpackIQ4NL":        unpackIQ4NLVec256,
+	"unpackIQ4XS":        unpackIQ4XSVec256,
 	"stripAsColumns":     stripAsColumnsVec256,
 	"stripAsRows":        stripAsRowsVec256,
 	"multiplyStrip":      multiplyStripVec256,
@@ -137,6 +140,9 @@ func unpackQ80Vec256(dst *uint32, src *byte, blocks, stride int)
 func unpackQ4KVec256(dst *uint32, src *byte, blocks, stride int)
 func unpackQ5KVec256(dst *uint32, src *byte, blocks, stride int)
 func unpackQ6KVec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ3KVec256(dst *uint32, src *byte, blocks, stride int)
+func unpackIQ4NLVec256(dst *uint32, src *byte, blocks, stride int)
+func unpackIQ4XSVec256(dst *uint32, src *byte, blocks, stride int)
 func stripAsColumnsVec256(dst *float32, strip *uint32, runs, stride int)
 func stripAsRowsVec256(dst *float32, strip *uint32, runs, stride int)
 func multiplyStripVec256(sums, a *float32, strip *uint32, rows, runs int, ahead uintptr, pace int)

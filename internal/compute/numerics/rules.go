@@ -81,4 +81,7 @@ const (
 	DistinctCopies     Rule = 6 // Queries or documents that differ only in case or whitespace are different, and so negatives of each other.
 
 	ImagesByPath Rule = 7 // In a table, copies of an image under other names may fall on both sides of a split.
+
+	FinishedChats Rule = 7 // Unless the job sets `thinking`, answers are trained on as the finished chat has them, even if their prompts differ.
+	UnrankedStart Rule = 7 // The validation of trained initial weights is not part of the state, and `restore_best` never restores them.
 )

@@ -94,6 +94,14 @@ func (c *Chat) add(field string, text []byte, role string) error {
 func (c *Chat) role(i int) string    { return c.messages[i].GetAttr("role").String() }
 func (c *Chat) content(i int) string { return c.messages[i].GetAttr("content").String() }
 
+// with returns a copy of the chat in which a key of message i has another text.
+func (c *Chat) with(i int, key, text string) *Chat {
+	changed := *c
+	changed.messages = slices.Clone(c.messages)
+	changed.messages[i] = c.order.with(c.messages[i], key, value.FromString(text))
+	return &changed
+}
+
 // isAnswer reports whether message i is one to train on. A greeting at the start of a chat answers nothing.
 func (c *Chat) isAnswer(i int) bool {
 	return i >= max(1, c.answers) && c.role(i) == assistant && !c.muted[i]

@@ -166,7 +166,7 @@ func TestTheWhitespaceOfAPromptHasNoLabelsUnlessTheRunIsOlder(t *testing.T) {
 		t.Fatal(err)
 	}
 	for approximate, want := range map[bool]string{false: ":\n\na:\n\n[b]", true: ":\n\na:[\n\nb]"} {
-		e.Template.Approximate = approximate
+		e.Template.Approximate, e.AsFinished = approximate, true
 		if got := marked(e, `{"prompt": "a", "completion": "b"}`); got != want {
 			t.Errorf("approximate %v: got %q, want %q", approximate, got, want)
 		}

@@ -38,7 +38,7 @@ func (e Encoder) Check(c *Chat, tokens []string) error {
 		}
 	}
 	probe, pieces := c.marked()
-	text, err := e.Text(probe, false)
+	text, err := e.trainedText(probe)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (c *Chat) marked() (probe *Chat, pieces []piece) {
 		}
 		return value.FromSlice(all)
 	}
-	probe = &Chat{tools: c.tools, order: c.order}
+	probe = &Chat{tools: c.tools, order: c.order, muted: c.muted}
 	if c.tools.IsTrue() {
 		probe.tools = markFunctions(c.tools, "the definitions of tools", -1)
 	}
@@ -99,8 +99,8 @@ func (c *Chat) marked() (probe *Chat, pieces []piece) {
 			case key != "content":
 				m = c.order.with(m, key, value.FromString(text+mark(fmt.Sprintf("the key %s of %s messages", key, role), -1)))
 			default:
-				if thought, rest, ok := strings.Cut(text, "</think>"); ok && strings.TrimSpace(thought) != "<think>" {
-					text = thought + mark("reasoning", -1) + "</think>" + rest
+				if thought, rest, ok := strings.Cut(text, closeTag); ok && strings.TrimSpace(thought) != openTag {
+					text = thought + mark("reasoning", -1) + closeTag + rest
 				}
 				m = c.order.with(m, key, value.FromString(text+mark("the text of "+role+" messages", answer)))
 			}

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
-
-	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 )
@@ -17,6 +16,9 @@ type Encoder struct {
 	Tokenizer *tokenizer.Tokenizer
 	Template  *Template // nil if the model has none: a chat is then a prompt and a completion in plain text
 	EndToken  string    // follows a completion in plain text
+
+	// AsFinished trains on each answer where the finished chat has it, whatever its prompt is. See numerics.FinishedChats.
+	AsFinished bool
 }
 
 // Span is the range [Lo, Hi) of the tokens of an answer, including the token that ends the turn.
@@ -29,8 +31,12 @@ func (e Encoder) Text(c *Chat, prompt bool) (string, error) {
 
 // Length returns the number of tokens of a chat.
 func (e Encoder) Length(c *Chat) (int, error) {
-	text, err := e.Text(c, false)
-	return len(e.tokens(text)), err
+	finished, errFinished := e.Text(c, false)
+	trained, errTrained := e.trainedText(c)
+	if strings.HasPrefix(finished, trained) { // Encode then also returns what follows the last answer
+		trained = finished
+	}
+	return len(e.tokens(trained)), cmp.Or(errFinished, errTrained)
 }
 
 // Markup returns the special tokens that are added to a question and its answer, in ascending order. There are none if the template
@@ -47,57 +53,95 @@ func (e Encoder) Markup() (added []int32) {
 	return added
 }
 
+// noLimit is a limit of tokens that no chat reaches.
+const noLimit = math.MaxInt
+
 // Encode returns the tokens of a chat and its answers. It omits the answers after the first that extends beyond limit tokens. There
-// are none if all answers are muted.
-//
-// An answer starts after the prompt from which it would be generated, and ends where the chat would end without the later messages,
-// apart from whitespace. A token that spans the start belongs to the answer.
+// are none if all answers are muted. It adds a remark to the chat unless each answer follows the tokens from which it would be generated.
 func (e Encoder) Encode(c *Chat, limit int) (ids []int32, answers []Span, err error) {
-	whole, err := e.text(c, len(c.messages), false)
+	s, err := e.locate(c, len(c.messages), false, limit)
+	if err == nil && s.answers != nil && e.Template != nil && !e.AsFinished {
+		s, err = e.afterPrompt(c, s)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	ids = e.tokens(whole)
-	for i := range c.messages {
+	if s.answers == nil && len(c.muted) == 0 {
+		return nil, nil, errors.New(`the chat has no answer to train on (want a message with the role "assistant" after the first message)`)
+	}
+	if !e.AsFinished {
+		e.remarkUnserved(c, s.answers)
+	}
+	for _, a := range s.answers {
+		answers = append(answers, a.Span)
+	}
+	return s.ids, answers, nil
+}
+
+// sample is a rendering of the first messages of a chat.
+type sample struct {
+	messages int
+	prompt   bool // it asks for a further answer
+	text     string
+	ids      []int32
+	answers  []located
+}
+
+// located is an answer within a sample.
+type located struct {
+	Span
+	message int
+	served  bool // the tokens before it are those of its prompt
+}
+
+// locate renders the first n messages of a chat, and finds their answers. limit is as in Encode.
+//
+// An answer starts after what the sample shares with its prompt, and ends where the chat would end without the later messages,
+// apart from whitespace. A token that spans the start belongs to the answer.
+func (e Encoder) locate(c *Chat, n int, prompt bool, limit int) (sample, error) {
+	text, err := e.text(c, n, prompt)
+	if err != nil {
+		return sample{}, err
+	}
+	s := sample{messages: n, prompt: prompt, text: text, ids: e.tokens(text)}
+	for i := range n {
 		if !c.isAnswer(i) {
 			continue
 		}
-		var a Span
-		if a.Lo, err = e.boundary(c, i, true, whole, ids); err == nil {
-			a.Hi, err = e.boundary(c, i+1, false, whole, ids)
+		a := located{message: i}
+		if a.Lo, a.served, err = e.boundary(c, i, true, s); err == nil {
+			a.Hi, _, err = e.boundary(c, i+1, false, s)
 		}
 		if err == nil && a.Hi <= a.Lo {
 			err = errors.New("the answer has no tokens")
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("message %d: %w", i+1, err)
+			return s, fmt.Errorf("message %d: %w", i+1, err)
 		}
-		answers = append(answers, a)
+		s.answers = append(s.answers, a)
 		if a.Hi > limit {
 			break
 		}
 	}
-	if answers == nil && len(c.muted) == 0 {
-		return nil, nil, errors.New(`the chat has no answer to train on (want a message with the role "assistant" after the first message)`)
-	}
-	return ids, answers, nil
+	return s, nil
 }
 
-// boundary returns how many tokens of the whole chat belong to its first n messages.
-func (e Encoder) boundary(c *Chat, n int, prompt bool, whole string, ids []int32) (int, error) {
+// boundary returns how many tokens of a sample belong to the first n messages, and whether these messages alone have the same tokens.
+func (e Encoder) boundary(c *Chat, n int, prompt bool, s sample) (same int, exact bool, err error) {
 	text, err := e.text(c, n, prompt)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
-	same, rest := e.common(trimmed(text, prompt), ids)
-	if strings.TrimSpace(rest) == "" || strings.HasPrefix(whole, trimmed(text, prompt)) { // some templates add a special token only at the end of a chat
-		return same, nil
+	part := e.tokens(trimmed(text, prompt))
+	same, rest := e.common(part, s.ids)
+	if strings.TrimSpace(rest) == "" || strings.HasPrefix(s.text, trimmed(text, prompt)) { // some templates add a special token only at the end of a chat
+		return same, slices.Equal(part, s.ids[:same]), nil
 	}
-	if text, err = e.rewritten(c, n, prompt, whole); err != nil {
-		return 0, err
+	if text, err = e.rewritten(c, n, prompt, s); err != nil {
+		return 0, false, err
 	}
-	same, _ = e.common(trimmed(text, prompt), ids)
-	return same, nil
+	same, _ = e.common(e.tokens(trimmed(text, prompt)), s.ids)
+	return same, false, nil
 }
 
 // trimmed removes the whitespace after an answer.
@@ -108,9 +152,8 @@ func trimmed(text string, prompt bool) string {
 	return strings.TrimRight(text, " \n")
 }
 
-// common returns how many tokens of a text start ids, and the text of the others without special tokens.
-func (e Encoder) common(text string, ids []int32) (same int, rest string) {
-	part := e.tokens(text)
+// common returns how many tokens of part start ids, and the text of the others without special tokens.
+func (e Encoder) common(part, ids []int32) (same int, rest string) {
 	same = commonPrefix(part, ids)
 	rest = e.Tokenizer.Decode(part[same:])
 	// Whitespace at the end of a text may be split in another way once a word follows.
@@ -129,16 +172,14 @@ func commonPrefix[T comparable](a, b []T) (n int) {
 	return n
 }
 
-// rewritten returns the part of the whole text that belongs to the first n messages, for a template that changes earlier turns when a
+// rewritten returns the part of a sample's text that belongs to the first n messages, for a template that changes earlier turns when a
 // message is added, as that of Qwen3 removes their reasoning. It appends a marker to the last of these messages that the template
 // prints. What follows the marker in both the short and the whole chat is the end of that part.
-func (e Encoder) rewritten(c *Chat, n int, prompt bool, whole string) (string, error) {
+func (e Encoder) rewritten(c *Chat, n int, prompt bool, s sample) (string, error) {
 	for i := n - 1; i >= 0 && e.Template != nil && !e.Template.Approximate; i-- {
-		probe := *c
-		probe.messages = slices.Clone(c.messages)
-		probe.messages[i] = c.order.with(c.messages[i], "content", value.FromString(c.content(i)+marker(0)))
-		short, errShort := e.text(&probe, n, prompt)
-		long, errLong := e.Text(&probe, false)
+		probe := c.with(i, "content", c.content(i)+marker(0))
+		short, errShort := e.text(probe, n, prompt)
+		long, errLong := e.text(probe, s.messages, s.prompt)
 		if err := cmp.Or(errShort, errLong); err != nil {
 			return "", err
 		}
@@ -147,7 +188,7 @@ func (e Encoder) rewritten(c *Chat, n int, prompt bool, whole string) (string, e
 			continue
 		}
 		same := commonPrefix([]byte(a[1]), []byte(b[1]))
-		if part, ok := strings.CutSuffix(whole, b[1][same:]); ok && (i == n-1 || same == len(a[1])) {
+		if part, ok := strings.CutSuffix(s.text, b[1][same:]); ok && (i == n-1 || same == len(a[1])) {
 			return part, nil
 		}
 		break

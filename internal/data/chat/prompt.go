@@ -13,7 +13,7 @@ import (
 // Options are what a template gets for a prompt besides the messages. They are public as dataset.ChatOptions.
 type Options struct {
 	Tools      string // the definitions of tools in JSON, as in training data
-	NoThinking bool   // sets enable_thinking to false
+	NoThinking bool   // switches thinking off; see WithThinking
 }
 
 // Prompt returns the tokens from which a model generates its answer to messages, a JSON list. Special tokens in a message are read as
@@ -38,15 +38,15 @@ func (e Encoder) PromptOf(c *Chat, o Options) ([]int32, error) {
 	if err := e.apply(c, o); err != nil {
 		return nil, err
 	}
-	text, err := e.Text(c, true)
+	text, err := e.prompt(c, len(c.messages))
 	if err != nil {
 		return nil, err
 	}
 	return encode(nil, text, e.Template == nil), nil
 }
 
-// apply sets the options of a chat.
-func (e Encoder) apply(c *Chat, o Options) error {
+// apply gives the chat its tools, and the encoder the template that the options ask for.
+func (e *Encoder) apply(c *Chat, o Options) (err error) {
 	if o.Tools != "" {
 		if !json.Valid([]byte(o.Tools)) {
 			return fmt.Errorf("tools: got %s, want a JSON list of objects", diag.Short(o.Tools))
@@ -59,14 +59,15 @@ func (e Encoder) apply(c *Chat, o Options) error {
 			return errors.New("the model's chat template does not use tools (describe them in the system prompt)")
 		}
 	}
-	if o.NoThinking {
-		with := *c
-		with.thinking, c.thinking = new(true), new(false)
-		if e.samePrompt(c, &with) {
-			return errors.New("thinking cannot be switched off, since the model's chat template does not use enable_thinking")
+	if !o.NoThinking {
+		return nil
+	}
+	if e.Template != nil {
+		if e.Template, err = e.Template.withoutThinking(); err != nil || ThinkingOf(e.Template.source) == ThinkingOff {
+			return err
 		}
 	}
-	return nil
+	return errors.New("thinking cannot be switched off, since the model's chat template has no think block, and does not use enable_thinking")
 }
 
 // samePrompt reports whether the template accepts two chats and gives them the same prompt.

@@ -167,14 +167,14 @@ func (r reader) readTurns(o object) error {
 // readReasoning starts the last answer with its reasoning, in the form that the templates of reasoning models parse and that others
 // print as it is.
 func (r reader) readReasoning(v value.Value) {
-	thought := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(r.text(v)), "<think>"), "</think>")
+	thought := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(r.text(v)), openTag), closeTag)
 	thought = strings.TrimSpace(thought)
 	switch last := len(r.messages) - 1; {
 	case thought == "":
-	case r.role(last) != assistant, r.isEmpty(last), strings.Contains(r.content(last), "</think>"), r.messages[last].GetAttr("reasoning_content").IsTrue():
+	case r.role(last) != assistant, r.isEmpty(last), strings.Contains(r.content(last), closeTag), r.messages[last].GetAttr("reasoning_content").IsTrue():
 		r.remark(true, "whose key %s is not used, since they end without an answer or with one that has its own reasoning", r.keys.Reasoning)
 	default:
-		r.messages[last] = r.order.with(r.messages[last], "content", value.FromString("<think>\n"+thought+"\n</think>\n\n"+r.content(last)))
+		r.messages[last] = r.order.with(r.messages[last], "content", value.FromString(blockStart+thought+blockEnd+r.content(last)))
 	}
 }
 

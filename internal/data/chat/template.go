@@ -14,6 +14,7 @@ import (
 	"maps"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	minijinja "github.com/mitsuhiko/minijinja/minijinja-go/v2"
@@ -39,9 +40,12 @@ type Template struct {
 	// See numerics.ApproximateTemplates.
 	Approximate bool
 
+	source   string
 	env      *minijinja.Environment
 	compiled *minijinja.Template
 	timeout  time.Duration
+
+	withoutThinking func() (*Template, error) // compiles the template with ThinkingOff, once
 }
 
 // Compile parses a Jinja template with the settings of Transformers. tokens holds variables such as bos_token.
@@ -49,7 +53,7 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	if len(source) > maxSource {
 		return nil, fmt.Errorf("chat template: it has %d bytes, the limit is %d", len(source), maxSource)
 	}
-	source, err := rewrite(strings.ReplaceAll(source, "\r\n", "\n"))
+	limited, err := rewrite(strings.ReplaceAll(source, "\r\n", "\n"))
 	if err != nil {
 		return nil, fmt.Errorf("chat template: %w", err)
 	}
@@ -64,11 +68,19 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	for name, token := range tokens {
 		env.AddGlobal(name, value.FromString(token))
 	}
-	compiled, err := env.TemplateFromString(source)
+	compiled, err := env.TemplateFromString(limited)
 	if err != nil {
 		return nil, fmt.Errorf("chat template: %w", err)
 	}
-	return &Template{env: env, compiled: compiled, timeout: maxTime}, nil
+	t := &Template{source: source, env: env, compiled: compiled, timeout: maxTime}
+	t.withoutThinking = sync.OnceValues(func() (*Template, error) {
+		off, err := WithThinking(source, tokens, ThinkingOff)
+		if err != nil {
+			return nil, err
+		}
+		return Compile(off, tokens)
+	})
+	return t, nil
 }
 
 // WithSystem returns the source of a template that adds a system prompt to a chat that has none, and otherwise equals the given one.
@@ -147,8 +159,13 @@ func (fixedClock) Call(_ value.State, args []value.Value, _ keywords) (value.Val
 var clockCall = regexp.MustCompile(`\bstrftime_now\(\s*("[^"\\]*"|'[^'\\]*')\s*\)`)
 
 // WithFixedDate replaces a template's calls of strftime_now by the fixed date of training, so that other programs
-// render the same text.
+// render the same text. It also hides the variables in which llama-server passes the current date, which are undefined in training.
 func WithFixedDate(source string) string {
+	for _, name := range []string{"date_string", "datetime"} {
+		if hide := "{%- set " + name + " = undefined_in_training %}\n"; strings.Contains(source, name) && !strings.Contains(source, hide) {
+			source = hide + source
+		}
+	}
 	return clockCall.ReplaceAllStringFunc(source, func(call string) string {
 		if date := fixedDate.Replace(clockCall.FindStringSubmatch(call)[1]); !strings.Contains(date, "%") {
 			return date

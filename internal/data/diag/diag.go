@@ -2,6 +2,7 @@
 package diag
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,46 @@ type Note struct {
 	Warning bool   `json:"warning,omitempty"` // it describes a probable mistake
 	Text    string `json:"text"`
 	Skipped int    `json:"skipped,omitempty"` // number of rows skipped for this reason, such as titles and totals
+	Topic   string `json:"topic,omitempty"`   // notes of one topic share a line in a summary, which omits the topic "detail"
+}
+
+// The topics of notes.
+const (
+	OnSamples = "samples" // their numbers and classes
+	OnColumns = "columns" // their roles and types
+	OnReading = "reading" // any other decision of a reader
+	OnWeights = "weights" // the initial ones
+	Detail    = "detail"
+)
+
+// About returns a copy of the notes in which all but the warnings have a topic: their own, or else the given one.
+func About(topic string, notes ...Note) []Note {
+	notes = slices.Clone(notes)
+	for i, n := range notes {
+		if !n.Warning {
+			notes[i].Topic = cmp.Or(n.Topic, topic)
+		}
+	}
+	return notes
+}
+
+// Summary joins the notes of each topic, in the place of the first. It returns the details separately.
+func Summary(notes []Note) (summary, details []Note) {
+	for _, n := range notes {
+		first := slices.IndexFunc(summary, func(s Note) bool { return s.Topic == n.Topic && s.Warning == n.Warning })
+		switch {
+		case n.Topic == Detail:
+			details = append(details, n)
+		case n.Topic == "" || first < 0:
+			summary = append(summary, n)
+		case n.Topic == OnWeights: // these notes all begin with the name of the job's field
+			label, _, _ := strings.Cut(summary[first].Text, ": ")
+			summary[first].Text += "; " + strings.TrimPrefix(n.Text, label+": ")
+		default:
+			summary[first].Text += "; " + n.Text
+		}
+	}
+	return summary, details
 }
 
 // Log collects notes.
@@ -24,7 +65,12 @@ func (l *Log) Note(format string, args ...any) {
 	*l = append(*l, Note{Text: fmt.Sprintf(format, args...)})
 }
 
-// Warn adds a note about a probable mistake.
+// Detail adds a note that a summary omits.
+func (l *Log) Detail(format string, args ...any) {
+	*l = append(*l, Note{Topic: Detail, Text: fmt.Sprintf(format, args...)})
+}
+
+// Warn adds a note about a probable mistake, on which the user should act.
 func (l *Log) Warn(format string, args ...any) {
 	*l = append(*l, Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 }

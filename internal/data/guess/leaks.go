@@ -23,7 +23,7 @@ const (
 var groupColumn = regexp.MustCompile(`^(patient|subject|participant|speaker|user|customer|session)(id)?$`)
 
 // guessSplit selects a split by time if the rows are sorted by a date. Otherwise it selects a split by group if an ID repeats; of
-// several such IDs it takes the one with the most groups. That ID is no feature in either case.
+// several such IDs it takes the one with the most groups. That ID is no feature in either case, unless it identifies a time series.
 func (l *evidence) guessSplit(ctx context.Context) error {
 	most := minGroups - 1
 	for i, name := range l.Header {
@@ -50,8 +50,13 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 			}
 		}
 	}
+	if err := l.guessSeries(ctx); err != nil {
+		return err
+	}
 	switch id := l.SplitByGroup; {
 	case id == "":
+	case slices.Contains(l.Categories, id):
+		l.SplitByGroup = ""
 	case l.SplitByTime != "":
 		l.SplitByGroup, l.Ignore, l.used[slices.Index(l.Header, id)] = "", append(l.Ignore, id), true
 		l.note("Column %s is an ID that repeats, so it is not a feature: the model would memorize it", id)

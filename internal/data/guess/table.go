@@ -31,6 +31,7 @@ type Task struct {
 	Targets    []string
 	Losses     map[string]string // "class" or "number", for the targets whose type the reader would not infer without the loss
 	MultiLabel string            // separator of the labels, if the target has several in a row
+	LogTarget  bool              // the only target is positive and has a long tail
 
 	Texts       []string // columns of free text
 	TextOptions text.Options
@@ -41,6 +42,8 @@ type Task struct {
 	Ignore []string  // columns that leak a target
 	Images []string  // the image column, if any
 	Size   ImageSize // of its images
+
+	Categories []string // columns that identify a time series, and would not be read as categorical
 
 	SplitByTime, SplitByGroup string // at most one is set
 }
@@ -139,6 +142,9 @@ func (l *evidence) guess(ctx context.Context, path, target string) error {
 		return err
 	}
 	l.guessLosses(targets)
+	if err := l.guessLogarithm(ctx, targets); err != nil {
+		return err
+	}
 	return l.clues(targets).check(path)
 }
 
@@ -300,7 +306,7 @@ func (l *evidence) ignore(columns []int) {
 
 // isFeature reports whether a column has numbers or categories that are not IDs.
 func (l *evidence) isFeature(i int) bool {
-	return l.hasValues(i) && !tabular.IsID(l.Header[i]) && l.Header[i] != l.SplitByGroup
+	return slices.Contains(l.Categories, l.Header[i]) || l.hasValues(i) && !tabular.IsID(l.Header[i]) && l.Header[i] != l.SplitByGroup
 }
 
 // timeColumn matches the plain names of columns that give the time of a row, even if their values are not complete dates.

@@ -46,7 +46,7 @@ func (m *Model) Digest(ctx context.Context) (string, error) {
 // definingPaths returns the files whose content identifies the model. Some may not exist.
 func (m *Model) definingPaths(ctx context.Context) (paths []string, err error) {
 	if m.GGUF != "" {
-		return gguf.Parts(m.GGUF), nil
+		return gguf.Parts(m.GGUF), m.fetchGGUF(ctx)
 	}
 	weights, err := m.Weights(ctx)
 	if err != nil {

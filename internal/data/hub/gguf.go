@@ -47,8 +47,8 @@ func Meant(name, dir string) string {
 	return ""
 }
 
-// quantizedName matches OWNER/NAME:TYPE with an optional revision.
-var quantizedName = regexp.MustCompile(`^(?:(?:hf|huggingface)\.co/)?(\w[\w.-]*/\w[\w.-]*):(\w[\w.-]*)(@.*)?$`)
+// quantizedName matches OWNER/NAME:TYPE with an optional revision. The type may also be the path of a file.
+var quantizedName = regexp.MustCompile(`^(?:(?:hf|huggingface)\.co/)?(\w[\w.-]*/\w[\w.-]*):(\w[\w./+-]*)(@.*)?$`)
 
 // cutType splits OWNER/NAME:TYPE into the name on the Hub and the type of its GGUF file, which may be empty.
 func cutType(name string) (_, fileType string) {
@@ -58,23 +58,44 @@ func cutType(name string) (_, fileType string) {
 	return name, ""
 }
 
+// companionName matches the GGUF files that accompany a model: its vision part, an importance matrix, and drafts for speculative decoding.
+var companionName = regexp.MustCompile(`(?i:mmproj)|imatrix|(mtp|dflash|eagle3|dspark)-`)
+
 // modelsAmong returns the file names that are language models, and only the first part of a split model.
 func modelsAmong(names []string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool {
-		return !HasGGUFName(name) || gguf.Parts(name)[0] != name || strings.Contains(strings.ToLower(path.Base(name)), "mmproj")
+		return !HasGGUFName(name) || gguf.Parts(name)[0] != name || companionName.MatchString(path.Base(name))
 	})
 }
 
-// typeEnd matches what follows the type in the name of a file.
-const typeEnd = `(-\d{5}-of-\d{5})?\.gguf$`
+// chooseGGUF returns the file that a type selects among all names of a repository, or "". The type may be a whole name, with or without
+// its folder and its extension. Otherwise it selects the first model that has it as a part of its name, as in llama.cpp.
+func chooseGGUF(names []string, fileType string) string {
+	all, models := slices.Sorted(slices.Values(names)), modelsAmong(names)
+	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return strings.Contains(strings.ToLower(name), "mmproj") })
+	for _, try := range []struct {
+		names         []string
+		before, after string
+	}{
+		{all, `^`, `(\.gguf)?$`},
+		{all, `/`, `(\.gguf)?$`},
+		{models, `(^|[-./])`, `[-.]`},
+		{others, `[-._/]`, `(-\d{5}-of-\d{5})?\.gguf$`}, // llama.cpp would find no file
+	} {
+		pattern := regexp.MustCompile(`(?i)` + try.before + regexp.QuoteMeta(fileType) + try.after)
+		if i := slices.IndexFunc(try.names, func(name string) bool { return HasGGUFName(name) && pattern.MatchString(name) }); i >= 0 {
+			return gguf.Parts(try.names[i])[0]
+		}
+	}
+	return ""
+}
 
 // errChooseGGUF is the error for a repository that has only GGUF files.
 func (r *repository) errChooseGGUF(names []string) error {
 	return fmt.Errorf("the repository has GGUF files: choose one by the type in its name, as in %s:Q4_K_M (it has %s)", r.id, field.FirstFew(names))
 }
 
-// openGGUF selects the commit of a revision, and downloads the GGUF file whose name ends with a type. It returns the
-// file's path.
+// openGGUF selects the commit of a revision, and returns the name of its GGUF file of a type.
 func (r *repository) openGGUF(ctx context.Context, revision, fileType string) (string, error) {
 	if err := r.resolve(ctx, revision); err != nil {
 		return "", err
@@ -84,24 +105,27 @@ func (r *repository) openGGUF(ctx context.Context, revision, fileType string) (s
 	if r.unlisted != nil && ctx.Err() == nil { // another program may have cached the file
 		names, _ = fs.Glob(os.DirFS(r.snapshot("")), "*.gguf") // the pattern is valid
 	}
-	names = modelsAmong(names)
-	pattern := regexp.MustCompile(`(?i)(^|[-._/])` + regexp.QuoteMeta(fileType) + typeEnd)
-	matches := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !pattern.MatchString(name) })
-	switch {
-	case len(matches) > 1:
-		return "", fmt.Errorf("several files have the type %s (after the colon, give more of the name of one): %s", fileType, field.FirstFew(matches))
-	case len(matches) == 1:
+	switch name, models := chooseGGUF(names, fileType), modelsAmong(names); {
+	case name != "":
+		return name, nil
 	case r.unlisted != nil:
 		return "", r.unlisted
-	case len(names) == 0:
-		return "", fmt.Errorf("the repository has no GGUF files (remove :%s)", fileType)
+	case len(models) == 0:
+		return "", fmt.Errorf("the repository has no GGUF files of models (remove :%s)", fileType)
 	default:
-		return "", fmt.Errorf("no file has the type %s: the repository has %s", fileType, strings.Join(names, ", "))
+		return "", fmt.Errorf("no file has the type %s: the repository has %s", fileType, strings.Join(models, ", "))
 	}
-	for _, part := range gguf.Parts(matches[0]) {
-		if err := r.fetch(ctx, part); err != nil {
-			return "", err
+}
+
+// fetchGGUF downloads all parts of the model's GGUF file, if it is on the Hub.
+func (m *Model) fetchGGUF(ctx context.Context) error {
+	if m.repo == nil {
+		return nil
+	}
+	for _, part := range gguf.Parts(m.ggufName) {
+		if err := m.repo.fetch(ctx, part); err != nil {
+			return fmt.Errorf("model %s: %w", m.Name, err)
 		}
 	}
-	return r.snapshot(filepath.FromSlash(matches[0])), nil
+	return nil
 }

@@ -2,7 +2,10 @@ package hub
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,8 +20,12 @@ func TestATypeSelectsOneGGUFFile(t *testing.T) {
 	m.files = map[string]string{
 		"tiny-q4_k_m.gguf": "four", "tiny-BF16.gguf": "brain", "tiny-F16.gguf": "half", "mmproj-F16.gguf": "vision",
 		"Q8_0/tiny-Q8_0-00001-of-00002.gguf": "first", "Q8_0/tiny-Q8_0-00002-of-00002.gguf": "second", "a-Q6_K.gguf": "a", "b-Q6_K.gguf": "b",
+		"tiny-Q8_0.gguf": "whole", "mtp-tiny-Q4_0.gguf": "draft", "tiny-Q4_0-imat.gguf": "zero", "tiny_q5_0.gguf": "five",
 	}
-	for fileType, want := range map[string][]string{"Q4_K_M": {"four"}, "F16": {"half"}, "Q8_0": {"first", "second"}, "b-Q6_K": {"b"}} {
+	for fileType, want := range map[string][]string{
+		"Q6_K": {"a"}, "tiny-Q8_0.gguf": {"whole"}, "Q4_0": {"zero"}, "Q5_0": {"five"},
+		"Q4_K_M": {"four"}, "F16": {"half"}, "Q8_0": {"first", "second"}, "b-Q6_K": {"b"},
+	} {
 		model := mustLoad(t, name+":"+fileType)
 		content, err := os.ReadFile(model.GGUF)
 		if downloads := m.take("/resolve/"); err != nil || string(content) != want[0] || len(downloads) != len(want) {
@@ -28,7 +35,6 @@ func TestATypeSelectsOneGGUFFile(t *testing.T) {
 			t.Errorf("%s is another file, or needs the network", model.Name)
 		}
 	}
-	wantError(t, name+":Q6_K", "several files")
 	wantError(t, name+":Q4_K", "no file has the type Q4_K")
 }
 
@@ -55,5 +61,29 @@ func TestAModelIsFoundInTheStoreOfOllama(t *testing.T) {
 	}
 	for name, want := range map[string]string{"tiny:lora": "ADAPTER", "tiny:cloud": "no GGUF file", "tiny:2b": "", "../tiny": "expected ollama:NAME"} {
 		wantError(t, "ollama:"+name, cmp.Or(want, "'ollama pull "+name+"'"))
+	}
+}
+
+func TestARemoteFileIsReadAtAnyOffsetEvenWithoutRanges(t *testing.T) {
+	t.Parallel()
+	const content = "0123456789"
+	for _, status := range []int{http.StatusOK, http.StatusPartialContent} {
+		requests := 0
+		f := &remoteFile{get: func(from int64) (*http.Response, error) {
+			requests++
+			if status == http.StatusOK {
+				from = 0
+			}
+			return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(content[from:]))}, nil
+		}}
+		got := make([]byte, 2)
+		for _, at := range []int64{0, 2, 7} {
+			if _, err := f.ReadAt(got, at); err != nil || string(got) != content[at:at+2] {
+				t.Errorf("status %d: got %q (%v) at %d", status, got, err, at)
+			}
+		}
+		if _, err := f.ReadAt(got, 9); !errors.As(err, new(TransientError)) || requests != 2 {
+			t.Errorf("status %d: got %v beyond the end, after %d requests", status, err, requests)
+		}
 	}
 }

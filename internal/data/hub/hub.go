@@ -34,12 +34,15 @@ type Model struct {
 
 	// GGUF is the path of the model's file, if it has that format. Open then leaves Dir empty: see family.UnpackGGUF.
 	GGUF string
+	// Modelfile is empty unless the model is in Ollama's store.
+	Modelfile Modelfile
 
 	KnownDigest string   // the result of Digest, if it is known without reading the files
 	Doubts      []string // why this may not be the model that the user means
 
-	repo  *repository // nil for a local directory
-	cache string      // dataset.Env.CacheDir
+	repo     *repository // nil for a local directory
+	ggufName string      // the name of GGUF in repo
+	cache    string      // dataset.Env.CacheDir
 }
 
 // A model has one of these files.
@@ -82,7 +85,7 @@ func IsName(s, dir string) bool {
 func (m *Model) IsLocal() bool { return !pinnedName.MatchString(m.Name) }
 
 // Open returns the model that name refers to: a directory or a GGUF file, which is relative to env.Dir, or a name of Ollama or on the Hub
-// (see [IsOllama] and [IsName]). It downloads a GGUF file, and otherwise everything but the weights. A name with a commit needs no network
+// (see [IsOllama] and [IsName]). It downloads everything but the weights, and so no GGUF file. A name with a commit needs no network
 // once its files are in the cache. Open also uses env.Offline, env.Progress and env.Log.
 func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 	m, err := open(ctx, name, env)
@@ -102,7 +105,7 @@ func open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 		}
 		return m, nil
 	}
-	if HasGGUFName(name) || !IsName(name, env.Dir) {
+	if HasGGUFName(name) && !quantizedName.MatchString(name) || !IsName(name, env.Dir) {
 		return openLocal(name, env)
 	}
 	if env.Log == nil {
@@ -120,7 +123,7 @@ func open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 		if err != nil {
 			return nil, fmt.Errorf("model %s: %w", name, err)
 		}
-		return &Model{GGUF: file, Name: id + ":" + fileType + "@" + r.commit, cache: env.CacheDir}, nil
+		return &Model{GGUF: r.snapshot(filepath.FromSlash(file)), Name: id + ":" + fileType + "@" + r.commit, repo: r, ggufName: file, cache: env.CacheDir}, nil
 	}
 	if err := r.open(ctx, revision); err != nil {
 		return nil, fmt.Errorf("model %s: %w", name, err)
@@ -157,7 +160,7 @@ func openLocal(name string, env dataset.Env) (*Model, error) {
 // Weights downloads the weights if necessary. It returns the path of their file or of the index of their shards.
 func (m *Model) Weights(ctx context.Context) (string, error) {
 	if m.GGUF != "" {
-		return m.GGUF, nil
+		return m.GGUF, m.fetchGGUF(ctx)
 	}
 	at := slices.IndexFunc(weightsFiles, m.has)
 	if at < 0 {
@@ -177,7 +180,7 @@ func (m *Model) Weights(ctx context.Context) (string, error) {
 // Files downloads the files that match some patterns, and returns the names of those that are then in Dir, also after an error.
 func (m *Model) Files(ctx context.Context, patterns ...string) (names []string, err error) {
 	for _, pattern := range patterns {
-		if m.repo != nil {
+		if m.repo != nil && m.GGUF == "" {
 			for name := range m.repo.files {
 				if ok, _ := path.Match(pattern, name); ok && err == nil {
 					err = m.repo.fetch(ctx, name)
@@ -193,7 +196,7 @@ func (m *Model) Files(ctx context.Context, patterns ...string) (names []string, 
 // Absent returns nil if the model is known to lack a file that is not in Dir. Python caches only the files that one program has read, so
 // without the Hub's file list, a missing file may be one that changes the model.
 func (m *Model) Absent(name string) error {
-	if r := m.repo; r != nil && r.unlisted != nil && !exists(filepath.Join(r.dir, ".no_exist", r.commit, name)) {
+	if r := m.repo; r != nil && m.GGUF == "" && r.unlisted != nil && !exists(filepath.Join(r.dir, ".no_exist", r.commit, name)) {
 		return fmt.Errorf("the cache does not tell whether the model has the file %s (run the command once with access to the Hub): %w", name, r.unlisted)
 	}
 	return nil

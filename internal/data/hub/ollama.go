@@ -2,6 +2,7 @@ package hub
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -65,7 +66,29 @@ type notInStore string
 func (e notInStore) Error() string { return string(e) }
 func (e notInStore) Unwrap() error { return fs.ErrNotExist }
 
-// openOllama sets the GGUF file of a model in Ollama's store.
+// Modelfile holds what Ollama stores beside the weights of a model, apart from its template.
+type Modelfile struct {
+	System, License string
+	Parameters      map[string]any
+}
+
+// read adds a layer of the kind params, system or license.
+func (f *Modelfile) read(kind, blob string) error {
+	const maxLayer = 1 << 20 // bytes
+	text, err := files.ReadFile(blob, maxLayer)
+	switch {
+	case err != nil:
+	case kind == "params":
+		err = json.Unmarshal(text, &f.Parameters)
+	case kind == "system":
+		f.System = string(text)
+	default:
+		f.License += string(text) + "\n"
+	}
+	return err
+}
+
+// openOllama sets the GGUF file and the Modelfile of a model in Ollama's store.
 func (m *Model) openOllama() error {
 	store, file, err := FindOllama(m.Name)
 	if err != nil {
@@ -89,8 +112,12 @@ func (m *Model) openOllama() error {
 			return errors.New("its Modelfile has an ADAPTER, which is not supported (use its base model, or merge them with llama-export-lora)")
 		case kind == "projector":
 			m.Doubts = append(m.Doubts, VisionDoubt)
-		case kind == "system" || kind == "messages":
-			m.Doubts = append(m.Doubts, "the SYSTEM or MESSAGE of the model's Modelfile is not read; only those of the chats or of --system count")
+		case kind == "params" || kind == "system" || kind == "license":
+			if err := m.Modelfile.read(kind, filepath.Join(store, "blobs", "sha256-"+digest[1])); err != nil {
+				return fmt.Errorf("its layer %s: %w", kind, err)
+			}
+		case kind == "messages":
+			m.Doubts = append(m.Doubts, "the MESSAGE lines of the model's Modelfile are not read, and an export lacks them (add them to the chats)")
 		}
 	}
 	if m.GGUF == "" {

@@ -3,6 +3,7 @@ package schema
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -65,10 +66,6 @@ func (f Filter) In(header []string, lenient bool, usage *Usage, log *diag.Log) (
 		case c.column >= 0:
 			own = append(own, c)
 			usage.Assign(Selector, strings.TrimSuffix(header[c.column]+"."+c.key, "."))
-			if c.key != "" {
-				t := usage.field(header[c.column] + "." + c.key)
-				t.unseen = t.count == 0
-			}
 		case lenient:
 			log.Note(noColumn+"%s"+notApplied, name)
 		default:
@@ -76,6 +73,31 @@ func (f Filter) In(header []string, lenient bool, usage *Usage, log *diag.Log) (
 		}
 	}
 	return own, nil
+}
+
+// CheckKeys looks for the keys that the conditions name in the n rows of a table. The filter must be a result of [Filter.In]. A key that no
+// entry of a column has is probably mistyped, since its condition would keep every entry. It is recorded in usage.
+func (f Filter) CheckKeys(header []string, n int, row func(i int, dst [][]byte) ([][]byte, error), usage *Usage) error {
+	for _, c := range f {
+		keys := map[string]bool{}
+		for i := 0; i < n && c.key != "" && !keys[c.key]; i++ {
+			fields, err := row(i, nil)
+			if err != nil {
+				return err
+			}
+			entries, _ := entriesOf(fields[c.column])
+			for _, entry := range entries {
+				for key := range objectOf(entry) {
+					keys[key] = true
+				}
+			}
+		}
+		if c.key != "" && !keys[c.key] {
+			usage.field(header[c.column] + "." + c.key).Problem = fmt.Sprintf("where: no entry of column %s has the key %q (expected one of %s)",
+				header[c.column], c.key, diag.List(slices.Sorted(maps.Keys(keys))))
+		}
+	}
+	return nil
 }
 
 const noColumn, notApplied = "where: there is no column ", ", so its condition is not applied"

@@ -15,7 +15,6 @@ import (
 type tally struct {
 	Field
 	notRating, assumed bool
-	unseen             bool                  // a filter names this key, which has not occurred
 	read               func(key string) bool // reports whether a key of the field's objects is read, and so not listed as a field
 	keys               int                   // the number of keys in its objects that are listed as fields
 

@@ -29,6 +29,7 @@ type Field struct {
 	Name    string   `json:"name"`
 	Role    string   `json:"role,omitempty"`
 	Ratings []string `json:"verdict,omitempty"` // the values of an unused field that look like ratings, the best last
+	Problem string   `json:"problem,omitempty"` // set if a filter names this key, which no row has
 }
 
 // A Usage collects the roles and the values of fields. Names are matched without their case. The zero value is empty.
@@ -123,9 +124,6 @@ func (u *Usage) Observe(header []string, fields [][]byte) {
 func (u *Usage) observeKeys(of *tally, o object) {
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		name := of.Name + "." + key
-		if t := u.byName[name]; t != nil {
-			t.unseen = false
-		}
 		if of.read != nil && of.read(key) {
 			continue
 		}
@@ -142,10 +140,8 @@ func (u *Usage) observeKeys(of *tally, o object) {
 // Fields returns all fields but the features.
 func (u *Usage) Fields() (all []Field) {
 	for _, t := range u.all {
-		if t.unseen {
-			all = append(all, Field{Name: t.Name, Role: Selector + ", but no entry of the sampled rows has that key"})
-		} else if t.Role != Feature {
-			all = append(all, Field{t.Name, t.Role, t.ratings()})
+		if t.Role != Feature {
+			all = append(all, Field{t.Name, t.Role, t.ratings(), t.Problem})
 		}
 	}
 	return all

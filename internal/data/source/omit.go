@@ -34,7 +34,13 @@ func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]in
 	} else if g.filter, err = s.Filter.In(g.Header, s.Format.Lenient, g.Usage, &g.Notes); g.filter == nil {
 		return err
 	}
-	all := g.Len()
+	all, whole := g.Len(), g.Records
+	whole.filter = nil
+	if !s.Format.Lenient {
+		if err := g.filter.CheckKeys(g.Header, all, whole.Fields, g.Usage); err != nil {
+			return err
+		}
+	}
 	for _, rows := range splits {
 		if err := omit(ctx, InFileOrder(*rows)); err != nil {
 			return err

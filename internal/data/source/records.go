@@ -58,6 +58,7 @@ type Records struct {
 	Keys        []record.Key  // by ID; nil until the records are identified
 	Kin         record.Kin    // by ID
 	Series      []record.Key  // the time series of each row, by ID; nil unless the table holds several
+	Times       []record.Key  // as in record.List
 	Omitted     int           // valid rows that are not records
 	Divided     int           // rows whose groups are too large to stay on one side of a split
 	Repeats     int           // rows with the inputs of an earlier one

@@ -316,7 +316,7 @@ func (g *openTable) noteParsing() {
 	for _, f := range g.files {
 		for _, n := range f.Notes() {
 			if !g.several || !seen[n.Text] || n.Warning || n.Skipped > 0 {
-				g.Notes = append(g.Notes, diag.Note{Warning: n.Warning, Text: f.name + ": " + n.Text, Skipped: n.Skipped})
+				g.Notes = append(g.Notes, diag.Note{Warning: n.Warning, Text: f.name + ": " + n.Text, Skipped: n.Skipped, Topic: diag.OnReading})
 			}
 			seen[n.Text] = true
 		}

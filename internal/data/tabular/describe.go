@@ -26,6 +26,8 @@ func (c *Column) Input() string {
 	}
 	value := "value"
 	switch r := c.Read; {
+	case c.Log:
+		value = "log(value)"
 	case r == nil:
 	case r.Absent:
 		return "1 if missing, else 0"

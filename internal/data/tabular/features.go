@@ -57,7 +57,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			}
 			if why != "" {
 				reasons = append(reasons, fmt.Sprintf("column %s is not used as a feature: %s", ShownName(name), why))
-				r.log.Warn("%s", reasons[len(reasons)-1])
+				r.reportUnused(i, reasons[len(reasons)-1])
 				continue
 			}
 			if r.surveys[i].Kind() == column.Date {
@@ -99,6 +99,21 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
 	}
 	return plans, errors.Join(errs...)
+}
+
+// reportUnused reports an uninformative column. It warns only if dates, sentences or images are lost. The list of columns names the others.
+func (r *Fitted) reportUnused(at int, text string) {
+	const sentence = 3 // words; shorter values that rarely repeat are codes
+	s, name := &r.surveys[at], r.Header[at]
+	content := s.Kind() == column.Text && (imagefile.IsPath(s.Others.Field) || len(strings.Fields(s.Others.Field)) >= sentence)
+	switch {
+	case content, s.Kind() == column.Date && name != r.Grouping.Time:
+		r.log.Warn("%s", text)
+	case s.Kind() == column.Text && !IsID(name):
+		r.log.Note("%s", text)
+	default:
+		r.log.Detail("%s", text)
+	}
 }
 
 // A column gets a warning if it has more than manyCategories categories with fewer than rareCategory rows each on average.
@@ -272,7 +287,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 		_, _, err := r.Skipped(0)
 		return nil, err
 	}
-	if err := r.normalizeTargets(); err != nil {
+	if err := r.normalizeTargets(ctx, usable); err != nil {
 		return nil, err
 	}
 	if r.Given.Features != nil {
@@ -285,6 +300,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 		return nil, err
 	}
 	cols := &Transform{Targets: r.storedTargets(), Pictures: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
+	var imputed []string
 	for k, p := range plans {
 		col, err := r.column(ctx, p, usable)
 		if err != nil {
@@ -294,9 +310,17 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 			cols.Columns = append(cols.Columns, *col)
 		}
 		last := k == len(plans)-1 || plans[k+1].at != p.at // the last feature of this column
-		if r.Indicator && last && p.kind != column.Name && p.read.Fill != nil && r.surveys[p.at].Missing.N > 0 {
+		gaps := r.surveys[p.at].Missing.N
+		if !last || p.kind == column.Name || p.read.Fill == nil || gaps == 0 {
+			continue
+		}
+		imputed = append(imputed, fmt.Sprintf("%s (%d)", r.Header[p.at], gaps))
+		if r.Indicator {
 			cols.Columns = append(cols.Columns, Column{Name: r.Header[p.at], Scale: 1, Read: &column.Reading{Absent: true, NA: p.read.NA}})
 		}
+	}
+	if imputed != nil {
+		r.log.Note("missing values that are imputed with the %s: %s", r.Missing, diag.List(imputed))
 	}
 	return cols, r.estimateMedians(ctx, cols.Columns, usable)
 }
@@ -367,7 +391,7 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 		*read.Fill = median(values)
 	}
 	if n := r.surveys[p.at].Missing.N; n > 0 {
-		r.log.Note("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, n, *read.Fill, r.Missing)
+		r.log.Detail("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, n, *read.Fill, r.Missing)
 	}
 	return col, nil
 }

@@ -136,18 +136,18 @@ func (r *Fitted) groupKeys(ctx context.Context, at int) (leakTest, error) {
 	for _, row := range r.Train {
 		r.keys[row] = float64(rank[int(r.keys[row])-1])
 	}
-	r.log.Note("split by column %s: each of its %d groups is assigned to a single split", r.Header[at], len(groups))
+	r.log.Detail("split by column %s: each of its %d groups is assigned to a single split", r.Header[at], len(groups))
 	return leakTest{func(field []byte) bool { return groups[nameOf(field)] > 0 }, "belong to a group of the training files"}, nil
 }
 
-// timeKeys reads a column of dates or numbers.
-func (r *Fitted) timeKeys(ctx context.Context, at int) (leaks leakTest, err error) {
+// timeReading returns how a column of dates or numbers is parsed.
+func (r *Fitted) timeReading(ctx context.Context, at int) (read column.Reading, err error) {
 	surveys, err := r.survey(ctx, r.Train, []int{at}, func(int) column.Survey { return column.Survey{} })
 	if err != nil {
-		return leaks, err
+		return read, err
 	}
 	s := &surveys[0]
-	read := column.Reading{Comma: r.Decimal == "comma" || r.Decimal == "auto" && s.Seen(column.Comma).N > 0}
+	read = column.Reading{Comma: r.Decimal == "comma" || r.Decimal == "auto" && s.Seen(column.Comma).N > 0}
 	switch s.Kind() {
 	case column.Number:
 	case column.Date:
@@ -156,10 +156,16 @@ func (r *Fitted) timeKeys(ctx context.Context, at int) (leaks leakTest, err erro
 	default:
 		err = fmt.Errorf("column %s has neither dates nor numbers (to keep rows with equal values together, set split_by_group instead)", r.Header[at])
 	}
+	return read, err
+}
+
+// timeKeys reads such a column.
+func (r *Fitted) timeKeys(ctx context.Context, at int) (leaks leakTest, err error) {
+	read, err := r.timeReading(ctx, at)
 	if err != nil {
 		return leaks, err
 	}
-	r.log.Note("split by column %s: the latest rows are held out", r.Header[at])
+	r.log.Detail("split by column %s: the latest rows are held out", r.Header[at])
 	latest := math.Inf(-1)
 	leaks.what, leaks.matches = "are earlier than the last row of the training files", func(field []byte) bool {
 		v, _, err := read.Number(field)

@@ -73,16 +73,24 @@ func (r *Fitted) warnAboutMarkers(ctx context.Context, plans []featurePlan) erro
 	if err != nil {
 		return err
 	}
+	var found, settings []string
 	for k, p := range columns {
 		name := r.Header[p.at]
+		var markers []string
 		for _, m := range marksIn(values[k]) {
 			often := "once"
 			if m.n > 1 {
 				often = fmt.Sprintf("%d times", m.n)
 			}
-			r.log.Warn("column %s: %v occurs %s in %d rows, far from the other values (%v to %v); if it marks a missing value, set na_values: {%s: [%[2]v]}",
-				name, m.value, often, len(values[k]), m.low, m.high, name)
+			found = append(found, fmt.Sprintf("column %s: %v occurs %s in %d rows, far from the other values (%v to %v)", name, m.value, often, len(values[k]), m.low, m.high))
+			markers = append(markers, fmt.Sprint(m.value))
 		}
+		if markers != nil {
+			settings = append(settings, fmt.Sprintf("%s: [%s]", name, strings.Join(markers, ", ")))
+		}
+	}
+	if found != nil {
+		r.log.Warn("%s; if it marks a missing value, set na_values: {%s}", strings.Join(found, "; "), strings.Join(settings, ", "))
 	}
 	for _, l := range r.target.columns {
 		if l.number == nil && l.seen != nil {
@@ -172,7 +180,7 @@ func isMark(v float64, n int, next float64, others []float64, rows int) bool {
 		return rows > many && (gap > 30*width || nines(v) && gap > 3*width)
 	case gap > 3*width && z > 20*deviation:
 		return true
-	case n < 3 || n <= nexts || gap < width/5:
+	case n < 3 || n <= nexts || gap < width/5, v == -1 && next < 0: // -1 may be the end of a scale
 		return false
 	case nines(v):
 		return z > 3*deviation

@@ -3,6 +3,7 @@ package tabular
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
@@ -12,7 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
-// This file finds the columns that tell the time series of a table apart, such as a store and an item. They serve only the baseline.
+// This file orders the rows of a table by time, and finds the columns that tell its time series apart, such as a store and an item.
+// Neither affects the samples.
 
 // timeSample holds the digests of the fields of the latest rows.
 type timeSample struct {
@@ -21,32 +23,25 @@ type timeSample struct {
 	widest  int // the largest number of rows that have the same time
 }
 
-// FindSeries sets the Series of the records, if one or two columns tell apart the rows that have the same time.
+// FindSeries sets the Times of the records, and their Series if one or two columns tell apart the rows that have the same time.
 func (r *Fitted) FindSeries(ctx context.Context) error {
 	name := cmp.Or(r.Grouping.Time, r.Given.Time)
 	at := match.Column(r.Header, name)
 	if name == "" || at < 0 {
 		return nil
 	}
-	s, err := r.sampleTimes(ctx, at)
-	if err != nil || s.widest < 2 {
+	if err := r.rankTimes(ctx, at); err != nil {
 		return err
 	}
-	var candidates []int
-	for i, name := range r.Header {
-		if n := len(tallyOf(s.columns[i])); i != at && !slices.Contains(r.TargetNames(), name) && n > 1 && n <= 2*s.widest {
-			candidates = append(candidates, i)
-		}
-	}
-	places := s.seriesColumns(candidates)
+	places, err := r.SeriesColumns(ctx, at, r.TargetNames())
 	if places == nil {
-		return nil
+		return err
 	}
 	var names []string
 	for _, i := range places {
 		names = append(names, ShownName(r.Header[i]))
 	}
-	r.log.Note("the rows of one time differ in %s, so the baseline follows several series", diag.List(names))
+	r.log.Detail("the rows of one time differ in %s, so the baseline follows several series", diag.List(names))
 	r.Series = make([]record.Key, len(r.Keys))
 	return r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
 		key := &r.Series[r.ID(row)]
@@ -57,11 +52,51 @@ func (r *Fitted) FindSeries(ctx context.Context) error {
 	})
 }
 
-func (r *Fitted) sampleTimes(ctx context.Context, at int) (*timeSample, error) {
+// rankTimes sets the Times from a column. Only the training rows are sorted, and no rows of a table that is evaluated.
+func (r *Fitted) rankTimes(ctx context.Context, at int) error {
+	read, err := r.timeReading(ctx, at)
+	if err != nil { // a table that is only evaluated needs no valid times
+		r.log.Note("the baseline follows the order of the rows: %v", err)
+		return ctx.Err()
+	}
+	times, previous := make([]float64, len(r.Keys)), math.Inf(-1)
+	err = r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
+		if v, _, err := read.Number(fields[at]); err == nil { // a row without a time stays after its predecessor
+			previous = v
+		}
+		times[r.ID(row)] = previous
+		return nil
+	})
+	sorted := slices.Compact(slices.Sorted(slices.Values(times)))
+	r.Times = make([]record.Key, len(times))
+	for id, v := range times {
+		rank, _ := slices.BinarySearch(sorted, v)
+		r.Times[id] = record.Key(rank + 1)
+	}
+	return err
+}
+
+// SeriesColumns returns one or two columns, other than the targets, that tell apart the rows with the same value in the column time. It
+// returns nil if there are none.
+func (g Table) SeriesColumns(ctx context.Context, time int, targets []string) ([]int, error) {
+	s, err := g.sampleTimes(ctx, time)
+	if err != nil || s.widest < 2 {
+		return nil, err
+	}
+	var candidates []int
+	for i, name := range g.Header {
+		if n := len(tallyOf(s.columns[i])); i != time && !slices.Contains(targets, name) && n > 1 && n <= 2*s.widest {
+			candidates = append(candidates, i)
+		}
+	}
+	return s.seriesColumns(candidates), nil
+}
+
+func (g Table) sampleTimes(ctx context.Context, at int) (*timeSample, error) {
 	const maxRows, maxFields = 1 << 14, 1 << 20
-	n := min(len(r.Train), maxRows, 1+maxFields/len(r.Header))
-	s := &timeSample{columns: make([][]record.Key, len(r.Header))}
-	err := r.Each(ctx, r.Train[len(r.Train)-n:], func(_ int, fields [][]byte) error {
+	n := min(len(g.Train), maxRows, 1+maxFields/len(g.Header))
+	s := &timeSample{columns: make([][]record.Key, len(g.Header))}
+	err := g.Each(ctx, g.Train[len(g.Train)-n:], func(_ int, fields [][]byte) error {
 		for i := range s.columns {
 			s.columns[i] = append(s.columns[i], record.OfBytes(column.Trim(fields[i])))
 		}

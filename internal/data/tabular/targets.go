@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -248,7 +249,7 @@ func (r *Fitted) isRegression(l *labelColumn) (bool, error) {
 func farApart(s *column.Stats, different int) bool { return s.High-s.Low > float64(10*different) }
 
 // normalizeTargets fits the normalization of the regression targets. Binary labels stay 0 and 1.
-func (r *Fitted) normalizeTargets() error {
+func (r *Fitted) normalizeTargets(ctx context.Context, usable []int) error {
 	for _, l := range r.target.columns {
 		if l.number == nil || r.Given.Targets != nil || l.number.Read.Truth || r.lossFor(l.name) == "class" {
 			continue
@@ -257,10 +258,28 @@ func (r *Fitted) normalizeTargets() error {
 		if stats.N == 0 {
 			return fmt.Errorf("column %s: no row has a numeric value", l.name)
 		}
-		l.number.normalize(r.NormalizeTarget, stats)
-		r.log.Note("target: %s, numeric, from %.6g to %.6g", l.name, stats.Low, stats.High)
+		r.log.Detail("target: %s, numeric, from %.6g to %.6g", l.name, stats.Low, stats.High)
+		if r.NormalizeTarget != "log" {
+			l.number.normalize(r.NormalizeTarget, stats)
+		} else if err := r.normalizeLogarithm(ctx, l, usable); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// normalizeLogarithm standardizes the logarithm of a target. Rows in which it is not positive are rejected when they are encoded.
+func (r *Fitted) normalizeLogarithm(ctx context.Context, l labelColumn, rows []int) error {
+	values, err := r.values(ctx, rows, featurePlan{at: l.at, read: *l.number.Read})
+	var stats column.Stats
+	for _, v := range values[0] {
+		if v > 0 {
+			stats.Add(fmath.Log(v))
+		}
+	}
+	l.number.Log = true
+	l.number.normalize("standard", &stats)
+	return err
 }
 
 // findClasses finds the classes of each classification target.

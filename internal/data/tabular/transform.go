@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 )
@@ -36,6 +37,7 @@ type Column struct {
 	Names  []string        `json:"names,omitempty"` // categories, sorted, or the labels of a multi-label target; empty for a numeric column
 	Center float64         `json:"center"`          // x = (value − Center) / Scale
 	Scale  float64         `json:"scale"`
+	Log    bool            `json:"log,omitempty"`  // the natural logarithm of the value is normalized; only for a target
 	Read   *column.Reading `json:"read,omitempty"` // how fields are parsed; nil selects the rules of numerics version 2
 	Seen   *column.Range   `json:"seen,omitempty"` // values of a numeric feature in the training rows; nil before numerics version 4
 }
@@ -151,6 +153,12 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 	if math.Abs(v) > math.MaxFloat32 {
 		return 0, fmt.Errorf("%q is out of range for float32", column.Short(field))
 	}
+	if c.Log {
+		if v <= 0 {
+			return 0, fmt.Errorf("%q is not positive, which normalize_target: log requires", column.Short(field))
+		}
+		v = fmath.Log(v)
+	}
 	x := float32((v - c.Center) / c.Scale)
 	if !(math.Abs(float64(x)) <= math.MaxFloat32) {
 		return 0, fmt.Errorf("%q is out of range for float32 after normalization (center %v, scale %v)", column.Short(field), c.Center, c.Scale)
@@ -159,4 +167,10 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 }
 
 // Restore converts a normalized value to the original units of a column.
-func Restore(c *Column, y float32) float32 { return float32(float64(float64(y)*c.Scale) + c.Center) }
+func Restore(c *Column, y float32) float32 {
+	v := float64(float64(y)*c.Scale) + c.Center
+	if c.Log {
+		v = fmath.Exp(v)
+	}
+	return float32(v)
+}

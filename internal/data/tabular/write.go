@@ -3,9 +3,11 @@ package tabular
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -215,13 +217,19 @@ func (r *Fitted) report(all warnings) {
 		remedy = "; to learn them, use weights: {from: RUN, refit: true, skip_mismatch: true}, which initializes the first layer randomly"
 	}
 	for _, w := range all {
-		switch {
-		case w.Kind == column.UnseenCategory:
-			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros%s", w.Column, w.n, w.Value, r.Where(w.row), remedy)
-		case r.InFirstFile(w.row):
-			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
-		default:
-			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Origin(w.row), w.n)
+		text := fmt.Sprintf("%s (%s; such rows: %d)", w.Warning, r.Origin(w.row), w.n)
+		if w.Kind == column.UnseenCategory {
+			text = fmt.Sprintf("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros%s", w.Column, w.n, w.Value, r.Where(w.row), remedy)
+		} else if r.InFirstFile(w.row) {
+			text = fmt.Sprintf("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
+		}
+		if r.Given.Features == nil && usualOddities*w.n <= len(r.Test) {
+			r.log.Detail("%s", text)
+		} else {
+			*r.log = append(*r.log, diag.Note{Warning: true, Topic: fmt.Sprint("values ", w.Kind), Text: text})
 		}
 	}
 }
+
+// One test row in usualOddities may have a value that the training rows lack, merely because the rows were split.
+const usualOddities = 20

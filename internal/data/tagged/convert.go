@@ -102,7 +102,7 @@ func (o Options) read(ctx context.Context, content []byte, fields *schema.Usage,
 	}
 	defer t.Close() // only read from
 	for _, n := range t.Notes() {
-		*log = append(*log, diag.Note(n))
+		*log = append(*log, diag.Note{Warning: n.Warning, Text: n.Text, Skipped: n.Skipped})
 	}
 	c, err := o.columnsOf(t)
 	if err != nil {

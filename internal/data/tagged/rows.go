@@ -30,6 +30,9 @@ func (c *columns) records(ctx context.Context, o Options, uses *schema.Usage, lo
 	}
 	uses.List(c.Columns()...)
 	filter, err := o.Filter.In(c.Columns(), o.Format.Lenient, uses, log)
+	if err == nil && !o.Format.Lenient {
+		err = filter.CheckKeys(c.Columns(), c.Len(), c.Row, uses)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,8 @@ type Set struct {
 	Prompt  string        // the value of --prompt that the spec corresponds to
 	Format  Format        // of the files for inference, if the kind reads them itself
 
+	TestSplit *float64 // the job field "test_split"
+
 	// Fields returns the data section of a first job. published says that a published model provides the preprocessing.
 	Fields func(published bool) Fields
 }

@@ -1,6 +1,6 @@
-// Package diagnose finds mistakes that training itself doesn't reveal. Before the first step, [Causes] lists what will keep a model from
-// learning, and [Overlap] counts the samples that leak from the training set into another split. After the last step, [Assess] compares
-// the model with a trivial baseline.
+// Package diagnose finds mistakes that training itself doesn't reveal. Before the first step, [Causes] lists the settings that have no
+// effect and what will keep a model from learning, and [Overlap] counts the samples that leak from the training set into another split.
+// After the last step, [Assess] compares the model with its initial weights and with a trivial baseline, and questions a nearly perfect score.
 //
 // Nothing here affects a run. Each function reads a bounded number of samples, and reports its own failure as text instead of an error.
 package diagnose
@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -24,7 +25,8 @@ type Subject struct {
 	Split  string         // the name of Data: train, validation or test
 	Known  []report.Value // metrics of Params on Data, which are not computed again
 
-	History []report.Epoch // of the run, if it trained on Task; may be nil
+	Course        // of the run, if it trained on Task
+	Answered bool // the caller generates the answers of a chat model, and so sees whether they end
 }
 
 const (
@@ -36,8 +38,8 @@ const (
 	maxGap = 0.1
 )
 
-// Assess compares each output of a model with its baseline. If one doesn't beat it, the warnings include the likely causes. For a chat
-// model, it measures whether the answers end.
+// Assess compares a model with its initial weights, and each output with its baseline. If it is no better, the warnings include the likely
+// causes. For a chat model, it measures whether the answers end.
 func Assess(ctx context.Context, s Subject) *report.Assessment {
 	a := &report.Assessment{}
 	if err := guarded(func() error { return s.assess(ctx, a) }); err != nil {
@@ -46,8 +48,15 @@ func Assess(ctx context.Context, s Subject) *report.Assessment {
 	return a
 }
 
+// Unmentioned returns the comparisons of an assessment that none of its warnings quotes.
+func Unmentioned(a *report.Assessment) []report.Comparison {
+	warnings := strings.Join(a.Warnings, "\n")
+	return slices.DeleteFunc(slices.Clone(a.Comparisons), func(c report.Comparison) bool { return strings.Contains(warnings, c.String()) })
+}
+
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
-	outputs := outputsOf(s.Task)
+	outputs, setback := outputsOf(s.Task), s.setback(s.Task)
+	a.Warnings = setback
 	if len(outputs) > 0 && outputs[0].Metric == recipe.EndProbability {
 		return s.assessEnd(ctx, outputs[0], a)
 	}
@@ -80,18 +89,18 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 		if err != nil {
 			return err
 		}
-		a.Warnings = appendText(a.Warnings, warning, gap)
+		a.Warnings = appendText(a.Warnings, warning, gap, leak(s.Task, o, c, train))
 		failed = failed || !learned
 	}
 	if !failed {
 		return nil
 	}
 	causes := causesIn(s.Task, train)
-	if len(causes) == 0 { // any of them would explain the history too
-		causes = appendText(nil, causeInHistory(s.History))
+	if len(causes) == 0 && setback == nil { // any of them would explain the history too
+		causes = appendText(nil, s.causeOfFailure(s.Task))
 	}
 	for _, cause := range causes {
-		a.Warnings = append(a.Warnings, "likely cause: "+cause)
+		a.Warnings = append(a.Warnings, likelyCause+cause)
 	}
 	return nil
 }

@@ -3,19 +3,19 @@ package diagnose
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
-	"github.com/dlnode/dlnode/train/report"
 )
 
 // checks look for reasons why a model can't learn. Each receives some training samples, and returns the reason and its remedy, or "".
-var checks = []func(*task.Task, *sample) string{identicalInputs, averagedPadding, smallMicrobatch, unreachableTargets, notCausal}
+var checks = []func(*task.Task, *sample) string{identicalInputs, averagedPadding, smallMicrobatch, unreachableTargets, notCausal, noNegatives, squashedTwice}
 
-// Causes warns of everything that will keep the model of a task from learning. It does not read a remote dataset.
+// Causes warns of the settings that have no effect, and of everything that will keep the model of a task from learning.
+// It does not read a remote dataset.
 func Causes(ctx context.Context, t *task.Task) (notes []dataset.Note) {
 	s := &sample{}
 	if !dataset.Remote(t.Train) {
@@ -23,7 +23,7 @@ func Causes(ctx context.Context, t *task.Task) (notes []dataset.Note) {
 			return []dataset.Note{{Text: "the samples could not be checked: " + err.Error()}}
 		}
 	}
-	for _, cause := range causesIn(t, s) {
+	for _, cause := range slices.Concat(idleSettings(t), causesIn(t, s)) {
 		notes = append(notes, dataset.Note{Warning: true, Text: cause})
 	}
 	return notes
@@ -110,7 +110,7 @@ func unreachableTargets(t *task.Task, s *sample) string {
 		activation, lo, hi := t.Model.OutputRange(o.index)
 		outside := 0
 		for i := range s.N {
-			for _, v := range o.truth(s, i) {
+			for _, v := range s.y(i)[o.labelAt:][:o.Label.Len] {
 				if o.Numeric && (float64(v) < lo || float64(v) > hi) {
 					outside++
 				}
@@ -124,19 +124,41 @@ func unreachableTargets(t *task.Task, s *sample) string {
 	return ""
 }
 
-// causeInHistory returns what the losses of the first and the last epoch say about a model that has not learned, or "".
-func causeInHistory(history []report.Epoch) string {
-	if len(history) < 2 {
+// noNegatives finds a ranking loss that has only the right document to choose from.
+func noNegatives(t *task.Task, _ *sample) string {
+	if t.Outputs()[0].Kind != recipe.Retrieval || t.Plan.Micro > 1 || t.Train.Info().Texts() > 2 {
 		return ""
 	}
-	first, last := history[0], history[len(history)-1]
-	switch from, to := first.Train[0], last.Train[0]; {
-	case math.Abs(float64(to/from)-1) < 0.01:
-		return fmt.Sprintf("the training loss hardly changed in %d epochs, from %.4g to %.4g (the learning rate may be too low, or the "+
-			"inputs may say nothing about the target)", len(history), from, to)
-	case to < 0.9*from && first.Validation != nil && last.Validation != nil && last.Validation[0] >= first.Validation[0]:
-		return fmt.Sprintf("the training loss fell from %.4g to %.4g, but the validation loss rose from %.4g to %.4g (the model overfits: it "+
-			"needs more samples or regularization, or the inputs say nothing about the target)", from, to, first.Validation[0], last.Validation[0])
+	return "the loss is always 0: the negatives of a query are the other documents of its microbatch, and a microbatch of 1 has none " +
+		"(increase batch.microbatch, or add a column of negatives)"
+}
+
+// squashedTwice finds an output that applies softmax or sigmoid to values that are already probabilities, or cut off at 0.
+func squashedTwice(t *task.Task, _ *sample) string {
+	if t.Job.Pretrained != nil {
+		return ""
+	}
+	nodes, outputs := t.Graph()
+	for _, at := range outputs {
+		last := nodes[at]
+		second, ok := last.Layer.(*nn.Activation)
+		if !ok || !isSquashing(second.Function) {
+			continue
+		}
+		before := nodes[last.Inputs[0]]
+		for before.Layer != nil && slices.Contains([]string{"dropout", "flatten", "reshape"}, before.Layer.Kind()) {
+			before = nodes[before.Inputs[0]]
+		}
+		first, _ := fieldOf(before.Layer, "activation").(string)
+		if l, ok := before.Layer.(*nn.Activation); ok {
+			first = l.Function
+		}
+		if isSquashing(first) || first == "relu" {
+			return fmt.Sprintf("layer %s applies %s to the output of the %s in layer %s, but it needs unbounded logits "+
+				"(remove the first of the two activations)", last.Name, second.Function, first, before.Name)
+		}
 	}
 	return ""
 }
+
+func isSquashing(activation string) bool { return activation == "softmax" || activation == "sigmoid" }

@@ -37,7 +37,10 @@ func taskOf(t *testing.T, csv, text string) *step.Task {
 	if err := os.WriteFile(filepath.Join(dir, "data.csv"), []byte(csv), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	j, err := job.Parse("job.yaml", []byte(strings.ReplaceAll(text, "data.csv", filepath.Join(dir, "data.csv"))+"\noptimizer: {adam: 0.02}"))
+	if !strings.Contains(text, "optimizer:") {
+		text += "\noptimizer: {adam: 0.02}"
+	}
+	j, err := job.Parse("job.yaml", []byte(strings.ReplaceAll(text, "data.csv", filepath.Join(dir, "data.csv"))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +246,7 @@ func TestSamplesInTwoSplitsAreCounted(t *testing.T) {
 	many[0] = 30
 	train, validation, test := split(10, 10, 20, 40, 30), split(10, 10, 21, 30), split(many...)
 	wantTexts(t, textsOf(diagnose.Overlap(t.Context(), train, validation, test, diagnose.Thorough)),
-		"warning: 3 of 4 validation samples also occur in the training set", "1 of 200 test samples also occur")
+		"warning: 3 of 4 validation samples and 1 of 200 test samples also occur in the training set")
 	if notes := diagnose.Overlap(t.Context(), train, nil, test, diagnose.Quick); len(notes) != 1 || notes[0].Warning {
 		t.Errorf("got %+v, want no warning for 0.5 %%", notes)
 	}

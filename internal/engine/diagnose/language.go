@@ -79,14 +79,24 @@ func (s Subject) assessEnd(ctx context.Context, o output, a *report.Assessment) 
 		Metric: o.Metric, Split: s.Split, Samples: measured, Rule: o.Rule,
 		Model: report.Number(p), Baseline: report.Number(share), Beats: 1-p < (1-minGain)*(1-share),
 	})
-	if !(p >= minEndProbability) {
-		remedy := "train for longer"
-		if lora := s.Task.Job.Lora; lora != nil && len(lora.TrainableTokenIndices) == 0 {
-			remedy = fmt.Sprintf("if the model is a base model, train the end token with lora.trainable_token_indices: %v; otherwise %s", idList(ends), remedy)
-		}
-		a.Warnings = append(a.Warnings, fmt.Sprintf("the model's answers may not stop: after a complete answer, it gives the end token a probability of %.2g (%s)", p, remedy))
+	if !(p >= minEndProbability) && !s.Answered {
+		evidence := fmt.Sprintf("after a complete answer, it gives the end token a probability of %.2g", p)
+		a.Warnings = appendText(a.Warnings, EndlessAnswers(s.Task, s.Course, evidence))
 	}
 	return nil
+}
+
+// EndlessAnswers returns the warning for a chat model whose answers do not end. It returns "" if training has made the model worse, which
+// has a warning and a remedy of its own.
+func EndlessAnswers(t *task.Task, c Course, evidence string) string {
+	if c.setback(t) != nil {
+		return ""
+	}
+	remedy := "train for longer"
+	if lora := t.Job.Lora; lora != nil && len(lora.TrainableTokenIndices) == 0 {
+		remedy = fmt.Sprintf("if the model is a base model, train the end token with lora.trainable_token_indices: %v; otherwise %s", idList(languageOf(t).Ends()), remedy)
+	}
+	return fmt.Sprintf("the model's answers may not stop: %s (%s)", evidence, remedy)
 }
 
 // keepLastLabel masks all labels of a sequence but the last. It returns how many there were, and the position of the last.

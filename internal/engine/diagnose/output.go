@@ -106,7 +106,7 @@ func (o output) error(s *sample, guess func(i int) []float32) float64 {
 		switch {
 		case n == 0:
 			continue
-		case o.scales != nil:
+		case o.scales != nil && !o.scales[g].Log: // see recipe.Baseline
 			total += float64(math.Abs(o.scales[g].Scale) * math.Sqrt(sums[g]/n))
 		case o.Numeric:
 			total += math.Sqrt(sums[g] / n)

@@ -6,8 +6,10 @@ import (
 	"hash/maphash"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
@@ -24,9 +26,9 @@ const (
 )
 
 // Overlap reports how many validation and test samples also occur in the training set: as a related record, or with the
-// same input and label after preprocessing. The note is a warning if there are related records, or if at least 1 % of a
-// split overlaps. validation and test may be nil. It does not read a remote dataset.
-func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit int64) (notes []dataset.Note) {
+// same input and label after preprocessing. The note is a warning if there are related records, or if several samples and at least
+// 1 % of a split overlap. validation and test may be nil. It does not read a remote dataset.
+func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit int64) []dataset.Note {
 	if validation == nil && test == nil || dataset.Remote(train) {
 		return nil
 	}
@@ -63,25 +65,32 @@ func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit
 	if err != nil {
 		return []dataset.Note{{Text: "the splits could not be checked for duplicates: " + err.Error()}}
 	}
+	var counts []string
+	var atLeast, form string
+	var matters bool
 	for i, name := range []string{"validation", "test"} {
 		alike := len(slices.DeleteFunc(related[i], func(is bool) bool { return !is }))
 		shared := alike + int(equal[i])
 		if shared == 0 {
 			continue
 		}
-		n := dataset.Note{Text: fmt.Sprintf("%d of %d %s samples also occur in the training set", shared, splits[i].Len(), name)}
+		counts = append(counts, fmt.Sprintf("%d of %d %s samples", shared, splits[i].Len(), name))
 		if trained < train.Len() || sizes[i] < splits[i].Len() {
-			n.Text = "at least " + n.Text
+			atLeast = "at least "
 		}
 		if alike > 0 {
-			n.Text += " in some form"
+			form = " in some form"
 		}
-		if n.Warning = alike > 0 || 100*shared >= sizes[i]; n.Warning {
-			n.Text += ", so their metrics may be too optimistic (remove duplicates from the data)"
-		}
-		notes = append(notes, n)
+		matters = matters || alike > 0 || shared > 1 && 100*shared >= sizes[i]
 	}
-	return notes
+	switch text := atLeast + strings.Join(counts, " and ") + " also occur in the training set" + form; {
+	case counts == nil:
+		return nil
+	case matters:
+		return []dataset.Note{{Warning: true, Text: text + ", so their metrics may be too optimistic (remove duplicates from the data)"}}
+	default:
+		return []dataset.Note{{Topic: diag.Detail, Text: text}}
+	}
 }
 
 // relatives reports for each sample of some splits whether its record is related to a training record. The result is

@@ -18,6 +18,7 @@ type Ledger struct {
 	Schemes []record.Scheme `json:"schemes"`           // how the keys were computed; the first scheme is that of Train
 	Files   []string        `json:"files,omitempty"`   // of the run's table
 	Partial bool            `json:"partial,omitempty"` // the records of some earlier run are unknown
+	Source  string          `json:"source,omitempty"`  // the absolute path of the run that this one starts from, if that had other data
 
 	Train     []record.Key `json:"-"` // the training set
 	HeldOut   []record.Key `json:"-"` // the validation and test sets

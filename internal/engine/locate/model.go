@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/gguf"
@@ -57,7 +58,7 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 	}
 	m, err := hub.Open(ctx, name, s.env)
 	if err == nil && m.GGUF != "" {
-		return s.openGGUF(m)
+		return s.openGGUF(ctx, m)
 	}
 	if err != nil || !files.Exists(filepath.Join(m.Dir, family.AdapterFile)) {
 		return m, err
@@ -69,7 +70,18 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 	return s.openAdapter(ctx, m, weights)
 }
 
-func (s models) openGGUF(m *hub.Model) (*hub.Model, error) {
+// openGGUF downloads a file only if its header describes a model that dlnode can run.
+func (s models) openGGUF(ctx context.Context, m *hub.Model) (*hub.Model, error) {
+	header, err := m.RemoteHeader(ctx)
+	if header != nil {
+		err = errors.Join(family.CheckGGUF(header), header.Close())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("model %s: %w", m.Name, err)
+	}
+	if _, err := m.Weights(ctx); err != nil {
+		return nil, err
+	}
 	doubts, err := family.GGUFDoubts(m.GGUF)
 	if err != nil {
 		return nil, err
@@ -78,7 +90,7 @@ func (s models) openGGUF(m *hub.Model) (*hub.Model, error) {
 	if s.peeking {
 		return m, nil
 	}
-	return s.merged(m, func(dir string) error { return family.UnpackGGUF(dir, m.GGUF) }, gguf.Parts(m.GGUF)[0])
+	return s.merged(m, func(dir string) error { return family.UnpackGGUF(dir, m.GGUF, m.Modelfile) }, gguf.Parts(m.GGUF)[0])
 }
 
 func (s models) openAdapter(ctx context.Context, m *hub.Model, weights string) (*hub.Model, error) {
@@ -176,6 +188,7 @@ const keepMerged = 24 * time.Hour
 // has changed.
 func (s models) merged(m *hub.Model, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
 	key, cache := sha256.New(), s.env.CacheDir
+	fmt.Fprintln(key, numerics.Newest, m.Modelfile) // another release may derive other files
 	for _, source := range sources {
 		names := []string{"."}
 		entries, _ := os.ReadDir(source) // write reports what it cannot read

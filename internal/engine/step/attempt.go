@@ -25,7 +25,7 @@ type Attempt struct {
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
 	Order      []int     `json:"-"`                 // permutation of the work units; each rank computes one slice. nil: ascending
-	Base       bool      `json:"-"`                 // it validates the initial state: see BaseAttempt
+	Base       bool      `json:"-"`                 // it changes no state: see BaseAttempt
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 
 	// These are valid as long as the state is unchanged.
@@ -84,7 +84,11 @@ func NextAttempt(t *Task, s *State) *Attempt {
 		}
 		a.setExponents(t, exponents{s.GradExps, s.TrainExps})
 	case Evaluate:
-		a.setExponents(t, exponents{scalar: s.EvalExps})
+		if a.ValidatesBase() {
+			a.ScalarExps = t.baseExponents()
+		} else {
+			a.setExponents(t, exponents{scalar: s.EvalExps})
+		}
 	case Done:
 		a.Kind = Farewell
 	}

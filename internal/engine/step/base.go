@@ -1,20 +1,52 @@
 package step
 
-import "slices"
+import (
+	"slices"
 
-// The base of a fine-tuning is validated before the first step, so that users see what training gains. All ranks share that attempt, as
-// they share any validation. It changes no state, and its results are only reported.
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Initial weights that are already trained, the base, are validated before the first step. That is the run's first state change, so all
+// nodes know the results, and the base is a candidate for the best weights. Under numerics.UnrankedStart, the same attempt changes no state,
+// and its results are only reported.
 
 // HasBase reports whether a run begins by validating its initial weights.
 func (t *Task) HasBase() bool { return t.Validation != nil && t.StartsTrained() }
 
-// BaseAttempt returns the first attempt at validating the initial state. Usual losses fit its fixed-point range, so it
-// needs no retry.
-func BaseAttempt(t *Task) *Attempt {
-	return &Attempt{Kind: Evaluate, Base: true, ScalarExps: slices.Repeat([]int16{t.countExponent()}, len(t.metrics))}
+// recordsBase reports whether that validation is a state change.
+func (t *Task) recordsBase() bool { return !numerics.UnrankedStart.In(t.Job.Numerics) && t.HasBase() }
+
+// ValidatesBase reports whether the attempt validates the initial weights.
+func (a *Attempt) ValidatesBase() bool { return a.Kind == Evaluate && a.Step == 0 }
+
+// baseExponents returns the exponents of the first such attempt. Usual losses fit their range, so it needs no retry.
+func (t *Task) baseExponents() []int16 {
+	return slices.Repeat([]int16{t.countExponent()}, len(t.metrics))
 }
 
-// BaseResults returns the loss and the metrics of a successful BaseAttempt, in the order of [Task.Scalars].
+// commitBase records the results of such an attempt.
+func (t *Task) commitBase(s *State, a *Attempt, vd *Verdict) {
+	for _, x := range BaseResults(t, s, a, vd) {
+		s.Base = append(s.Base, report.Number(x))
+	}
+	s.Next = Update
+}
+
+// baseIsBest reports whether the base is better than the best epoch, by the metric of early stopping. The base does not count against the
+// patience, since a run may get worse before it gets better.
+func (t *Task) baseIsBest(s *State) bool {
+	es := t.Job.EarlyStopping
+	base := t.Monitored(report.Epoch{Validation: s.Base}, es.Monitor) // NaN without a base, and for a training metric
+	return es.StartFromEpoch == 0 && improves(base, s.Stopping.Best, false, 0, es.Maximizes())
+}
+
+// BaseAttempt returns the first attempt at validating the base without a state change.
+func BaseAttempt(t *Task) *Attempt {
+	return &Attempt{Kind: Evaluate, Base: true, ScalarExps: t.baseExponents()}
+}
+
+// BaseResults returns the loss and the metrics of a successful validation of the base, in the order of [Task.Scalars].
 func BaseResults(t *Task, s *State, a *Attempt, vd *Verdict) []float64 {
 	return t.validated(s, a, vd).Scalars
 }

@@ -33,7 +33,11 @@ func (t *Task) decideNext(s *State) {
 		t.observeLast(s.History, r.Monitor, func(value report.Number, epoch int) bool { return s.Plateau.observe(r, value, epoch) })
 	}
 	if es := t.Job.EarlyStopping; es != nil && t.observeStopping(&s.Stopping, s.History) && es.RestoreBest {
-		s.best = append(s.best[:0], s.params...)
+		best := s.params
+		if s.BaseIsBest = t.baseIsBest(s); s.BaseIsBest {
+			best = t.initial().params
+		}
+		s.best = append(s.best[:0], best...)
 		s.HasBest = true
 	}
 	t.endOrContinue(s)
@@ -67,7 +71,7 @@ func (t *Task) endOrContinue(s *State) {
 	switch {
 	case !last:
 		s.Next = Update
-	case s.best != nil && s.Stopping.BestEpoch != len(s.History):
+	case s.SavedEpoch() != len(s.History):
 		s.Next = Restore
 	default:
 		s.Next = Finish

@@ -48,6 +48,9 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	small = crc32.Update(small, castagnoli, []byte(s.Next))
 	small = crc32.Update(small, castagnoli, tensors.Bytes([]report.Number{s.Stopping.Best}))
 	small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{uint64(s.Stopping.BestEpoch), uint64(s.Stopping.Wait), uint64(s.Stopping.Stopped), uint64(len(s.best))}))
+	if s.BaseIsBest {
+		small = crc32.Update(small, castagnoli, []byte{1})
+	}
 	if p := s.Plateau; p != (plateau{}) {
 		small = crc32.Update(small, castagnoli, tensors.Bytes([]report.Number{p.Best}))
 		small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{uint64(p.Epoch), uint64(p.Wait), uint64(p.Cooldown), uint64(p.Count)}))
@@ -64,8 +67,9 @@ func AuditSum(s *State, parallel ParallelFor) uint64 {
 	return uint64(crc) | uint64(s.historyChecksum(0)|1)<<32
 }
 
-// historyChecksum updates crc with the history.
+// historyChecksum updates crc with the history, which begins with the results of the base.
 func (s *State) historyChecksum(crc uint32) uint32 {
+	crc = crc32.Update(crc, castagnoli, tensors.Bytes(s.Base))
 	for _, e := range s.History {
 		crc = crc32.Update(crc, castagnoli, tensors.Bytes([]uint64{uint64(e.Epoch), e.Step, e.Samples}))
 		for _, v := range [][]report.Number{e.Train, e.Validation, {e.LR}} {

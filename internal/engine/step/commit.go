@@ -17,7 +17,11 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, grads []float32, paralle
 	case Update:
 		t.update(s, a, vd, grads, parallel)
 	case Evaluate:
-		t.endEvaluation(s, a, vd)
+		if a.ValidatesBase() {
+			t.commitBase(s, a, vd)
+		} else {
+			t.endEvaluation(s, a, vd)
+		}
 	case Restore:
 		t.restore(s)
 		s.Next = Finish

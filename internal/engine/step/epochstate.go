@@ -19,7 +19,7 @@ type EpochState struct {
 
 	last      bool      // the run ends with this epoch
 	best      []float32 // parameters that early stopping then restores; nil if it restores none
-	bestEpoch int       // their epoch
+	bestEpoch int       // their epoch; 0 for the initial weights
 }
 
 // NewEpochState returns the EpochState of epoch e. s is the state after it, and gradient comes from EpochGradient.Of. Both may be nil.
@@ -29,7 +29,7 @@ func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochS
 		state.params, state.last = s.params, s.Next != Update
 	}
 	if s != nil && s.Next == Restore {
-		state.best, state.bestEpoch = s.best, s.Stopping.BestEpoch
+		state.best, state.bestEpoch = s.best, s.SavedEpoch()
 	}
 	return state
 }
@@ -140,7 +140,7 @@ func EpochComplete(t *Task, s *State, k Kind) *report.Epoch {
 
 // CompleteEpochs returns the epochs that have ended and, if the task has validation samples, were evaluated.
 func CompleteEpochs(s *State) []report.Epoch {
-	if s.Next == Evaluate {
+	if s.Next == Evaluate && s.Step > 0 {
 		return s.History[:len(s.History)-1-len(EpochsWithin(s.History))]
 	}
 	return s.History

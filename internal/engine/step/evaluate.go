@@ -12,10 +12,10 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/shard"
-	"github.com/dlnode/dlnode/train/report"
 )
 
 // Evaluate returns the loss and the metrics of the weights params (see LoadModel) on a dataset: Test, Validation, Train or any other with
@@ -95,17 +95,22 @@ func (t *Task) WithThreshold(threshold float64) (*Task, error) {
 	return &c, nil
 }
 
-// HistoryOf returns the epochs of the run that wrote a checkpoint. restored is the epoch whose weights the checkpoint has, if the run
-// has restored an earlier one, and 0 otherwise.
-func HistoryOf(snap *checkpoint.Snapshot) (history []report.Epoch, restored int, err error) {
-	var s Meta
-	if err := json.Unmarshal(snap.Meta, &s); err != nil && len(snap.Meta) > 0 {
-		return nil, 0, fmt.Errorf("meta.json: %w", err)
+// CourseOf returns the course of the run that wrote a checkpoint, up to that checkpoint.
+func (t *Task) CourseOf(snap *checkpoint.Snapshot) (diagnose.Course, error) {
+	var m Meta
+	if err := json.Unmarshal(snap.Meta, &m); err != nil && len(snap.Meta) > 0 {
+		return diagnose.Course{}, fmt.Errorf("meta.json: %w", err)
 	}
-	if (s.Next == Finish || s.Next == Done) && s.HasBest && s.Stopping.BestEpoch != len(s.History) {
-		restored = s.Stopping.BestEpoch
+	return t.Course(&m), nil
+}
+
+// Course returns the course of a run up to a state.
+func (t *Task) Course(m *Meta) diagnose.Course {
+	c := diagnose.Course{Scalars: t.scalarNames, Base: m.Base, History: m.History, Saved: len(m.History), Finished: m.Next == Finish || m.Next == Done}
+	if m.restored() {
+		c.Saved = m.SavedEpoch()
 	}
-	return s.History, restored, nil
+	return c
 }
 
 // checkShapes returns an error if a dataset is empty or its shapes don't match the model. Label values are checked when they are read.

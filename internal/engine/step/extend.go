@@ -22,8 +22,8 @@ func (t *Task) restore(s *State) {
 }
 
 // restored reports whether the weights of an earlier epoch have been restored.
-func (s *State) restored() bool {
-	return (s.Next == Finish || s.Next == Done) && s.best != nil && s.Stopping.BestEpoch != len(s.History)
+func (m *Meta) restored() bool {
+	return (m.Next == Finish || m.Next == Done) && m.SavedEpoch() != len(m.History)
 }
 
 // Earlier returns the task of the run with the given fingerprint and canonical job, if that run differs from t's only in when it ends. It
@@ -106,7 +106,7 @@ func (t *Task) undoEnd(s *State) error {
 func (t *Task) checkReaches(s *State) error {
 	done := len(s.History)
 	decided := s.History
-	if s.Next == Evaluate {
+	if s.Next == Evaluate && done > 0 {
 		decided = s.History[:done-1]
 	}
 	var p stopping

@@ -307,7 +307,7 @@ func (j *judge) checkExponents() {
 		vd.Retry = a.retry() // confirm it on other ranks
 		vd.Retry.NonfiniteRetries++
 		vd.Retry.Dispute = a.worstOverflow(t, hs)
-	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && (t.Job.OnNonfinite == "skip" || a.Base):
+	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && (t.Job.OnNonfinite == "skip" || a.ValidatesBase()):
 		vd.Skip = true
 	case badGrad:
 		vd.nonfinite = fail(t.describeWindow(tensor))

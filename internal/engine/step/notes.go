@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 )
 
@@ -19,5 +20,9 @@ func (t *Task) NotesWithin(ctx context.Context, limit int64) ([]dataset.Note, er
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(notes, diagnose.Causes(ctx, &t.Task), diagnose.Overlap(ctx, t.Train, t.Validation, t.Test, limit)), nil
+	overlap := diagnose.Overlap(ctx, t.Train, t.Validation, t.Test, limit)
+	if d := dataset.Describe(t.Job.Data); overlap != nil && d.PathOptional && d.Path == "" { // the user cannot edit a built-in dataset
+		overlap[0].Warning, overlap[0].Topic = false, diag.Detail
+	}
+	return slices.Concat(notes, diagnose.Causes(ctx, &t.Task), overlap), nil
 }

@@ -38,6 +38,9 @@ func (t *Task) initStart(fill transfer) error {
 		from.State = t.slotTensors(s)
 	}
 	t.from = &from
+	if t.recordsBase() {
+		s.Next = Evaluate
+	}
 	if err == nil && len(s.slots) > 0 && t.inheritsSteps() {
 		if s.Inherited, err = optimizerSteps(t.from); err != nil {
 			return fmt.Errorf("fork: %w", err)

@@ -56,6 +56,20 @@ type Meta struct {
 	Stopping   stopping        `json:"early_stopping"`
 	HasBest    bool            `json:"has_best"`                   // State.best is set
 	Plateau    plateau         `json:"reduce_on_plateau,omitzero"` // omitted if the job doesn't use it
+
+	Base       []report.Number `json:"base,omitempty"`         // validation loss and metrics of trained initial weights: see base.go
+	BaseIsBest bool            `json:"base_is_best,omitempty"` // the best weights are those, and not the weights of Stopping.BestEpoch
+}
+
+// SavedEpoch returns the epoch whose weights the run keeps if it ends now. 0 means the initial weights.
+func (m *Meta) SavedEpoch() int {
+	switch {
+	case m.BaseIsBest:
+		return 0
+	case m.HasBest:
+		return m.Stopping.BestEpoch
+	}
+	return len(m.History)
 }
 
 // NewState returns the state at version 0, with all vectors zero.
@@ -95,7 +109,7 @@ func (s *State) setMeta(m Meta) {
 // Clone returns a copy that shares no memory with m.
 func (m Meta) Clone() Meta {
 	m.GradExps, m.TrainExps, m.EvalExps = slices.Clone(m.GradExps), slices.Clone(m.TrainExps), slices.Clone(m.EvalExps)
-	m.Running, m.History = slices.Clone(m.Running), slices.Clone(m.History)
+	m.Running, m.History, m.Base = slices.Clone(m.Running), slices.Clone(m.History), slices.Clone(m.Base)
 	return m
 }
 
@@ -131,7 +145,7 @@ func Progress(t *Task, s *State) (epoch int, steps uint64) {
 	case Update:
 		return len(s.History) + 1, t.TotalSteps()
 	case Evaluate:
-		return len(s.History), t.TotalSteps()
+		return max(1, len(s.History)), t.TotalSteps()
 	}
 	return len(s.History), s.Step
 }

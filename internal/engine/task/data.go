@@ -21,7 +21,12 @@ func openData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dat
 	if train, test, err = dataset.Open(ctx, spec, DataEnv(j, env)); err != nil {
 		return nil, nil, j.Blame("data", err)
 	}
-	a, b, err := labelledParts(j, train, test)
+	return WithLabels(j, train, test)
+}
+
+// WithLabels returns datasets with their labels in the form that a job's losses expect. It closes them if that fails. test may be nil.
+func WithLabels(j *job.Job, train, test dataset.Dataset) (a, b dataset.Dataset, err error) {
+	a, b, err = labelledParts(j.Named(), train, test)
 	if err != nil {
 		return nil, nil, errors.Join(err, dataset.Close(train, test))
 	}

@@ -1,8 +1,10 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/record"
@@ -15,7 +17,7 @@ type place struct {
 	index int
 }
 
-// Forecasts returns the trivial forecasts for some samples of one of the task's splits: the label of the previous row,
+// Forecasts returns the trivial forecasts for some samples of one of the task's splits: the label of the previous row in time,
 // and the label of the previous row in the same series. It returns nil unless the data is split by time.
 func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) ([]recipe.Forecast, error) {
 	if !dataset.Describe(t.Job.Data).ByTime {
@@ -26,23 +28,18 @@ func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) 
 		wanted[d.ID(i)] = k
 	}
 	byRow, bySeries := newTimeline(len(samples)), newTimeline(len(samples))
-	for _, part := range []dataset.Dataset{t.AllData, t.Test} {
-		if part == nil {
-			continue
+	points, err := t.chronology(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range points {
+		k, isWanted := wanted[p.in.ID(p.index)]
+		if !isWanted {
+			k = -1
 		}
-		records, err := dataset.KeysOf(ctx, part)
-		if err != nil {
-			return nil, err
-		}
-		for i := range part.Len() {
-			k, isWanted := wanted[part.ID(i)]
-			if !isWanted {
-				k = -1
-			}
-			byRow.add(0, place{part, i}, k)
-			if records.Series != nil {
-				bySeries.add(records.Series[i], place{part, i}, k)
-			}
+		byRow.add(0, p.place, k)
+		if p.series != 0 {
+			bySeries.add(p.series, p.place, k)
 		}
 	}
 	last, err := byRow.forecast(ctx, "last value")
@@ -51,6 +48,38 @@ func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) 
 	}
 	own, err := bySeries.forecast(ctx, "last value of the same series")
 	return []recipe.Forecast{last, own}, err
+}
+
+// A point is a sample with its time and its series, each of which is 0 if it is unknown.
+type point struct {
+	place
+	time, series record.Key
+}
+
+// chronology returns the samples of all splits, sorted by time. Samples of the same time keep their order.
+func (t *Task) chronology(ctx context.Context) (points []point, err error) {
+	for _, part := range []dataset.Dataset{t.AllData, t.Test} {
+		if part == nil {
+			continue
+		}
+		records, err := dataset.KeysOf(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+		points = slices.Grow(points, part.Len())
+		for i := range part.Len() {
+			p := point{place: place{part, i}}
+			if records.Times != nil {
+				p.time = records.Times[i]
+			}
+			if records.Series != nil {
+				p.series = records.Series[i]
+			}
+			points = append(points, p)
+		}
+	}
+	slices.SortStableFunc(points, func(a, b point) int { return cmp.Compare(a.time, b.time) })
+	return points, nil
 }
 
 // A timeline finds the predecessor of each wanted sample, while all samples are added in chronological order.

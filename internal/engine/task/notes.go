@@ -5,10 +5,10 @@ import (
 	"math"
 	"path"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -16,13 +16,13 @@ import (
 // Describe summarizes the dataset and warns of likely mistakes. It may read the labels of the samples.
 // start describes the initial weights, which come from a checkpoint if forked is set.
 func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, error) {
-	notes := append([]dataset.Note{{Text: t.partSizes()}}, start...)
+	notes := append([]dataset.Note{{Topic: diag.OnSamples, Text: t.partSizes()}}, diag.About(diag.OnWeights, start...)...)
 	counts, held, err := t.countClasses()
 	if err != nil {
 		return nil, err
 	}
 	if counts != nil {
-		notes = append(notes, dataset.Note{Text: classList(t.Train.Info(), counts)})
+		notes = append(notes, dataset.Note{Topic: diag.OnSamples, Text: classList(t.Train.Info(), counts)})
 	}
 	if n := t.LeftOut(); n > 0 {
 		text := fmt.Sprintf("validation samples that are left out, because the run that this one starts from was trained on them: %d", n)
@@ -30,9 +30,9 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 	}
 	notes = append(notes, t.metricNotes(counts)...)
 	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 {
-		notes = append(notes, dataset.Note{Text: "validation.split is ignored because the dataset has its own validation set"})
+		notes = append(notes, dataset.Note{Topic: diag.OnSamples, Text: "validation.split is ignored because the dataset has its own validation set"})
 	}
-	for _, n := range dataset.Notes(t.AllData) {
+	for _, n := range diag.About(diag.OnReading, dataset.Notes(t.AllData)...) {
 		if n.Skipped == 0 { // SkippedText covers the others
 			notes = append(notes, n)
 		}
@@ -91,6 +91,8 @@ const (
 	fewPerClass = 5
 	// fewSteps is the number of steps per epoch below which there is a warning, unless the job fine-tunes pretrained weights.
 	fewSteps = 10
+	// smallBatch is the largest batch size that is not worth reducing.
+	smallBatch = 16
 	// maxInitial is the share of its initial value that a moving average may have at the end of a run.
 	maxInitial = 0.1
 )
@@ -109,11 +111,15 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		counts []int
 	}{{"training", train}, {"validation", held}} {
 		missing, samples := emptyClasses(info, part.counts, expected), 0
-		for _, n := range part.counts {
+		unseen := 0 // the training samples of the missing classes
+		for class, n := range part.counts {
 			samples += n
+			if n == 0 {
+				unseen += train[class]
+			}
 		}
 		switch {
-		case len(missing) == 0:
+		case len(missing) == 0, unseen > 0 && 10*unseen < t.Train.Len(): // a random validation set may lack rare classes
 		case samples < fewPerClass*len(part.counts):
 			warn("the %s set has no samples of class %s: it has only %d samples", part.name, strings.Join(missing, ", "), samples)
 		default:
@@ -144,7 +150,7 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 			warn("%s", warning)
 		}
 	}
-	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > 1 && t.Job.StepsPerEpoch == 0 && t.Job.Weights == nil {
+	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > smallBatch && t.Job.StepsPerEpoch == 0 && t.Job.Weights == nil {
 		warn("few steps per epoch: %d, with a batch size of %d (reduce batch.global to increase the number of steps)", n, t.Plan.Global)
 	}
 	for _, l := range t.BatchNorms() {
@@ -153,9 +159,6 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 				"initial values (lower momentum, or train for more steps)", t.TotalSteps(), l.Name, l.Momentum, 100*initial)
 			break
 		}
-	}
-	if text := t.zeroRateWarning(); text != "" {
-		warn("%s", text)
 	}
 	return all
 }
@@ -200,20 +203,6 @@ func (t *Task) unusedInputs() (names []string) {
 		}
 	}
 	return names
-}
-
-// zeroRateWarning warns of epochs with a learning rate of 0, which a run has if it is longer than its schedule. It returns "" if there
-// are none.
-func (t *Task) zeroRateWarning() string {
-	learning := sort.Search(t.Job.Epochs, func(epoch int) bool { // a schedule that has reached 0 stays there
-		return t.Optimizer.LR(uint64(epoch)*t.StepsPerEpoch(), t.StepsPerEpoch()) == 0
-	})
-	if learning == t.Job.Epochs {
-		return ""
-	}
-	return fmt.Sprintf("the learning rate is 0 after epoch %d of %d, where its schedule ends, so later epochs learn nothing "+
-		"(for a new run, make the schedule as long as the run; for an existing run, use --fork RUN with a different --dir and a schedule for the remaining epochs)",
-		learning, t.Job.Epochs)
 }
 
 // emptyClasses returns the names of up to five classes without samples.

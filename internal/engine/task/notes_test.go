@@ -9,7 +9,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
-	"github.com/dlnode/dlnode/optim"
 )
 
 // classTask returns a task on samples of the given classes, in this order, of which the last quarter is for validation.
@@ -58,6 +57,10 @@ func TestNotesDescribeTheDataset(t *testing.T) {
 	if got := notesOf(t, classTask(t, []string{"a", "b", "c"}, sorted)); !slices.Equal(got, want) {
 		t.Errorf("notes are\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+	rare := slices.Concat([]float32{2, 2, 2}, slices.Repeat([]float32{0, 1}, 40))
+	if got := notesOf(t, classTask(t, []string{"a", "b", "c"}, rare)); len(got) != 2 {
+		t.Errorf("a rare class may be absent from the validation set by chance, but the notes are %q", got)
+	}
 	few := notesOf(t, classTask(t, []string{"a", "b"}, []float32{0, 1, 0, 1, 0, 1, 0, 0}))
 	if want := "warning: the validation set has no samples of class b: it has only 2 samples"; !slices.Contains(few, want) {
 		t.Errorf("notes are\n%s\nwant %s", strings.Join(few, "\n"), want)
@@ -67,38 +70,20 @@ func TestNotesDescribeTheDataset(t *testing.T) {
 func TestNotesWarnOfImbalanceAndOfFewSteps(t *testing.T) {
 	classes := make([]float32, 24)
 	classes[0], classes[23] = 1, 1
-	got := strings.Join(notesOf(t, classTask(t, []string{"no", "yes"}, classes)), "\n")
-	for _, want := range []string{"class no has 17 times", "few steps"} {
-		if strings.Contains(got, want) != (want == "few steps") {
-			t.Errorf("notes with 17 times as many samples of a class, in 9 steps:\n%s", got)
-		}
+	task := classTask(t, []string{"no", "yes"}, classes)
+	got := strings.Join(notesOf(t, task), "\n")
+	if strings.Contains(got, "warning") {
+		t.Errorf("notes with 17 times as many samples of a class, in 9 small batches:\n%s", got)
+	}
+	task.Plan.Global = 18
+	if got = strings.Join(notesOf(t, task), "\n"); !strings.Contains(got, "warning: few steps per epoch: 1,") {
+		t.Errorf("notes with one large batch:\n%s", got)
 	}
 	classes = make([]float32, 80)
 	classes[0], classes[79] = 1, 1
 	got = strings.Join(notesOf(t, classTask(t, []string{"no", "yes"}, classes)), "\n")
 	if !strings.Contains(got, "warning: class no has 59 times as many samples as yes") || strings.Contains(got, "few steps") {
 		t.Errorf("notes with 59 times as many samples of a class, in 30 steps:\n%s", got)
-	}
-}
-
-func TestNotesWarnOfEpochsWithoutLearningRate(t *testing.T) {
-	task := classTask(t, []string{"a", "b"}, []float32{0, 1, 0, 1, 0, 1, 0, 1})
-	for _, c := range []struct {
-		epochs int
-		alpha  float64
-		want   bool
-	}{{4, 0, false}, {5, 0, true}, {9, 0, true}, {9, 0.1, false}} {
-		j := *task.Job
-		j.Epochs = c.epochs
-		j.Optimizer = &optim.SGD{LearningRate: optim.Schedule{Name: "cosine", Initial: 0.1, DecayEpochs: 4, Alpha: c.alpha}}
-		longer, err := New(&j, task.AllData, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		notes := strings.Join(notesOf(t, longer), "\n")
-		if got := strings.Contains(notes, "the learning rate is 0 after epoch 4 of "); got != c.want {
-			t.Errorf("%d epochs, a cosine of 4 down to %g: warned %v, want %v\n%s", c.epochs, c.alpha, got, c.want, notes)
-		}
 	}
 }
 

@@ -147,7 +147,7 @@ func (o *Objective) decision() (nn.Decision, error) {
 func (o *Objective) Scales(info dataset.Info) (all []nn.TargetScale) {
 	for _, c := range info.Preprocess.TargetColumns() {
 		if len(c.Names) == 0 && (o.Layer == "" || c.Name == o.Label.Name) {
-			all = append(all, nn.TargetScale{Center: c.Center, Scale: c.Scale})
+			all = append(all, nn.TargetScale{Center: c.Center, Scale: c.Scale, Log: c.Log})
 		}
 	}
 	if len(all) != o.Label.Len {

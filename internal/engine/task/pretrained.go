@@ -33,6 +33,9 @@ func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dat
 // openPretrained is OpenData for a job that starts from a published model. It expands the job, and reads the data with the model's
 // preprocessing. If the model's classifier has all classes of the data, they get its class IDs, so the data may be opened twice.
 func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
+	if table, ok := j.Data.(*dataset.CSV); ok && table.NormalizeTarget == "log" {
+		return nil, nil, j.Blame("data.csv.normalize_target", errors.New("log cannot be exported with a published model (store the logarithm in the table instead)"))
+	}
 	files, err := locate.Model(ctx, j.Pretrained.From, env)
 	if err != nil {
 		return nil, nil, j.Blame("pretrained", err)

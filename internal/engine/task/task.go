@@ -217,6 +217,20 @@ func (t *Task) build(spec nn.Spec) (*nn.Model, error) {
 	return nn.Build(spec, t.Train.Info().Input, t.target())
 }
 
+// Graph returns the primitive layers of the model and its outputs, as [nn.Spec.Graph] does.
+func (t *Task) Graph() (nodes []nn.Node, outputs []int) {
+	spec, input := t.spec, t.Train.Info().Input
+	if spec.Siamese { // the layers see one text at a time
+		spec.Siamese, input = false, input[1:]
+	}
+	spec.Frozen = true // frozen parameters have a higher limit
+	nodes, outputs, err := spec.Graph(input)
+	if err != nil {
+		panic("task: a model that was built has no graph: " + err.Error())
+	}
+	return nodes, outputs
+}
+
 func (t *Task) target() nn.Target {
 	info := t.Train.Info()
 	return nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}

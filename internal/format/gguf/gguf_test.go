@@ -81,7 +81,8 @@ func TestBlocksOfEveryFormatAreReadAsTheyWereWritten(t *testing.T) {
 		}}
 	}
 	// The values of llama_ftype for a file without Q6_K in its layers, and with it.
-	fileTypes := map[string][2]int{"Q4_0": {2, 2}, "Q4_1": {3, 3}, "Q5_0": {8, 8}, "Q5_1": {9, 9}, "Q8_0": {7, 7}, "Q4_K": {14, 15}, "Q5_K": {16, 17}, "Q6_K": {18, 18}}
+	fileTypes := map[string][2]int{"Q4_0": {2, 2}, "Q4_1": {3, 3}, "Q5_0": {8, 8}, "Q5_1": {9, 9}, "Q8_0": {7, 7}, "Q4_K": {14, 15}, "Q5_K": {16, 17}, "Q6_K": {18, 18},
+		"Q3_K": {12, 12}, "IQ4_NL": {25, 25}, "IQ4_XS": {30, 30}}
 	for _, format := range kernel.BlockFormats {
 		want := floats.Make(floats.Type(format.Name), rows*width)
 		for i := range want.Blocks.Data {

@@ -224,8 +224,8 @@ func (p *parser) entry() Entry {
 	switch n, err := safetensors.Elements(e.Shape, 4); {
 	case p.err != nil:
 	case !e.Type.Holds(0):
-		p.fail("the tensor %.100q has the type %s, which is not supported (want F32, F16, BF16, Q8_0, Q4_0, Q4_1, Q5_0, Q5_1, Q4_K, Q5_K or "+
-			"Q6_K: use a file such as Q4_K_M or Q8_0)", e.Name, e.Type)
+		p.fail("the tensor %.100q has the type %s, which is not supported (want F32, F16, BF16, Q8_0, Q4_0, Q4_1, Q5_0, Q5_1, Q3_K, Q4_K, Q5_K, "+
+			"Q6_K, IQ4_NL or IQ4_XS: use a file such as Q4_K_M or Q8_0)", e.Name, e.Type)
 	case err != nil || n == 0 || !e.Type.Holds(e.Shape[axes-1]):
 		p.fail("the tensor %.100q has the shape %v, which is invalid for %s", e.Name, e.Shape, e.Type)
 	default:

@@ -13,7 +13,13 @@ import (
 type Reader struct {
 	Metadata Metadata // integers are int, and arrays may also be of bool
 	Tensors  []Entry
-	files    []*os.File
+	files    []Source
+}
+
+// Source holds the bytes of a file.
+type Source interface {
+	io.ReaderAt
+	io.Closer
 }
 
 // IsFile reports whether a path is a regular file that begins like a GGUF file. The files in Ollama's store have no
@@ -25,11 +31,11 @@ func IsFile(path string) bool {
 	}
 	defer f.Close() // read-only
 	head := make([]byte, len(magic))
-	_, err = io.ReadFull(f, head)
+	_, err = f.ReadAt(head, 0)
 	return err == nil && string(head) == magic
 }
 
-func openRegular(path string) (_ *os.File, size int64, _ error) {
+func openRegular(path string) (_ Source, size int64, _ error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, 0, err
@@ -58,10 +64,16 @@ func Parts(path string) (all []string) {
 }
 
 // Open reads the header of a file, and the headers of its other [Parts].
-func Open(path string) (*Reader, error) {
+func Open(path string) (*Reader, error) { return OpenWith(path, openRegular) }
+
+// An Opener returns a file and its size.
+type Opener func(path string) (Source, int64, error)
+
+// OpenWith is like [Open], for files that need not be on this machine.
+func OpenWith(path string, open Opener) (*Reader, error) {
 	r, parts := &Reader{}, Parts(path)
 	for i, part := range parts {
-		if err := r.add(part, i, len(parts)); err != nil {
+		if err := r.add(open, part, i, len(parts)); err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
 	}
@@ -76,8 +88,8 @@ func Open(path string) (*Reader, error) {
 }
 
 // add opens the i-th part of a split file. The first part has the metadata.
-func (r *Reader) add(path string, i, parts int) error {
-	f, size, err := openRegular(path)
+func (r *Reader) add(open Opener, path string, i, parts int) error {
+	f, size, err := open(path)
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func TestAnInvalidHeaderIsNamedInLittleMemory(t *testing.T) {
 		{after("matrix") + 4, "\x21", "[2 33], which is invalid for Q8_0"},
 		{after("matrix") + 19, "\x40", "invalid for Q8_0"},
 		{after("matrix") + 16, "\x01", "overlaps"},
-		{after("matrix") + 20, "\x0b", "the type Q3_K"},
+		{after("matrix") + 20, "\x0a", "the type Q2_K"},
 		{after("matrix") + 20, "\x63", "the type 99"},
 		{after("vector") + 23, "\xff", "truncated"},
 	} {

@@ -24,6 +24,9 @@ func wordPattern(digits string) string {
 	return `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|` + digits + `| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 }
 
+// tekkenPattern splits a text as llama.cpp does for Mistral's Tekken. A word ends before a capital, but only ASCII letters have a case.
+const tekkenPattern = `[^\r\n\p{L}\p{N}]?(?:(?![a-z])[\p{L}\p{M}])*(?:(?![A-Z])[\p{L}\p{M}])+|[^\r\n\p{L}\p{N}]?[A-Z]+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n/]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+
 // withMarks makes the words of a pattern include combining marks.
 var withMarks = strings.NewReplacer(`\p{L}+`, `[\p{L}\p{M}]+`, `\s\p{L}`, `\s\p{L}\p{M}`)
 
@@ -39,6 +42,8 @@ var schemes = map[string]Scheme{
 	// Qwen3.5, whose words include combining marks.
 	`NFC, ` + withMarks.Replace(words(`\p{N}`)) + `, ByteLevel, BPE`: {Pre: "qwen35"},
 	withMarks.Replace(words(`\p{N}`)) + `, ByteLevel, BPE`:           {Pre: "qwen35"},
+
+	`Split("` + tekkenPattern + `" Isolated), ByteLevel, BPE(ignore_merges)`: {Pre: "tekken"},
 
 	// Granite 4. The matches cover any text, so removing the rest isolates them.
 	strings.Replace(words(`\p{N}{1,3}`), "Isolated", "Removed invert", 1) + `, ByteLevel, BPE`: {Pre: "dbrx"},

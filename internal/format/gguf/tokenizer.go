@@ -24,6 +24,7 @@ var splittings = map[string]splitting{
 	"llama-bpe": {pattern: wordPattern(`\p{N}{1,3}`), whole: true},
 	"dbrx":      {pattern: wordPattern(`\p{N}{1,3}`)}, "smaug-bpe": {pattern: wordPattern(`\p{N}{1,3}`)},
 	"qwen2": {pattern: wordPattern(`\p{N}`)}, "deepseek-r1-qwen": {pattern: wordPattern(`\p{N}`)},
+	"tekken": {pattern: tekkenPattern, whole: true},
 	"qwen35": {pattern: withMarks.Replace(wordPattern(`\p{N}`))},
 }
 
@@ -43,6 +44,9 @@ var roles = map[string]string{"bos": "bos_token", "eos": "eos_token", "unknown":
 // turnEnds are special tokens that llama.cpp recognizes by their text as the end of an answer.
 var turnEnds = []string{"<|eot_id|>", "<|eom_id|>", "<|im_end|>", "<|end|>", "<end_of_turn>", "<|endoftext|>", "<|end_of_text|>"}
 
+// gemmaTurnStart is a special token for Ollama, whatever its type.
+const gemmaTurnStart = "<start_of_turn>"
+
 // ReadTokenizer builds a tokenizer from the "tokenizer.ggml." keys of GGUF metadata, which [Vocabulary.Metadata] writes.
 func ReadTokenizer(m Metadata) (*Tokenizer, error) {
 	f := m.Under("tokenizer.ggml.")
@@ -53,6 +57,12 @@ func ReadTokenizer(m Metadata) (*Tokenizer, error) {
 	}
 	if f.Err != nil {
 		return nil, f.Err
+	}
+	t.types = slices.Clone(t.types)
+	for id, token := range t.tokens { // some converters have left the markers of turns as normal tokens
+		if t.types[id] == normalToken && (slices.Contains(turnEnds, token) || token == gemmaTurnStart) {
+			t.types[id] = controlToken
+		}
 	}
 	t.readRoles(f)
 	for n := len(t.tokens); n > 0 && t.types[n-1] == unusedToken; n-- { // they only fill up the embeddings
@@ -76,7 +86,7 @@ func ReadTokenizer(m Metadata) (*Tokenizer, error) {
 	startsByDefault := true
 	switch kind {
 	case "gpt2":
-		startsByDefault = describeBytes(f, file, model)
+		startsByDefault = t.describeBytes(f, file, model)
 	case "llama":
 		t.describePieces(f, file, model, ids)
 	default:
@@ -123,15 +133,18 @@ func (t *Tokenizer) readRoles(f *Fields) {
 		}
 	}
 	for id, token := range t.tokens {
-		if t.types[id] != normalToken && slices.Contains(turnEnds, token) {
+		if slices.Contains(turnEnds, token) {
 			end(id)
 		}
 	}
 }
 
 // describeBytes describes byte-level BPE. It reports whether texts begin with bos_token by default.
-func describeBytes(f *Fields, file, model object) bool {
+func (t *Tokenizer) describeBytes(f *Fields, file, model object) bool {
 	name := Get(f, "pre", "default")
+	if name == "default" && slices.Contains(t.tokens, "<|start_header_id|>") { // the first files of Llama 3, which Ollama also repairs
+		name = "llama-bpe"
+	}
 	s, known := splittings[name]
 	if !known {
 		f.Reject("pre", "the pre-tokenizer %.100q is not supported (want one of %s)", name, strings.Join(slices.Sorted(maps.Keys(splittings)), ", "))

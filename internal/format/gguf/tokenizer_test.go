@@ -42,7 +42,7 @@ func TestEachPreTokenizerIsExportedAsOneThatSplitsAlike(t *testing.T) {
 		if types := back["tokenizer.ggml.token_type"].([]int32); !slices.Equal(types, m["tokenizer.ggml.token_type"].([]int32)) || !slices.Equal(got.Ends, []int{3, 4}) {
 			t.Errorf("%s: got the types %v and the ends %v", name, types, got.Ends)
 		}
-		if starts := strings.Contains(string(got.JSON), "TemplateProcessing"); starts != (name == "llama-bpe") {
+		if starts := strings.Contains(string(got.JSON), "TemplateProcessing"); starts != (name == "llama-bpe" || name == "tekken") {
 			t.Errorf("%s: a text begins with bos_token: %v", name, starts)
 		}
 	}
@@ -95,5 +95,22 @@ func TestASmallHeaderCausesLittleWork(t *testing.T) {
 		if _, err := ReadTokenizer(m); err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 1000 {
 			t.Errorf("got %.2000v, want %q", err, want)
 		}
+	}
+}
+
+func TestTheOmissionsOfEarlyConvertersAreRepaired(t *testing.T) {
+	t.Parallel()
+	m := bytePairs()
+	delete(m, "tokenizer.ggml.pre")
+	m["tokenizer.ggml.tokens"] = []string{"a", "b", "ab", "<|start_header_id|>", "<end_of_turn>", "<start_of_turn>"}
+	m["tokenizer.ggml.token_type"] = []int32{normalToken, normalToken, normalToken, controlToken, normalToken, normalToken}
+	got, err := ReadTokenizer(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	back := read(t, string(got.JSON)).Metadata(6)
+	checkList(t, back, "token_type", normalToken, normalToken, normalToken, controlToken, controlToken, controlToken)
+	if pre := back["tokenizer.ggml.pre"]; pre != "llama-bpe" || !slices.Equal(got.Ends, []int{3, 4}) {
+		t.Errorf("got the pre-tokenizer %v and the ends %v", pre, got.Ends)
 	}
 }

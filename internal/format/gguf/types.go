@@ -39,6 +39,7 @@ var (
 var allTypes = []*Type{
 	F32, F16, BF16, Q8, q4K, q5K, q6K,
 	{Name: "Q4_0", code: 2, fileCode: 2}, {Name: "Q4_1", code: 3, fileCode: 3}, {Name: "Q5_0", code: 6, fileCode: 8}, {Name: "Q5_1", code: 7, fileCode: 9},
+	{Name: "Q3_K", code: 11, fileCode: 12}, {Name: "IQ4_NL", code: 20, fileCode: 25}, {Name: "IQ4_XS", code: 23, fileCode: 30},
 }
 
 const (

@@ -34,6 +34,9 @@ type Card struct {
 	Excluded
 
 	Examples []Example `json:"examples,omitempty"` // only at the end of a run of a chat model
+
+	// Earlier compares the model with the run that it started from, on the held-out records of that run. Its Base names the run.
+	Earlier *Card `json:"earlier,omitempty"`
 }
 
 // An Example shows how the models answer a chat's first prompt.

@@ -2,6 +2,7 @@
 package urls
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -23,4 +24,11 @@ const BucketScheme = "s3://"
 // IsBucket reports whether text is meant as a bucket URL. The scheme is case-insensitive.
 func IsBucket(text string) bool {
 	return len(text) >= len(BucketScheme) && strings.EqualFold(text[:len(BucketScheme)], BucketScheme)
+}
+
+// NotPacked returns the error for data at a URL that is not packed data. setting names the field or flag with the URL. The error
+// doesn't quote the URL, which may contain a token.
+func NotPacked(setting string) error {
+	return fmt.Errorf("%s is a URL, but only packed data is read from URLs: download the data, and use the local path; "+
+		"to serve it to other machines, run 'dlnode data pack', upload the result, and pass its URL to --data", setting)
 }

@@ -2,79 +2,88 @@ package dispatch
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/steer"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
-// A client carries out one command on the machines of a run. One goroutine owns it; a watcher goroutine for each
-// machine sends it updates.
+// A client carries out one command on the machines of a run. This file translates between the machines' reports, package
+// steer and the record; drive.go and watch.go perform the I/O. One goroutine owns the client.
 type client struct {
+	*site
+	plan
 	dir      rundir.Dir
 	rec      *record
-	platform platform
-	local    *local // the run on this machine; nil for status and stop
-	settings host.Settings
-	attempt  string
-	unsaved  bool // the record has changed
-	savedAt  time.Time
-	readOnly bool            // another command owns the record
-	stopped  <-chan struct{} // closed when the run is to stop: see Options.Stop
-
+	save     func() error // writes the record
+	unsaved  bool         // the record has changed
+	results  results
+	attempt  string // as in host.Orders
 	machines []*machine
-	updates  chan func()
-	watch    func(*machine) // starts a watcher; nil before watchAll
-	began    time.Time      // when watchAll was called
+	steering *steer.State
+	fatal    error          // with which the run has failed on all nodes
+	ended    *report.Result // of the node that has come furthest; nil if no node has ended
 
-	*display
-	steering
+	began   time.Time
+	updates chan func() // from other goroutines
+	helpers sync.WaitGroup
 }
 
 // A machine is the client's current knowledge of a host or pod.
 type machine struct {
 	*Machine
-	orders atomic.Pointer[host.Orders] // nil keeps the machine's current orders
-	wake   notify.Signal               // the orders have changed
-
-	link    *link       // nil without a connection
-	report  host.Report // the last report on the connection, without its Lines
-	tried   bool        // a connection has been made, or has failed
-	trouble error       // why there is no connection
+	conn    *connection // nil without a connection
+	report  reply       // the last report on the connection, without its Lines
+	trouble error       // why there is no connection; nil before the first attempt has ended
 	named   string      // the last trouble that was logged
-	dropped error       // why the run continues without this machine; nil if it takes part
-	seeking time.Time   // since when its node has been looking for other nodes; zero if it is not looking
+	done    *doneTask   // not yet passed to the steering
+	unwatch func()      // nil until a watcher has started
 }
 
-// usable reports whether a machine can take part in the run now.
-func (m *machine) usable() bool { return m.link != nil && m.dropped == nil }
+// A connection is a link on which a machine has reported. Orders hold for one connection, since the next may lead to
+// another computer.
+type connection struct {
+	*link
+	verb   steer.Verb // the current order, or 0
+	orders atomic.Pointer[host.Orders]
+	wake   notify.Signal // makes the watcher poll now
+	polls  atomic.Int64  // how many polls have begun
+}
 
-// holds reports whether a machine could continue the run alone.
-func (m *machine) holds() bool { return m.usable() && (m.report.Holds || m.report.Seeded) }
+// A reply is the answer to a poll.
+type reply struct {
+	host.Report
+	number int64        // of the poll on its connection, from 1
+	after  *host.Orders // the last orders that the machine had received on the connection, or nil
+}
 
-func newClient(dir rundir.Dir, rec *record, release string, o Options, r runner.Reporter) (*client, error) {
-	c := &client{dir: dir, rec: rec, attempt: randomID(), stopped: o.Stop, updates: make(chan func()), display: newDisplay(r)}
-	for _, m := range rec.Machines {
-		c.machines = append(c.machines, &machine{Machine: m, wake: notify.NewSignal()})
-	}
-	if rec.Pods != nil {
-		c.platform = rec.Pods
-		return c, nil
-	}
-	for _, path := range o.Programs {
-		path, err := filepath.Abs(path)
-		if err != nil {
+// A doneTask is a task that has ended. The steering learns of it together with a report that shows its effect.
+type doneTask struct {
+	steer.Action
+	outcome steer.Outcome
+	conn    *connection
+	polls   int64 // conn.polls when the task ended
+}
+
+// client returns a client for the machines of a record.
+func (s *site) client(dir rundir.Dir, rec *record) (c *client, err error) {
+	for _, path := range s.Programs {
+		if path, err = filepath.Abs(path); err != nil {
 			return nil, err
 		}
 		if _, err := systemOfProgram(path); err != nil {
@@ -82,45 +91,34 @@ func newClient(dir rundir.Dir, rec *record, release string, o Options, r runner.
 		}
 		rec.Programs = appendNew(rec.Programs, path)
 	}
-	programs := slices.DeleteFunc(slices.Clone(rec.Programs), func(path string) bool { return !files.Exists(path) })
-	c.platform = &hosts{
-		id: rec.ID, names: o.Hosts, version: release, show: c.showTransfer,
-		programs: sync.OnceValues(func() (map[string]*program, error) { return readPrograms(programs) }),
-	}
-	return c, nil
+	c = s.observer(dir, rec)
+	c.save = func() error { return rec.write(dir) }
+	c.results, err = kinds[rec.Kind].open(dir, rec)
+	return c, err
 }
 
-// save writes the record.
-func (c *client) save() error {
-	c.unsaved, c.savedAt = false, time.Now()
-	if c.readOnly {
-		return nil
+// observer returns a client without results that does not write the record.
+func (s *site) observer(dir rundir.Dir, rec *record) *client {
+	s.hosts.addPrograms(rec.Programs)
+	c := &client{site: s, dir: dir, rec: rec, attempt: randomID(), updates: make(chan func())}
+	c.save = func() error { return nil }
+	for _, m := range rec.Machines {
+		c.machines = append(c.machines, &machine{Machine: m})
 	}
-	return c.rec.write(c.dir)
+	return c
 }
 
-// add adds the named machines to the client and its record, unless they are known.
-func (c *client) add(names []string) {
+// list makes the named machines those that should train. Other machines stay in the record while they may have files.
+func (c *client) list(names []string) {
 	for _, name := range names {
 		if added := c.rec.add(name); added != nil {
-			for files.Exists(string(c.dirOf(added))) {
-				added.Round++
-			}
-			m := &machine{Machine: added, wake: notify.NewSignal()}
-			c.machines = append(c.machines, m)
-			if c.watch != nil {
-				c.watch(m)
-			}
+			c.machines, c.unsaved = append(c.machines, &machine{Machine: added}), true
 		}
 	}
-}
-
-// dirOf returns the directory for the files of a machine's node.
-func (c *client) dirOf(m *Machine) rundir.Dir {
-	if m.Round == 0 {
-		return c.dir.Node(rundir.NodePrefix + m.Node)
+	for _, m := range c.machines {
+		unlisted := !slices.Contains(names, m.Name)
+		m.Unlisted, c.unsaved = unlisted, c.unsaved || m.Unlisted != unlisted
 	}
-	return c.dir.Node(fmt.Sprintf("%s%s_%d", rundir.NodePrefix, m.Node, m.Round+1)) // no name of a node has an underscore
 }
 
 // filter returns the machines that satisfy a condition.
@@ -128,144 +126,224 @@ func (c *client) filter(is func(*machine) bool) []*machine {
 	return slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return !is(m) })
 }
 
-// inPhase returns the connected machines whose nodes are in a phase.
-func (c *client) inPhase(p host.Phase) []*machine {
-	return c.filter(func(m *machine) bool { return m.link != nil && m.report.Phase == p })
+// machine returns the machine with a name, or nil.
+func (c *client) machine(name string) *machine {
+	return cmp.Or(c.filter(func(m *machine) bool { return m.Name == name })...)
 }
 
-// allTried reports whether each machine that may have files of the run is connected, or known to be unreachable.
-func (c *client) allTried() (bool, error) {
-	return len(c.filter(func(m *machine) bool { return m.Used && !m.tried })) == 0, nil
-}
-
-// namesOf lists machines for a message.
-func namesOf(machines []*machine) string {
-	var names []string
+func namesOf(machines []*machine) (names []string) {
 	for _, m := range machines {
 		names = append(names, m.Name)
 	}
-	return diag.List(names)
+	return names
 }
 
-// await applies the watchers' updates until done returns true or an error, or ctx ends. It calls done after each
-// update, and periodically.
-func (c *client) await(ctx context.Context, done func() (bool, error)) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-		select {
-		case update := <-c.updates:
-			update()
-		case <-tick.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		c.flush()
+// reported stores a machine's report.
+func (c *client) reported(m *machine, conn *connection, r reply) {
+	if r.Resumable() && r.Resumes < c.rec.Resumes { // the next orders cancel that stop
+		r.State = host.State{}
 	}
+	if r.Fatal {
+		c.fatal = &train.FatalError{Err: errors.New(r.Error)}
+	}
+	if r.Result != nil && (c.ended == nil || r.Result.Transition > c.ended.Transition || r.Phase == host.Finished) {
+		c.ended = r.Result
+	}
+	if r.Addrs != nil && !slices.Equal(r.Addrs, m.Addrs) {
+		m.Addrs, c.unsaved = r.Addrs, true
+	}
+	r.Lines = nil
+	m.conn, m.report, m.trouble = conn, r, nil
 }
 
-// post passes an update to the goroutine of await.
-func (c *client) post(ctx context.Context, update func()) {
-	select {
-	case c.updates <- update:
-	case <-ctx.Done():
-	}
+// disconnect forgets all that a machine has reported.
+func (m *machine) disconnect(why error) { m.conn, m.report, m.trouble = nil, reply{}, why }
+
+// isGone reports whether a machine without a connection is known to have no files of the run.
+func (m *machine) isGone() bool {
+	return errors.Is(m.trouble, errNoVolume) || host.IsForeign(m.trouble)
 }
 
-const (
-	pollInterval = 200 * time.Millisecond
-	maxPause     = 15 * time.Second
-)
-
-// watchAll keeps a connection to each machine until stop is called.
-func (c *client) watchAll(ctx context.Context) (stop func()) {
-	var watchers sync.WaitGroup
-	ctx, cancel := context.WithCancel(ctx)
-	c.began = time.Now()
-	c.watch = func(m *machine) {
-		watchers.Go(func() {
-			offset := int64(-1)
-			for pause := time.Duration(0); ctx.Err() == nil; notify.Wait(ctx, nil, pause) {
-				connected := time.Now()
-				err := c.poll(ctx, m, &offset)
-				c.post(ctx, func() { c.disconnected(m, err) })
-				if pause = min(2*pause, maxPause); pause == 0 || time.Since(connected) > time.Minute || errors.As(err, new(pendingError)) {
-					pause = time.Second
-				}
-			}
-		})
+// observe describes a machine to the steering.
+func (c *client) observe(m *machine) steer.Machine {
+	seen := steer.Machine{Name: m.Name, Node: m.Node, Unlisted: m.Unlisted, Used: m.Used, Settled: m.Settled}
+	switch {
+	case m.conn != nil:
+		seen.Link, seen.View = steer.Up, c.view(m)
+		return seen
+	case m.trouble == nil:
+		return seen
+	case errors.As(m.trouble, new(pendingError)):
+		seen.Link = steer.Pending
+	case m.isGone():
+		seen.Link = steer.Gone
+	default:
+		seen.Link = steer.Down
 	}
+	seen.Trouble = m.trouble.Error()
+	return seen
+}
+
+func (c *client) view(m *machine) steer.View {
+	dir := func(node string, active bool, s host.Saved) steer.Dir {
+		return steer.Dir{Node: node, Active: active, Newest: s.Newest, Step: s.Step, Ahead: !c.results.has(s)}
+	}
+	r := m.report
+	v := steer.View{
+		Instance: m.conn.Instance, Mortal: m.conn.Mortal, Absent: r.Absent, Own: dir(m.Node, r.Active, r.Saved),
+		Former: r.Former, Phase: r.Phase, Error: r.Error, Fatal: r.Fatal, Seeded: r.Seeded, Holds: r.Holds,
+		Seeking: r.Phase == host.Running && !r.Found && r.Ready == nil,
+	}
+	for _, s := range r.Siblings {
+		v.Siblings = append(v.Siblings, dir(s.Node, s.Active, s.Saved))
+	}
+	if r.Progress != nil {
+		v.Step = r.Progress.Step
+	}
+	switch {
+	case r.after == nil:
+	case r.after.Stop:
+		v.Obeys = steer.Stop
+	case r.after.Hold:
+		v.Obeys = steer.Hold
+	default:
+		v.Obeys = steer.Run
+	}
+	return v
+}
+
+// begin starts the steering.
+func (c *client) begin(now time.Time, goal steer.Goal) {
+	c.began = now
+	c.steering = steer.New(now, steer.Config{
+		Goal: goal, Seeded: c.rec.Seeded, Spread: kinds[c.rec.Kind].spread, Steps: c.steps, Firewall: c.firewallAdvice(),
+	})
+}
+
+// decide asks the steering what to do, and gives the orders. It saves the record first, so that a later command knows
+// every machine that has files of the run. It returns the tasks to start, and the last action if the command ends.
+func (c *client) decide(now time.Time) (rest []steer.Action, err error) {
+	var seen []steer.Machine
 	for _, m := range c.machines {
-		c.watch(m)
-	}
-	return func() {
-		cancel()
-		watchers.Wait()
-	}
-}
-
-// poll connects to a machine, and exchanges orders and reports until the connection fails. offset is the position of
-// the next unread line in the machine's lines.jsonl, or -1 before the first report.
-func (c *client) poll(ctx context.Context, m *machine, offset *int64) (err error) {
-	l, err := c.connect(ctx, m)
-	if err != nil {
-		return err
-	}
-	defer func() { err = cmp.Or(l.close(), err) }()
-	for sent := (*host.Orders)(nil); ; notify.Wait(ctx, m.wake, pollInterval) {
-		request := host.Poll{ID: c.rec.ID, Offset: max(*offset, 0)}
-		if orders := m.orders.Load(); orders != sent {
-			request.Orders, sent = orders, orders
+		if t := m.done; t != nil && (m.conn != t.conn || m.report.number > t.polls) {
+			m.done = nil
+			c.steering.Done(t.Action, t.outcome)
 		}
-		var r host.Report
-		if err := l.CallJSON(ctx, host.CallPoll, request, &r); err != nil {
-			return err
+		seen = append(seen, c.observe(m))
+	}
+	for _, a := range c.steering.Next(now, c.results.local(), seen) {
+		if !c.apply(a) {
+			rest = append(rest, a)
 		}
-		past := *offset < 0
-		*offset = request.Offset + int64(len(r.Lines))
-		c.post(ctx, func() { c.reported(m, l, r, past) })
 	}
-}
-
-// reported handles a machine's report. past is true if its lines were written before this command started.
-func (c *client) reported(m *machine, l *link, r host.Report, past bool) {
-	if m.link == nil && m.named != "" {
-		c.log.Info(m.Name + " answers now")
-	}
-	if p := r.Progress; p != nil && p.World == 0 && p.Step > 0 && time.Since(c.began) < retractAfter { // another machine may be the one that trains
-		r.Progress = nil
-	}
-	c.show(m, r, past, m.link == nil)
-	r.Lines, m.Newest = nil, r.Newest
-	if !c.rec.Seeded && (r.Seeded || r.Holds || r.Newest > 0) {
+	if c.steering.Seeded() && !c.rec.Seeded {
 		c.rec.Seeded, c.unsaved = true, true
 	}
-	m.link, m.report, m.tried, m.trouble, m.named = l, r, true, nil, ""
-	if r.Phase != host.Running || r.Found || r.Ready != nil {
-		m.seeking = time.Time{}
-	} else if m.seeking.IsZero() {
-		m.seeking = time.Now()
+	if c.unsaved {
+		if err := c.save(); err != nil {
+			return nil, err
+		}
+		c.unsaved = false
+		c.giveOrders()
+	}
+	return rest, nil
+}
+
+// apply enters an action into the record, and reports whether that completes the action.
+func (c *client) apply(a steer.Action) (complete bool) {
+	switch m := c.machine(a.Machine); a.Verb {
+	case steer.Say:
+		c.log.Info(a.Text)
+	case steer.Warn:
+		c.log.Warn(a.Text)
+	case steer.Run, steer.Hold:
+		c.use(m)
+		m.conn.verb = a.Verb
+	case steer.Stop:
+		c.sayStopping()
+		m.conn.verb, m.Used, c.rec.Stopping, c.unsaved = a.Verb, true, true, true
+	case steer.Settle:
+		m.Settled, c.unsaved = true, true
+	case steer.Forget:
+		c.forget(m)
+	case steer.Seed:
+		if inv := &c.rec.Invitation; !c.rec.Seeded {
+			inv.Nodes, inv.Expect, inv.ExpectFor = len(c.machines), c.steering.Expected(), runner.DefaultExpectFor
+		}
+		c.use(m)
+		m.conn.verb = steer.Hold
+		return false
+	case steer.TakeOver:
+		c.takeOver(m, a.Dir.Node)
+		return false
+	default:
+		return false
+	}
+	return true
+}
+
+// use records that a machine is about to get files, or to train.
+func (c *client) use(m *machine) {
+	if m.report.Absent && files.Exists(string(m.logs(c.dir))) {
+		m.newLogs(c.dir)
+	}
+	m.Used, m.Settled, c.unsaved = true, false, true
+}
+
+// takeOver records that a machine is about to get the directory of another node.
+func (c *client) takeOver(m *machine, node string) {
+	isNew := !m.Used
+	c.use(m)
+	for _, owner := range c.filter(func(owner *machine) bool { return owner.Node == node }) {
+		if isNew { // the journal moves with the directory, and its copy continues
+			m.Logs = filepath.Base(string(owner.logs(c.dir)))
+			owner.newLogs(c.dir)
+		} else { // the hosts may have exchanged their addresses
+			owner.Settled = false
+		}
 	}
 }
 
-// usualStart is how long a machine may take to start normally before the client logs that it is waiting.
-const usualStart = 20 * time.Second
+func (c *client) forget(m *machine) {
+	if m.unwatch != nil {
+		m.unwatch()
+	}
+	c.machines = c.filter(func(other *machine) bool { return other != m })
+	c.rec.Machines = slices.DeleteFunc(c.rec.Machines, func(other *Machine) bool { return other == m.Machine })
+	c.unsaved = true
+}
 
-// disconnected handles a lost connection or a failed attempt to connect.
-func (c *client) disconnected(m *machine, err error) {
-	m.link, m.report, m.tried, m.trouble, m.seeking = nil, host.Report{}, true, err, time.Time{}
-	c.forget(m)
-	pending, isPending := errors.AsType[pendingError](err)
-	if err.Error() == m.named || pending.usual && time.Since(c.began) < usualStart {
+func (c *client) sayStopping() {
+	finished := c.filter(func(m *machine) bool { return m.report.Phase == host.Finished })
+	if c.rec.Stopping || len(finished) > 0 {
 		return
 	}
-	m.named = err.Error()
-	if isPending {
-		c.log.Info("waiting for " + m.Name + ": " + m.named)
-	} else {
-		c.log.Warn(m.Name + " is left out until it answers: " + m.named)
+	c.log.Info("stopping the run at a checkpoint")
+	if notify.Closed(c.Stop) {
+		c.log.Info("another Ctrl-C leaves the rest to the next command")
 	}
+}
+
+// giveOrders passes the orders that have changed to the watchers.
+func (c *client) giveOrders() {
+	for _, m := range c.filter(func(m *machine) bool { return m.conn != nil && m.conn.verb != 0 }) {
+		o := c.rec.orders(m.Machine)
+		o.Attempt, o.Settings, o.Examples = c.attempt, c.settings, c.page != nil
+		o.Hold, o.Stop = m.conn.verb == steer.Hold, m.conn.verb == steer.Stop
+		if !reflect.DeepEqual(o, m.conn.orders.Load()) {
+			m.conn.orders.Store(o)
+			m.conn.wake.Send()
+		}
+	}
+}
+
+// firewallAdvice names the ports that the machines need.
+func (c *client) firewallAdvice() string {
+	const advice = "open the ports %s (TCP and UDP) and %s (TCP) between them"
+	_, gossip, _ := net.SplitHostPort(c.settings.Bind) // "" without a port
+	_, grpc, _ := net.SplitHostPort(c.settings.GRPC)
+	if free := []string{"", "0"}; slices.Contains(free, gossip) || slices.Contains(free, grpc) {
+		return fmt.Sprintf(advice+", and repeat the command with --bind :%[1]s --grpc :%[2]s", access.GossipPort, access.GRPCPort)
+	}
+	return fmt.Sprintf(advice, gossip, grpc)
 }

@@ -10,10 +10,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/train/report"
 )
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 func writeFile(t *testing.T, text string) string {
 	path := filepath.Join(t.TempDir(), "file")
@@ -79,7 +84,7 @@ func TestNodesHaveSafeAndDistinctNames(t *testing.T) {
 }
 
 func TestScriptsPassThroughEveryLoginShell(t *testing.T) {
-	if strings.ContainsAny(serveScript+uploadScript, "'\\\n!") {
+	if strings.ContainsAny(script, "'\\\n!") {
 		t.Error("a script has a character that csh or fish interprets within single quotes")
 	}
 	for uname, want := range map[string]string{"Linux x86_64": "linux/amd64", "Linux aarch64": "linux/arm64", "Darwin arm64": "darwin/arm64"} {
@@ -102,6 +107,8 @@ func TestKubernetesGivesTheReason(t *testing.T) {
 		{container(`"state": {"waiting": {"reason": "ErrImagePull", "message": "denied"}}`), "ErrImagePull: denied", true},
 		{container(`"state": {"waiting": {"reason": "ImagePullBackOff", "message": "denied"}}`), "ImagePullBackOff: denied", false},
 		{container(`"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"reason": "OOMKilled", "exitCode": 137}}`), "OOMKilled with exit code 137", false},
+		{container(`"state": {"terminated": {"reason": "OOMKilled", "exitCode": 137}}`), "OOMKilled with exit code 137", true},
+		{`{"status": {"initContainerStatuses": [{"name": "mesh", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]}}`, "init container mesh: CrashLoopBackOff", false},
 		{`{"status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "taint"}]}}`, "Unschedulable: taint", true},
 	} {
 		var p pod
@@ -126,32 +133,6 @@ func TestPatches(t *testing.T) {
 		patch, err := readPatch(path)
 		if got := outcome(patch, err, path); !strings.HasPrefix(got, want) {
 			t.Errorf("%q: got %s, want %s", text, got, want)
-		}
-	}
-}
-
-func TestAStopRemovesNothingWhileALaterCheckpointMayExist(t *testing.T) {
-	stopped := func(newest uint64) *machine {
-		state := host.State{Phase: host.Stopped, Ready: &report.Ready{}, Result: &report.Result{}}
-		return &machine{Machine: &Machine{Name: "a", Used: true, Newest: newest}, link: &link{}, report: host.Report{State: state, Newest: newest}}
-	}
-	copying := &machine{Machine: &Machine{Name: "a", Used: true}, link: &link{}}
-	absent := func(newest uint64) *machine {
-		return &machine{Machine: &Machine{Name: "b", Used: true, Newest: newest}}
-	}
-	for _, c := range []struct {
-		machines []*machine
-		fetched  uint64
-		want     string
-	}{
-		{[]*machine{stopped(120), absent(100)}, 120, "<nil>"},
-		{[]*machine{stopped(100), absent(5000)}, 100, "b does not answer"},
-		{[]*machine{copying, absent(0)}, 0, "b does not answer"},
-		{[]*machine{stopped(120), stopped(100)}, 100, "the later one of a can't be fetched"},
-	} {
-		client := &client{rec: &record{Seeded: true}, machines: c.machines}
-		if err := client.checkComplete(report.Result{Transition: c.fetched}); !strings.Contains(fmt.Sprint(err), c.want) {
-			t.Errorf("got the error %v, want %s", err, c.want)
 		}
 	}
 }

@@ -26,6 +26,7 @@ type display struct {
 
 	mu        sync.Mutex
 	training  bool                     // a node has reported steps, so transfers are no longer shown
+	copying   time.Time                // since when there have been transfers; zero if there are none
 	transfers map[string]host.Transfer // by machine
 }
 
@@ -46,6 +47,9 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 	}
 	if r.Transfer != m.report.Transfer {
 		d.showTransfer(m.Name, r.Transfer)
+	}
+	if r.Phase == host.Scoring {
+		d.showScoring(r.Scored)
 	}
 	for text := range bytes.Lines(r.Lines) {
 		var l report.Line
@@ -76,10 +80,26 @@ func (d *display) showScoring(text string) {
 	}
 }
 
-// forget updates the display after a machine's connection has ended.
-func (d *display) forget(m *machine) {
+// silence updates the display after a machine's connection has ended.
+func (d *display) silence(m *machine) {
 	d.merged.Silent(m.Node)
 	d.showTransfer(m.Name, host.Transfer{})
+}
+
+// pause keeps the terminal free for another program until resume is called. It may be called from any goroutine.
+func (d *display) pause() (resume func()) {
+	if p, ok := d.out.(interface{ Pause() func() }); ok {
+		return p.Pause()
+	}
+	return func() {}
+}
+
+// noticeAfter is how long a wait or a copy may take without a message.
+const noticeAfter = 5 * time.Second
+
+// awaiting logs what the command waits for, unless done is called within noticeAfter.
+func (d *display) awaiting(what string) (done func() bool) {
+	return time.AfterFunc(noticeAfter, func() { d.log.Info("waiting for " + what) }).Stop
 }
 
 // flush writes the pending output.
@@ -110,21 +130,30 @@ func (d *display) showTransfer(machine string, t host.Transfer) {
 	if t.What == "" {
 		delete(d.transfers, machine)
 	}
+	if len(d.transfers) == 0 {
+		d.copying = time.Time{}
+	}
 	if d.training || t.What == "" {
 		return
 	}
-	var done, total int64
+	var done, total int64 // of all machines
 	for _, other := range d.transfers {
 		if other.What == t.What {
 			done, total = done+other.Done, total+other.Total
 		}
 	}
 	const worthShowing = 4e6 // bytes
-	a := report.Activity{Doing: fmt.Sprintf("copying %s (%d MB so far)", t.What, done/1e6)}
+	a := report.Activity{Doing: fmt.Sprintf("copying %s (%.1f MB so far)", t.What, float64(done)/1e6)}
 	if total > 0 {
-		a = report.Activity{Doing: fmt.Sprintf("copying %s (%d MB)", t.What, total/1e6), Part: float64(done) / float64(total)}
+		a = report.Activity{Doing: fmt.Sprintf("copying %s (%d MB)", t.What, t.Total/1e6), Part: float64(done) / float64(total)}
 	}
-	if max(done, total) >= worthShowing {
+	if total > 0 && done == total {
+		a = report.Activity{Doing: "verifying and storing " + t.What}
+	}
+	if d.copying.IsZero() {
+		d.copying = time.Now()
+	}
+	if max(done, total) >= worthShowing || time.Since(d.copying) > 3*time.Second {
 		d.out.Line(report.Line{Progress: &report.Progress{Activity: a}})
 	}
 }

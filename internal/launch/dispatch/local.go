@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
@@ -14,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -29,7 +27,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// local is the run on this machine. The first remote machine is seeded from it.
+// local is the run on this machine. It is the source from which the first remote machine is seeded.
 type local struct {
 	dir         rundir.Dir
 	jobFile     string
@@ -146,11 +144,7 @@ func (l *local) recordContinuation(e report.Event) error {
 	return w.Close()
 }
 
-// answer serves the requests of a machine that is being seeded. l may be nil.
 func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
-	if l == nil {
-		return nil, errors.New("this command sends no run")
-	}
 	switch p, name := pull.Of(r.Name); p {
 	case pull.Start:
 		return l.start().Answer(name, r.Offset)
@@ -164,14 +158,20 @@ func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	return pull.AnswerData(ctx, data, r.Name, r.Offset, r.Length)
 }
 
-// send seeds a machine: it makes the machine copy the data and the state, and waits for the end.
-func (l *local) send(ctx context.Context, to *link, seed host.Seed) error {
+func (l *local) prepare() (uint64, error) {
 	if _, err := l.data(); err != nil { // preparing the data may take longer than the machine waits for an answer
-		return err
+		return 0, err
 	}
-	body, err := json.Marshal(seed)
-	if err == nil {
-		_, err = to.Await(ctx, pipe.Request{Name: host.CallSeed, Body: body})
+	store, err := checkpoint.Open(checkpoint.OS(), l.checkpoints)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	fetched, err := newestIntact(store, l.task.Trajectory, l.version)
+	return max(l.version, fetched.version), err
 }
+
+func (l *local) needs(cpus int) (memory, storage int64) {
+	return memoryOf(l.task, cpus), storageOf(l.task)
+}
+
+func (l *local) fingerprint() [32]byte { return l.task.Trajectory }

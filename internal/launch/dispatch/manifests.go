@@ -26,27 +26,51 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Manifests returns the Kubernetes objects that [Train] would create for the same options, or uses if they exist.
+// Manifests returns the Kubernetes objects for a run. If the user applies them, [Train] uses them instead of
+// creating its own.
 func Manifests(ctx context.Context, node runner.Options, k Kubernetes) ([]byte, error) {
 	l, err := openLocal(ctx, node, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
 	defer l.close()
-	return manifests(ctx, objectName(l), k, l.task)
+	return printedManifests(ctx, l.dir, k, plan{source: l})
 }
+
+// printedManifests returns the objects that a user can apply for some work.
+func printedManifests(ctx context.Context, dir rundir.Dir, k Kubernetes, p plan) ([]byte, error) {
+	annotations := map[string]string{runAnnotation: anyRun}
+	return overlay{Kubernetes: k, name: appliedName(dir, p.source), plan: p, annotations: annotations}.render(ctx)
+}
+
+// appliedName returns the name of the objects that a user applies. The run has no ID yet.
+func appliedName(dir rundir.Dir, s source) string {
+	return objectName(rundir.Name(string(dir)), fmt.Sprintf("%.3x", s.fingerprint()))
+}
+
+// objectName returns the name of the objects that dlnode creates for the run. No other run has that name.
+func (r *record) objectName() string { return objectName(r.Label.Name, r.ID) }
 
 var notInObjectNames = regexp.MustCompile(`[^a-z0-9]+`)
 
-// objectName returns the name of the objects of a run. It is short enough for the labels that Kubernetes derives from it.
-func objectName(l *local) string {
-	name := notInObjectNames.ReplaceAllString(strings.ToLower(rundir.Name(string(l.dir))), "-")
-	return strings.Trim(fmt.Sprintf("dlnode-%.24s", strings.Trim(name, "-")), "-") + fmt.Sprintf("-%.3x", l.task.Trajectory)
+// objectName returns a name that is short enough for the labels that Kubernetes derives from it.
+func objectName(name, suffix string) string {
+	name = notInObjectNames.ReplaceAllString(strings.ToLower(name), "-")
+	return strings.Trim(fmt.Sprintf("dlnode-%.24s", strings.Trim(name, "-")), "-") + "-" + suffix
 }
 
-// manifests renders the kustomization deploy/k8s/command for a run.
-func manifests(ctx context.Context, name string, k Kubernetes, t *step.Task) (_ []byte, err error) {
-	overlay, err := kustomization(name, k, t)
+// An overlay has the values of a run for the kustomization deploy/k8s/command.
+type overlay struct {
+	Kubernetes
+	plan
+	name        string
+	annotations map[string]string
+	omitted     []string // kinds of objects
+}
+
+// render returns the objects as YAML.
+func (k overlay) render(ctx context.Context) (_ []byte, err error) {
+	text, err := k.kustomization()
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +82,7 @@ func manifests(ctx context.Context, name string, k Kubernetes, t *step.Task) (_ 
 	if err := os.CopyFS(filepath.Join(dir, "k8s"), k8s.Kustomizations); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), overlay, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), text, 0o600); err != nil {
 		return nil, err
 	}
 	objects, err := new(Pods).kubectl(ctx, nil, "kustomize", dir)
@@ -70,32 +94,81 @@ func manifests(ctx context.Context, name string, k Kubernetes, t *step.Task) (_ 
 
 type object = map[string]any
 
-// kustomization returns the overlay with the values of a run, as JSON, so that no text becomes syntax.
-func kustomization(name string, k Kubernetes, t *step.Task) ([]byte, error) {
+// volumeName is the name of the template of the volume claims.
+const volumeName = "data"
+
+// kustomization returns the overlay as JSON, so that no text becomes syntax.
+func (k overlay) kustomization() ([]byte, error) {
 	const container, mebi, gibi = "/spec/template/spec/containers/0", 1 << 20, 1 << 30
+	var patches []object
+	var failure error
+	add := func(kind string, patch any) {
+		text, err := json.Marshal(patch)
+		patches, failure = append(patches, object{"target": object{"kind": kind}, "patch": string(text)}), cmp.Or(failure, err)
+	}
 	set := func(path string, value any) object { return object{"op": "replace", "path": path, "value": value} }
-	memory := fmt.Sprint((memoryOf(t, k.CPUs)/(256*mebi)+1)*256, "Mi")
-	patches := []any{[]object{
+	memoryBytes, storageBytes := k.source.needs(k.CPUs)
+	memory, storage := fmt.Sprint((memoryBytes/(256*mebi)+1)*256, "Mi"), fmt.Sprint(storageBytes/gibi+1, "Gi")
+	volume := object{"accessModes": []string{"ReadWriteOnce"}, "resources": object{"requests": object{"storage": storage}}}
+	if k.StorageClass != "" {
+		volume["storageClassName"] = k.StorageClass
+	}
+	claim := object{"metadata": object{"name": volumeName, "annotations": k.annotations}, "spec": volume}
+	add("StatefulSet", []object{
 		set("/spec/replicas", k.Pods),
 		set(container+"/image", k.Image),
 		set(container+"/resources", object{"requests": object{"cpu": strconv.Itoa(k.CPUs), "memory": memory}, "limits": object{"memory": memory}}),
-		set("/spec/volumeClaimTemplates/0/spec/resources/requests/storage", fmt.Sprint(storageOf(t)/gibi+1, "Gi")),
-	}}
+		set("/spec/volumeClaimTemplates/0", claim),
+	})
+	if k.allPorts {
+		add(networkPolicy, []object{{"op": "remove", "path": "/spec/ingress/0/ports"}})
+	}
+	for _, kind := range k.omitted {
+		add(kind, object{"$patch": "delete", "apiVersion": "v1", "kind": kind, "metadata": object{"name": "any"}})
+	}
 	if k.Patch != "" {
 		patch, err := readPatch(k.Patch)
 		if err != nil {
 			return nil, run.Invalid("--kubernetes-patch: %w", err)
 		}
-		patches = append(patches, patch)
+		completeClaim(patch, claim)
+		add("StatefulSet", patch)
 	}
-	for i, patch := range patches {
-		text, err := json.Marshal(patch)
-		if err != nil {
-			return nil, run.Invalid("--kubernetes-patch: %s: %w", k.Patch, err)
+	if failure != nil {
+		return nil, run.Invalid("--kubernetes-patch: %s: %w", k.Patch, failure)
+	}
+	return json.Marshal(object{
+		"resources": []string{"k8s/command"}, "nameSuffix": strings.TrimPrefix(k.name, "dlnode"),
+		"commonAnnotations": k.annotations, "patches": patches,
+	})
+}
+
+// completeClaim adds the fields that a patch leaves out of the volume claim. Kubernetes does not merge that list, but
+// replaces it.
+func completeClaim(patch any, claim object) {
+	field := func(of any, name string) any {
+		fields, _ := of.(object)
+		return fields[name]
+	}
+	claims, _ := field(field(patch, "spec"), "volumeClaimTemplates").([]any)
+	for _, given := range claims {
+		if name := field(field(given, "metadata"), "name"); name == nil || name == volumeName {
+			addDefaults(given, claim)
 		}
-		patches[i] = object{"target": object{"kind": "StatefulSet"}, "patch": string(text)}
 	}
-	return json.Marshal(object{"resources": []string{"k8s/command"}, "nameSuffix": strings.TrimPrefix(name, "dlnode"), "patches": patches})
+}
+
+// addDefaults copies the fields that an object lacks, recursively. It ignores other values.
+func addDefaults(to, defaults any) {
+	given, _ := to.(object)
+	all, _ := defaults.(object)
+	for name, value := range all {
+		if old, has := given[name]; has {
+			addDefaults(old, value)
+		} else if given != nil {
+			given[name] = value
+		}
+	}
 }
 
 // readPatch reads a patch as "kubectl patch" takes it: a part of the StatefulSet, or a list of operations.

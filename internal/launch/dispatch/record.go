@@ -3,12 +3,21 @@ package dispatch
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
+	"net"
+	"os"
+	"os/user"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -20,6 +29,9 @@ import (
 // fixed.
 type record struct {
 	ID          string           `json:"ID"` // names the run on the machines
+	Label       host.Label       `json:"Label,omitzero"`
+	Kind        string           `json:"Kind,omitempty"` // a key of kinds
+	Spec        json.RawMessage  `json:"Spec,omitempty"` // defined by the kind
 	Secret      string           `json:"Secret"`
 	Invitation  agent.Invitation `json:"Invitation"`
 	KeepBase    bool             `json:"KeepBase"`    // the initial weights are public, so hosts may keep them for later runs
@@ -31,6 +43,7 @@ type record struct {
 
 	Seeded   bool `json:"Seeded,omitempty"`   // a machine has received the whole run, and may have trained
 	Stopping bool `json:"Stopping,omitempty"` // a stop was requested, and the result is not yet fetched
+	Resumes  int  `json:"Resumes,omitempty"`  // as in host.Orders
 }
 
 // A Machine is a host or a pod of a run.
@@ -39,15 +52,87 @@ type Machine struct {
 	Node   string   `json:"Node"`             // the name of its node, which is safe in file names and shell commands
 	Used   bool     `json:"Used,omitempty"`   // it may have files of the run
 	Addrs  []string `json:"Addrs,omitempty"`  // the last known gossip addresses of its node
-	Newest uint64   `json:"Newest,omitempty"` // state version of its newest checkpoint, when it was last seen
+	Newest uint64   `json:"Newest,omitempty"` // unused; early releases wrote it
 	Round  int      `json:"Round,omitempty"`  // the number of earlier runs on this machine whose journals are in the run directory
+	Logs   string   `json:"Logs,omitempty"`   // the directory of its journal, if that journal began under another name
+
+	Unlisted bool `json:"Unlisted,omitempty"` // as in steer.Machine
+	Settled  bool `json:"Settled,omitempty"`  // likewise
 }
 
-func newRecord(l *local) *record {
-	checkpoints, _ := run.CheckpointDir(l.task.Job, "")
+// logs returns the directory for the copy of a machine's journal.
+func (m *Machine) logs(dir rundir.Dir) rundir.Dir {
+	name := rundir.NodePrefix + m.Node
+	if m.Round > 0 {
+		name += fmt.Sprint("_", m.Round+1) // no name of a node has an underscore
+	}
+	return dir.Node(cmp.Or(m.Logs, name))
+}
+
+// newLogs gives a machine an unused directory, for a journal that begins again.
+func (m *Machine) newLogs(dir rundir.Dir) {
+	for m.Logs, m.Round = "", m.Round+1; files.Exists(string(m.logs(dir))); {
+		m.Round++
+	}
+}
+
+func newRecord(dir rundir.Dir) *record {
 	return &record{
-		ID: randomID(), Secret: strings.TrimSpace(string(access.NewSecret())), Invitation: agent.Invite(l.task),
-		KeepBase: run.HasPublishedBase(l.task), Checkpoints: checkpoints,
+		ID: randomID(), Secret: strings.TrimSpace(string(access.NewSecret())),
+		Label: host.Label{Owner: localOwner(), Name: rundir.Name(string(dir)), Started: time.Now().UTC().Truncate(time.Second)},
+	}
+}
+
+// localOwner returns USER@COMPUTER. A part that the system does not tell is replaced.
+func localOwner() string {
+	name := strconv.Itoa(os.Getuid())
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	computer, _ := os.Hostname()
+	return name + "@" + cmp.Or(computer, "unknown")
+}
+
+// hasEarlyPods reports whether the run is on the pods of a release that did not label its runs.
+func (r *record) hasEarlyPods() bool { return r.Pods != nil && r.Label.Owner == "" }
+
+// dirOf returns the Dir of the requests for a node.
+func (r *record) dirOf(node string) string {
+	if r.Pods != nil {
+		return ""
+	}
+	return host.DirName(r.ID, node)
+}
+
+// resume cancels the stop of a run that stays on its machines.
+func (r *record) resume() { r.Stopping, r.Resumes = false, r.Resumes+1 }
+
+// orders returns the part of a machine's orders that does not depend on the command.
+func (r *record) orders(to *Machine) *host.Orders {
+	o := &host.Orders{
+		ID: r.ID, Label: r.Label, Kind: r.Kind, Spec: r.Spec, Node: to.Node, Secret: r.Secret, Invitation: r.Invitation,
+		Seeds: r.seeds(), KeepBase: r.KeepBase, Checkpoints: r.Checkpoints, Resumes: r.Resumes, Machines: map[string]string{},
+	}
+	for _, m := range r.Machines {
+		if m.Used {
+			o.Machines[m.Node] = m.Name
+		}
+	}
+	return o
+}
+
+// restore is the inverse of orders. A machine cannot make the client write outside the run directory.
+func (r *record) restore(o host.Orders) {
+	r.Kind, r.Spec, r.Secret, r.Invitation, r.KeepBase = o.Kind, o.Spec, o.Secret, o.Invitation, o.KeepBase
+	r.Resumes, r.Stopping, r.Checkpoints = max(r.Resumes, o.Resumes), r.Stopping || o.Stop, rundir.CheckpointsName
+	if filepath.IsLocal(o.Checkpoints) {
+		r.Checkpoints = o.Checkpoints
+	}
+	for _, node := range slices.Sorted(maps.Keys(o.Machines)) {
+		name := o.Machines[node]
+		if !slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Node == node || m.Name == name }) {
+			r.Machines = append(r.Machines, &Machine{Name: name, Node: node, Used: true})
+		}
 	}
 }
 
@@ -60,11 +145,30 @@ func readRecord(dir rundir.Dir) (*record, error) {
 	if err != nil || r == nil {
 		return nil, err
 	}
-	unsafe := func(m *Machine) bool { return m == nil || checkHost(m.Name) != nil || !safeName.MatchString(m.Node) }
-	if !safeName.MatchString(r.ID) || slices.ContainsFunc(r.Machines, unsafe) {
-		return nil, fmt.Errorf("%s has a name that dlnode has not written", dir.Machines())
+	if err := r.check(); err != nil {
+		return nil, fmt.Errorf("%s: %w", dir.Machines(), err)
 	}
 	return r, nil
+}
+
+// requireRecord is like readRecord, but fails without a record.
+func requireRecord(dir rundir.Dir) (*record, error) {
+	r, err := readRecord(dir)
+	if r == nil && err == nil {
+		err = run.Invalid("%s has no run on other machines", dir)
+	}
+	return r, err
+}
+
+// check rejects names that are not safe in commands and paths.
+func (r *record) check() error {
+	unsafe := func(m *Machine) bool {
+		return m == nil || checkHost(m.Name) != nil || !safeName.MatchString(m.Node) || !filepath.IsLocal(cmp.Or(m.Logs, "."))
+	}
+	if !safeName.MatchString(r.ID) || slices.ContainsFunc(r.Machines, unsafe) || kinds[r.Kind].open == nil {
+		return errors.New("the run has a name that this release of dlnode has not written")
+	}
+	return nil
 }
 
 // write saves the record. Only its owner can read the file, since it contains the secret.
@@ -89,8 +193,11 @@ func (r *record) add(name string) *Machine {
 	return m
 }
 
-// seeds returns the gossip addresses of all machines.
+// seeds returns the gossip addresses of all machines. The Service finds pods whose addresses have changed since.
 func (r *record) seeds() (all []string) {
+	if r.Pods != nil {
+		all = []string{net.JoinHostPort(r.Pods.Name, access.GossipPort)}
+	}
 	for _, m := range r.Machines {
 		all = append(all, m.Addrs...)
 	}

@@ -15,7 +15,7 @@ import (
 func TestTheRecordOfAReleaseIsReadWhole(t *testing.T) {
 	dir := rundir.Dir("testdata/6110581")
 	r, err := readRecord(dir)
-	if err != nil || r == nil || r.ID != "46294abd02be" || !slices.Equal(r.seeds(), []string{"127.0.0.1:42989", "127.0.0.1:39379"}) {
+	if err != nil || r == nil || r.ID != "46294abd02be" || !slices.Equal(r.seeds(), []string{"dlnode-hosts:7946", "127.0.0.1:42989", "127.0.0.1:39379"}) {
 		t.Fatalf("got the record %+v and the error %v", r, err)
 	}
 	text, err := os.ReadFile(dir.Machines())

@@ -3,13 +3,11 @@ package dispatch
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"debug/buildinfo"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,146 +15,179 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
-	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/proc"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
-// hosts implements platform with ssh. It passes no option that would override the user's configuration of a connection.
+// hosts starts host.Serve through ssh. Its methods are safe for concurrent use.
 type hosts struct {
-	id       string
-	names    []string
-	version  string
-	programs func() (map[string]*program, error) // by GOOS/GOARCH
-	show     func(machine string, t host.Transfer)
+	version string
+	display *display
+	stop    <-chan struct{} // once it is closed, the user is asked nothing more
+
+	mu       sync.Mutex
+	paths    []string            // of the builds for other systems
+	programs map[string]*program // by GOOS/GOARCH; nil until they are read
 
 	terminal sync.Mutex // held by an ssh that may prompt the user
 	declined sync.Map   // the names of the hosts for which a prompt has failed; the user is not asked again
 }
 
-// home is dlnode's directory on a host, relative to the user's home directory.
-const home = ".dlnode"
-
-func (h *hosts) machines(context.Context) ([]string, error) { return h.names, nil }
-
-func (h *hosts) release(context.Context) (bool, error) { return false, nil }
-
-func (h *hosts) removal(from []*Machine) (commands []string) {
-	for _, m := range from { // a node ends once its orders are gone
-		commands = append(commands, shell.Local().Join([]string{"ssh", m.Name, "rm", "-rf", h.dirOf(*m)}))
-	}
-	return commands
+// addPrograms adds the builds that an earlier command was given, if they still exist.
+func (h *hosts) addPrograms(paths []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.paths = append(slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !files.Exists(path) }), h.paths...)
 }
 
-// dirOf returns the host.Dir of a machine. Several machines may share a home directory.
-func (h *hosts) dirOf(m Machine) string { return home + "/runs/" + h.id + "-" + m.Node }
+// program returns the build for a system. Without a build, its path is "".
+func (h *hosts) program(system string) (_ *program, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.programs == nil {
+		h.programs, err = readPrograms(h.paths)
+	}
+	return cmp.Or(h.programs[system], &program{name: "installed"}), err
+}
 
-// The scripts pass through the user's login shell, which need not be a POSIX shell, so they have no single quote,
-// backslash, line break or exclamation mark. They begin with a line for process.expect. The names in them are safe: see
-// Machine.Node.
 const (
 	scriptReady = "dlnode-ready "
-	scriptStart = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; `
+	blockBytes  = 65536 // as in the script
 
-	// serveScript reads the name of a build from its input, and runs that build. The name is "installed" if the client
-	// has no build for this host. If the build is missing, the script prints how many of its bytes have been uploaded.
-	serveScript = scriptStart + `read b || exit; d=` + home + `/bin/$b; p=$d/dlnode; if [ $b = installed ]; then p=$(command -v dlnode); fi; ` +
-		`if [ -x "$p" ]; then exec "$p" host serve --bases ` + home + `/bases %[1]s; fi; ` +
-		`echo "` + host.Greeting + `missing $(cat $d/part-%[2]s 2>/dev/null | wc -c)"`
-
-	// uploadScript appends its input to the partial upload, and renames the file to the program once it has the full
-	// size.
-	uploadScript = scriptStart + `d=` + home + `/bin/%[1]s; p=$d/part-%[2]s; mkdir -p $d && cat >>$p || { rm -f $p; exit 1; }; n=$(wc -c <$p); ` +
-		`if [ $n -eq %[3]d ]; then chmod 700 $p && mv -f $p $d/dlnode; elif [ $n -gt %[3]d ]; then rm $p; fi`
+	// script is the only command that a host runs. It passes through the user's login shell, which need not be a POSIX
+	// shell, so it has no single quote, backslash, line break or exclamation mark.
+	//
+	// It reads the name b and the size n of a build. The name begins the build's SHA-256, or is "installed" if the
+	// client has no build for this host.
+	script = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; read b n || exit; ` +
+		`d=.dlnode/bin/$b; t=$d/new-$(uname -n)-$$; say() { echo "` + host.Greeting + `$*"; }; ` +
+		`sum() { sha256sum || shasum -a 256 || openssl dgst -sha256 -r; }; ` +
+		`good() { [ -x "$1" ] && { [ $b = installed ] || [ "$(sum <"$1" 2>/dev/null | cut -c1-16)" = $b ]; }; }; ` +
+		`try() { good "$1" && exec "$1" host serve --bases .dlnode/bases .dlnode/runs; }; ` +
+		// It runs the build if the host has it, and otherwise checks that it could run an upload.
+		`try $d/dlnode; try "$(command -v dlnode)"; [ $b = installed ] && { say missing; exit; }; ` +
+		`mkdir -p $d && touch $t && chmod 700 $t || exit; [ -x $t ] || { rm $t; say noexec; exit; }; rm $t; ` +
+		// An upload resumes at block k of the partial file. Concurrent uploads write the same bytes to the same places.
+		// Each verifies its own copy, since a file that is open for writing cannot be run.
+		`size() { cat $d/part 2>/dev/null | wc -c; }; ` +
+		`for attempt in 1 2 3; do k=$(($(size) / 65536)); [ $((k * 65536)) -lt $n ] || k=0; say send $k; ` +
+		`e=$(head -c $((n - k * 65536)) | dd of=$d/part bs=65536 seek=$k conv=notrunc 2>&1) || ` +
+		`{ rm -f $d/part; echo "$e" | head -n 1 >&2; exit 1; }; say received; read more || exit; ` +
+		`good $d/dlnode || { cp $d/part $t && chmod 700 $t && good $t && mv -f $t $d/dlnode; }; ` +
+		`rm -f $t $d/part; try $d/dlnode; done; echo "the copy in $d is corrupt, or sha256sum is missing" >&2; exit 1`
 )
 
-func (h *hosts) start(ctx context.Context, m Machine) (*process, error) {
-	for uploads := 0; ; uploads++ {
-		p, system, err := h.run(ctx, m, fmt.Sprintf(serveScript, h.dirOf(m), m.Node))
-		if err != nil {
-			return nil, err
-		}
-		programs, err := h.programs()
-		if err != nil {
-			p.kill()
-			return nil, err
-		}
-		build := cmp.Or(programs[system], &program{name: "installed"})
-		_, _ = fmt.Fprintln(p.in, build.name) // expect reports a process that has ended
-		text, err := p.expect(host.Greeting, greetingLimit)
-		if err != nil {
-			return nil, err
-		}
-		part, missing := strings.CutPrefix(text, "missing")
-		if !missing {
-			if err := p.greeted(text); err != nil {
-				return nil, err
-			}
-			if build.path != "" || p.hello.Release == h.version {
-				return p, nil
-			}
-		}
-		p.kill()
-		switch {
-		case build.path == "":
-			return nil, fmt.Errorf("it has no dlnode of the release %s: install that there, or add --program with a build for %s", h.version, system)
-		case uploads == 2:
-			return nil, fmt.Errorf("the program in %s/bin can't be run: is that file system mounted with noexec?", home)
-		}
-		if err := h.upload(ctx, m, build, part); err != nil {
-			return nil, fmt.Errorf("cannot send the program: %w", err)
-		}
+// start starts host.Serve on a host, and returns once its greeting has arrived. It sends the program if necessary.
+func (h *hosts) start(ctx context.Context, name string) (*process, error) {
+	p, system, err := h.login(ctx, name)
+	if err != nil {
+		return nil, err
 	}
+	if err := h.serve(p, name, system); err != nil {
+		p.kill()
+		return nil, err
+	}
+	return p, nil
 }
 
-// upload sends a program to a host, skipping the bytes that an earlier upload has delivered.
-func (h *hosts) upload(ctx context.Context, m Machine, build *program, arrived string) error {
-	offset, err := strconv.ParseInt(strings.TrimSpace(arrived), 10, 64)
+// serve answers the script until it has started the program.
+func (h *hosts) serve(p *process, name, system string) error {
+	build, err := h.program(system)
 	if err != nil {
 		return err
+	}
+	missing := fmt.Errorf("it has no dlnode of the release %s: install that there, or add --program with a build for %s",
+		h.version, system)
+	_, _ = fmt.Fprintln(p.in, build.name, build.size) // expect reports a process that has ended
+	text, err := p.expect(host.Greeting, greetingLimit)
+	for strings.HasPrefix(text, "send ") {
+		if text, err = h.upload(p, name, build, strings.TrimPrefix(text, "send ")); err != nil {
+			return fmt.Errorf("cannot send the program: %w", err)
+		}
+	}
+	switch {
+	case err != nil:
+		return err
+	case text == "missing":
+		return missing
+	case text == "noexec":
+		return errors.New("its home directory is mounted with noexec: install this build of dlnode on its PATH, " +
+			"or make ~/.dlnode a link to a directory on another file system")
+	}
+	if err := p.greeted(text); err != nil {
+		return err
+	}
+	if otherRelease := build.path == "" && p.hello.Release != h.version; otherRelease || p.hello.Protocol != host.Protocol {
+		return missing
+	}
+	return nil
+}
+
+// upload sends a program from a block on, and returns the script's next answer.
+func (h *hosts) upload(p *process, name string, build *program, block string) (string, error) {
+	offset, err := strconv.ParseInt(block, 10, 32)
+	if err != nil {
+		return "", err
 	}
 	f, err := os.Open(build.path)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer f.Close() // it is only read
-	p, _, err := h.run(ctx, m, fmt.Sprintf(uploadScript, build.name, m.Node, build.size))
+	defer h.display.showTransfer(name, host.Transfer{})
+	const stallLimit, partBytes = 2 * greetingLimit, 4 * blockBytes
+	stalled := time.AfterFunc(stallLimit, p.kill)
+	for offset *= blockBytes; offset < build.size && err == nil; offset += partBytes {
+		h.display.showTransfer(name, host.Transfer{What: "the program", Done: offset, Total: build.size})
+		_, err = io.CopyN(p.in, io.NewSectionReader(f, offset, build.size), min(partBytes, build.size-offset))
+		stalled.Reset(stallLimit)
+	}
+	stalled.Stop()
 	if err != nil {
-		return err
+		return "", cmp.Or(p.end(), err)
 	}
-	defer h.show(m.Name, host.Transfer{})
-	stalled := time.AfterFunc(2*greetingLimit, p.kill)
-	defer stalled.Stop()
-	for n := int64(0); offset < build.size && err == nil; offset += n {
-		h.show(m.Name, host.Transfer{What: "the program", Done: offset, Total: build.size})
-		n, err = io.CopyN(p.in, io.NewSectionReader(f, offset, build.size), min(256<<10, build.size-offset))
-		stalled.Reset(2 * greetingLimit)
+	if _, err := p.expect(host.Greeting+"received", stallLimit); err != nil {
+		return "", err
 	}
-	_ = p.in.Close() // the exit status tells more
-	return cmp.Or(p.failure(p.wait()), err)
+	_, _ = fmt.Fprintln(p.in) // tells the script that the upload was not cut; expect reports a process that has ended
+	return p.expect(host.Greeting, stallLimit)
 }
 
 // needsPrompt matches the messages of an ssh that may succeed if it can ask the user.
 var needsPrompt = regexp.MustCompile(`Permission denied|Host key verification failed|Connection closed by UNKNOWN`)
 
-// run starts a script on a host, and returns the host's GOOS/GOARCH. All hosts are tried at once without prompts, and
-// then one at a time with prompts, so that two questions never share the terminal.
-func (h *hosts) run(ctx context.Context, m Machine, script string) (p *process, system string, err error) {
-	try := func(prompts bool, limit time.Duration, options ...string) {
-		args := slices.Concat([]string{"-T"}, options, []string{"--", m.Name, "exec sh -c '" + script + "'"})
-		if p, err = startProcess(ctx, prompts, "ssh", args...); err == nil {
-			system, err = p.expect(scriptReady, limit)
-		}
+// sshOptions turn off the settings that are meant for interactive logins, as scp does. All other settings of the user's
+// configuration apply.
+var sshOptions = strings.Fields("-T -x -a -o RemoteCommand=none -o ClearAllForwardings=yes -o PermitLocalCommand=no")
+
+// login starts the script on a host, and returns the host's GOOS/GOARCH. All hosts are tried at once without prompts,
+// and then one at a time with prompts, so that a question has the terminal to itself.
+func (h *hosts) login(ctx context.Context, name string) (p *process, system string, err error) {
+	args := slices.Concat(sshOptions, []string{"--", name, "exec sh -c '" + script + "'"})
+	if p, err = startProcess(ctx, false, "ssh", append([]string{"-o", "BatchMode=yes"}, args...)...); err == nil {
+		system, err = p.expect(scriptReady, greetingLimit)
 	}
-	try(false, greetingLimit, "-o", "BatchMode=yes")
-	if _, declined := h.declined.Load(m.Name); err != nil && needsPrompt.MatchString(err.Error()) && !declined && proc.CanPrompt() {
-		h.terminal.Lock()
-		defer h.terminal.Unlock()
-		try(true, 0)
-		if err != nil && needsPrompt.MatchString(err.Error()) {
-			h.declined.Store(m.Name, true)
-		}
+	_, declined := h.declined.Load(name)
+	if err == nil || !needsPrompt.MatchString(err.Error()) || declined || !proc.CanPrompt() {
+		return p, systemOf(system), err
+	}
+	h.terminal.Lock()
+	defer h.terminal.Unlock()
+	if notify.Closed(h.stop) {
+		return nil, "", err
+	}
+	defer h.display.pause()()
+	if p, err = startProcess(ctx, true, "ssh", args...); err != nil {
+		return nil, "", err
+	}
+	asking, cancel := untilClosed(ctx, h.stop)
+	defer cancel()
+	defer context.AfterFunc(asking, func() { _ = p.cmd.Cancel() })() // it may have exited
+	if system, err = p.expect(scriptReady, 0); err != nil && needsPrompt.MatchString(err.Error()) {
+		h.declined.Store(name, true)
+	} else if err != nil && asking.Err() != nil {
+		err = errors.New("the login was interrupted")
 	}
 	return p, systemOf(system), err
 }
@@ -164,52 +195,4 @@ func (h *hosts) run(ctx context.Context, m Machine, script string) (p *process, 
 // systemOf converts the output of "uname -sm" to GOOS/GOARCH.
 func systemOf(uname string) string {
 	return strings.NewReplacer(" x86_64", "/amd64", " aarch64", "/arm64", " ", "/").Replace(strings.ToLower(uname))
-}
-
-// A program is a build of dlnode on this machine.
-type program struct {
-	path string
-	name string // the name of its directory on a host, unique to the build
-	size int64
-}
-
-// readPrograms returns the running program and the builds at paths, by GOOS/GOARCH. The builds at paths take
-// precedence.
-func readPrograms(paths []string) (map[string]*program, error) {
-	own, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	all := map[string]*program{}
-	for _, path := range append([]string{own}, paths...) {
-		system, err := systemOfProgram(path)
-		if err != nil {
-			return nil, err
-		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return nil, err
-		}
-		all[system] = &program{path: path, name: fmt.Sprintf("%.8x", sha256.Sum256(text)), size: int64(len(text))}
-	}
-	return all, nil
-}
-
-// systemOfProgram returns the GOOS/GOARCH of a build of dlnode.
-func systemOfProgram(path string) (string, error) {
-	info, err := buildinfo.ReadFile(path)
-	if !files.Exists(path) {
-		return "", run.Invalid("--program: %s does not exist", path)
-	}
-	if err != nil {
-		return "", run.Invalid("--program: %w (want the program dlnode itself, not an archive)", err)
-	}
-	if own, ok := debug.ReadBuildInfo(); ok && own.Main.Path != info.Main.Path {
-		return "", run.Invalid("--program: %s is not a build of dlnode", path)
-	}
-	settings := map[string]string{}
-	for _, s := range info.Settings {
-		settings[s.Key] = s.Value
-	}
-	return settings["GOOS"] + "/" + settings["GOARCH"], nil
 }

@@ -3,39 +3,51 @@ package host
 import (
 	"bytes"
 	"context"
-	"errors"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/pipe"
-	"github.com/dlnode/dlnode/internal/node/pull"
 )
 
-func TestACopyResumesAfterTheBytesThatHaveArrived(t *testing.T) {
-	dir := t.TempDir()
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestACopyResumesAndIsVerified(t *testing.T) {
 	want := make([]byte, 3*partBytes+5)
 	rand.NewChaCha8([32]byte{}).Read(want)
-	from, to := filepath.Join(dir, "from"), filepath.Join(dir, "to")
 	const arrived = partBytes + 7
-	if err := errors.Join(os.WriteFile(from, want, 0o600), os.WriteFile(to, want[:arrived], 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	var sent atomic.Int64
-	left, right := net.Pipe()
-	defer left.Close()
-	pipe.Open(t.Context(), right, right, time.Minute, func(_ context.Context, r pipe.Request) ([]byte, error) {
-		sent.Add(int64(r.Length))
-		return pull.ReadPart(from, r.Offset, r.Length)
-	})
-	if err := CopyFile(t.Context(), pipe.Open(t.Context(), left, left, time.Minute, nil), "from", to, func(_, _ int64) {}); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := os.ReadFile(to); err != nil || !bytes.Equal(got, want) || sent.Load() != int64(len(want)-arrived) {
-		t.Errorf("got %d of %d bytes, of which %d were sent: %v", len(got), len(want), sent.Load(), err)
+	flipped := func(i int) []byte { return slices.Concat(want[:i], []byte{^want[i]}, want[i+1:arrived]) }
+	for name, c := range map[string]struct {
+		partial []byte
+		sent    int
+	}{
+		"intact":          {want[:arrived], len(want) - arrived},
+		"corrupt end":     {flipped(arrived - 1), len(want)},
+		"corrupt start":   {flipped(0), 2*len(want) - arrived},
+		"of another file": {slices.Concat(want, want), len(want)},
+	} {
+		dir := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(dir, "from"), want, 0o600))
+		must(t, os.WriteFile(filepath.Join(dir, ".copy-to"), c.partial, 0o600))
+		var sent atomic.Int64
+		answer := WithSums(func(_ context.Context, r pipe.Request) ([]byte, error) { return AnswerFile(dir, r) })
+		peer := func(ctx context.Context, r pipe.Request) ([]byte, error) {
+			sent.Add(int64(r.Length))
+			return answer(ctx, r)
+		}
+		for range 2 { // the second copy sends nothing
+			must(t, CopyFile(t.Context(), peer, CallFile+"from", filepath.Join(dir, "to"), func(Transfer) {}))
+		}
+		if got, err := os.ReadFile(filepath.Join(dir, "to")); !bytes.Equal(got, want) || sent.Load() != int64(c.sent+tailBytes) {
+			t.Errorf("%s: got %d of %d bytes, and %d were sent: %v", name, len(got), len(want), sent.Load(), err)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/swarm"
@@ -29,19 +30,80 @@ func (d Dir) stateFile() string  { return d.path("state.json") }
 func (d Dir) linesFile() string  { return d.path("lines.jsonl") }
 func (d Dir) logFile() string    { return d.path("log") }
 func (d Dir) seededMark() string { return d.path("seeded") }
+func (d Dir) formerFile() string { return d.path("former.json") }
 func (d Dir) pieces() string     { return d.path("pieces") } // temporary pieces of weights that are not cached
 func (d Dir) run() rundir.Dir    { return rundir.Dir(d.path("run")) }
 
 // orders reads the orders, or returns nil if the directory has none.
-func (d Dir) orders() (*Orders, error) { return files.ReadOptionalJSON[*Orders](d.ordersFile()) }
+func (d Dir) orders() (*Orders, error) {
+	o, err := files.ReadOptionalJSON[*Orders](d.ordersFile())
+	if o != nil && o.work() == nil {
+		return nil, fmt.Errorf("%s is from a later release of dlnode", d)
+	}
+	return o, err
+}
 
 // ordersOf is like orders, but fails unless the orders belong to the run with the given ID.
 func (d Dir) ordersOf(id string) (*Orders, error) {
 	o, err := d.orders()
 	if o != nil && o.ID != id {
-		return nil, errors.New("it trains the same job for another run directory; choose another name with --dir")
+		return nil, errors.New("it belongs to " + otherRun)
 	}
 	return o, err
+}
+
+// otherRun is part of the error of ordersOf in every release.
+const otherRun = "another run directory"
+
+// IsForeign reports whether a call has failed because the machine's directory belongs to another run.
+func IsForeign(err error) bool { return err != nil && strings.Contains(err.Error(), otherRun) }
+
+func (d Dir) writeOrders(o *Orders) error {
+	text, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	return files.ReplaceAs(d.ordersFile(), text, 0o600, -1)
+}
+
+// leaveLimit is how long a node may take to leave.
+const leaveLimit = 2 * time.Minute
+
+// pause makes the node save its state and leave, and returns the directory's lock. o is the current orders.
+func (d Dir) pause(ctx context.Context, o Orders) (io.Closer, error) {
+	if kept, err := d.isKept(); err != nil {
+		return nil, err
+	} else if kept {
+		o.Hold = true
+		if err := d.writeOrders(&o); err != nil {
+			return nil, err
+		}
+	}
+	return d.awaitNode(ctx)
+}
+
+// awaitNode waits for a node that is leaving, and returns the directory's lock.
+func (d Dir) awaitNode(ctx context.Context) (io.Closer, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaveLimit)
+	defer cancel()
+	lock, err := d.lock(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("its node has not ended: %w", err)
+	}
+	return lock, nil
+}
+
+// liveState returns the node's state, and whether a process uses the directory. The state is zero if the node has not
+// ended and is not running, as after a crash.
+func (d Dir) liveState(o *Orders) (_ State, active bool, err error) {
+	if active, err = d.isKept(); err != nil { // first, since a keeper writes its state before it unlocks
+		return State{}, false, err
+	}
+	state, err := d.state(o)
+	if running := active && !o.Hold; !running && !state.Phase.Ended() {
+		state = State{}
+	}
+	return state, active, err
 }
 
 // state reads the node's state. It returns the zero State if there is no state, or if the node failed in an earlier
@@ -70,14 +132,14 @@ func (d Dir) lock(ctx context.Context) (io.Closer, error) {
 
 // isKept reports whether a Keep process is carrying out the orders.
 func (d Dir) isKept() (bool, error) {
-	lock, err := files.Lock(d.path("lock"), os.O_CREATE)
+	lock, err := files.Lock(d.path("lock"), 0) // creates nothing, since the directory may belong to another run
 	if errors.Is(err, files.ErrLocked) {
 		return true, nil
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
 		return false, fmt.Errorf("the file system of %s has no locks; make ~/.dlnode a link to a directory on a local disk", d)
 	}
-	return false, errors.Join(err, lock.Close())
+	return false, errors.Join(files.IgnoreMissing(err), lock.Close())
 }
 
 // pollInterval is the time between two reads of a file that the other process writes.

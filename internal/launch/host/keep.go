@@ -1,10 +1,8 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"os/exec"
@@ -12,23 +10,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/evaluate"
-	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/runner"
-	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/net/wire"
-	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/train"
-	"github.com/dlnode/dlnode/train/report"
 )
 
 // Config describes a machine.
 type Config struct {
-	Dir   Dir
+	Dir   Dir            // for Serve on a host, the parent of all such directories
 	Bases string         // the directory that caches published weights for later runs, or ""
 	Node  runner.Options // the node's options that come from this process; the rest come from the orders
 	Log   *slog.Logger
@@ -36,7 +27,9 @@ type Config struct {
 	// Stay makes Keep wait for orders, also after it has carried them out. It is for a process that a supervisor would restart.
 	Stay bool
 	// Keeper returns the command that calls Keep. It is nil if a supervisor starts that command.
-	Keeper func() *exec.Cmd
+	Keeper func(Dir) *exec.Cmd
+	// Mortal is true if the end of the client's login may end that command.
+	Mortal bool
 	// Reached is the IP address at which the client has reached this machine, if that is known.
 	Reached string
 }
@@ -99,7 +92,10 @@ func (k *keeper) carryOut(ctx context.Context) error {
 	var following sync.WaitGroup
 	training, leave := context.WithCancel(ctx)
 	following.Go(func() { k.follow(training, leave) })
-	phase, err := k.train(training, o, last)
+	phase := Stopped
+	if !o.Stop {
+		phase, err = o.work().run(training, k, o, last)
+	}
 	leave()
 	following.Wait()
 	if phase == "" && k.orders.Load().Stop {
@@ -147,85 +143,13 @@ func (k *keeper) follow(ctx context.Context, leave func()) {
 		}
 		k.orders.Store(o)
 		var s State
+		holds := o.work().holds(k)
 		k.update(func(state *State) {
-			state.Holds = k.probes.Ready()
+			state.Holds = holds
 			s = *state
 		})
-		if o.Stop && (s.Ready == nil || s.Phase == Scoring || !k.stopRun(ctx, o, s.Ready.GRPC)) {
+		if o.Stop && !o.work().stop(ctx, o, s, k.warn) {
 			leave()
 		}
-	}
-}
-
-// stopRun stops the run through the node at an address, and reports whether that node has confirmed it.
-func (k *keeper) stopRun(ctx context.Context, o *Orders, addr string) bool {
-	client, err := access.Credentials{Secret: o.Secret}.Client()
-	if err == nil {
-		defer client.Close()
-		_, err = agent.RequestStop(ctx, client.Client, addr, o.Invitation.Run, func(text string) { k.warn("the stop is " + text) })
-	}
-	if err != nil && ctx.Err() == nil {
-		k.warn("the node has not confirmed the stop: " + wire.Reason(err))
-	}
-	return err == nil
-}
-
-// train runs a node, and scores its model. The phase is empty if the node has left an unfinished run.
-func (k *keeper) train(ctx context.Context, o *Orders, last State) (_ Phase, err error) {
-	if o.Stop {
-		return Stopped, nil
-	}
-	n := k.Node
-	if n.Job, err = startup.JoinedJob(&o.Invitation); err != nil {
-		return Failed, err
-	}
-	n.Mode, n.Name, n.Named, n.Dir = runner.Supervised, o.Node, true, string(k.Dir.run())
-	n.Bind, n.GRPC, n.Threads, n.WaitForState = cmp.Or(o.Bind, ":0"), o.GRPC, o.Threads, o.WaitForState
-	n.Access, n.Data.CacheBytes = access.Credentials{Secret: o.Secret}, allData
-	if err := n.ResolveInterfaces(); err != nil {
-		return Failed, err
-	}
-	n.PreferPortOf(cmp.Or(last.Ready, &report.Ready{}).Gossip)
-	result, err := runner.RunGuest(ctx, n, runner.Guest{
-		Invitation: o.Invitation, Bases: basesCache(k.Bases, o), Memory: last.Memory, Probes: k.probes,
-		Discover: func() []string { return k.orders.Load().Seeds },
-		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
-	}, k)
-	defer func() { result.Close(ctx) }() // also after an error
-	switch {
-	case ctx.Err() != nil && result.Finished && result.ModelSHA256 == "": // the other machines are still hashing and scoring
-		return "", nil
-	case err == nil && result.Finished:
-		k.update(func(s *State) { s.Phase = Scoring })
-		k.score(ctx, result)
-		return Finished, nil
-	case result.Stopped:
-		return Stopped, nil
-	case ctx.Err() != nil:
-		return "", nil
-	}
-	return Failed, err
-}
-
-// score computes and stores the scores of a finished run. If that fails, the client computes them.
-func (k *keeper) score(ctx context.Context, result runner.Result) {
-	if !result.HasScores() {
-		return
-	}
-	o := runner.ScoreOptions{Request: evaluate.Request{Loader: k.Node.Loader}}
-	o.Loader.Env.KeepBytes = allData
-	o.Progress = func(p evaluate.Progress) {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if p.Elapsed > 5*time.Second {
-			k.state.Scored = fmt.Sprintf("%s %s: %d of %d%s", p.Doing, p.File, p.Done, p.Total, ui.ETA(p.Left))
-		}
-	}
-	switch card, err := result.Scores(ctx, o); {
-	case err == nil || ctx.Err() != nil:
-	case card == nil:
-		k.warn("cannot score the model: " + err.Error())
-	default:
-		k.warn("cannot store or share the scores: " + err.Error())
 	}
 }

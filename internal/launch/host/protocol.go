@@ -11,10 +11,13 @@
 package host
 
 import (
+	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/launch/steer"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -24,9 +27,9 @@ import (
 // of the login shell.
 const Greeting = "dlnode-host "
 
-// Protocol must be the same on both ends. It combines the version of the messages in this file with the numerics
-// version.
-var Protocol = fmt.Sprint("1.", train.Numerics)
+// Protocol combines the version of the messages in this file with the numerics version. It must be the same on both
+// ends when a run begins. Pods keep their program, so later clients must understand all versions of the messages.
+var Protocol = fmt.Sprint("2.", train.Numerics)
 
 // Silence is the time after which a connection counts as lost.
 const Silence = 15 * time.Second
@@ -34,16 +37,41 @@ const Silence = 15 * time.Second
 // Hello describes the program on a machine.
 type Hello struct {
 	Protocol, Release string
+
+	Instance string // as in steer.View
+	Mortal   bool   // likewise
 }
 
-// The calls that Serve answers. It also serves [pull.Checkpoints].
+// FirstVersion reports whether the program speaks version 1 of the messages, which has only CallPoll, CallSeed,
+// CallStatus, CallFile and CallRemoveV1.
+func (h Hello) FirstVersion() bool { return strings.HasPrefix(h.Protocol, "1.") }
+
+// IsUnderstood reports whether this release knows the program's version of the messages.
+func (h Hello) IsUnderstood() bool { return h.FirstVersion() || strings.HasPrefix(h.Protocol, "2.") }
+
+// The calls that Serve answers. It also serves [pull.Checkpoints]. The Dir of a request is a [DirName] on a host, and ""
+// in a pod, which has only one run.
 const (
-	CallPoll   = "poll"   // Poll → Report
-	CallSeed   = "seed"   // Seed; the machine calls back for pull.Start, pull.Checkpoints and pull.Data
-	CallStatus = "status" // → report.Status, or null if no node answers
-	CallRemove = "remove" // Orders.ID; ends the node, and deletes the Dir
-	CallFile   = "file/"  // followed by the name of a file in the node's run directory, as in pull.ReadPart
+	CallPoll     = "poll"      // Poll → Report
+	CallSeed     = "seed"      // Seed; the machine calls back for pull.Start, pull.Checkpoints and pull.Data
+	CallStatus   = "status"    // → report.Status, or null if no node answers
+	CallList     = "list"      // → []Entry
+	CallTakeOver = "take-over" // TakeOver
+	CallRemove   = "discard"   // Removal → whether the Dir is gone
+	CallRemoveV1 = "remove"    // Orders.ID
+	CallFile     = "file/"     // followed by a path in the node's run directory: see AnswerFile
+	sumSuffix    = "?sum"      // follows the name of a file; → the SHA-256 of the file's first Offset bytes
 )
+
+// DirName returns the name of a node's Dir on a host. Several hosts may share the parent directory.
+func DirName(id, node string) string { return id + "-" + node }
+
+// A Label says whose run a directory or a Kubernetes object belongs to. Runs of early releases have the zero Label.
+type Label struct {
+	Owner   string    `json:"Owner"` // USER@COMPUTER, or the user of Kubernetes
+	Name    string    `json:"Name"`  // of the run directory on the owner's computer
+	Started time.Time `json:"Started"`
+}
 
 // Orders say what a machine has to do. Later releases must read orders.json, so the JSON names are fixed.
 type Orders struct {
@@ -56,32 +84,41 @@ type Orders struct {
 	KeepBase   bool             `json:"KeepBase"` // the initial weights are public, so they may stay for later runs
 	Settings
 
-	Hold bool `json:"Hold"` // no node runs, because the machine is being seeded
-	Stop bool `json:"Stop"` // the whole run stops at a checkpoint
+	Kind     string          `json:"Kind,omitempty"`     // a key of kinds
+	Spec     json.RawMessage `json:"Spec,omitempty"`     // defined by the kind
+	Examples bool            `json:"Examples,omitempty"` // the node records example predictions for the live page
+
+	// With these fields, a client that has lost its record can adopt the run.
+	Label       Label             `json:"Label,omitzero"`
+	Machines    map[string]string `json:"Machines,omitempty"`    // the name of each machine that may have files, by node
+	Checkpoints string            `json:"Checkpoints,omitempty"` // where the client stores them
+
+	Hold    bool `json:"Hold"`              // no node runs, for example because the machine is being seeded
+	Stop    bool `json:"Stop"`              // the whole run stops at a checkpoint; only a greater Resumes cancels the stop
+	Resumes int  `json:"Resumes,omitempty"` // how often the run was resumed on its machines after a stop
 }
 
-// Settings are the flags of dlnode train that apply to each node.
+// Settings are the flags of dlnode train that apply to each node. A change restarts the node.
 type Settings struct {
 	Bind         string        `json:"Bind"` // not yet resolved; by default, a free port on all interfaces
 	GRPC         string        `json:"GRPC"` // likewise
 	Threads      int           `json:"Threads"`
 	WaitForState time.Duration `json:"WaitForState"`
+	TensorBoard  bool          `json:"TensorBoard,omitempty"`
+	Workers      int           `json:"Workers,omitempty"` // of a search
 }
 
 // A Phase is the stage that a node has reached.
-type Phase string
+type Phase = steer.Phase
 
-// The phases. A machine without a node has the empty phase.
+// The phases.
 const (
-	Running  Phase = "running"
-	Scoring  Phase = "scoring" // its final checkpoint is written
-	Finished Phase = "finished"
-	Stopped  Phase = "stopped"
-	Failed   Phase = "failed"
+	Running  = steer.Running
+	Scoring  = steer.Scoring
+	Finished = steer.Finished
+	Stopped  = steer.Stopped
+	Failed   = steer.Failed
 )
-
-// Ended reports whether the node has nothing more to do.
-func (p Phase) Ended() bool { return p == Finished || p == Stopped || p == Failed }
 
 // State is what Keep knows of its node. Later releases must read state.json, so the JSON names are fixed.
 type State struct {
@@ -98,6 +135,10 @@ type State struct {
 	Memory   view.Memory      `json:"Memory"` // passed to the node's next process
 }
 
+// Resumable reports whether a greater Orders.Resumes starts the node again. A finished node may have to compute results
+// that were lost with another machine.
+func (s State) Resumable() bool { return s.Phase == Stopped || s.Phase == Finished }
+
 // Poll is the request for a Report.
 type Poll struct {
 	ID     string  // as in Orders
@@ -108,11 +149,47 @@ type Poll struct {
 // Report describes a machine.
 type Report struct {
 	State
+	Saved
+	Absent   bool     // the directory has no orders; only Siblings and a failure are reported
+	Active   bool     // a process uses the directory
+	Resumes  int      // as in its orders
+	Former   []string // as in steer.View
+	Siblings []Sibling
 	Seeded   bool     // it has the data and the initial state from the client
-	Newest   uint64   // state version of its newest checkpoint
 	Addrs    []string // addresses at which other nodes may reach its gossip
 	Transfer Transfer // progress of the copy from the client
 	Lines    []byte   // events and ends of epochs: a report.Line on each line
+}
+
+// Saved describes the results on a machine's disk.
+type Saved struct {
+	Newest uint64          // grows with the results, as the state version of the newest checkpoint does; 0 without results
+	Step   uint64          // of that checkpoint
+	Detail json.RawMessage `json:",omitempty"` // defined by the kind
+}
+
+// A Sibling is the directory of another node of the run on the same disk.
+type Sibling struct {
+	Node   string
+	Active bool // as in Report
+	Saved
+}
+
+// An Entry describes a directory of any run.
+type Entry struct {
+	Orders Orders
+	Phase  Phase
+	Active bool // as in Report
+	Saved
+}
+
+// TakeOver is the request to make the directory of the node From the Dir of the request.
+type TakeOver struct{ ID, From string }
+
+// Removal is the request to end a node and to delete its directory.
+type Removal struct {
+	ID   string
+	UpTo uint64 // the directory stays if its Saved.Newest is greater
 }
 
 // Seed is the request to copy a run from the client.

@@ -24,6 +24,7 @@ import (
 // A Request names a resource, or a part of it. The Handler defines what the other fields mean.
 type Request struct {
 	Name   string
+	Dir    string          `json:",omitempty"`
 	Offset int64           `json:",omitempty"`
 	Length int             `json:",omitempty"`
 	Body   json.RawMessage `json:",omitempty"`
@@ -129,18 +130,6 @@ func (c *Conn) Await(ctx context.Context, r Request) ([]byte, error) {
 	case <-c.ctx.Done():
 		return nil, fmt.Errorf("%w: %v", ErrLost, context.Cause(c.ctx))
 	}
-}
-
-// CallJSON sends a request with body as JSON, and decodes the answer into result, which may be nil. It waits at most for CallLimit.
-func (c *Conn) CallJSON(ctx context.Context, name string, body, result any) error {
-	text, err := json.Marshal(body)
-	if err == nil {
-		text, err = c.Call(ctx, Request{Name: name, Body: text})
-	}
-	if err != nil || result == nil {
-		return err
-	}
-	return json.Unmarshal(text, result)
 }
 
 // take removes and returns the channel for the answer to a call, or returns nil if nobody waits for that answer.

@@ -45,22 +45,22 @@ func classify(err error) error {
 }
 
 // storeIn is like mirror.Store, but the function failed returns errors that have passed through classify.
-func storeIn(ctx context.Context, objects *bucket.Bucket) (store *checkpoint.Store, failed func() error, err error) {
-	store, transport, err := mirror.Store(ctx, objects)
+func storeIn(ctx context.Context, objects *bucket.Bucket, log *slog.Logger) (store *checkpoint.Store, failed func() error, err error) {
+	store, transport, err := mirror.Config{Objects: objects, Log: log}.Store(ctx)
 	return store, func() error { return classify(transport()) }, err
 }
 
 // runSuffix matches the end of a bucket URL that names one run or one checkpoint within a store.
 var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
 
-// Find returns the checkpoints at a bucket URL. It fails if there are none.
-func Find(url string) (*locate.Checkpoints, error) {
+// Find returns the checkpoints at a bucket URL. It fails if there are none. log is told of long waits.
+func Find(url string, log *slog.Logger) (*locate.Checkpoints, error) {
 	url = urls.BucketScheme + strings.TrimRight(url[len(urls.BucketScheme):], "/")
 	objects, err := bucket.Open(runSuffix.ReplaceAllString(url, ""))
 	if err != nil {
 		return nil, &run.ConfigError{Err: err}
 	}
-	store, failed, err := storeIn(context.Background(), objects)
+	store, failed, err := storeIn(context.Background(), objects, log)
 	if err != nil {
 		return nil, classify(err)
 	}
@@ -91,6 +91,7 @@ func (p Place) Of(j *job.Job, runDir string) Place {
 // Uploads copies the checkpoints of a run to a bucket. Without a bucket, its methods do nothing.
 type Uploads struct {
 	objects *bucket.Bucket
+	log     *slog.Logger
 	Mirror  *mirror.Mirror
 }
 
@@ -99,6 +100,7 @@ func Open(ctx context.Context, address, dir string, keep int, log *slog.Logger) 
 	if address == "" {
 		return u, nil
 	}
+	u.log = log
 	if u.objects, err = bucket.Open(address); err != nil {
 		return u, &run.ConfigError{Err: err}
 	}
@@ -131,7 +133,9 @@ func (u Uploads) Close(ctx context.Context, finished bool, log *slog.Logger) err
 // Resuming returns a copy of the loader that also searches the bucket for a run to resume.
 func (u Uploads) Resuming(l run.Loader) run.Loader {
 	if u.objects != nil {
-		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return storeIn(ctx, u.objects) }
+		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) {
+			return storeIn(ctx, u.objects, u.log)
+		}
 	}
 	return l
 }

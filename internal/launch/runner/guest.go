@@ -19,6 +19,8 @@ type Guest struct {
 	Memory view.Memory   // from the node's previous process
 	Probes *train.Health // answers health checks between runs too; may be nil
 
+	Examples bool // it records example predictions, for a live page on another machine
+
 	Claimed  func(dir string)  // receives its run directory
 	Met      func(agent.Peers) // as in agent.Config
 	Discover func() []string   // returns more seed addresses for each attempt to join; may be nil

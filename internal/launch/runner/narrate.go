@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -94,11 +95,24 @@ func (a *narrator) logStart(p *train.Progress) {
 	switch p.Step {
 	case 0:
 	case p.Steps:
-		a.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs in %s, or early_stopping.patience if it stopped early; "+
-			"to train again, use --dir %s", p.Steps, a.JobFile, shell.Local().Join([]string{rundir.Dir(a.Dir).Beside("")})))
+		other := shell.Local().Join([]string{rundir.Dir(a.Dir).Beside("")})
+		further := "increase epochs in " + a.JobFile
+		if p.Steps < a.built.TotalSteps() {
+			further = "increase early_stopping.patience in " + a.JobFile
+		} else if !extensible(a.built.Job) {
+			further = fmt.Sprintf("add --fork %s --dir %s, since its learning rate schedule has ended", shell.Local().Join([]string{a.Dir}), other)
+		}
+		a.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, %s; to train again, use --dir %s", p.Steps, further, other))
 	default:
 		a.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))
 	}
+}
+
+// extensible reports whether the run of a job can resume with more epochs.
+func extensible(j *job.Job) bool {
+	longer := *j
+	longer.Epochs++
+	return job.DiffersInEnd(j.Canonical(), longer.Canonical())
 }
 
 // logTime logs the time that is left for training and scoring, unless the run is long and has only just begun.

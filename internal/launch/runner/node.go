@@ -254,9 +254,6 @@ func (n *node) finish(ctx context.Context) {
 	n.result.Built = n.task != nil
 	if n.task != nil && !n.cfg.DataFromPeers {
 		n.result.Data = new(n.task.Train.Info())
-		if skipped := dataset.SkippedText(n.task.Train); skipped != "" {
-			n.log.Warn(skipped)
-		}
 	}
 	if n.result.Finished {
 		if n.Group != nil {

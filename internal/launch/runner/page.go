@@ -38,7 +38,7 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	cfg, past := &n.cfg, n.hidden.Past
 	if n.Page.Addr == "" || n.Page.Addr == "off" {
 		chats := n.Job.Data.Kind() == "chats"
-		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers {
+		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers && !n.guest.Examples {
 			return nil, nil
 		}
 		p := &livePage{examples: samples.New(cfg.Dir, cfg.Log)}

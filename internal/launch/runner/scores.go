@@ -80,6 +80,8 @@ func (r Result) Scores(ctx context.Context, o ScoreOptions) (card *scorecard.Car
 	if stored, _ := evaluate.Stored(r.Saved, r.ModelSHA256); stored != nil { // obtainScores has reported an error
 		return card, err
 	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(r.threads))
+	card = evaluate.WithEarlier(ctx, r.Saved, card, o.Request) // only this machine may have the earlier run
 	return card, errors.Join(err, evaluate.Store(r.Saved, card))
 }
 

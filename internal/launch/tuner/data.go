@@ -1,14 +1,18 @@
 package tuner
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -20,10 +24,14 @@ import (
 // searchData keeps the dataset of the trials open. It is usually the same for all.
 type searchData struct {
 	loader run.Loader
+	inputs *run.Inputs // nil unless the machine is a Guest
+	first  *job.Job    // of the first trial, as in the search file; set by fit
 
 	mu          sync.Mutex
 	job         *job.Job // that they were opened for
 	train, test dataset.Dataset
+
+	bytes int64 // the memory of the first trial's data, which each node opens again; set before the workers start
 }
 
 // fit restricts the search to values whose model can be built for the samples. It returns what the search depends on besides its
@@ -41,6 +49,7 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 		return stored, &train.ConfigError{Err: err}
 	}
 	s.Pin(j.Numerics)
+	d.first = new(*j)
 	if err := d.of(ctx, j); err != nil {
 		return stored, err
 	}
@@ -72,6 +81,11 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 
 // of opens the data of a job, unless they are open. The caller holds mu.
 func (d *searchData) of(ctx context.Context, j *job.Job) error {
+	if d.inputs != nil {
+		if err := cmp.Or(d.checkInputs(j), d.inputs.Adopt(j)); err != nil {
+			return err
+		}
+	}
 	same := func(was *job.Job) bool { // the losses decide what the columns of a table are
 		return reflect.DeepEqual(was.Data, j.Data) && was.Loss == j.Loss && was.Numerics == j.Numerics &&
 			maps.Equal(task.DataEnv(was, dataset.Env{}).Targets, task.DataEnv(j, dataset.Env{}).Targets)
@@ -83,7 +97,7 @@ func (d *searchData) of(ctx context.Context, j *job.Job) error {
 		return err
 	}
 	var err error
-	if d.train, d.test, err = d.loader.OpenData(ctx, j); err != nil {
+	if d.train, d.test, err = d.loader.With(d.inputs).OpenData(ctx, j); err != nil {
 		return err
 	}
 	d.job = j
@@ -94,18 +108,33 @@ func (d *searchData) of(ctx context.Context, j *job.Job) error {
 type buildError struct{ error }
 
 // build builds the model of a trial.
-func (d *searchData) build(ctx context.Context, j *job.Job) (*train.Task, error) {
+func (d *searchData) build(ctx context.Context, j *job.Job) (*step.Task, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.of(ctx, j); err != nil {
 		return nil, err
 	}
-	t, err := train.NewTask(j, d.train, d.test)
+	t, err := step.NewTask(j, d.train, d.test)
 	if err != nil {
 		return nil, buildError{err}
 	}
 	return t, nil
 }
+
+// firstNeed measures the data, and returns the need of the first trial. It is 1 if that trial can't be built.
+func (d *searchData) firstNeed(ctx context.Context) (int64, error) {
+	t, err := d.build(ctx, new(*d.first))
+	if errors.As(err, new(buildError)) { // that becomes the trial's result
+		return 1, nil
+	} else if err != nil {
+		return 0, err
+	}
+	d.bytes = agent.DataBytes(t)
+	return d.need(t), nil
+}
+
+// need returns the least memory of a node that trains a task, in bytes. A second node may join it.
+func (d *searchData) need(t *step.Task) int64 { return d.bytes + t.LeastResident(2) }
 
 // close closes the datasets. The caller holds mu, or the workers have ended.
 func (d *searchData) close() error {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
@@ -39,6 +40,17 @@ func (d Dir) Trial(trial int) rundir.Dir { return rundir.Search(d).Trial(trial) 
 
 // Job returns the path of a trial's job file.
 func (d Dir) Job(trial int) string { return d.Trial(trial).TrialJob() }
+
+// trials returns the numbers of the trials that have a directory.
+func (d Dir) trials() (all []int, err error) {
+	entries, err := os.ReadDir(rundir.Search(d).Trials())
+	for _, e := range entries {
+		if trial, err := strconv.Atoi(e.Name()); err == nil {
+			all = append(all, trial)
+		}
+	}
+	return all, files.IgnoreMissing(err)
+}
 
 // save writes a result.
 func (d Dir) save(r tune.Result) error {
@@ -112,8 +124,12 @@ func (d Dir) Open(s *tune.Search, text []byte) (*rundir.Lock, error) {
 	return lock, nil
 }
 
-// saveSearch writes the search file, unless the directory has a different search.
+// saveSearch writes the search file, unless the directory has a different search that has begun.
 func (d Dir) saveSearch(s *tune.Search, text []byte) error {
+	origin := rundir.Search(d).Origin()
+	if begun := files.Exists(rundir.Search(d).Trials()) || files.Exists(rundir.Dir(d).Machines()); !begun && files.Exists(origin) {
+		return errors.Join(files.Remove(origin), write(d.Search(), text)) // the earlier search was rejected, or only printed its manifests
+	}
 	old, err := os.ReadFile(d.Search())
 	if errors.Is(err, fs.ErrNotExist) {
 		return write(d.Search(), text)

@@ -64,7 +64,11 @@ func (r *trial) help(ctx context.Context) {
 	r.helpers++
 	id := rundir.NodeName(1 + r.helpers)
 	r.mu.Unlock()
-	joined := f != nil && f.Join(id) == nil // else the trial is about to end, or its processes are started again
+	fits := f != nil && r.t.budget.tryReserve(r.need)
+	if fits {
+		defer r.t.budget.release(r.need)
+	}
+	joined := fits && f.Join(id) == nil // else the trial is about to end, or its processes are started again
 	r.t.attend(ctx, r)
 	if joined {
 		_ = f.Leave(id) // the error says that it has ended

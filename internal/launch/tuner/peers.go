@@ -32,6 +32,12 @@ type peers struct {
 	lack   map[string]view.Node // the peers that need the whole list
 }
 
+// A message is what a machine sends to the others.
+type message struct {
+	tune.Message
+	Models []int `json:"models,omitempty"` // as in Tuner
+}
+
 const (
 	tellEvery  = 5 * time.Second  // between two messages without news
 	joinWithin = 10 * time.Second // how long the first trial waits for the others
@@ -56,6 +62,9 @@ func (t *Tuner) connect(ctx context.Context, cfg cluster.Config) (*peers, error)
 		return nil, err
 	}
 	p.gossip = gossip
+	if g := t.cfg.Guest; g != nil {
+		g.Listening(gossip.Addr())
+	}
 	if err := p.meet(ctx); err != nil {
 		gossip.Close()
 		return nil, err
@@ -94,7 +103,13 @@ func (p *peers) event(e cluster.Event) {
 	case cluster.Up:
 		p.known[name], p.lack[name] = e.Fact.Node(), e.Fact.Node()
 		p.wake.Send()
+		if g := p.t.cfg.Guest; g != nil {
+			g.Met()
+		}
 	case cluster.Left, cluster.Failed:
+		if e.Kind == cluster.Failed {
+			delete(p.t.othersModels, name)
+		}
 		delete(p.known, name)
 		p.t.board.Gone(name)
 		p.t.changed.Send()
@@ -117,7 +132,7 @@ func (p *peers) listen(ctx context.Context) error {
 
 // hear handles a message. It returns an error if a result can't be saved.
 func (p *peers) hear(msg []byte) error {
-	var m tune.Message
+	var m message
 	if err := json.Unmarshal(msg, &m); err != nil {
 		p.t.cfg.Warn(fmt.Errorf("dropped a message from another worker: %w", err))
 		return nil
@@ -136,12 +151,15 @@ func (p *peers) hear(msg []byte) error {
 }
 
 // take merges a message into the board. It returns the trials that this machine should leave to another one.
-func (p *peers) take(m tune.Message) (twice []*trial, err error) {
+func (p *peers) take(m message) (twice []*trial, err error) {
 	t := p.t
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	defer t.changed.Send()
-	news, lacks, errs := t.board.Hear(m)
+	if len(m.Models) > len(t.othersModels[m.From]) { // the list only grows, but messages may overtake each other
+		t.othersModels[m.From] = m.Models
+	}
+	news, lacks, errs := t.board.Hear(m.Message)
 	for _, err := range errs {
 		t.cfg.Warn(err)
 	}
@@ -155,7 +173,7 @@ func (p *peers) take(m tune.Message) (twice []*trial, err error) {
 		p.wake.Send()
 	}
 	for _, r := range t.running {
-		if known, ok := t.board.Get(r.number); ok && known.Ended() || t.board.Yields(r.announcement()) {
+		if t.isNeedless(r) || t.board.Yields(r.announcement()) {
 			twice = append(twice, r)
 		}
 	}
@@ -174,8 +192,8 @@ func (p *peers) talk(ctx context.Context) error {
 func (p *peers) tell() {
 	p.t.mu.Lock()
 	runs := p.t.own()
-	news := p.t.board.Say(runs, p.unsent)
-	whole := p.t.board.Say(runs, p.t.board.List())
+	news := message{p.t.board.Say(runs, p.unsent), p.t.models}
+	whole := message{p.t.board.Say(runs, p.t.board.List()), p.t.models}
 	to := slices.Collect(maps.Values(p.lack))
 	clear(p.lack)
 	p.unsent = nil
@@ -186,7 +204,7 @@ func (p *peers) tell() {
 	}
 }
 
-func (p *peers) send(m tune.Message, to ...view.Node) {
+func (p *peers) send(m message, to ...view.Node) {
 	b, err := json.Marshal(m)
 	if err != nil {
 		panic(fmt.Sprintf("tuner: message: %v", err)) // results have finite numbers only

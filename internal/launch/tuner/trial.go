@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -29,7 +28,9 @@ type trial struct {
 	number int
 	values tune.Values
 	joins  tune.Run // of another machine, whose nodes this one joins; zero if it doesn't
+	again  bool     // the trial has a result, but no machine has its model
 	job    *job.Job
+	need   int64         // the least memory of each of its nodes, in bytes
 	over   chan struct{} // closed when the trial has ended here
 
 	mu     sync.Mutex // taken before that of the Tuner
@@ -109,6 +110,10 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 	if failed, err := r.prepare(ctx); failed != nil || err != nil {
 		return failed, err
 	}
+	if !r.t.budget.reserve(ctx, r.need) {
+		return nil, nil
+	}
+	defer r.t.budget.release(r.need)
 	last := uint64(0)
 	for idle := 0; ; {
 		o, err := r.fleet(ctx)
@@ -190,6 +195,7 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.need = r.t.data.need(task)
 	if !strings.Contains("\n"+string(text), "\ncheckpoint:") {
 		text = fmt.Appendf(text, "checkpoint: {every_steps: %d, every_minutes: 5, keep: 1}\n", checkpointEvery(task.StepsPerEpoch()))
 	}
@@ -198,6 +204,11 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 	r.t.mu.Unlock()
 	if err != nil {
 		return nil, fmt.Errorf("the job of trial %d can't be saved: %w", r.number, err)
+	}
+	if g := r.t.cfg.Guest; g != nil {
+		if err := r.t.cfg.Dir.Inherit(r.number, g.Inputs.Dir); err != nil {
+			return nil, fmt.Errorf("trial %d: %w", r.number, err)
+		}
 	}
 	if r.t.cfg.Program != "" { // no node joins a trial in this process
 		r.pace.mu.Lock()
@@ -262,15 +273,18 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 	if paused, yielded := r.halted(); paused || yielded {
 		return fleet.Outcome{}, nil
 	}
-	cfg := r.t.cfg
+	cfg, b := r.t.cfg, r.t.budget
 	if cfg.Program == "" {
 		return r.inProcess(ctx)
 	}
 	c := fleet.Config{
-		Program: cfg.Program, Env: append([]string{"GOMAXPROCS=" + strconv.Itoa(cfg.Threads)}, cfg.Env...),
-		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: cfg.Threads,
+		Program: cfg.Program, Env: slices.Concat([]string{fmt.Sprint("GOMAXPROCS=", b.Threads)}, cfg.Env, []string{fmt.Sprint("GOMEMLIMIT=", b.limit(r.need))}),
+		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: b.Threads,
 		Args: append([]string{"--log-level", "warn"}, cfg.Args...), Display: r, Attended: true,
 		Policy: supervise.Policy{MaxRestarts: maxRestarts, Permanent: []int{3, 4, 5, 6}}, Watch: r.watch,
+	}
+	if cfg.Guest != nil {
+		c.Args = append(c.Args, "--inputs", rundir.Search(cfg.Dir).InputsFile())
 	}
 	r.reach(&c)
 	return fleet.Run(ctx, c)
@@ -285,7 +299,7 @@ func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
 	}
 	dir := cfg.Dir.Trial(r.number)
 	result, err := train.Run(ctx, train.Config{
-		Job: j, Data: cfg.Data.Env, Dir: string(dir.Node(id)), Checkpoints: dir.Checkpoints(), Threads: cfg.Threads, Gossip: cluster.Config{Name: id},
+		Job: j, Data: cfg.Data.Env, Dir: string(dir.Node(id)), Checkpoints: dir.Checkpoints(), Threads: r.t.budget.Threads, Gossip: cluster.Config{Name: id},
 		Line: func(l train.Line) {
 			if l.Epoch != nil {
 				r.EndEpoch(*l.Epoch)

@@ -10,10 +10,12 @@
 package tuner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,7 +26,11 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -33,25 +39,25 @@ type Config struct {
 	Search  *tune.Search
 	Dir     Dir
 	Data    run.Loader // opens the dataset
-	Workers int        // trials that are trained at the same time
-	Threads int        // of each
+	Workers int        // trials that are trained at the same time, as far as memory allows; 0 is the number of CPUs
+	Threads int        // of each; 0 is its share of the CPUs
 	Program string     // path of dlnode; "" trains the trials in this process, and requires a nil Gossip
 	Env     []string   // "key=value", for the processes, in addition to the environment of this one
 	Args    []string   // further arguments of their command, dlnode run
 	// Gossip finds the workers of other machines; nil: there are none. It needs Name, Incarnation, Bind and Join.
 	Gossip *cluster.Config
+	// Guest is nil unless this machine has received the search from a client. It requires Gossip.
+	Guest *Guest
+	// Notify, if set, receives remarks for the user.
+	Notify func(text string)
+	// Started, if set, is called before the first trial.
+	Started func(Parallelism)
 	// Ended is called with each trial that has ended, one at a time.
 	Ended func(Ended)
-	// Progress, if set, is called when a trial advances, with the completed fraction of each trial that runs on this machine.
-	Progress func(ended int, running map[int]float64)
+	// Progress, if set, is called when a trial advances, with a text that says how far the trials on this machine are.
+	Progress func(ended int, running string)
 	// Warn is called with non-fatal errors.
 	Warn func(error)
-}
-
-// Parallelism returns the number of workers and the threads of each, with defaults in place of 0.
-func Parallelism(s *tune.Search, workers, threads int) (int, int) {
-	workers = cmp.Or(workers, min(supervise.Processors(), s.Trials))
-	return workers, cmp.Or(threads, max(1, supervise.Processors()/workers))
 }
 
 // Ended is a trial that has ended.
@@ -67,6 +73,7 @@ type Tuner struct {
 	cfg    Config
 	data   *searchData
 	origin Origin
+	budget *budget
 
 	mu      sync.Mutex
 	board   *tune.Board
@@ -75,20 +82,48 @@ type Tuner struct {
 	pruned  map[int]bool
 	peers   *peers // nil without others
 	apart   bool   // it takes no part in trials of other machines
+
+	models       []int            // the trials whose models this machine has had
+	othersModels map[string][]int // likewise, for each machine that has not failed
+	retrained    map[int]bool     // the trials that this machine has trained again, with or without success
+}
+
+func newTuner(cfg Config) *Tuner {
+	name := ""
+	if cfg.Gossip != nil {
+		name = view.Node{ID: cfg.Gossip.Name, Incarnation: cfg.Gossip.Incarnation}.String()
+	}
+	return &Tuner{
+		cfg: cfg, data: &searchData{loader: cfg.Data}, board: tune.NewBoard(name), running: map[int]*trial{}, pruned: map[int]bool{},
+		othersModels: map[string][]int{}, retrained: map[int]bool{},
+	}
 }
 
 // Run runs a search until all trials have ended, and returns the results by trial. When ctx ends, the trials that run save
 // their state, and Run returns the results so far; the next call resumes. The caller has opened Config.Dir.
 func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
-	name := ""
-	if cfg.Gossip != nil {
-		name = view.Node{ID: cfg.Gossip.Name, Incarnation: cfg.Gossip.Incarnation}.String()
+	if files.Exists(rundir.Dir(cfg.Dir).Machines()) {
+		return nil, run.Invalid("the search in %s is on other machines. To attach to it, repeat its command with --hosts or --kubernetes. "+
+			"To continue it here, first stop and fetch it:\n  %s", cfg.Dir, shell.Local().Join([]string{"dlnode", "stop", string(cfg.Dir)}))
 	}
-	t := &Tuner{cfg: cfg, board: tune.NewBoard(name), running: map[int]*trial{}, pruned: map[int]bool{}}
-	t.data = &searchData{loader: cfg.Data}
+	t := newTuner(cfg)
+	if g := cfg.Guest; g != nil {
+		t.data.inputs = &g.Inputs
+		if err := files.WriteJSON(rundir.Search(cfg.Dir).InputsFile(), g.Inputs); err != nil {
+			return nil, err
+		}
+	}
 	defer func() { err = errors.Join(err, t.data.close()) }()
 	if t.origin, err = t.data.fit(ctx, cfg.Search, cfg.Dir); err != nil {
 		return nil, err
+	}
+	need, err := t.data.firstNeed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t.budget = newBudget(cfg, supervise.Processors(), memlimit.Spare(), need)
+	if cfg.Started != nil {
+		cfg.Started(t.budget.Parallelism)
 	}
 	known, corrupt, err := locate.TrialResults(string(cfg.Dir))
 	if err != nil {
@@ -101,6 +136,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 		if _, err := t.board.Add(r); err != nil {
 			cfg.Warn(err)
 		}
+		t.noteModel(r)
 	}
 	if cfg.Gossip == nil {
 		err = t.search(ctx)
@@ -116,7 +152,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 // search runs the workers until all trials have ended.
 func (t *Tuner) search(ctx context.Context) error {
 	workers, ctx := errgroup.WithContext(ctx)
-	for range t.cfg.Workers {
+	for range t.budget.Workers {
 		workers.Go(func() error { return t.work(ctx) })
 	}
 	return workers.Wait()
@@ -146,6 +182,7 @@ func (t *Tuner) searchWithOthers(ctx context.Context) error {
 func (t *Tuner) work(ctx context.Context) error {
 	for ctx.Err() == nil {
 		do, err := t.next(ctx)
+		t.progress()
 		if do == nil {
 			return err
 		}
@@ -181,6 +218,11 @@ func (t *Tuner) next(ctx context.Context) (do func() error, err error) {
 		return func() error { one.help(ctx); return nil }, nil
 	}
 	one := newTrial(t, w)
+	known, ok := t.board.Get(w.Trial)
+	one.again = ok && known.Ended() && w.Verb == tune.Train
+	if one.again && t.cfg.Notify != nil {
+		t.cfg.Notify(fmt.Sprintf("training trial %d again, since its model is missing", w.Trial))
+	}
 	t.running[w.Trial] = one
 	t.announce()
 	if w.Verb == tune.Join {
@@ -197,7 +239,11 @@ func (t *Tuner) look() tune.Work {
 			others[i].Join = ""
 		}
 	}
-	return t.cfg.Search.Next(&t.board.Facts, append(t.own(), others...))
+	running := append(t.own(), others...)
+	if w := t.cfg.Search.Next(&t.board.Facts, running); w.Verb != tune.Rest {
+		return w
+	}
+	return t.retrain(running)
 }
 
 // announce makes other machines hear of results and running trials. The caller holds mu.
@@ -229,6 +275,8 @@ func (t *Tuner) train(ctx context.Context, one *trial) error {
 	if err != nil || r == nil { // without a result it was interrupted, or has yielded to another machine
 		return err
 	}
+	t.noteModel(*r)
+	t.retrained[r.Trial] = one.again
 	return t.learn(*r, time.Since(start))
 }
 
@@ -251,24 +299,26 @@ func (t *Tuner) keep(r tune.Result, took time.Duration) error {
 		return fmt.Errorf("the result of trial %d can't be saved: %w", r.Trial, err)
 	}
 	if r.Ended() {
-		t.cfg.Ended(t.ended(r, took))
+		e := endedAmong(t.cfg.Search, t.board.List(), r)
+		e.Took = took
+		t.cfg.Ended(e)
 		t.prune()
 	}
 	t.changed.Send()
 	return nil
 }
 
-func (t *Tuner) ended(r tune.Result, took time.Duration) Ended {
-	e := Ended{Result: r, Best: tune.Result{State: tune.Failed}, Known: t.known(), Took: took}
-	if best := t.cfg.Search.Ranking(t.board.List()); len(best) > 0 {
+// endedAmong describes the end of a trial, whose result is one of all.
+func endedAmong(s *tune.Search, all []tune.Result, r tune.Result) Ended {
+	e := Ended{Result: r, Best: tune.Result{State: tune.Failed}, Known: countEnded(all)}
+	if best := s.Ranking(all); len(best) > 0 {
 		e.Best = best[0]
 	}
 	return e
 }
 
-// known returns how many trials have ended. The caller holds mu.
-func (t *Tuner) known() (n int) {
-	for _, r := range t.board.List() {
+func countEnded(all []tune.Result) (n int) {
+	for _, r := range all {
 		if r.Ended() {
 			n++
 		}
@@ -278,19 +328,14 @@ func (t *Tuner) known() (n int) {
 
 // prune removes the checkpoints and journals of all ended trials but the best. The caller holds mu.
 func (t *Tuner) prune() {
-	all := t.board.List()
-	keep := map[int]bool{}
-	for i, r := range t.cfg.Search.Ranking(all) {
-		keep[r.Trial] = i < t.cfg.Search.Best
-	}
-	for _, r := range all {
-		if !r.Ended() || keep[r.Trial] || t.pruned[r.Trial] || t.running[r.Trial] != nil {
+	for _, trial := range obsolete(t.cfg.Search, t.board.List()) {
+		if t.pruned[trial] || t.running[trial] != nil {
 			continue
 		}
-		if err := t.cfg.Dir.prune(r.Trial); err != nil {
-			t.cfg.Warn(fmt.Errorf("files of trial %d can't be removed: %w", r.Trial, err))
+		if err := t.cfg.Dir.prune(trial); err != nil {
+			t.cfg.Warn(fmt.Errorf("files of trial %d can't be removed: %w", trial, err))
 		}
-		t.pruned[r.Trial] = true
+		t.pruned[trial] = true
 	}
 }
 
@@ -301,11 +346,11 @@ func (t *Tuner) progress() {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	running := map[int]float64{}
-	for number, r := range t.running {
-		running[number] = r.pace.done()
+	var running []string
+	for _, number := range slices.Sorted(maps.Keys(t.running)) {
+		running = append(running, fmt.Sprintf("trial %d: %.0f %%", number, 100*t.running[number].pace.done()))
 	}
-	t.cfg.Progress(t.known(), running)
+	t.cfg.Progress(countEnded(t.board.List()), strings.Join(running, ", "))
 }
 
 // keeps asks the stopping rule whether a trial continues immediately. so is its result so far.

@@ -18,7 +18,8 @@ type Display struct {
 	screen *Screen
 	w      io.Writer
 	width  func() int
-	err    error // first error of writing; nothing is written after it
+	held   []byte // the output during a pause
+	err    error  // first error of writing; nothing is written after it
 
 	stop chan struct{}
 	done chan struct{}
@@ -77,6 +78,19 @@ func (d *Display) Event(text string) {
 	d.write(func(s *Screen, now time.Time, width int) []byte { return s.Event(now, text, width) })
 }
 
+// Pause erases the progress line, and holds back all output until resume is called, so that another program can ask a
+// question on the terminal. Pauses must not overlap.
+func (d *Display) Pause() (resume func()) {
+	set := func(paused bool) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.emit(append(d.screen.erase(), d.held...))
+		d.screen.paused, d.held = paused, nil
+	}
+	set(true)
+	return func() { set(false) }
+}
+
 // Close shows the last progress and stops redrawing. It returns the first error of writing. It may be
 // called again.
 func (d *Display) Close() error {
@@ -94,7 +108,14 @@ func (d *Display) Close() error {
 func (d *Display) write(decide func(s *Screen, now time.Time, width int) []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	out := decide(d.screen, time.Now(), d.width())
+	if out := decide(d.screen, time.Now(), d.width()); d.screen.paused {
+		d.held = append(d.held, out...)
+	} else {
+		d.emit(out)
+	}
+}
+
+func (d *Display) emit(out []byte) {
 	if len(out) == 0 || d.err != nil {
 		return
 	}

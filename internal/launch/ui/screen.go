@@ -39,6 +39,7 @@ type Screen struct {
 	drawn    bool             // the cursor is on the live line
 	last     time.Time        // when progress was last written
 	closed   bool
+	paused   bool // the live line is not drawn
 }
 
 // NewScreen returns an empty screen.
@@ -147,6 +148,9 @@ func (s *Screen) Close(now time.Time, width int) []byte {
 // redraw writes the live line over the old one. It leaves the last column free, since some terminals
 // wrap there.
 func (s *Screen) redraw(now time.Time, width int) []byte {
+	if s.paused {
+		return nil
+	}
 	s.drawn, s.stale, s.last = true, false, now
 	return []byte(lineStart + Line(s.progress, width-1, s.cfg.ASCII) + eraseLine)
 }

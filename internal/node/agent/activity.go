@@ -27,7 +27,7 @@ type activity struct {
 
 // activity returns what the node is doing and how long the run will take. world is the size of its view.
 func (a *agent) activity(now time.Time, world int) (r report.Activity) {
-	if attempt, part := a.engine.Progress(); world > 0 && attempt != nil && attempt.Base && a.host.Node().State().Transition == 0 {
+	if attempt, part := a.engine.Progress(); world > 0 && attempt != nil && attempt.ValidatesBase() && a.host.Node().State().Transition == 0 {
 		r.Doing, r.Part = journal.ValidatingBase, part
 		a.report.activity.forecast = speedup.Forecast{} // the time does not count for the ETA
 	} else {

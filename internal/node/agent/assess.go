@@ -36,7 +36,9 @@ func (a *agent) startAssessment(ctx context.Context) {
 		}
 		limited, cancel := context.WithTimeout(ctx, assessTimeout)
 		defer cancel()
-		r := diagnose.Assess(limited, savedModel(a.task, s))
+		model := savedModel(a.task, s)
+		model.Answered = a.cfg.Scoring != nil && a.task.Validation != nil
+		r := diagnose.Assess(limited, model)
 		if ctx.Err() != nil {
 			return
 		}
@@ -63,22 +65,14 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 // savedModel returns the final model with its validation set and metrics, or else with the training set.
 func savedModel(t *step.Task, s *step.State) diagnose.Subject {
 	whole, params := t.Runnable(s.Params())
-	m := diagnose.Subject{Task: whole, Params: params, Data: t.Train, Split: "train", History: s.History}
-	if epoch := savedEpoch(s); t.Validation != nil && epoch > 0 {
+	m := diagnose.Subject{Task: whole, Params: params, Data: t.Train, Split: "train", Course: t.Course(&s.Meta)}
+	if t.Validation != nil {
 		m.Data, m.Split = t.Validation, "validation"
-		for i, v := range s.History[epoch-1].Validation {
+		for i, v := range m.SavedResults() {
 			m.Known = append(m.Known, report.Value{Name: t.Scalars()[i], Value: v})
 		}
 	}
 	return m
-}
-
-// savedEpoch returns the epoch whose weights a finished run has.
-func savedEpoch(s *step.State) int {
-	if s.HasBest {
-		return s.Stopping.BestEpoch
-	}
-	return len(s.History)
 }
 
 // checkSkipped returns an error if a finished run has skipped most of its steps. Under older numerics versions, that is only a warning.
@@ -95,7 +89,7 @@ func skippedText(s *step.State) string {
 
 // LogAssessment logs the comparisons and the warnings of an assessment.
 func LogAssessment(log *slog.Logger, r *report.Assessment) {
-	for _, c := range r.Comparisons {
+	for _, c := range diagnose.Unmentioned(r) {
 		if c.Metric != recipe.EndProbability { // a warning reports it if it is low
 			log.Info("saved model: " + c.String())
 		}

@@ -15,10 +15,10 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// base is the validation of the initial weights of a fine-tuning. Its results are in the journals, and never in the state.
+// base is the validation of the initial weights of a fine-tuning. Each node reports its results once, and records them in its journal.
 //
-// The members of the first view compute the results together: see replica.Base. A node that comes later asks for the
-// results after its first step.
+// The results are part of the state, except under numerics.UnrankedStart. There, the members of the first view compute them together (see
+// replica.Base), and a node that comes later asks for them after its first step.
 type base struct {
 	missing bool                           // the run should have results, and this node has neither got them nor asked for them
 	values  atomic.Pointer[[]report.Value] // nil until they are known
@@ -71,8 +71,12 @@ func (a *agent) BaseValidated(scalars []float64) {
 	a.reportBase(journal.EpochValues(a.task.Scalars(), results), a.self.ID)
 }
 
-// copyBase asks the other nodes for the results, in the background.
+// copyBase takes the results from the state, or else asks the other nodes for them in the background.
 func (a *agent) copyBase() {
+	if results := a.host.Node().State().Base; results != nil {
+		a.reportBase(journal.EpochValues(a.task.Scalars(), report.Epoch{Validation: results}), a.self.ID)
+		return
+	}
 	a.base.missing = false
 	a.calls.Go(func() {
 		a.cfg.Past.Ask(a.ctx, pastBase, 0, func(node string, answer []byte) bool {

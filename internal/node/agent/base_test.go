@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -17,6 +18,11 @@ import (
 func forkedTask(t *testing.T) *step.Task {
 	task := smallTask(t)
 	return must(task.WithStart(step.Snapshot(task, task.Start())))(t)
+}
+
+// olderForkedTask is like forkedTask, but the results of the base are not part of its state.
+func olderForkedTask(t *testing.T) *step.Task {
+	return must(forkedTask(t).WithNumerics(int(numerics.UnrankedStart)))(t)
 }
 
 // baseRecords returns the validations of the base in the journal of a node.
@@ -41,7 +47,7 @@ func TestNodesValidateTheBaseTogether(t *testing.T) {
 
 func TestANodeThatComesLaterCopiesTheResultsOfTheBase(t *testing.T) {
 	t.Parallel()
-	f := newCluster(t, forkedTask(t))
+	f := newCluster(t, olderForkedTask(t))
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	first := f.config("a", "", 1)

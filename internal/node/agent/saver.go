@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -95,11 +96,41 @@ func (a *agent) restore(ctx context.Context) error {
 		return nil
 	}
 	t := a.task
-	skipped, err := a.cfg.Mirror.Restore(ctx, a.saver.store, t.Trajectory, func(r checkpoint.Run) bool { return t.Earlier(r.ID, r.Job) != nil })
+	var others []checkpoint.Run
+	skipped, err := a.cfg.Mirror.Restore(ctx, a.saver.store, t.Trajectory, func(r checkpoint.Run) bool {
+		continued := t.Earlier(r.ID, r.Job) != nil
+		if !continued {
+			others = append(others, r)
+		}
+		return continued
+	})
 	for _, s := range skipped {
 		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a corrupt checkpoint: %s: %s", s.Path, s.Reason)})
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return a.warnOfOtherInputs(others)
+}
+
+// warnOfOtherInputs warns if the node has no checkpoint to resume from, although one of the other runs in its bucket has the same job. A
+// directory with such a run is rejected, but runs may share a bucket.
+func (a *agent) warnOfOtherInputs(others []checkpoint.Run) error {
+	local, err := a.saver.store.Trajectories()
+	if err != nil || slices.ContainsFunc(local, func(r checkpoint.Run) bool { return r.Newest.Transition > 0 }) {
+		return err
+	}
+	for _, r := range others {
+		if changed := replica.ChangedInputs(a.task, r); changed != "" {
+			e := report.Event{Time: time.Now(), Kind: string(report.EventBucket), Text: fmt.Sprintf("the bucket has another run of this job, which is not resumed: %s. "+
+				"To resume %s, undo the change; otherwise give this run its own URL", changed, r.Newest.Path)}
+			a.log.Warn(e.Text)
+			e.Text = "warning: " + e.Text // as in the other events of a bucket
+			a.report.parent.send(report.Line{Event: &e})
+			break
+		}
+	}
+	return nil
 }
 
 // start starts the writer's goroutine. keep is the number of checkpoints to retain.

@@ -59,9 +59,11 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	a.report.history(time.Now(), a.task, r.History)
 	end := journal.Record{T: "end", Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
 	if r.Finished {
-		end.Model, r.SavedEpoch, r.Assessment = r.ModelSHA256, savedEpoch(a.host.Node().State()), a.assessment(ctx)
-		if e := a.task.Job.EarlyStopping; e != nil && e.RestoreBest {
-			end.Epoch = a.host.Node().State().Stopping.BestEpoch
+		s := a.host.Node().State()
+		r.SavedEpoch, r.RestoredBase = s.SavedEpoch(), s.BaseIsBest
+		end.Model, r.Assessment = r.ModelSHA256, a.assessment(ctx)
+		if s.HasBest {
+			end.Epoch, end.RestoredBase = r.SavedEpoch, r.RestoredBase
 		}
 	}
 	end.Time = time.Now()

@@ -130,7 +130,7 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 	ctx, cancel := context.WithCancel(a.ctx)
 	alone := t.Alone
 	ended := func(c step.Contribution, err error) {
-		if a.cfg.brake != nil && !t.Base {
+		if a.cfg.brake != nil && !t.ValidatesBase() {
 			a.cfg.brake(ctx, t.Step)
 		}
 		cancel()

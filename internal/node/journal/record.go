@@ -38,41 +38,42 @@ const MaxLine = 1 << 20
 //	end    the process exited cleanly: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
 //	       the weights of the best one
 type Record struct {
-	T           string          `json:"t"`
-	Time        time.Time       `json:"time"`
-	Node        string          `json:"node,omitempty"`
-	Incarnation uint64          `json:"incarnation,omitempty"`
-	Kind        string          `json:"kind,omitempty"`
-	About       string          `json:"about,omitempty"` // the node that an event concerns
-	Text        string          `json:"text,omitempty"`
-	Generation  uint64          `json:"generation,omitempty"`
-	View        string          `json:"view,omitempty"` // name of the view; the two sides of a network partition can have the same generation
-	Run         string          `json:"run,omitempty"`  // fingerprint of the run that the next start extends, or replaces by a fork
-	World       int             `json:"world,omitempty"`
-	Transition  uint64          `json:"transition"` // state version after the change
-	Step        uint64          `json:"step"`
-	Round       uint64          `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
-	Lo          int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
-	Hi          int             `json:"hi"`
-	Units       []int           `json:"units,omitempty"`     // the units that this node computed, if they are not a range; Hi-Lo is still their number
-	Rank        *int            `json:"rank,omitempty"`      // if units were dealt by their costs; otherwise ranks are in the order of Lo
-	Repeat      int             `json:"repeat,omitempty"`    // failed attempts before the successful one
-	Nonfinite   int             `json:"nonfinite,omitempty"` // those with a NaN or infinite result
-	Doubted     int             `json:"doubted,omitempty"`   // those with a suspected hardware fault
-	Samples     uint64          `json:"samples,omitempty"`   // of all nodes
-	Millis      float64         `json:"ms,omitempty"`        // duration in milliseconds
-	Waited      float64         `json:"data_ms,omitempty"`   // part of Millis spent waiting for samples
-	Read        float64         `json:"read_ms,omitempty"`   // time spent loading samples, also in the background
-	Loss        *report.Number  `json:"loss,omitempty"`      // mean loss of the step
-	Watch       string          `json:"watch,omitempty"`     // checksum of one block of the previous state
-	Gradient    string          `json:"gradient,omitempty"`  // sum of the fixed-point gradient over all elements and nodes, mod 2^64
-	Own         string          `json:"own,omitempty"`       // this node's part of it
-	Losses      []report.Number `json:"losses,omitempty"`
-	Times       []int64         `json:"times,omitempty"`         // completion times of the steps, in Unix milliseconds
-	Epoch       int             `json:"epoch,omitempty"`         // starting at 1
-	WithinRound bool            `json:"within_round,omitempty"`  // see report.Epoch
-	LR          *report.Number  `json:"learning_rate,omitempty"` // of the epoch's last step
-	Values      []report.Value  `json:"values,omitempty"`        // with names as in job files: "loss", "val_accuracy"
+	T            string          `json:"t"`
+	Time         time.Time       `json:"time"`
+	Node         string          `json:"node,omitempty"`
+	Incarnation  uint64          `json:"incarnation,omitempty"`
+	Kind         string          `json:"kind,omitempty"`
+	About        string          `json:"about,omitempty"` // the node that an event concerns
+	Text         string          `json:"text,omitempty"`
+	Generation   uint64          `json:"generation,omitempty"`
+	View         string          `json:"view,omitempty"` // name of the view; the two sides of a network partition can have the same generation
+	Run          string          `json:"run,omitempty"`  // fingerprint of the run that the next start extends, or replaces by a fork
+	World        int             `json:"world,omitempty"`
+	Transition   uint64          `json:"transition"` // state version after the change
+	Step         uint64          `json:"step"`
+	Round        uint64          `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
+	Lo           int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
+	Hi           int             `json:"hi"`
+	Units        []int           `json:"units,omitempty"`     // the units that this node computed, if they are not a range; Hi-Lo is still their number
+	Rank         *int            `json:"rank,omitempty"`      // if units were dealt by their costs; otherwise ranks are in the order of Lo
+	Repeat       int             `json:"repeat,omitempty"`    // failed attempts before the successful one
+	Nonfinite    int             `json:"nonfinite,omitempty"` // those with a NaN or infinite result
+	Doubted      int             `json:"doubted,omitempty"`   // those with a suspected hardware fault
+	Samples      uint64          `json:"samples,omitempty"`   // of all nodes
+	Millis       float64         `json:"ms,omitempty"`        // duration in milliseconds
+	Waited       float64         `json:"data_ms,omitempty"`   // part of Millis spent waiting for samples
+	Read         float64         `json:"read_ms,omitempty"`   // time spent loading samples, also in the background
+	Loss         *report.Number  `json:"loss,omitempty"`      // mean loss of the step
+	Watch        string          `json:"watch,omitempty"`     // checksum of one block of the previous state
+	Gradient     string          `json:"gradient,omitempty"`  // sum of the fixed-point gradient over all elements and nodes, mod 2^64
+	Own          string          `json:"own,omitempty"`       // this node's part of it
+	Losses       []report.Number `json:"losses,omitempty"`
+	Times        []int64         `json:"times,omitempty"`         // completion times of the steps, in Unix milliseconds
+	Epoch        int             `json:"epoch,omitempty"`         // starting at 1
+	RestoredBase bool            `json:"restored_base,omitempty"` // see report.Result
+	WithinRound  bool            `json:"within_round,omitempty"`  // see report.Epoch
+	LR           *report.Number  `json:"learning_rate,omitempty"` // of the epoch's last step
+	Values       []report.Value  `json:"values,omitempty"`        // with names as in job files: "loss", "val_accuracy"
 
 	Job    string `json:"job,omitempty"`          // name of the job
 	Epochs int    `json:"epochs,omitempty"`       // of the job

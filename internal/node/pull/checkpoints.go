@@ -47,6 +47,11 @@ func ReadPart(name string, offset int64, length int) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+	return ReadPartOf(f, offset, length)
+}
+
+// ReadPartOf is like ReadPart, for an open file.
+func ReadPartOf(f *os.File, offset int64, length int) ([]byte, error) {
 	if length == 0 {
 		info, err := f.Stat()
 		if err != nil {

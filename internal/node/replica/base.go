@@ -8,8 +8,9 @@ import (
 
 // Base says whether a run validates its initial weights, and whether a node has the results.
 //
-// Every view that starts from the initial state begins with that attempt, so the members need not agree on who has the
-// results. A member that has the results computes nothing, and says so in its header.
+// It matters only under numerics.UnrankedStart, where that validation is no state change. Every view that starts from the initial state
+// then begins with that attempt, so the members need not agree on who has the results. A member that has the results computes nothing, and
+// says so in its header.
 type Base int
 
 // The values of Base. If one node of a run has NoBase, all have.
@@ -21,7 +22,7 @@ const (
 
 // firstAttempt returns the attempt with which a view begins.
 func (n *Node) firstAttempt() *step.Attempt {
-	if n.base != NoBase && n.state.Transition == 0 {
+	if n.base != NoBase && n.state.Transition == 0 && n.state.Next == step.Update {
 		return step.BaseAttempt(n.task)
 	}
 	return step.NextAttempt(n.task, n.state)

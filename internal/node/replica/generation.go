@@ -412,7 +412,7 @@ func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 		c.Means = vd.Metrics
 	}
 	n.emit(c)
-	if vd.Skip {
+	if vd.Skip && !a.ValidatesBase() {
 		n.report(now, report.EventSkipped, "", fmt.Sprintf("the update of step %d is skipped: its gradient is not finite", a.Step), 0)
 	}
 	if s.Stopping.Stopped > 0 && a.Kind == step.Evaluate {

@@ -199,6 +199,14 @@ func differences(t *step.Task, other checkpoint.Run) []string {
 	return diff
 }
 
+// ChangedInputs says what may have changed if another run has the task's job. It returns "" if the jobs differ.
+func ChangedInputs(t *step.Task, other checkpoint.Run) string {
+	if text := otherInputs(t); slices.Contains(differences(t, other), text) {
+		return text
+	}
+	return ""
+}
+
 // otherInputs lists what may have changed if a stored run has the task's job but a different fingerprint.
 func otherInputs(t *step.Task) string {
 	switch {

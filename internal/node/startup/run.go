@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -303,12 +304,16 @@ func (n *node) announce(ctx context.Context, t *step.Task) error {
 	if n.Built != nil {
 		n.Built(t)
 	}
-	for _, note := range notes {
+	summary, details := diag.Summary(notes)
+	for _, note := range summary {
 		level := slog.LevelInfo
 		if note.Warning {
 			level = slog.LevelWarn
 		}
 		n.Log.Log(ctx, level, note.Text)
+	}
+	for _, note := range details {
+		n.Log.Info(note.Text, "event", diag.Detail) // a terminal omits it
 	}
 	return nil
 }

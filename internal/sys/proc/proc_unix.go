@@ -64,3 +64,11 @@ func Detach(child *exec.Cmd) { child.SysProcAttr = &syscall.SysProcAttr{Setsid: 
 
 // CanPrompt reports whether a child could ask the user a question.
 func CanPrompt() bool { return HasTerminal() }
+
+// Prompting prepares a child of exec.CommandContext that shares the terminal to ask questions. The child ignores Ctrl-C,
+// and can restore the terminal when its context ends.
+func Prompting(child *exec.Cmd) {
+	child.Args = append([]string{"sh", "-c", `trap "" INT; exec "$0" "$@"`, child.Path}, child.Args[1:]...)
+	child.Path = "/bin/sh"
+	child.Cancel = func() error { return child.Process.Signal(syscall.SIGTERM) }
+}

@@ -98,3 +98,6 @@ func CanPrompt() bool {
 	var mode uint32
 	return windows.GetConsoleMode(windows.Stdin, &mode) == nil
 }
+
+// Prompting prepares a child that shares the console to ask questions. A new process group ignores Ctrl-C.
+func Prompting(child *exec.Cmd) { Detach(child) }

@@ -1,4 +1,4 @@
-// Package retry repeats a request that may fail for a moment.
+// Package retry repeats a request that may fail for a moment, and limits the wait for one that gets no answer.
 package retry
 
 import (

@@ -118,7 +118,7 @@ var pure = []string{
 	"internal/engine/step/snapshot.go", "internal/engine/step/attempt.go", "internal/engine/step/header.go", "internal/engine/step/judge.go",
 	"internal/engine/step/commit.go", "internal/engine/step/callbacks.go", "internal/engine/step/metrics.go",
 	"internal/engine/catchup/", "internal/engine/task/task.go", "internal/engine/tensors/",
-	"internal/launch/supervise/machine.go", "internal/sys/desktop/demand.go",
+	"internal/launch/steer/", "internal/launch/supervise/machine.go", "internal/sys/desktop/demand.go",
 }
 
 // impure lists the packages that pure ones may not import, with all below them.

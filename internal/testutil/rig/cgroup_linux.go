@@ -67,6 +67,14 @@ func (g *Cgroup) Exec() []string {
 	return []string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && echo $$ >"$1/cgroup.procs" && shift && exec "$@"`, g.cpu, g.memory}
 }
 
+// Add moves a running process into the group. Its later children start there.
+func (g *Cgroup) Add(pid int) (err error) {
+	for _, dir := range g.dirs() {
+		err = errors.Join(err, write(dir, "cgroup.procs", pid))
+	}
+	return err
+}
+
 // SetNice gives the group the weight of a thread with a nice value, from -20 to 19.
 func (g *Cgroup) SetNice(nice int) error {
 	if g.v2() {

@@ -40,13 +40,13 @@ var FusedJobs = []string{"prefix", "dropout", "head"}
 // Fused returns a variation of Prompted with LoRA, whose microbatches can be fused:
 //
 //	prefix    microbatches of three samples that share prefixes; trainable_token_indices
-//	dropout   quantized microbatches of one sample, with dropout; the last step of an epoch is short
+//	dropout   quantized microbatches of one sample, with dropout in layers and adapters; the last step of an epoch is short
 //	head      the same without dropout, and with an output layer in lora.trainable
 func Fused(name string) (*job.Job, dataset.Dataset, error) {
 	single := strings.Replace(promptedJob, "{global: 24, microbatch: 3}", "{global: 16, microbatch: 1}\nsync: {local_steps: 1}", 1)
 	return prompted(map[string]string{
 		"prefix":  promptedJob + "lora: {rank: 2, trainable_token_indices: [1, 9]}",
-		"dropout": strings.Replace(single, "rotary: 100", "rotary: 100, dropout: 0.2", 1) + "lora: {rank: 2}\nmetrics: [accuracy]",
+		"dropout": strings.Replace(single, "rotary: 100", "rotary: 100, dropout: 0.2", 1) + "lora: {rank: 2, dropout: 0.3}\nmetrics: [accuracy]",
 		"head":    strings.Replace(single, "softmax}", "softmax, name: head}", 1) + "lora: {rank: 2, trainable: [head]}",
 	}[name])
 }

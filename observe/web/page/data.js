@@ -74,8 +74,9 @@ class Run {
   }
 
   // modelEpoch returns the epoch whose weights are the run's model: the best one with early_stopping.restore_best, else the last.
-  // Until the stream reports the best epoch, it is computed by the rule of early stopping.
+  // Until the stream reports the best epoch, it is computed by the rule of early stopping. Restored initial weights are epoch 0.
   modelEpoch() {
+    if (this.result?.restored_base && this.base) return { epoch: 0, values: this.base };
     const reported = this.epochs.find((e) => e.epoch === this.result?.best_epoch);
     const stopping = (name) => this.settings?.['early_stopping.' + name];
     if (reported || !stopping('restore_best')) return reported ?? this.epochs.at(-1);

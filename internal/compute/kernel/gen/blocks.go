@@ -77,16 +77,19 @@ func (b block) groupScales() {
 
 // eachRunOfGroups repeats the code for the first run of each group of 32 elements for the second run, whose bytes follow. Without the loop,
 // the code would not fit in the processor's cache of decoded instructions.
-func (b block) eachRunOfGroups(firstRuns func()) {
+func (b block) eachRunOfGroups(firstRuns func()) { b.repeat(2, runLen, 1, firstRuns) }
+
+// repeat writes a loop of n iterations, each of which is some bytes and runs after the one before. It restores the pointers afterwards.
+func (b block) repeat(n, bytes, runs int, body func()) {
 	left := GP64()
-	MOVQ(U32(2), left)
+	MOVQ(U32(uint32(n)), left)
 	Label("runs")
 	clear(b.masks)
-	firstRuns()
-	b.advance(runLen, 1)
+	body()
+	b.advance(bytes, runs)
 	DECQ(left)
 	JNZ(LabelRef("runs"))
-	b.advance(-2*runLen, -2)
+	b.advance(-n*bytes, -n*runs)
 }
 
 // advance moves the source by some bytes, and the destination by some runs.

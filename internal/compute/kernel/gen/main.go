@@ -57,6 +57,7 @@ func main() {
 func functions(s isa) {
 	product(s)
 	unpackers(s)
+	smallUnpackers(s)
 	stripAsColumns(s)
 	stripAsRows(s)
 	multiplyStrip(s)

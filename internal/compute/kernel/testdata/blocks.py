@@ -6,7 +6,8 @@ import gguf
 import numpy as np
 
 BLOCKS = 512
-SCALES = {"Q4_0": [0], "Q4_1": [0, 2], "Q5_0": [0], "Q5_1": [0, 2], "Q8_0": [0], "Q4_K": [0, 2], "Q5_K": [0, 2], "Q6_K": [208]}
+SCALES = {"Q4_0": [0], "Q4_1": [0, 2], "Q5_0": [0], "Q5_1": [0, 2], "Q8_0": [0], "Q4_K": [0, 2], "Q5_K": [0, 2], "Q6_K": [208],
+          "Q3_K": [108], "IQ4_NL": [0], "IQ4_XS": [0]}
 
 for name, scales in SCALES.items():
     kind = gguf.GGMLQuantizationType[name]

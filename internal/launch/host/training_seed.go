@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -24,25 +23,12 @@ import (
 
 // seed copies the data, the initial state and the newest checkpoint from the client, unless this machine has them. Each of the copies
 // resumes after an interruption.
-func (s *session) seed(ctx context.Context, seed Seed) (err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func (training) seed(ctx context.Context, s *session, seed Seed) (err error) {
 	o := seed.Orders
-	if err := s.beginSeed(o, cancel); err != nil {
-		return fmt.Errorf("cannot store its orders: %w", err)
-	}
 	j, err := startup.JoinedJob(&o.Invitation)
 	if err != nil {
 		return err
 	}
-	lock, err := s.Dir.lock(ctx) // waits until the node has left, and keeps a new node from starting
-	if err != nil {
-		return err
-	}
-	defer lock.Close()
-	defer debug.FreeOSMemory() // the node's process needs this memory
-	defer s.transfer.Store(nil)
-
 	train, test, err := s.copyData(ctx, j.Data.(dataset.Spec))
 	defer func() { err = errors.Join(err, dataset.Close(train, test)) }()
 	if err != nil {
@@ -59,16 +45,7 @@ func (s *session) seed(ctx context.Context, seed Seed) (err error) {
 			return fmt.Errorf("cannot store the checkpoint: %w", err)
 		}
 	}
-	return files.Replace(s.Dir.seededMark(), nil)
-}
-
-// beginSeed stores the orders of a Seed. abort is called if the run is stopped or removed during the copy.
-func (s *session) beginSeed(o *Orders, abort func()) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.abortSeed = abort
-	_, err := s.replaceOrders(o)
-	return err
+	return nil
 }
 
 // copyLedger copies the ledger of a run that may have started from another run. A node can compute only its own run's
@@ -76,19 +53,26 @@ func (s *session) beginSeed(o *Orders, abort func()) error {
 func (s *session) copyLedger(ctx context.Context, o *Orders) error {
 	dir := s.Dir.run().Checkpoints()
 	path := filepath.Join(dir, ledger.Name)
-	if !o.Invitation.Forked || o.KeepBase || o.Stop || s.removed || files.Exists(path) {
+	if !o.Invitation.Forked || o.KeepBase || files.Exists(path) {
 		return nil
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := CopyFile(ctx, s.client, pull.Checkpoints.Join(ledger.Name).Name, path+".copy", func(_, _ int64) {}); err != nil {
+	temp, release, err := files.Temp(path) // another client may be sending the ledger too
+	if err != nil {
 		return err
 	}
-	return files.Rename(path+".copy", path)
+	if err = CopyLedger(ctx, s.client, temp); err == nil {
+		err = files.Rename(temp, path)
+	}
+	return errors.Join(err, release())
 }
 
-func (s *session) show(t Transfer) { s.transfer.Store(&t) }
+// CopyLedger copies the ledger in the checkpoint store of a peer.
+func CopyLedger(ctx context.Context, from Peer, path string) error {
+	return CopyFile(ctx, from, pull.Checkpoints.Join(ledger.Name).Name, path, func(Transfer) {})
+}
 
 // copyStart stores the initial state of a fork. Only the pieces that the cache lacks are sent.
 func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoint.Snapshot) (*step.Task, error)) error {
@@ -97,7 +81,7 @@ func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoin
 		return err
 	}
 	get := func(ctx context.Context, _, name string, i int64) ([]byte, error) {
-		return s.client.Call(ctx, pipe.Request{Name: pull.Start.Join(name).Name, Offset: i})
+		return s.client(ctx, pipe.Request{Name: pull.Start.Join(name).Name, Offset: i})
 	}
 	cfg := swarm.Config{
 		Index: func(ctx context.Context) ([]byte, error) { return get(ctx, "", swarm.IndexName, 0) },
@@ -148,7 +132,7 @@ type clientData struct {
 func (*clientData) String() string { return "the client" }
 
 func (c *clientData) Whole(ctx context.Context, name string, _ int64, check func([]byte) error) ([]byte, error) {
-	text, err := c.client.Call(ctx, pipe.Request{Name: name})
+	text, err := c.client(ctx, pipe.Request{Name: name})
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +140,7 @@ func (c *clientData) Whole(ctx context.Context, name string, _ int64, check func
 }
 
 func (c *clientData) Part(ctx context.Context, name string, offset int64, dst []byte, check func(int) error) (int, error) {
-	sent, err := c.client.Call(ctx, pipe.Request{Name: name, Offset: offset, Length: len(dst)})
+	sent, err := c.client(ctx, pipe.Request{Name: name, Offset: offset, Length: len(dst)})
 	if err != nil {
 		return 0, err
 	}

@@ -15,24 +15,11 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
-	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
-// A platform gives access to the machines of a run, through ssh or kubectl. Its methods are safe for concurrent use.
-type platform interface {
-	// machines returns the names of the machines that currently exist.
-	machines(ctx context.Context) ([]string, error)
-	// start starts host.Serve on a machine, and returns once its greeting has arrived.
-	start(ctx context.Context, m Machine) (*process, error)
-	// release deletes the machines themselves, such as pods, and reports whether that also deleted their files.
-	release(ctx context.Context) (bool, error)
-	// removal returns the shell commands that remove the run from some machines.
-	removal(from []*Machine) []string
-}
-
-// pendingError says why a machine is not available yet. Unlike other errors of platform.start, it is worth waiting for.
+// pendingError says why a machine is not available yet. Unlike other errors of site.connect, it is worth waiting for.
 type pendingError struct {
 	error
 	usual bool // every machine passes through this state when it starts
@@ -51,11 +38,13 @@ type process struct {
 // greetingLimit is how long a machine may take to answer a connection.
 const greetingLimit = 30 * time.Second
 
-// startProcess starts a command that outlives Ctrl-C, unless it has to prompt the user.
+// startProcess starts a command that outlives Ctrl-C. With prompts, the command can use the terminal.
 func startProcess(ctx context.Context, prompts bool, name string, args ...string) (_ *process, err error) {
 	p := &process{cmd: exec.CommandContext(ctx, name, args...)}
 	p.cmd.Stderr, p.cmd.WaitDelay = &p.stderr, time.Second // a proxy or a shared connection may keep the streams open
-	if !prompts {
+	if prompts {
+		proc.Prompting(p.cmd)
+	} else {
 		proc.Detach(p.cmd)
 	}
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
@@ -100,7 +89,7 @@ func (p *process) expect(prefix string, limit time.Duration) (string, error) {
 // this client.
 func (p *process) greeted(text string) error {
 	err := json.Unmarshal([]byte(text), &p.hello)
-	if err == nil && p.hello.Protocol != host.Protocol {
+	if err == nil && !p.hello.IsUnderstood() {
 		err = fmt.Errorf("its dlnode has the release %s, which does not work with this one", p.hello.Release)
 	}
 	if err != nil {
@@ -150,27 +139,4 @@ func (t *tail) String() string {
 	defer t.mu.Unlock()
 	lines := strings.FieldsFunc(string(t.text), func(r rune) bool { return r == '\n' || r == '\r' })
 	return ui.Clean(strings.Join(lines[max(0, len(lines)-3):], " "))
-}
-
-// A link is a connection to a machine.
-type link struct {
-	*pipe.Conn
-	process *process
-}
-
-func (c *client) connect(ctx context.Context, m *machine) (*link, error) {
-	p, err := c.platform.start(ctx, Machine{Name: m.Name, Node: m.Node})
-	if err != nil {
-		return nil, err
-	}
-	return &link{pipe.Open(ctx, p.out, p.in, host.Silence, c.local.answer), p}, nil
-}
-
-// close ends the connection, and returns the error messages of the process if it has failed.
-func (l *link) close() error {
-	l.Close()
-	if err := l.process.end(); l.process.stderr.String() != "" {
-		return err
-	}
-	return nil
 }

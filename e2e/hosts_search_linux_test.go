@@ -1,0 +1,109 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/rig"
+)
+
+var tuneChats = []string{"tune", trainChats[1], "--from", "llama", "--epochs", "1", "--output", "chats.yaml", "--workers", "1"}
+
+func (s *site) tune(flags ...string) command { return s.start(slices.Concat(tuneChats, flags)...) }
+
+// findsTheSame checks that a search has ended with the trials, the model and the scores of another.
+func (c command) findsTheSame(other command) {
+	c.s.t.Helper()
+	c.exits(0)
+	other.exits(0)
+	for _, pattern := range []string{`(?s)trials SHA-256.*model SHA-256 +\w+`, `(?s)Scores on \d+ test records.*`} {
+		if got, want := c.says(pattern), other.says(pattern); got != want {
+			c.s.t.Errorf("the search ends with\n%s\nbut on one machine with\n%s", got, want)
+		}
+	}
+}
+
+// awaitFile waits until a host has a file of its search.
+func (s *site) awaitFile(host, pattern string) {
+	s.t.Helper()
+	for deadline := time.Now().Add(*timeout); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+		if found, _ := filepath.Glob(filepath.Join(s.home(host), ".dlnode/runs/*/run/search", pattern)); found != nil { // the pattern is valid
+			return
+		}
+	}
+	s.t.Fatalf("%s has no %s", host, pattern)
+}
+
+func TestASearchOnHostsOutlivesItsCommandAndAHost(t *testing.T) {
+	s := newSite(t, "a", "b", "c")
+	writeFile(t, s.laptop, "rank.yaml", "name: chats\npretrained: llama\ndata: {chats: {path: '"+trainChats[1]+"', sequence_length: 16}}\n"+
+		"loss: sparse_categorical_crossentropy\nlora: {rank: {min: 1, max: 4}}\n")
+	s.start("tune", "rank.yaml", "--hosts", "a").exits(2, "the trials differ in lora") // and leaves its directory to the next search
+
+	c := s.tune("--hosts", "a")
+	s.awaitFile("a", "trials/000/nodes.json")
+	check(t, c.Signal(syscall.SIGINT))
+	c.exits(0, "stopped; to resume")
+	s.isClean("a")
+
+	c = s.tune("--hosts", "a,b,c")
+	for _, host := range hostNames {
+		s.awaitFile(host, "trials/*/nodes.json")
+	}
+	check(t, c.Signal(syscall.SIGTERM))
+	c.exits(0, "The run stays on its machines")
+	s.tune().exits(2, "is on other machines")
+	s.powerOff("a")
+	check(t, s.brake.Release())
+	s.awaitFile("b", "trials/004/result.json")
+
+	s.tune("--hosts", "a,b,c").findsTheSame(s.tune("--dir", "alone"))
+	s.isClean("b", "c")
+	s.start("export", "runs/chats-tune", "tuned/").exits(0)
+}
+
+// The hosts have half a CPU each. The times are those of whole commands, which also copy the program.
+func TestASearchIsFasterOnThreeHosts(t *testing.T) {
+	if !*full {
+		t.Skip("measures time; needs -full and two idle CPUs")
+	}
+	s := newSite(t, hostNames...)
+	check(t, s.brake.Release())
+	for _, host := range hostNames {
+		g, err := rig.NewCgroup()
+		if err != nil {
+			t.Skip("needs cgroups: ", err)
+		}
+		cleanUp(t, func() error { s.powerOff(host); return g.Close() })
+		check(t, g.LimitCPU(0.5, 20*time.Millisecond))
+		for pid := range s.processes(host) {
+			check(t, g.Add(pid))
+		}
+	}
+	writeFile(t, s.laptop, "search.yaml", `data: {synthetic: {samples: 4000, features: 64, classes: 10}}
+model: [{dense: {units: 256, activation: relu}}, {dense: {units: 256, activation: relu}}, {dense: {units: 10, activation: softmax}}]
+loss: sparse_categorical_crossentropy
+optimizer: {adam: {learning_rate: {min: 0.00001, max: 0.001, log: true}}}
+batch: {global: 64, microbatch: 32}
+epochs: 18
+tune: {trials: 18}
+`)
+	search := func(hosts string) (command, float64) {
+		check(t, os.RemoveAll(filepath.Join(s.home("a"), ".dlnode")))
+		began := time.Now()
+		c := s.start("tune", "search.yaml", "--workers", "1", "--threads", "1", "--hosts", hosts, "--dir", hosts)
+		c.exits(0)
+		return c, time.Since(began).Seconds()
+	}
+	three, fast := search("a,b,c")
+	one, slow := search("a")
+	three.findsTheSame(one)
+	t.Logf("one host: %.1f s, three hosts: %.1f s, speedup %.2f", slow, fast, slow/fast)
+	if slow/fast < 2.4 {
+		t.Errorf("the speedup is below 2.4:\n%s", readFile(t, three.log))
+	}
+}

@@ -1,0 +1,79 @@
+package draft
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/job"
+)
+
+// IsSearchFile reports whether the argument of dlnode tune is a search file, and not data. A search file may have any name, or be a pipe.
+func IsSearchFile(path string) bool {
+	const largest = 1 << 20 // bytes
+	info, err := os.Stat(path)
+	switch {
+	case IsJobFile(path):
+		return true
+	case err != nil || info.IsDir() || info.Size() > largest:
+		return false
+	case !info.Mode().IsRegular():
+		return true
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return false // reading it as data reports the error
+	}
+	root, err := job.Tree(path, text)
+	if err != nil {
+		return false
+	}
+	has := map[string]bool{}
+	for entry := range slices.Chunk(root.Content, 2) {
+		has[entry[0].Value] = true
+	}
+	return has["data"] && (has["model"] || has["pretrained"])
+}
+
+// SearchFile is like [Command.Open] for dlnode tune. It returns the search file for the command's data, and writes it unless the same
+// command has written it earlier. Other settings give other trials, so it never changes an existing file.
+func (c Command) SearchFile(write Writer) (string, error) {
+	if err := c.checkOutput(); err != nil {
+		return "", err
+	}
+	name := rundir.Name(cmp.Or(c.JobFile, c.Data))
+	file := cmp.Or(c.JobFile, name+"-tune.yaml")
+	words := slices.Concat([]string{"dlnode", "tune", filepath.ToSlash(filepath.Clean(c.Data))}, c.Flags, c.fieldFlags())
+	author := shell.POSIX.Join(words)
+	switch existing, err := os.ReadFile(file); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return "", err
+	case comment(string(existing), writtenBy) == author:
+		c.Say(fmt.Sprintf("using %s, which this command wrote earlier", file))
+		return file, nil
+	default:
+		return "", run.Invalid("%s already exists, and was not written for this data with these flags\nTo run that search:\n  %s\nTo write and run a new search:\n  %s",
+			file, shellText([]string{"dlnode", "tune"}, c.RunFlags, []string{file}), shellText(words, c.nodeFlags(), []string{"--output", rundir.NextJobFile(name + ".yaml")}))
+	}
+	text, err := write(name, file, c.override(name+".yaml"))
+	if err != nil {
+		return "", err
+	}
+	if text, err = searchAround(text, file); err != nil {
+		return "", err
+	}
+	if err := files.Create(file, []byte(text+"\n"+writtenBy+author+"\n")); err != nil {
+		return "", err
+	}
+	c.Say(fmt.Sprintf("wrote %s, which you can edit", file))
+	return file, nil
+}

@@ -1,0 +1,38 @@
+package diagnose_test
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+func TestColumnsThatGiveTheTargetAreNamed(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		model string
+		row   func(a, b, c float64) []any
+		want  []string
+	}{
+		"sum":           {linear, func(a, b, c float64) []any { return []any{a + b + c/3, a, b, a + b} }, []string{"set ignore: [q, r]"}},
+		"noisy sum":     {linear, func(a, b, c float64) []any { return []any{c * c, a, b, a + b + c/10} }, nil},
+		"whole formula": {linear, func(a, b, c float64) []any { return []any{a, b, c, a + b - c} }, nil},
+		"gaps":          {sigmoid, func(a, b, c float64) []any { return []any{a, map[bool]any{true: b, false: ""}[c > 0], a * b, c > 0} }, []string{"set ignore: [q]"}},
+		"categories":    {sigmoid, func(a, b, c float64) []any { return []any{a, b, fmt.Sprint("is", a > 0, c > 0), c > 0} }, []string{"set ignore: [r]"}},
+		"measurements":  {sigmoid, func(a, b, c float64) []any { return []any{a, b, c + math.Copysign(3, c), c > 0} }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			csv := table("p,q,r,y", 300, func(i int) string {
+				x := float64(i + 1)
+				return fmt.Sprintf("%v,%v,%v,%v", c.row(math.Sin(x), math.Sin(x*x), math.Sin(x*x*x))...)
+			})
+			s := onTrain(taskOf(t, csv, "data: {csv: {path: data.csv, target: y, missing: median}}\n"+c.model))
+			s.Known = []report.Value{{Name: "accuracy", Value: 1}, {Name: "root_mean_squared_error", Value: 0.01}}
+			wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, c.want...)
+			s.Known[0].Value, s.Known[1].Value = 0.8, 0.5 // an ordinary score is not questioned
+			wantTexts(t, diagnose.Assess(t.Context(), s).Warnings)
+		})
+	}
+}

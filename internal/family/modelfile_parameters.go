@@ -1,0 +1,98 @@
+package family
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/hub"
+)
+
+// The keys of generation_config.json under which a run keeps the parts of its base's Modelfile. The underscore marks them as no settings.
+const ollamaParametersKey, ollamaLicenseKey = "_ollama_parameters", "_ollama_license"
+
+// keepModelfile adds the parameters and the license of a model in Ollama's store to its generation settings.
+func keepModelfile(generation map[string]any, stored hub.Modelfile) {
+	if stored.License != "" {
+		generation[ollamaLicenseKey] = stored.License
+	}
+	if len(stored.Parameters) > 0 {
+		generation[ollamaParametersKey] = stored.Parameters
+	}
+	if temperature, ok := stored.Parameters["temperature"].(float64); ok {
+		generation["do_sample"] = temperature > 0
+	}
+	for _, key := range []string{"temperature", "top_k", "top_p"} {
+		if value, ok := stored.Parameters[key].(float64); ok && generation["do_sample"] == true {
+			generation[key] = value
+		}
+	}
+}
+
+var parameterName = regexp.MustCompile(`^\w+$`)
+
+// writeParameters writes the parameters with which Ollama samples and stops as dlnode generate does. Those of a base from Ollama's store
+// take precedence, and its license follows. The warnings name what a Modelfile cannot hold.
+func writeParameters(b *strings.Builder, w *dataset.Windows) (warnings []string) {
+	s := samplingOf(w)
+	all := map[string]any{"temperature": s.temperature, "top_k": s.topK, "top_p": s.topP, "repeat_penalty": 1.0}
+	kept, _ := w.Model.Generation[ollamaParametersKey].(map[string]any)
+	maps.Copy(all, kept)
+	if context, stated := all["num_ctx"].(float64); w.Length > int(context) && (stated || w.Length > ollamaContext) {
+		all["num_ctx"] = float64(w.Length)
+	}
+	stops, _ := kept["stop"].([]any)
+	for _, id := range stopTokens(w) {
+		if token, _ := w.Tokenizer.Token(id); !slices.Contains(stops, any(token)) {
+			stops = append(slices.Clip(stops), token)
+		}
+	}
+	delete(all, "stop")
+	write := func(command string, value any, valid bool) {
+		if text := modelfileValue(value); text != "" && valid {
+			fmt.Fprintln(b, command, text)
+		} else {
+			warnings = append(warnings, fmt.Sprintf("warning: the Modelfile lacks %q, whose value %.60q it cannot hold", command, fmt.Sprint(value)))
+		}
+	}
+	for _, stop := range stops {
+		write("PARAMETER stop", stop, true)
+	}
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		write("PARAMETER "+key, all[key], parameterName.MatchString(key))
+	}
+	if license, ok := w.Model.Generation[ollamaLicenseKey].(string); ok {
+		write("LICENSE", strings.Map(printable, license), true)
+	}
+	return warnings
+}
+
+// printable replaces a character that Ollama would drop from a Modelfile with a space.
+func printable(r rune) rune {
+	if quotable(string(r)) {
+		return r
+	}
+	return ' '
+}
+
+// modelfileValue returns a JSON value as a Modelfile spells it, or "" if that is impossible.
+func modelfileValue(value any) string {
+	switch v := value.(type) {
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case bool:
+		return strconv.FormatBool(v)
+	case string:
+		if !quotable(v) {
+			return ""
+		} else if strings.ContainsAny(v, "\"\n") {
+			return `"""` + v + `"""`
+		}
+		return `"` + v + `"`
+	}
+	return ""
+}

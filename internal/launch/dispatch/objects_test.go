@@ -1,0 +1,107 @@
+//go:build unix
+
+package dispatch
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// standInKubectl makes kubectl answer by the branches of a shell's case over its arguments. It has the contexts lab and,
+// as the current one, default. calls returns the commands so far.
+func standInKubectl(t *testing.T, branches string) (calls func() string) {
+	const config = `{"current-context": "default",
+		"contexts": [{"name": "lab", "context": {"cluster": "one"}}, {"name": "default", "context": {"cluster": "two"}}],
+		"clusters": [{"name": "one", "cluster": {"server": "one"}}, {"name": "two", "cluster": {"server": "two"}}]}`
+	path := filepath.Join(t.TempDir(), "kubectl")
+	text := "#!/bin/sh\necho \"$*\" >>\"$0.calls\"\ncase \"$*\" in\nconfig*) echo '" + config + "';;\n" + branches + "\nesac\n"
+	must(t, os.WriteFile(path, []byte(text), 0o700))
+	t.Setenv("PATH", filepath.Dir(path)+":"+os.Getenv("PATH"))
+	return func() string {
+		text, err := os.ReadFile(path + ".calls")
+		must(t, err)
+		return string(text)
+	}
+}
+
+type smallSource struct{ source }
+
+func (smallSource) needs(int) (memory, storage int64) { return 1, 1 }
+func (smallSource) fingerprint() [32]byte             { return [32]byte{} }
+
+func podsClient(rec *record, log io.Writer) *client {
+	c := (&site{display: &display{log: slog.New(slog.NewTextHandler(log, nil))}, hosts: new(hosts)}).observer("runs/x", rec)
+	c.plan.source = smallSource{}
+	return c
+}
+
+func TestARunFindsItsStatefulSetByItsID(t *testing.T) {
+	set := func(id string) string {
+		return `*=lab*statefulset*) echo '{"metadata": {"uid": "u", "annotations": {"dlnode/run": "` + id + `"}}}';;`
+	}
+	for _, c := range []struct{ name, server, cluster, want string }{
+		{"the context was renamed", "one", set("1"), "lab <nil>"},
+		{"the name belongs to another run", "one", set("2"), "no longer leads to"},
+		{"the context leads to another cluster", "three", "", "no longer leads to"},
+		{"all was deleted", "two", "", "and its volumes no longer exist"},
+		{"the claims are left", "two", "*volumeclaim*) echo data-x-0;;", "but its volumes do"},
+	} {
+		standInKubectl(t, c.cluster)
+		pods := &Pods{Context: "default", Server: c.server, Name: "x", UID: "u"}
+		err := podsClient(&record{ID: "1", Seeded: true, Pods: pods}, io.Discard).locate(t.Context())
+		if got := fmt.Sprint(pods.Context, " ", err); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestRightsAreCheckedBeforeAnythingIsCreated(t *testing.T) {
+	calls := standInKubectl(t, "*can-i*exec) echo no; exit 1;;")
+	err := podsClient(newRecord("x"), io.Discard).providePods(t.Context(), Kubernetes{})
+	if !strings.Contains(fmt.Sprint(err), "default: create pod/exec (") || strings.Contains(calls(), "apply") {
+		t.Errorf("got the error %v after:\n%s", err, calls())
+	}
+
+	calls = standInKubectl(t, `*can-i*networkpolicy) echo no; exit 1;; *budget*=name) echo exists;;
+		kustomize*) cat "$2/kustomization.yaml" >>"$0.calls";;`)
+	var log strings.Builder
+	c := podsClient(newRecord("x"), &log)
+	for range 2 { // the second call finds no StatefulSet, but the PodDisruptionBudget
+		must(t, c.providePods(t.Context(), Kubernetes{}))
+	}
+	must(t, c.rec.Pods.release(t.Context()))
+	for _, want := range []string{
+		"you may not manage a NetworkPolicy", `"target":{"kind":"NetworkPolicy"}`, `"dlnode/run":"` + c.rec.ID,
+		`"target":{"kind":"PodDisruptionBudget"}`,
+		"persistentvolumeclaim,poddisruptionbudget --selector=app.kubernetes.io/name=dlnode-x-" + c.rec.ID,
+	} {
+		if got := log.String() + calls(); !strings.Contains(got, want) {
+			t.Errorf("no %s in:\n%s", want, got)
+		}
+	}
+	if flag := c.unchangeable(Kubernetes{StorageClass: "fast"}); flag != "--storage-class" {
+		t.Errorf("the flag that cannot change is %q", flag)
+	}
+}
+
+func TestEventsExplainAFailingVolume(t *testing.T) {
+	standInKubectl(t, `"get pod"*) echo '{"metadata": {"name": "x-0"}}';;
+		*name=data-x-0,type=Warning*) echo '{"items": [{"reason": "ProvisioningFailed", "message": "no such class"}]}';;`)
+	if _, err := new(Pods).start(t.Context(), "x-0"); fmt.Sprint(err) != "ProvisioningFailed: no such class" {
+		t.Errorf("got the error %v", err)
+	}
+}
+
+func TestAPatchOfTheClaimKeepsItsOtherFields(t *testing.T) {
+	patch := writeFile(t, "spec: {volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: fast}}]}")
+	text, err := overlay{Kubernetes: Kubernetes{Patch: patch}, plan: plan{source: smallSource{}}}.kustomization()
+	const want = `{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}},"storageClassName":"fast"}`
+	if got := strings.ReplaceAll(string(text), `\`, ""); !strings.Contains(got, want) {
+		t.Errorf("got %s: %v", got, err)
+	}
+}

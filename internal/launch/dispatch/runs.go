@@ -1,0 +1,252 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// A Run is a run that was found on hosts or in a namespace.
+type Run struct {
+	ID       string    `json:"id"`    // "" if it is unknown
+	Name     string    `json:"name"`  // of its run directory, or of its StatefulSet
+	Owner    string    `json:"owner"` // "" for a run of an early release
+	Started  time.Time `json:"started,omitzero"`
+	State    string    `json:"state"`         // a phase of its nodes, idle or unknown
+	Step     uint64    `json:"step"`          // of the newest checkpoint that was found
+	Has      string    `json:"has,omitempty"` // as in report.MachineStatus
+	Machines []string  `json:"machines"`
+	CPUs     float64   `json:"cpus,omitempty"` // that its pods reserve
+
+	entries []host.Entry
+	pods    *Pods
+}
+
+// states has the values of Run.State. A run has the last value that applies to any of its nodes.
+var states = []string{"unknown", "idle", "failed", "stopped", "running", "scoring", "finished"}
+
+func (r *Run) add(machine string, e host.Entry) {
+	l := e.Orders.Label
+	r.ID, r.Name, r.Owner, r.Started = e.Orders.ID, cmp.Or(l.Name, r.Name), l.Owner, cmp.Or(l.Started, r.Started)
+	r.Step, r.Machines, r.entries = max(r.Step, e.Step), appendNew(r.Machines, machine), append(r.entries, e)
+	if k, known := kinds[e.Orders.Kind]; known && r.Step > 0 {
+		r.Has = k.text(r.Step)
+	}
+	if state := cmp.Or(string(e.Phase), "idle"); slices.Index(states, state) > slices.Index(states, r.State) {
+		r.State = state
+	}
+}
+
+// List returns the runs on the hosts of the options, or in kubectl's current namespace. If some hosts do not answer, it
+// returns both the runs of the other hosts and an error.
+func List(ctx context.Context, o Options, r runner.Reporter) ([]*Run, error) {
+	defer r.Close() // the caller prints the result
+	s := newSite(ctx, o, r)
+	defer s.close()
+	return s.runs(ctx)
+}
+
+func (s *site) runs(ctx context.Context) (all []*Run, err error) {
+	if s.Kubernetes != nil {
+		return s.runsInNamespace(ctx)
+	}
+	entries, err := s.entries(ctx, nil, s.Hosts)
+	for i, name := range s.Hosts {
+		for _, e := range entries[i] {
+			j := slices.IndexFunc(all, func(r *Run) bool { return r.ID == e.Orders.ID })
+			if j < 0 {
+				j, all = len(all), append(all, &Run{})
+			}
+			all[j].add(name, e)
+		}
+	}
+	return all, err
+}
+
+func (s *site) runsInNamespace(ctx context.Context) (all []*Run, err error) {
+	here, err := currentPods(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sets, err := here.statefulSets(ctx)
+	for _, set := range sets {
+		r := set.run(*here)
+		entries, err := s.entries(ctx, r.pods, r.Machines)
+		if err != nil {
+			s.log.Info(err.Error())
+		} else {
+			r.State = "idle"
+		}
+		for i, name := range r.Machines {
+			for _, e := range entries[i] {
+				r.add(name, e)
+			}
+		}
+		all = append(all, r)
+	}
+	return all, err
+}
+
+// entries returns the run directories of each machine that answers.
+func (s *site) entries(ctx context.Context, pods *Pods, machines []string) ([][]host.Entry, error) {
+	all := make([][]host.Entry, len(machines))
+	return all, errors.Join(each(len(machines), func(i int) error {
+		defer s.awaiting(machines[i] + " to answer")()
+		l, err := s.connect(ctx, pods, machines[i])
+		if err == nil && l.FirstVersion() {
+			err = errors.New("its release of dlnode answers only to the run's own directory")
+		} else if err == nil {
+			err = l.peer("").JSON(ctx, host.CallList, nil, &all[i])
+		}
+		if err != nil {
+			return fmt.Errorf("the runs on %s are unknown: %w", machines[i], err)
+		}
+		return nil
+	})...)
+}
+
+// recover rebuilds the record of a run from its machines. owner must name the owner of another user's run.
+func (s *site) recover(ctx context.Context, id, owner string) (*record, error) {
+	all, err := s.runs(ctx)
+	i := slices.IndexFunc(all, func(r *Run) bool { return r.ID == id && id != "" })
+	if i < 0 {
+		return nil, cmp.Or(err, run.Invalid("no run there has the ID %q; 'dlnode runs list' shows the IDs", id))
+	}
+	r, me := all[i], localOwner()
+	if r.pods != nil {
+		me = r.pods.user(ctx)
+	}
+	if r.Owner != "" && r.Owner != cmp.Or(owner, me) {
+		return nil, run.Invalid("the run %s belongs to %s, and you are %s; if it is yours nevertheless, add %s",
+			id, r.Owner, me, shell.Local().Join([]string{"--owner", r.Owner}))
+	}
+	rec := &record{ID: id, Label: host.Label{Owner: r.Owner, Name: r.Name, Started: r.Started}, Pods: r.pods, Seeded: true}
+	for _, e := range r.entries {
+		rec.restore(e.Orders)
+	}
+	for _, name := range r.Machines {
+		if m := rec.add(name); m != nil {
+			m.Used = r.pods != nil || r.Owner == "" // otherwise it is a new name for a host that the orders list
+		}
+	}
+	for _, m := range rec.Machines {
+		m.Unlisted = !slices.Contains(r.Machines, m.Name) && !slices.Contains(s.Hosts, m.Name)
+	}
+	return rec, rec.check()
+}
+
+// Adopt makes a directory that of a run on other machines, and returns the directory. dir is "" for the default.
+func Adopt(ctx context.Context, id, owner string, dir rundir.Dir, o Options, r runner.Reporter) (rundir.Dir, error) {
+	defer r.Close() // the caller prints the result
+	s := newSite(ctx, o, r)
+	defer s.close()
+	rec, err := s.recover(ctx, id, owner)
+	if err != nil {
+		return "", err
+	}
+	if rec.Secret == "" {
+		return "", fmt.Errorf("no pod that answers has files of the run %s", id)
+	}
+	dir = cmp.Or(dir, rundir.ForJob(rundir.Name(cmp.Or(rec.Label.Name, id))))
+	lock, err := rundir.Acquire(string(dir), "dlnode runs adopt")
+	if err != nil {
+		return "", err
+	}
+	defer lock.Release()
+	c, err := s.client(dir, rec)
+	if err != nil {
+		return "", err
+	}
+	hasOtherRun := files.Exists(dir.Checkpoints()) && c.results.local().Step == 0
+	if hasOtherRun || IsDispatched(string(dir)) {
+		return "", run.Invalid("%s already has a run: choose another directory with --dir", dir)
+	}
+	return dir, c.save()
+}
+
+// A Removal is the request to delete a run from its machines without fetching it.
+type Removal struct {
+	Run     string // a directory that IsDispatched, or the ID of a run on the machines of the options
+	Owner   string // as for Adopt
+	Discard bool   // delete also what this computer lacks
+
+	Show func([]report.MachineStatus) // is called before anything is deleted
+}
+
+// Remove deletes a run from its machines.
+func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) (err error) {
+	defer r.Close() // the caller prints the result
+	s := newSite(ctx, o, r)
+	defer s.close()
+	if o.Hosts != nil || o.Kubernetes != nil {
+		rec, err := s.recover(ctx, request.Run, request.Owner)
+		if err != nil {
+			return err
+		}
+		adopt := runsCommand("adopt", rec.ID, rec.Pods, o.Hosts)
+		return s.observer("", rec).remove(ctx, request, "To fetch it, adopt it and then use 'dlnode stop':\n  "+adopt)
+	}
+	dir := rundir.Dir(request.Run)
+	lock, err := rundir.Acquire(request.Run, "dlnode runs remove")
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	rec, err := requireRecord(dir)
+	if err != nil {
+		return err
+	}
+	c, err := s.client(dir, rec)
+	if err != nil {
+		return err
+	}
+	if err := c.locate(ctx); err != nil && !errors.Is(err, errNoObjects) && !errors.Is(err, errOnlyVolumes) {
+		return err
+	}
+	return c.remove(ctx, request, fmt.Sprintf("%s has %s. To fetch the newest one:\n  %s",
+		dir, c.fetched().Text, shell.Local().Join([]string{"dlnode", "stop", request.Run})))
+}
+
+// remove shows what the machines have, and deletes it if nothing is lost or the user has agreed to the loss.
+func (c *client) remove(ctx context.Context, request Removal, offer string) error {
+	c.look(ctx)
+	var shown []report.MachineStatus
+	mayLose := false
+	for _, m := range c.machines {
+		var step uint64
+		for _, saved := range m.dirs() {
+			fetched := saved.Newest == 0 || (c.results != nil && c.results.has(saved))
+			step, mayLose = max(step, saved.Step), mayLose || !fetched
+		}
+		unknown := m.conn == nil && m.Used && !m.Settled && !m.isGone()
+		mayLose = mayLose || unknown || m.report.Phase == host.Running
+		shown = append(shown, c.status(m, step))
+	}
+	request.Show(shown)
+	if mayLose && !request.Discard {
+		return run.Invalid("nothing was removed, since the machines may have steps that are not fetched. %s\n"+
+			"To remove the run and lose these steps, add --discard", offer)
+	}
+	return c.removeAll(ctx, request.Discard)
+}
+
+// runsCommand returns a subcommand of dlnode runs for some pods or hosts. id may be "".
+func runsCommand(verb, id string, pods *Pods, hosts []string) string {
+	words := strings.Fields("dlnode runs " + verb + " " + id)
+	if pods != nil {
+		return shell.Local().Join(append(words, "--kubernetes"))
+	}
+	return shell.Local().Join(append(words, "--hosts", strings.Join(hosts, ",")))
+}

@@ -1,0 +1,133 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// CopyCheckpoint copies a checkpoint from the other end of a connection, with the shared bases that the store in dir lacks, verifies
+// it, and returns its path. An interrupted copy resumes.
+func CopyCheckpoint(ctx context.Context, from Peer, dir string, run [32]byte, version uint64, show func(Transfer)) (string, error) {
+	store, err := checkpoint.Open(checkpoint.OS(), dir)
+	if err != nil {
+		return "", err
+	}
+	path := store.Path(run, version)
+	if files.Exists(path) && store.Verify(path) == nil {
+		return path, nil
+	}
+	names, err := List(ctx, from, pull.Checkpoints.Join("").Name)
+	if err != nil {
+		return "", err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, "base-") || files.Exists(filepath.Join(dir, name))
+	})
+	names = append(names, checkpoint.Name(run, version))
+	for range 2 { // the parts that an earlier attempt has left may be corrupt
+		for _, name := range names {
+			if err := copyDir(ctx, from, filepath.ToSlash(name), filepath.Join(dir, name), show); err != nil {
+				return "", err
+			}
+		}
+		if err = store.Verify(path); err == nil {
+			return path, nil
+		}
+	}
+	for _, name := range names {
+		err = errors.Join(err, files.RemoveAll(filepath.Join(dir, name)))
+	}
+	return "", err
+}
+
+// Versions returns the state versions of a peer's checkpoints of a run, newest first.
+func Versions(ctx context.Context, from Peer, run [32]byte) (all []uint64, err error) {
+	names, err := List(ctx, from, pull.Checkpoints.Join(filepath.Dir(checkpoint.Name(run, 0))+"/").Name)
+	for _, name := range slices.Backward(names) { // the names are sorted, and have the same length
+		if version, err := strconv.ParseUint(name, 10, 64); err == nil { // otherwise it is being written
+			all = append(all, version)
+		}
+	}
+	return all, err
+}
+
+// copyDir replaces target by a copy of a directory in the remote checkpoint store. The incomplete copy has a name that
+// stores ignore.
+func copyDir(ctx context.Context, from Peer, dir, target string, show func(Transfer)) error {
+	names, err := List(ctx, from, pull.Checkpoints.Join(dir+"/").Name)
+	if err != nil {
+		return err
+	}
+	partial := filepath.Join(filepath.Dir(target), ".copy-"+filepath.Base(target))
+	if err := os.MkdirAll(partial, 0o777); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := extend(ctx, from, pull.Checkpoints.Join(dir+"/"+name).Name, filepath.Join(partial, name), show); err != nil {
+			return err
+		}
+	}
+	if err := cmp.Or(files.SyncDir(partial), files.RemoveAll(target)); err != nil {
+		return err
+	}
+	if err := files.Rename(partial, target); err != nil {
+		return err
+	}
+	return files.SyncDir(filepath.Dir(target))
+}
+
+// An openCheckpoint keeps the files of the checkpoint that a client is copying open. A running node may delete the
+// checkpoint long before a slow copy ends.
+type openCheckpoint struct {
+	mu    sync.Mutex
+	files map[string]*os.File // by path in the store
+}
+
+// answer is like pull.Answer. Listing a directory opens its files, and closes the files of the previous listing.
+func (c *openCheckpoint) answer(store, name string, r pipe.Request) ([]byte, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.files[name]; f != nil {
+		return pull.ReadPartOf(f, r.Offset, r.Length)
+	}
+	text, err := pull.Answer(store, name, r.Offset, r.Length)
+	if lists := name == "" || strings.HasSuffix(name, "/"); !lists || err != nil {
+		return text, err
+	}
+	c.closeFiles()
+	if isCheckpoint := strings.Count(name, "/") == 2; isCheckpoint {
+		for entry := range strings.FieldsSeq(string(text)) {
+			f, err := os.Open(filepath.Join(store, name, entry))
+			if err != nil {
+				return nil, err
+			}
+			c.files[name+entry] = f
+		}
+	}
+	return text, nil
+}
+
+func (c *openCheckpoint) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeFiles()
+}
+
+func (c *openCheckpoint) closeFiles() {
+	for _, f := range c.files {
+		_ = f.Close() // it was only read
+	}
+	c.files = map[string]*os.File{}
+}

@@ -1,0 +1,115 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// training is the work of dlnode train: one node of a run.
+type training struct{}
+
+func (training) holds(k *keeper) bool { return k.probes.Ready() }
+
+func (training) answer(_ context.Context, _ rundir.Dir, r pipe.Request) ([]byte, error) {
+	return nil, fmt.Errorf("unknown call %q", r.Name)
+}
+
+func (training) saved(dir rundir.Dir, o *Orders) (Saved, error) {
+	store, err := checkpoint.Open(checkpoint.OS(), dir.Checkpoints())
+	if err != nil {
+		return Saved{}, err
+	}
+	versions, err := store.Versions(o.Invitation.Run)
+	if len(versions) == 0 {
+		return Saved{}, err
+	}
+	newest := slices.Max(versions)
+	return Saved{Newest: newest, Step: store.Find(o.Invitation.Run, newest).Manifest.Step}, err
+}
+
+func (training) stop(ctx context.Context, o *Orders, s State, warn func(string)) bool {
+	if s.Ready == nil || s.Phase == Scoring {
+		return false
+	}
+	client, err := access.Credentials{Secret: o.Secret}.Client()
+	if err == nil {
+		defer client.Close()
+		_, err = agent.RequestStop(ctx, client.Client, s.Ready.GRPC, o.Invitation.Run, func(text string) { warn("the stop is " + text) })
+	}
+	if err != nil && ctx.Err() == nil {
+		warn("the node has not confirmed the stop: " + wire.Reason(err))
+	}
+	return err == nil
+}
+
+// run runs a node, and scores its model.
+func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (_ Phase, err error) {
+	n := k.Node
+	if n.Job, err = startup.JoinedJob(&o.Invitation); err != nil {
+		return Failed, err
+	}
+	n.Mode, n.Name, n.Named, n.Dir = runner.Supervised, o.Node, true, string(k.Dir.run())
+	n.Bind, n.GRPC, n.Threads, n.WaitForState = cmp.Or(o.Bind, ":0"), o.GRPC, o.Threads, o.WaitForState
+	n.Access, n.Data.CacheBytes, n.TensorBoard = access.Credentials{Secret: o.Secret}, allData, o.TensorBoard
+	if err := n.ResolveInterfaces(); err != nil {
+		return Failed, err
+	}
+	n.PreferPortOf(cmp.Or(last.Ready, &report.Ready{}).Gossip)
+	result, err := runner.RunGuest(ctx, n, runner.Guest{
+		Invitation: o.Invitation, Bases: basesCache(k.Bases, o), Memory: last.Memory, Probes: k.probes, Examples: o.Examples,
+		Discover: func() []string { return k.orders.Load().Seeds },
+		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
+	}, k)
+	defer func() { result.Close(ctx) }() // also after an error
+	switch {
+	case ctx.Err() != nil && result.Finished && result.ModelSHA256 == "": // the other machines are still hashing and scoring
+		return "", nil
+	case err == nil && result.Finished:
+		k.update(func(s *State) { s.Phase = Scoring })
+		k.score(ctx, result)
+		return Finished, nil
+	case result.Stopped:
+		return Stopped, nil
+	case ctx.Err() != nil:
+		return "", nil
+	}
+	return Failed, err
+}
+
+// score computes and stores the scores of a finished run. If that fails, the client computes them.
+func (k *keeper) score(ctx context.Context, result runner.Result) {
+	if !result.HasScores() {
+		return
+	}
+	o := runner.ScoreOptions{Request: evaluate.Request{Loader: k.Node.Loader}}
+	o.Loader.Env.KeepBytes = allData
+	o.Progress = func(p evaluate.Progress) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if p.Elapsed > 5*time.Second {
+			k.state.Scored = fmt.Sprintf("%s %s: %d of %d%s", p.Doing, p.File, p.Done, p.Total, ui.ETA(p.Left))
+		}
+	}
+	switch card, err := result.Scores(ctx, o); {
+	case err == nil || ctx.Err() != nil:
+	case card == nil:
+		k.warn("cannot score the model: " + err.Error())
+	default:
+		k.warn("cannot store or share the scores: " + err.Error())
+	}
+}

@@ -1,0 +1,141 @@
+package steer
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Random schedules are in package dispatch, where they include the client's record.
+
+var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs Settle Forget Say Warn Remove Leave")
+
+func up(name string, v View) Machine {
+	v.Own.Node = name
+	return Machine{Name: name, Node: name, Used: !v.Absent, Link: Up, View: v}
+}
+
+func away(name string, link Link) Machine {
+	return Machine{Name: name, Node: name, Used: true, Link: link, Trouble: "no route"}
+}
+
+func unlisted(m Machine) Machine {
+	m.Unlisted = true
+	return m
+}
+
+func saved(node string, step uint64) Dir { return Dir{Node: node, Newest: step, Step: step} }
+
+// play returns the actions of 20 minutes, each after its second. The machines don't change, except that they receive
+// their orders and end a node on Hold. Copies end at once, with the given outcome for a Fetch; other tasks never end.
+func play(cfg Config, fetch Outcome, machines []Machine) (transcript string) {
+	s, local := New(time.Unix(0, 0), cfg), Local{}
+	for second := range int64(1200) {
+		for i, m := range machines {
+			machines[i].Own.Ahead = m.Own.Step > local.Step
+			for j, d := range m.Siblings {
+				m.Siblings[j].Ahead = d.Step > local.Step
+			}
+		}
+		for _, a := range s.Next(time.Unix(second, 0), local, machines) {
+			transcript += strings.Join(strings.Fields(fmt.Sprintln(second, verbs[a.Verb], a.Machine, a.Dir.Node, a.Text)), " ") + "\n"
+			switch i := slices.IndexFunc(machines, func(m Machine) bool { return m.Name == a.Machine }); a.Verb {
+			case Run, Stop:
+				machines[i].Obeys = a.Verb
+			case Hold:
+				machines[i].Holds, machines[i].Own.Active = false, false
+			case Forget:
+				machines = slices.Delete(machines, i, i+1)
+			case Fetch:
+				if s.Done(a, fetch); fetch.Error == "" {
+					local = Local{Step: a.Dir.Step, Final: a.Dir.Step == cfg.Steps}
+				}
+			case FetchLogs:
+				s.Done(a, Outcome{})
+			case Remove, Leave:
+				return transcript
+			}
+		}
+	}
+	return transcript
+}
+
+func TestDecisions(t *testing.T) {
+	var (
+		fresh   = Config{Steps: 100}
+		attach  = Config{Steps: 100, Seeded: true, Firewall: "open 7946"}
+		stop    = Config{Steps: 100, Seeded: true, Goal: Collect}
+		empty   = View{Absent: true}
+		seeking = View{Phase: Running, Seeking: true}
+		trains  = View{Phase: Running, Holds: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
+		stopped = func(step uint64) View { return View{Phase: Stopped, Own: saved("", step)} }
+		sees    = func(d Dir) View { return View{Absent: true, Siblings: []Dir{d}} }
+		all     = func(machines ...Machine) []Machine { return machines }
+	)
+	for name, c := range map[string]struct {
+		cfg         Config
+		machines    []Machine
+		want, never string // regular expressions
+		fetch       Outcome
+	}{
+		"the first host is preferred briefly": {
+			cfg: fresh, machines: all(away("a", Untried), up("b", empty)), want: `^2 Seed b`, never: "Run"},
+		"pods are awaited for 15 minutes": {
+			cfg: fresh, machines: all(away("a", Pending)), want: `^900 Remove`},
+		"a run that nothing reaches stays": {
+			cfg: attach, machines: all(away("a", Down)), want: `^0 Leave`},
+		"the only host is lost": {
+			cfg: attach, machines: all(away("a", Down), up("b", empty)), want: `later steps of a are computed again.*^10 Seed b`},
+		"a host has a new address": {
+			cfg: attach, machines: all(unlisted(away("a", Down)), up("b", sees(saved("a", 30)))), want: `^0 TakeOver b a`, never: "Seed"},
+		"its old address is forgotten": {
+			cfg: attach, machines: all(unlisted(away("a", Down)), up("b", View{Former: []string{"a"}})), want: `^0 Forget a`},
+		"a clone does not stand for its original": {
+			cfg: stop, machines: all(away("a", Down), up("b", View{Phase: Stopped, Former: []string{"a"}})), want: `Leave a does not`},
+		"two hosts have exchanged their addresses": {
+			cfg: attach, machines: all(up("a", sees(saved("b", 30))), up("b", sees(saved("a", 30)))), want: `TakeOver a b.*TakeOver b a`},
+		"hosts share a home": {
+			cfg: attach, machines: all(up("a", trains), up("b", sees(saved("a", 30)))), want: `^0 Run b`, never: "TakeOver"},
+		"a host has two names": {
+			cfg: fresh, machines: all(up("a", View{Absent: true, Instance: "1"}), up("b", View{Absent: true, Instance: "1"})),
+			want: `same machine as a.*Forget b.*Seed a`},
+		"a host is no longer listed": {
+			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)), want: `^0 Hold a`},
+		"a firewall separates two hosts": {
+			cfg: attach, machines: all(up("a", trains), up("b", seeking)), want: `^15 Warn b can't reach a; open 7946`, never: "Hold"},
+		"a run moves with its steps": {
+			cfg: attach, machines: all(up("a", trains), up("b", seeking), up("c", seeking)),
+			want: `^15 Hold a.*^16 Fetch a.*from step 30.*Seed b`, never: "computed again"},
+		"a logout ends the node": {
+			cfg: attach, machines: all(up("a", View{Holds: true, Mortal: true})), want: "enable-linger", never: "continues without"},
+		"the newest checkpoint comes first": {
+			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))), want: `^1 Fetch b.*FetchLogs a.*Remove`, never: "Fetch a"},
+		"a host that does not answer may be ahead": {
+			cfg: stop, machines: all(away("a", Down), up("b", stopped(40))), want: `Fetch b.*Leave a does not answer`},
+		"nothing is later than the end": {
+			cfg: attach, machines: all(away("a", Down), up("b", View{Phase: Finished, Own: saved("", 100)})), want: `Remove`, never: "Stop"},
+		"a deleted volume is not awaited": {
+			cfg: stop, machines: all(away("a", Gone)), want: `^0 Remove`},
+		"a starting pod is awaited": {
+			cfg: stop, machines: all(away("a", Pending)), want: `waiting for a.*^30 Leave`},
+		"a node does not stop": {
+			cfg: stop, machines: all(up("a", trains)), want: `^300 Fetch a.*Leave a has not stopped`},
+		"a corrupt checkpoint stays": {
+			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))), fetch: Outcome{Error: "corrupt"},
+			want: `Fetch b.*Fetch a.*Leave a has a later`},
+		"a copy without progress is given up": {
+			cfg: stop, machines: all(up("a", stopped(30))), fetch: Outcome{Error: "cut", Lost: true}, want: `^5 Fetch a.*^7 Leave`},
+		"a copy with progress is not": {
+			cfg: stop, machines: all(up("a", stopped(30))), fetch: Outcome{Error: "cut", Lost: true, Advanced: true}, want: `^1199 Fetch a`},
+		"a fetch changes nothing": {
+			cfg: Config{Goal: Copy}, machines: all(up("a", trains)), want: `\A0 Fetch a a\n1 FetchLogs a a\n2 Leave\n`},
+	} {
+		got := play(c.cfg, c.fetch, c.machines)
+		if !regexp.MustCompile("(?ms)"+c.want).MatchString(got) || (c.never != "" && strings.Contains(got, c.never)) {
+			t.Errorf("%s: want %q without %q, got:\n%s", name, c.want, c.never, got)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package tuner
+
+import (
+	"context"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/tune"
+)
+
+// HasModel reports whether the directory has the final checkpoint of a trial. A machine that has left the trial to another machine has at
+// most an earlier one.
+func (d Dir) HasModel(r tune.Result) bool {
+	h, err := d.newest(r.Trial, r.Model)
+	return err == nil && h.Final
+}
+
+// OpenTrial describes a trial for which [Dir.HasModel] is true as the result of a run, which can be scored.
+func (d Dir) OpenTrial(ctx context.Context, l run.Loader, r tune.Result) (result runner.Result, err error) {
+	dir := d.Trial(r.Trial)
+	if err := dir.RememberJob(dir.TrialJob()); err != nil { // so that its data is found from any directory
+		return result, err
+	}
+	if result.Job, err = l.LoadJob(dir.TrialJob()); err != nil {
+		return result, err
+	}
+	existing, err := l.FindRun(ctx, result.Job, dir.Checkpoints())
+	if err != nil {
+		return result, err
+	}
+	start, err := l.InitialState(existing, "")
+	if err != nil {
+		return result, err
+	}
+	t, err := l.TaskWithoutWeights(ctx, new(*result.Job), start)
+	if err != nil {
+		return result, err
+	}
+	result.Finished, result.ModelSHA256, result.SavedEpoch = true, r.Model, r.Saved
+	result.Dir, result.Data, result.Saved = string(dir), new(t.Train.Info()), run.SavedBy(t, dir, dir.Checkpoints())
+	return result, dataset.Close(t.Train, t.Test)
+}
