@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
@@ -74,6 +75,7 @@ func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Log
 		l.close()
 		return nil, run.DataError{Err: err}
 	}
+	notes, _ = diag.Summary(notes) // the logs of the nodes have the details
 	for _, note := range notes {
 		l.warnings[run.NoteText(note)] = true
 		log.Info(run.NoteText(note))
