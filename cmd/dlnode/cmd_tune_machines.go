@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/tune"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/tune"
 )
 
 // checkMachines checks the flags that name hosts or pods, and sets cmd.elsewhere.
