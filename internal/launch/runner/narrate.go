@@ -64,13 +64,22 @@ func (a *narrator) logMemory(t *step.Task) {
 	}
 	gigabytes := func(nodes int) float64 {
 		wanted := max(memlimit.Peak(), PeakBytes(t, a.threads, nodes, beside))
-		return math.Ceil(float64(min(wanted, memlimit.Bytes()))/1e8) / 10 // a node fits its work to its limit
+		return peakGigabytes(wanted, beside+t.LeastResident(nodes), memlimit.Bytes())
 	}
 	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
 	if a.Listen {
 		text += fmt.Sprintf("; up to %.1f GB in a cluster", gigabytes(step.ManyNodes))
 	}
 	a.log.Info(text)
+}
+
+// peakGigabytes returns the peak memory of a node, in steps of 0.1 GB. A node that wants more bytes than its limit fits its work to the
+// limit, but it cannot use fewer than least.
+func peakGigabytes(wanted, least, limit int64) float64 {
+	if least <= limit && limit < wanted {
+		return math.Round(float64(limit)/1e8) / 10
+	}
+	return math.Ceil(float64(min(wanted, max(least, limit)))/1e8) / 10
 }
 
 func (a *narrator) progress(ctx context.Context, p *train.Progress) {
