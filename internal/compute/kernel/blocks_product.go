@@ -3,8 +3,8 @@ package kernel
 import "unsafe"
 
 // multiplyStripKernel adds the product of a few rows of a and a strip of unpacked blocks to sums[rows][variant.cols]. a is stored
-// as [runs][rows][runLen]. A single row is multiplied by two strips, and has twice as many sums. For every two elements of each strip's
-// lanes, the kernel prefetches the address ahead, and advances it by pace bytes.
+// as [runs][rows][runLen]. A single row is multiplied by two strips, and has twice as many sums. The kernel prefetches the address ahead
+// runLen/2 times in each run of each strip, and advances that address by pace bytes each time.
 var multiplyStripKernel = define[func(sums, a *float32, strip *uint32, rows, runs int, ahead uintptr, pace int)]("multiplyStrip", nil)
 
 // decodesInRegisters reports whether fewRowsByBlocks can compute so many rows of p, and is faster than decoding b into memory.
@@ -17,7 +17,7 @@ func (p *Product) decodesInRegisters(rows int) bool {
 // which prefetches the next.
 func (s *Scratch) fewRowsByBlocks(p *Product, at patch) {
 	u, f, rows, strips := &s.blocks, p.B.Blocks.Format, at.i1-at.i0, 1
-	if rows == 1 {
+	if rows == 1 { // the kernel decides by the height of its tile, but share makes no tile of one row from more rows
 		strips = 2
 	}
 	cols := strips * active.cols
@@ -85,6 +85,7 @@ func (k int8Packing) packTiles(s *Scratch, lo, hi int) {
 	g, wanted := k.blockTiles(), k.f.storedPatch(k.p).j0
 	x := Steps{grow(&s.int8.staged, Int8Block*stagedStride), stagedStride}
 	_, length := k.f.stored(Int8Block, stagedLanes) // of a stored row of a piece
+	prefetched := g.rows * length / tileLen / 2     // rows, in each of the two stages of a piece
 	for n := lo; n < hi; n++ {
 		at := g.tile(n)
 		t := s.blocks.unpack(k.f.Blocks, k.f.Stride, at)
@@ -94,11 +95,11 @@ func (k int8Packing) packTiles(s *Scratch, lo, hi int) {
 		}
 		for j := max(at.j0, wanted); j < at.j1; j += length {
 			end := min(j+length, at.j1)
-			next.stepRows(g.rows * length / tileLen / 2)
+			next.stepRows(prefetched)
 			t.decode(x, j-at.j0, wholeGroups(end-at.j0), k.f.Transposed)
 			piece := k.f.storedPatch(patch{at.i0, at.i1, j, end})
 			clear(x.X[(piece.i1-piece.i0)*stagedStride:])
-			next.stepRows(g.rows * length / tileLen / 2)
+			next.stepRows(prefetched)
 			k.quantize(x.X, piece)
 		}
 	}

@@ -142,9 +142,11 @@ func TestOneRowMayEndInEitherStrip(t *testing.T) {
 	const transposedB = 2
 	each(t, func(t *testing.T) {
 		src := source(65)
-		for _, n := range []int{1, active.cols, active.cols + 1, 2 * active.cols, 2*active.cols + 1} {
-			narrow, wide := quantizedProduct(t, &src, BlockFormats[0], 1, n, 2*tileLen, transposedB)
-			sameBits(t, fmt.Sprintf("n=%d", n), multiplied(t, new(Scratch), narrow), multiplied(t, new(Scratch), wide))
+		widths := []int{1, active.cols, active.cols + 1, 2 * active.cols, 2*active.cols + 1}
+		for i, f := range BlockFormats {
+			n := widths[i%len(widths)]
+			narrow, wide := quantizedProduct(t, &src, f, 1, n, 2*tileLen, transposedB)
+			sameBits(t, fmt.Sprintf("%s n=%d", f.Name, n), multiplied(t, new(Scratch), narrow), multiplied(t, new(Scratch), wide))
 		}
 	})
 }

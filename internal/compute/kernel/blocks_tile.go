@@ -11,7 +11,7 @@ import "math/bits"
 //	row 5         the offset, or -0
 //
 // The second stage computes each element as fma(code, scale, offset), which has the bits of the portable decoders, since the product is
-// exact in all formats with an offset. It stores the elements in either order, or multiplies by them while they are in registers.
+// exact in all formats. It stores the elements in either order, or multiplies by them while they are in registers.
 //
 // A product sums along the stored rows, in a fixed order, so its lanes must be different rows. Transposing the packed words instead of
 // the elements makes that up to eight times cheaper.

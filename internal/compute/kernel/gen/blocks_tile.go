@@ -11,7 +11,7 @@ import (
 // These kernels read a strip of unpacked blocks, which is the same for all formats: see blocks_tile.go in package kernel.
 
 const (
-	runLen, tileLen              = 16, 256
+	runLen, tileLen              = 16, 256 // as in package kernel
 	scaleRow, offsetRow, runRows = 4, 5, 6
 
 	// topByte is the factor by which a code grows when it becomes the highest byte of a word, which takes only one instruction.
