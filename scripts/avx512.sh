@@ -12,9 +12,9 @@ package=$1
 shift
 
 skip() { echo "skipped: $*"; exit 0; }
-for file in /usr/bin/{bochs,xorriso,script} /bin/busybox /usr/lib/ISOLINUX/isolinux.bin /usr/lib/syslinux/modules/bios/ldlinux.c32 \
+for file in /usr/bin/{bochs,cpio,xorriso,script} /bin/busybox /usr/lib/ISOLINUX/isolinux.bin /usr/lib/syslinux/modules/bios/ldlinux.c32 \
 	/usr/share/bochs/{BIOS-bochs-latest,VGABIOS-lgpl-latest}; do
-	[ -e "$file" ] || skip "there is no $file (apt install bochs bochs-term bochsbios vgabios busybox-static isolinux syslinux-common xorriso)"
+	[ -e "$file" ] || skip "there is no $file (apt install bochs bochs-term bochsbios vgabios busybox-static cpio isolinux syslinux-common xorriso)"
 done
 kernel=${KERNEL:-$(find /boot -name 'vmlinuz-*-amd64' 2>/dev/null | sort -V | tail -n 1)}
 [ -r "$kernel" ] || skip "there is no kernel in /boot: KERNEL=FILE names another one, such as that of the package linux-image-cloud-amd64"
