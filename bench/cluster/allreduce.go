@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/bench/internal/table"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
@@ -108,6 +109,9 @@ func (c *exchanger) compare(ctx context.Context, env *harness.Env) (result Excha
 		return result, err
 	}
 	task, err := f.without("sync").task(ctx)
+	if err == nil && task.Job.Weights != nil {
+		task, err = run.LoadWeights(task)
+	}
 	if err != nil {
 		return result, err
 	}
