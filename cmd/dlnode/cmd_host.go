@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/sys/interrupt"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
@@ -42,6 +43,7 @@ func newHostCommand(m *Main) *cobra.Command {
 				return exec.Command(words[0], words[1:]...)
 			}
 		}
+		interrupt.SurviveBrokenPipes() // Serve has work to complete after its client has died
 		return host.Serve(ctx, cfg, m.stdin, m.stdout)
 	})}
 	keep := &cobra.Command{Use: "keep DIR", Short: "Run the node that a client has ordered", RunE: run(func(ctx context.Context) error {

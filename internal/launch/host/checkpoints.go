@@ -28,13 +28,15 @@ func CopyCheckpoint(ctx context.Context, from Peer, dir string, run [32]byte, ve
 	if files.Exists(path) && store.Verify(path) == nil {
 		return path, nil
 	}
-	names, err := List(ctx, from, pull.Checkpoints.Join("").Name)
+	if err := removeOtherPartials(path); err != nil {
+		return "", err
+	}
+	bases, err := List(ctx, from, pull.Checkpoints.Join("").Name)
 	if err != nil {
 		return "", err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool {
-		return !strings.HasPrefix(name, "base-") || files.Exists(filepath.Join(dir, name))
-	})
+	bases = slices.DeleteFunc(bases, func(name string) bool { return !strings.HasPrefix(name, "base-") })
+	names := slices.DeleteFunc(slices.Clone(bases), func(name string) bool { return files.Exists(filepath.Join(dir, name)) })
 	names = append(names, checkpoint.Name(run, version))
 	for range 2 { // the parts that an earlier attempt has left may be corrupt
 		for _, name := range names {
@@ -45,11 +47,27 @@ func CopyCheckpoint(ctx context.Context, from Peer, dir string, run [32]byte, ve
 		if err = store.Verify(path); err == nil {
 			return path, nil
 		}
+		if damage, ok := errors.AsType[*checkpoint.Damage](err); ok {
+			if base := filepath.Base(damage.Path); slices.Contains(bases, base) && !slices.Contains(names, base) {
+				names = slices.Insert(names, 0, base)
+			}
+		}
 	}
 	for _, name := range names {
 		err = errors.Join(err, files.RemoveAll(filepath.Join(dir, name)))
 	}
 	return "", err
+}
+
+// removeOtherPartials deletes what interrupted copies of a run's other checkpoints have left beside path.
+func removeOtherPartials(path string) error {
+	entries, err := os.ReadDir(filepath.Dir(path))
+	for _, e := range entries {
+		if name, partial := strings.CutPrefix(e.Name(), partialPrefix); partial && name != filepath.Base(path) {
+			err = errors.Join(err, files.RemoveAll(filepath.Join(filepath.Dir(path), e.Name())))
+		}
+	}
+	return files.IgnoreMissing(err)
 }
 
 // Versions returns the state versions of a peer's checkpoints of a run, newest first.
@@ -70,7 +88,7 @@ func copyDir(ctx context.Context, from Peer, dir, target string, show func(Trans
 	if err != nil {
 		return err
 	}
-	partial := filepath.Join(filepath.Dir(target), ".copy-"+filepath.Base(target))
+	partial := filepath.Join(filepath.Dir(target), partialPrefix+filepath.Base(target))
 	if err := os.MkdirAll(partial, 0o777); err != nil {
 		return err
 	}

@@ -105,6 +105,9 @@ func List(ctx context.Context, from Peer, dir string) ([]string, error) {
 	return names, err
 }
 
+// partialPrefix begins the name of an incomplete copy.
+const partialPrefix = ".copy-"
+
 // CopyFile atomically replaces a file by that of a peer, unless they are equal. An interrupted copy resumes.
 func CopyFile(ctx context.Context, from Peer, name, path string, show func(Transfer)) error {
 	size, err := sizeOf(ctx, from, name)
@@ -116,7 +119,7 @@ func CopyFile(ctx context.Context, from Peer, name, path string, show func(Trans
 			return err
 		}
 	}
-	partial := filepath.Join(filepath.Dir(path), ".copy-"+filepath.Base(path))
+	partial := filepath.Join(filepath.Dir(path), partialPrefix+filepath.Base(path))
 	if err := CopyLog(ctx, from, name, partial, true, show); err != nil {
 		return err
 	}

@@ -69,14 +69,17 @@ func (d Dir) writeOrders(o *Orders) error {
 // leaveLimit is how long a node may take to leave.
 const leaveLimit = 2 * time.Minute
 
-// pause makes the node save its state and leave, and returns the directory's lock. o is the current orders.
-func (d Dir) pause(ctx context.Context, o Orders) (io.Closer, error) {
+var errNotOrdered = errors.New("cannot order its node to leave")
+
+// pause makes the node save its state and leave, and returns the directory's lock. o is the current orders, or nil.
+func (d Dir) pause(ctx context.Context, o *Orders) (io.Closer, error) {
 	if kept, err := d.isKept(); err != nil {
 		return nil, err
-	} else if kept {
-		o.Hold = true
-		if err := d.writeOrders(&o); err != nil {
-			return nil, err
+	} else if kept && o != nil {
+		hold := *o
+		hold.Hold = true
+		if err := d.writeOrders(&hold); err != nil {
+			return nil, fmt.Errorf("%w: %w", errNotOrdered, err)
 		}
 	}
 	return d.awaitNode(ctx)

@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
-// Serve answers a client until its connection ends.
+// Serve answers a client until its connection ends. It then completes the changes of directories that have begun.
 func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	hello, err := json.Marshal(Hello{Protocol: Protocol, Release: cfg.Node.Version, Instance: cfg.instance(), Mortal: cfg.Mortal})
 	if err == nil {
@@ -29,6 +29,10 @@ func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	s.conn = pipe.Open(ctx, in, out, Silence, WithSums(s.answer))
 	s.mu.Unlock()
 	<-s.conn.Done()
+	s.mu.Lock() // these locks are never released, so that no further change begins
+	for _, one := range s.sessions {
+		one.mu.Lock()
+	}
 	return nil
 }
 

@@ -3,10 +3,14 @@
 package host
 
 import (
+	"context"
+	"math"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -93,4 +97,64 @@ func TestACheckpointMayBePrunedWhileItIsCopied(t *testing.T) {
 	path := saveCheckpoint(t, s.Dir, 20)
 	_, err := CopyCheckpoint(t.Context(), s.answer, t.TempDir(), [32]byte{}, 20, func(Transfer) { must(t, os.RemoveAll(path)) })
 	must(t, err)
+}
+
+func TestAnAttachedClientDoesNotUndoARemoval(t *testing.T) {
+	s := newSession(t, "true")
+	order(t, s, Orders{})
+	other := &session{Config: s.Config, abortSeed: func() {}}
+	_, err := other.remove(t.Context(), Removal{ID: "1", UpTo: math.MaxUint64})
+	must(t, err)
+	if r := order(t, s, Orders{}); r.Phase != Failed || files.Exists(string(s.Dir)) {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestChangesOutliveTheirClient(t *testing.T) {
+	s := newSession(t, "true")
+	order(t, s, Orders{})
+	dead, cancel := context.WithCancel(t.Context())
+	cancel()
+	runNode := func() { // it leaves on Hold
+		lock, err := s.Dir.lock(t.Context())
+		must(t, err)
+		go func() {
+			defer lock.Close()
+			for range time.Tick(pollInterval) {
+				if o, err := s.Dir.orders(); err != nil || o == nil || o.Hold {
+					return
+				}
+			}
+		}()
+	}
+	runNode()
+	must(t, s.store(dead, Orders{ID: "1", Settings: Settings{Threads: 2}}))
+	runNode()
+	if _, err := s.remove(dead, Removal{ID: "1", UpTo: math.MaxUint64}); err != nil || files.Exists(string(s.Dir)) {
+		t.Errorf("the directory is left: %v", err)
+	}
+}
+
+func TestACopyReplacesWhatEarlierCopiesHaveLeft(t *testing.T) {
+	s, dir := newSession(t, "true"), t.TempDir()
+	defer s.copied.close()
+	store, err := checkpoint.Open(checkpoint.OS(), s.Dir.run().Checkpoints())
+	must(t, err)
+	_, err = store.Save(&checkpoint.Snapshot{
+		Transition: 20, Meta: []byte("{}"), Job: []byte("{}"), Frozen: map[string]bool{"w": true}, SharedBase: true,
+		Model: []checkpoint.Tensor{{Name: "w", Shape: []int{1}, Data: []float32{1}}},
+	})
+	must(t, err)
+	must(t, os.CopyFS(dir, os.DirFS(store.Dir())))
+	bases, err := filepath.Glob(filepath.Join(dir, "base-*", "*.safetensors"))
+	must(t, err)
+	base, err := os.ReadFile(bases[0])
+	must(t, err)
+	base[len(base)-1]++
+	must(t, os.WriteFile(bases[0], base, 0o600))
+	partial := filepath.Join(dir, filepath.Dir(checkpoint.Name([32]byte{}, 10)), partialPrefix+"10")
+	must(t, os.MkdirAll(partial, 0o700))
+	if _, err := CopyCheckpoint(t.Context(), s.answer, dir, [32]byte{}, 20, func(Transfer) {}); err != nil || files.Exists(partial) {
+		t.Errorf("the partial copy is left, or: %v", err)
+	}
 }

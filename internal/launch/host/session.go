@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"net"
 	"net/netip"
@@ -36,7 +37,7 @@ type session struct {
 
 	mu        sync.Mutex // held by the calls that change the directory
 	abortSeed func()
-	removed   string        // the ID of the run whose directory must not be created again
+	served    string        // the ID of the run that has had the directory; the session does not undo its removal
 	ordered   bool          // the client has given orders; a client that only looks starts no keeper
 	unstored  *Orders       // orders that could not be stored, as on a full disk; each poll tries again
 	exited    chan struct{} // closed when this session's latest keeper exits; nil if it has started no keeper
@@ -64,6 +65,8 @@ func (s *session) poll(ctx context.Context, p Poll) (r Report, err error) {
 		return r, err
 	}
 	switch {
+	case o == nil && s.served == p.ID:
+		failure = errors.New("the run was removed from it")
 	case o == nil:
 	case failure != nil && given.Stop && r.Active: // the keeper cannot see the order
 		o.work().stop(ctx, o, r.State, func(text string) { s.Log.Warn(text) })
@@ -103,7 +106,7 @@ func (s *session) report(p Poll, o *Orders) (r Report, err error) {
 // creates no directory, and prevails over other orders.
 func (s *session) store(ctx context.Context, o Orders) error {
 	old, err := s.Dir.ordersOf(o.ID)
-	if err != nil || s.removed == o.ID {
+	if err != nil || (old == nil && s.served == o.ID) {
 		return err
 	}
 	s.ordered = true
@@ -124,7 +127,7 @@ func (s *session) store(ctx context.Context, o Orders) error {
 		}
 		return s.Dir.writeOrders(old)
 	case o.Settings != old.Settings || o.Resumes > old.Resumes:
-		lock, err := s.Dir.pause(ctx, *old)
+		lock, err := s.Dir.pause(context.WithoutCancel(ctx), old) // the node restarts also if the client dies meanwhile
 		if err != nil {
 			return err
 		}
@@ -141,7 +144,11 @@ func (s *session) store(ctx context.Context, o Orders) error {
 	if err := s.copyLedger(ctx, &o); err != nil {
 		return fmt.Errorf("the ledger: %w", err)
 	}
-	return s.Dir.writeOrders(&o)
+	if err := s.Dir.writeOrders(&o); err != nil {
+		return err
+	}
+	s.served = o.ID
+	return nil
 }
 
 // seed copies the run from the client.
@@ -180,23 +187,30 @@ func (s *session) remove(ctx context.Context, r Removal) (gone bool, err error) 
 	}
 	s.abortSeed()
 	s.copied.close()
-	if o != nil && r.UpTo < math.MaxUint64 {
-		lock, err := s.Dir.pause(ctx, *o)
-		if err != nil {
-			return false, err
-		}
-		saved, err := o.work().saved(s.Dir.run(), o)
-		if err = errors.Join(err, lock.Close()); err != nil || saved.Newest > r.UpTo {
-			return false, err
-		}
+	if o == nil {
+		s.served = r.ID // orders may still be on their way
 	}
-	s.removed = r.ID
-	if err := files.IgnoreMissing(files.Remove(s.Dir.ordersFile())); err != nil { // a node leaves without orders
-		return false, err
+	ctx = context.WithoutCancel(ctx)
+	lock, err := s.Dir.pause(ctx, o)
+	discard := r.UpTo == math.MaxUint64
+	if errors.Is(err, errNotOrdered) && discard && files.Remove(s.Dir.ordersFile()) == nil { // a node also leaves without orders
+		lock, err = s.Dir.awaitNode(ctx)
 	}
-	lock, err := s.Dir.awaitNode(ctx)
 	if err != nil {
-		return true, files.IgnoreMissing(err)
+		return errors.Is(err, fs.ErrNotExist), files.IgnoreMissing(err)
+	}
+	defer lock.Close()
+	if o != nil && !discard {
+		if saved, err := o.work().saved(s.Dir.run(), o); err != nil || saved.Newest > r.UpTo {
+			return false, err
+		}
+	}
+	s.served = r.ID
+	// The orders outlast the data, since a run is listed by its orders.
+	for _, path := range []string{s.Dir.seededMark(), string(s.Dir.run()), s.Dir.pieces(), s.Dir.ordersFile()} {
+		if err := files.RemoveAll(path); err != nil {
+			return false, err
+		}
 	}
 	if s.exited != nil {
 		notify.Wait(ctx, s.exited, leaveLimit)

@@ -69,7 +69,7 @@ func (s *session) takeOver(ctx context.Context, t TakeOver) error {
 	if o == nil || files.Exists(s.Dir.ordersFile()) {
 		return err
 	}
-	lock, err := from.pause(ctx, *o)
+	lock, err := from.pause(ctx, o)
 	if err != nil {
 		return files.IgnoreMissing(err)
 	}
