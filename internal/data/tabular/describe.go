@@ -3,6 +3,7 @@ package tabular
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -145,6 +146,9 @@ func (c *Column) field(x []float32) (value string, absent bool) {
 		return "", false
 	}
 	v := float64(Restore(c, x[0]))
+	if !c.Log && math.Abs(v) < 1e-7*math.Abs(c.Center) { // the rounding error of a centered 0
+		v = 0
+	}
 	switch r := c.Read; {
 	case r == nil:
 	case r.Absent:

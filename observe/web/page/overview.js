@@ -111,7 +111,7 @@ function figuresOf(run) {
   if (model) {
     const scalars = leading(run);
     const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
-    const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best so far, ';
+    const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best model, ';
     for (const s of scalars) figures.push({ name: title(s, run), value: metric(s, model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
     const [main] = scalars;
     const top = best(run.epochs, main, (e) => (e.within_round ? NaN : e.values[main]));
