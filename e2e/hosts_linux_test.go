@@ -196,6 +196,17 @@ func (c command) finishes() {
 	}
 }
 
+// awaitNodes waits until the nodes of some hosts have ended.
+func (s *site) awaitNodes(hosts ...string) {
+	s.t.Helper()
+	runs := func(host string) bool { return strings.Contains(fmt.Sprint(s.processes(host)), "host keep") }
+	for deadline := time.Now().Add(*timeout); slices.ContainsFunc(hosts, runs); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.t.Fatal("the nodes have not ended")
+		}
+	}
+}
+
 // isClean checks that nothing of a run is left on some hosts.
 func (s *site) isClean(hosts ...string) {
 	s.t.Helper()
@@ -282,11 +293,7 @@ func TestARunOnHostsOutlivesTheFirstAndKeepsItsResult(t *testing.T) {
 	c.exits(0, "The run stays on its machines")
 	check(t, s.brake.Release())
 	others := slices.DeleteFunc(slices.Clone(hostNames), func(name string) bool { return name == first })
-	for deadline := time.Now().Add(*timeout); strings.Contains(fmt.Sprint(s.processes(others[0]), s.processes(others[1])), "host keep"); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the nodes have not ended")
-		}
-	}
+	s.awaitNodes(others...)
 	s.start("status").exits(0, "chats: finished", first+" +unknown .*Connection refused")
 	c = s.train("--hosts", "a,b,c")
 	c.finishes()
@@ -368,6 +375,40 @@ func TestARunOutlivesItsAddressAndItsDirectory(t *testing.T) {
 	if events, _ := filepath.Glob(filepath.Join(s.laptop, "runs", "chats", "*", "train", "events.*")); events == nil { // the pattern is valid
 		t.Error("there are no files for TensorBoard")
 	}
+}
+
+func TestACommandEndsIfItsRunIsMovedOrRemoved(t *testing.T) {
+	s := newSite(t, "a")
+	c := s.train("--hosts", "a")
+	c.says(training)
+	check(t, os.Rename(filepath.Join(s.laptop, "runs", "chats"), filepath.Join(s.laptop, "moved")))
+	c.exits(1)
+	id := c.says(`dlnode runs adopt (\w+) --hosts a`)
+	s.start("runs", "adopt", id, "--hosts", "a,b", "--dir", "both").exits(0, "the runs on b are unknown")
+
+	c = s.train("--hosts", "a", "--dir", "both")
+	c.says("continues without this computer")
+	s.start("runs", "remove", id, "--hosts", "a", "--discard").exits(0, "not removed from b")
+	c.exits(1, "a: the run was removed from it")
+	s.start("fetch", "moved").exits(1, "no longer on its machines")
+	s.start("stop", "moved").exits(0, "a answers, but has no files", "nothing was fetched")
+	s.isClean("a")
+}
+
+func TestHostsRetrainAModelThatIsLostAfterTheSearch(t *testing.T) {
+	s := newSite(t, "a")
+	c := s.tune("--hosts", "a")
+	s.awaitFile("a", "trials/000/nodes.json")
+	check(t, c.Signal(syscall.SIGTERM))
+	c.exits(0)
+	check(t, s.brake.Release())
+	s.awaitNodes("a")
+	models, _ := filepath.Glob(filepath.Join(s.home("a"), ".dlnode/runs/*/run/search/trials/*/checkpoints")) // the pattern is valid
+	for _, dir := range models {
+		check(t, os.RemoveAll(dir))
+	}
+	s.tune("--hosts", "a").exits(0, "compute it again", "model SHA-256")
+	s.isClean("a")
 }
 
 func TestHostsThatCannotTakePartAreNamed(t *testing.T) {

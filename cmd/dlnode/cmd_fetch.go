@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -17,10 +18,18 @@ func newFetchCommand(m *Main) *cobra.Command {
 			"for commands such as eval, generate and history. The run continues.",
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			fetched, err := dispatch.Fetch(ctx, rundir.Dir(args[0]), dispatch.Options{Release: release()}, m.quietReporter())
+			if fetched.Vanished {
+				return errors.New(vanishedText(args[0], fetched) + ". To use the directory again:\n  " + shellText([]string{"dlnode", "stop", args[0]}))
+			}
 			if err == nil {
 				m.stdout.printf("%s has %s; the run stays on its machines\n", args[0], fetched.Text)
 			}
 			return err
 		}),
 	}
+}
+
+// vanishedText describes the directory of a run that its machines no longer have.
+func vanishedText(dir string, f dispatch.Fetched) string {
+	return "the run is no longer on its machines, so nothing was fetched; " + dir + " has " + f.Text
 }

@@ -49,7 +49,8 @@ func newRunsCommand(m *Main) *cobra.Command {
 	c := group("runs", "List, adopt and remove the runs on hosts or pods", list, adopt, remove)
 	c.Long = "List, adopt and remove the runs of --hosts and --kubernetes, also without their run directories.\n\n" +
 		"A run stays on its machines while one of them may have steps that are not fetched. If that machine will\n" +
-		"never return, fetch the rest with 'dlnode stop RUN', and then use 'dlnode runs remove RUN'."
+		"never return, fetch the rest with 'dlnode stop RUN', and then use 'dlnode runs remove RUN'. That\n" +
+		"command also frees the directory of a run whose cluster is gone."
 	return c
 }
 
@@ -121,9 +122,13 @@ func (cmd *runsCommand) remove(ctx context.Context, args []string) (err error) {
 	}
 	show := func(all []report.MachineStatus) { printMachines(cmd.stdout, all) }
 	request := dispatch.Removal{Run: args[0], Owner: cmd.owner, Discard: cmd.discard, Show: show}
-	err = dispatch.Remove(ctx, request, o, cmd.quietReporter())
-	if err == nil {
-		cmd.stdout.printf("%s: removed from the machines that answer\n", args[0])
+	switch left, err := dispatch.Remove(ctx, request, o, cmd.quietReporter()); {
+	case err != nil:
+		return err
+	case left != nil:
+		cmd.stdout.printf("%s: given up, but not removed from %s\n", args[0], strings.Join(left, ", "))
+	default:
+		cmd.stdout.printf("%s: removed from its machines\n", args[0])
 	}
-	return err
+	return nil
 }

@@ -161,7 +161,11 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 		w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
 	}
 	if len(s.Members)+len(s.Others) == 0 { // it is in no cluster
-		w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
+		if isSearch := s.GRPC == "" && s.State == "training"; isSearch && p.Steps > 0 {
+			w.printf("progress  %d of %d trials have ended%s\n", p.Step, p.Steps, ui.ActivityText(p.Activity))
+		} else {
+			w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
+		}
 		printMachines(w, s.Machines)
 		return
 	}

@@ -52,7 +52,10 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		return cmd.stopDispatched(ctx, rundir.Dir(args[0]))
 	}
 	if info, err := os.Stat(args[0]); err == nil && info.IsDir() && strings.ContainsAny(args[0], `/\`) {
-		return usage("the run in %s is not on other machines; stop a run on this one with Ctrl-C, or specify the address of a node", args[0])
+		return usage("the run in %s is not on other machines, or is already fetched; stop a run on this one with Ctrl-C, or specify the address of a node", args[0])
+	}
+	if dir := string(rundir.ForJob(args[0])); dispatch.IsDispatched(dir) {
+		cmd.notef("%s is taken as a host; to stop the run of that name: %s", args[0], shellText([]string{"dlnode", "stop", dir}))
 	}
 	addr, err := access.NodeAddress(args[0])
 	if err != nil {
@@ -116,6 +119,12 @@ func (cmd *stopCommand) stopDispatched(ctx context.Context, dir rundir.Dir) erro
 		return err
 	}
 	switch {
+	case result.Vanished:
+		cmd.stdout.lines(vanishedText(string(dir), result))
+	case result.Kind != "" && result.Final:
+		cmd.stdout.printf("%s: finished, and fetched %s\n", dir, result.Text)
+	case result.Kind != "":
+		cmd.stdout.printf("%s: stopped, and fetched %s\n", dir, result.Text)
 	case result.Final:
 		cmd.stdout.printf("%s: finished at step %d, and fetched\n", dir, result.Step)
 	case result.Step > 0:

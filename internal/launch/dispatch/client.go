@@ -38,6 +38,7 @@ type client struct {
 	steering *steer.State
 	fatal    error          // with which the run has failed on all nodes
 	ended    *report.Result // of the node that has come furthest; nil if no node has ended
+	vanished bool           // as in Fetched
 
 	began   time.Time
 	updates chan func() // from other goroutines
@@ -164,6 +165,14 @@ func (m *machine) isGone() bool {
 	return errors.Is(m.trouble, errNoVolume) || host.IsForeign(m.trouble)
 }
 
+// mayHaveFiles reports whether a machine has files of the run, or may have them unseen.
+func (m *machine) mayHaveFiles() bool {
+	if m.conn == nil {
+		return m.Used && !m.isGone()
+	}
+	return !m.report.Absent || m.report.Siblings != nil
+}
+
 // observe describes a machine to the steering.
 func (c *client) observe(m *machine) steer.Machine {
 	seen := steer.Machine{Name: m.Name, Node: m.Node, Unlisted: m.Unlisted, Used: m.Used, Settled: m.Settled}
@@ -215,9 +224,14 @@ func (c *client) view(m *machine) steer.View {
 // begin starts the steering.
 func (c *client) begin(now time.Time, goal steer.Goal) {
 	c.began = now
-	c.steering = steer.New(now, steer.Config{
+	cfg := steer.Config{
 		Goal: goal, Seeded: c.rec.Seeded, Spread: kinds[c.rec.Kind].spread, Steps: c.steps, Firewall: c.firewallAdvice(),
-	})
+	}
+	if c.rec.Pods == nil {
+		cfg.Vanished = ". If the name has led to another computer or account before, the run may continue there; see:\n  " +
+			runsCommand("list", "", nil, []string{"HOST"})
+	}
+	c.steering = steer.New(now, cfg)
 }
 
 // decide asks the steering what to do, and gives the orders. It saves the record first, so that a later command knows
@@ -266,6 +280,8 @@ func (c *client) apply(a steer.Action) (complete bool) {
 		m.Settled, c.unsaved = true, true
 	case steer.Forget:
 		c.forget(m)
+	case steer.Resume:
+		c.resume()
 	case steer.Seed:
 		if inv := &c.rec.Invitation; !c.rec.Seeded {
 			inv.Nodes, inv.Expect, inv.ExpectFor = len(c.machines), c.steering.Expected(), runner.DefaultExpectFor
@@ -280,6 +296,16 @@ func (c *client) apply(a steer.Action) (complete bool) {
 		return false
 	}
 	return true
+}
+
+// resume cancels the stop that this command has ordered.
+func (c *client) resume() {
+	c.rec.resume()
+	c.unsaved = true
+	for _, m := range c.filter(func(m *machine) bool { return m.conn != nil }) {
+		m.conn.verb = 0
+		c.reported(m, m.conn, m.report) // discards the phase with which its node has ended
+	}
 }
 
 // use records that a machine is about to get files, or to train.

@@ -18,11 +18,12 @@ import (
 
 // display merges the reports of all machines into the output of one run.
 type display struct {
-	out    runner.Reporter
-	log    *slog.Logger
-	merged *fleet.Output
-	said   map[string]bool // the warnings of nodes that were shown
-	scored time.Time       // when showScoring last wrote a line
+	out      runner.Reporter
+	log      *slog.Logger
+	merged   *fleet.Output
+	said     map[string]bool // the warnings of nodes that were shown
+	scored   time.Time       // when showScoring last wrote a line
+	stopping bool            // the nodes are ordered to stop
 
 	mu        sync.Mutex
 	training  bool                     // a node has reported steps, so transfers are no longer shown
@@ -37,6 +38,9 @@ func newDisplay(r runner.Reporter) *display {
 // ownEvents concern only the machine of the reporting node, and are not shown. The client itself reports which machines
 // the run needs.
 var ownEvents = []report.EventKind{report.EventSafe, report.EventNeeded, report.EventStopped, report.EventFinished}
+
+// takeoverEvents are not shown during a stop. A standby node may begin to replace the others before its own order arrives.
+var takeoverEvents = []report.EventKind{report.EventStandby, report.EventRecompute, report.EventView}
 
 // show displays a report. If past is true, its lines predate this command, and only epochs are shown. first is true for
 // the first report of a connection.
@@ -60,6 +64,7 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 		case e == nil:
 			d.merged.Report(now, m.Node, l)
 		case past || slices.Contains(ownEvents, e.EventKind()):
+		case d.stopping && slices.Contains(takeoverEvents, e.EventKind()):
 		case e.Kind != host.Warning:
 			d.merged.Report(now, m.Node, l)
 		case !d.said[e.Text]:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
@@ -19,6 +20,7 @@ import (
 func (c *client) drive(ctx context.Context, goal steer.Goal, tick func(context.Context) error) error {
 	c.begin(time.Now(), goal)
 	last, err := c.loop(ctx, tick)
+	c.vanished = c.rec.Seeded && !slices.ContainsFunc(c.machines, (*machine).mayHaveFiles)
 	failure := c.fatal
 	if text := c.steering.Failure(); text != "" {
 		failure = errors.New(text)
@@ -32,7 +34,7 @@ func (c *client) drive(ctx context.Context, goal steer.Goal, tick func(context.C
 		return c.abandon(ctx, err)
 	case last.Verb == steer.Remove:
 		c.warnOfUnsavedSteps()
-		return errors.Join(failure, c.removeAll(ctx, c.results.local().Final))
+		return errors.Join(failure, c.cleanUp(ctx))
 	case last.Text == "":
 		return c.abandon(ctx, failure)
 	}
@@ -117,7 +119,14 @@ func (c *client) task(ctx context.Context, a steer.Action, m *machine, show func
 		}
 	case steer.Fetch:
 		from, saved := m.conn.peer(c.rec.dirOf(a.Dir.Node)), m.dirs()[a.Dir.Node]
-		return c.exclusive(ctx, func() error { return c.results.fetch(ctx, from, saved, show) })
+		return c.exclusive(ctx, func() error {
+			err := c.results.fetch(ctx, from, saved, show)
+			if errors.Is(err, errNotPruned) {
+				c.log.Warn(err.Error())
+				return nil
+			}
+			return err
+		})
 	}
 	logs := m.logs(c.dir)
 	return c.exclusive(ctx, func() error { return c.results.fetchLogs(ctx, own, logs, true, show) })
@@ -135,9 +144,12 @@ func (m *machine) dirs() map[string]host.Saved {
 // exclusive makes a copy into the run directory wait for all other such copies, also those of other commands.
 func (c *client) exclusive(ctx context.Context, fetch func() error) func() error {
 	return func() error {
+		waited := c.awaiting("another copy into " + string(c.dir))
+		defer waited()
 		for {
 			switch lock, err := files.Lock(c.dir.FetchLock(), os.O_CREATE); {
 			case err == nil || errors.Is(err, errors.ErrUnsupported): // copies are verified in any case
+				waited()
 				return errors.Join(fetch(), lock.Close())
 			case !errors.Is(err, files.ErrLocked):
 				return err
@@ -149,7 +161,7 @@ func (c *client) exclusive(ctx context.Context, fetch func() error) func() error
 }
 
 func (c *client) warnOfUnsavedSteps() {
-	if r := c.ended; r != nil && c.fatal == nil && r.Step > c.results.local().Step {
+	if r := c.ended; r != nil && c.fatal == nil && !c.vanished && r.Step > c.results.local().Step {
 		c.log.Warn(fmt.Sprintf("%s had reached step %d, but could not write its checkpoint", r.Node, r.Step))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/proc"
@@ -72,6 +73,15 @@ func readContexts(ctx context.Context) ([]Pods, error) {
 		}
 	}
 	return all, err
+}
+
+// checkServer fails if kubectl's configuration has changed, so that the context leads to another cluster.
+func (p *Pods) checkServer(ctx context.Context) error {
+	all, err := readContexts(ctx)
+	if slices.ContainsFunc(all, func(at Pods) bool { return at.Context == p.Context && at.Server != p.Server }) && p.Server != "" {
+		return fmt.Errorf("the context %q no longer leads to %s", p.Context, p.Server)
+	}
+	return err
 }
 
 // args adds the run's context and namespace to the arguments of a kubectl command.

@@ -50,6 +50,9 @@ func (c *client) launch(ctx context.Context, p plan) error {
 	}
 	var endChores func()
 	return c.drive(ctx, steer.Train, func(ctx context.Context) error {
+		if !IsDispatched(string(c.dir)) {
+			return fmt.Errorf("%s was moved or deleted", c.dir)
+		}
 		if endChores == nil {
 			endChores = c.startChores(ctx, isNew)
 		}
@@ -168,7 +171,7 @@ func (c *client) nameOtherRuns(ctx context.Context, seen map[string]bool) {
 		for _, e := range entries {
 			if o := e.Orders; e.Active && !seen[o.ID] {
 				seen[o.ID] = true
-				c.warnOfOtherRun(o.ID, o.Label, "trains on "+m.name)
+				c.warnOfOtherRun(o.ID, o.Label, "trains, at least on "+m.name)
 			}
 		}
 	}

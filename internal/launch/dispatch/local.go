@@ -169,7 +169,7 @@ func (l *local) prepare() (uint64, error) {
 		return 0, err
 	}
 	fetched, err := newestIntact(store, l.task.Trajectory, l.version)
-	return max(l.version, fetched.version), err
+	return max(l.version, fetched.Version), err
 }
 
 func (l *local) needs(cpus int) (memory, storage int64) {

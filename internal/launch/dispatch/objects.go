@@ -147,39 +147,55 @@ func (p *Pods) owns(set *statefulSet, id string, sameServer bool) bool {
 	return false
 }
 
-// claims returns the names of the run's volume claims.
-func (p *Pods) claims(ctx context.Context) ([]string, error) {
+// withVolumes returns the pods that have a volume claim, whether or not the pods exist.
+func (p *Pods) withVolumes(ctx context.Context) (pods []string, err error) {
 	out, err := p.kubectl(ctx, nil, "get", "persistentvolumeclaim", p.selector(), "--output=name")
-	return strings.Fields(string(out)), err
+	for claim := range strings.FieldsSeq(string(out)) {
+		if pod, ok := strings.CutPrefix(claim, "persistentvolumeclaim/"+claimOf("")); ok {
+			pods = append(pods, pod)
+		}
+	}
+	return pods, err
 }
 
 func (p *Pods) selector() string { return "--selector=app.kubernetes.io/name=" + p.Name }
 
 var (
-	errNoObjects   = errors.New("and its volumes no longer exist")
-	errOnlyVolumes = errors.New("no longer exists, but its volumes do")
+	errNoObjects   = errors.New("the StatefulSet and its volumes no longer exist")
+	errOnlyVolumes = errors.New("the StatefulSet no longer exists, but its volumes do")
 )
+
+// A noClusterError reports that kubectl does not reach the cluster of a run.
+type noClusterError struct{ error }
+
+func (e noClusterError) Unwrap() error { return e.error }
+func (e noClusterError) Error() string {
+	return e.error.Error() + "\nFor a cluster that will never return, see 'dlnode runs --help'"
+}
 
 // locatePods finds the run's StatefulSet, and lists its pods. It returns nil if the StatefulSet does not exist, and
 // also an error if its pods may have trained.
 func (c *client) locatePods(ctx context.Context) (*statefulSet, error) {
 	p := c.rec.Pods
 	set, err := p.find(ctx, c.rec.ID)
+	if err != nil {
+		return nil, noClusterError{err}
+	}
 	if set != nil {
 		c.list(set.pods())
 	}
 	fetched := c.results != nil && c.results.local().Final
-	if set != nil || err != nil || !c.rec.Seeded || fetched {
-		return set, err
+	if set != nil || !c.rec.Seeded || fetched {
+		return set, nil
 	}
-	what := fmt.Sprintf("in the context %q, the StatefulSet %s", p.Context, p.Name)
-	switch claims, err := p.claims(ctx); {
+	what := fmt.Sprintf("%s in the context %q", p.Name, p.Context)
+	switch pods, err := p.withVolumes(ctx); {
 	case err != nil:
-		return nil, fmt.Errorf("%s no longer exists, and its volumes are unknown: %w", what, err)
-	case len(claims) > 0:
-		return nil, fmt.Errorf("%s %w; the run's command continues from them", what, errOnlyVolumes)
+		return nil, fmt.Errorf("%s: the StatefulSet no longer exists, and its volumes are unknown: %w", what, err)
+	case len(pods) > 0:
+		return nil, fmt.Errorf("%s: %w; the run's command continues from them", what, errOnlyVolumes)
 	}
-	return nil, fmt.Errorf("%s %w. If that is the right cluster, this command makes the directory usable again:\n  %s",
+	return nil, fmt.Errorf("%s: %w. If that is the right cluster, this command makes the directory usable again:\n  %s",
 		what, errNoObjects, shell.Local().Join([]string{"dlnode", "runs", "remove", string(c.dir)}))
 }
 
@@ -259,17 +275,21 @@ func (c *client) choosePods(ctx context.Context, wanted int) (*statefulSet, erro
 	c.rec.Pods, c.rec.Label.Owner = p, p.user(ctx)
 	sets, err := p.statefulSets(ctx)
 	if err != nil {
-		c.log.Debug("cannot list the other runs", "error", err)
+		c.log.Info("the other runs in the namespace are unknown: " + err.Error())
 	}
 	for _, set := range sets {
 		if r := set.run(*p); r.Owner == c.rec.Label.Owner {
 			c.warnOfOtherRun(r.ID, host.Label{Owner: r.Owner, Name: r.Name}, "has "+ui.Plural(len(r.Machines), "pod"))
+		} else if r.ID == "" && r.Name != p.Name && strings.HasPrefix(r.Name, objectName(c.rec.Label.Name, "")) {
+			c.log.Info("the StatefulSet " + r.Name + " is not used, since it is for another job, other data or another release")
 		}
 	}
-	if applied != nil && applied.Metadata.Annotations[runAnnotation] == anyRun {
-		entries, err := c.entries(ctx, p, applied.pods()) // a pod that starts later checks the run's ID itself
+	if applied != nil {
+		entries, _, err := c.entries(ctx, p, applied.pods()) // a pod that starts later checks the run's ID itself
+		allAnswer := err == nil && applied.Spec.Replicas > 0
+		printed := applied.Metadata.Annotations[runAnnotation] == anyRun // early releases did not mark their manifests
 		scalesUnseen := err != nil && wanted > applied.Spec.Replicas
-		if len(slices.Concat(entries...)) == 0 && !scalesUnseen {
+		if len(slices.Concat(entries...)) == 0 && (allAnswer || (printed && !scalesUnseen)) {
 			p.UID = applied.Metadata.UID
 			return applied, nil
 		}

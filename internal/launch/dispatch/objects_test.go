@@ -3,6 +3,7 @@
 package dispatch
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,6 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // standInKubectl makes kubectl answer by the branches of a shell's case over its arguments. It has the contexts lab and,
@@ -49,7 +54,7 @@ func TestARunFindsItsStatefulSetByItsID(t *testing.T) {
 		{"the name belongs to another run", "one", set("2"), "no longer leads to"},
 		{"the context leads to another cluster", "three", "", "no longer leads to"},
 		{"all was deleted", "two", "", "and its volumes no longer exist"},
-		{"the claims are left", "two", "*volumeclaim*) echo data-x-0;;", "but its volumes do"},
+		{"the claims are left", "two", "*volumeclaim*) echo persistentvolumeclaim/data-x-0;;", "but its volumes do"},
 	} {
 		standInKubectl(t, c.cluster)
 		pods := &Pods{Context: "default", Server: c.server, Name: "x", UID: "u"}
@@ -103,5 +108,58 @@ func TestAPatchOfTheClaimKeepsItsOtherFields(t *testing.T) {
 	const want = `{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}},"storageClassName":"fast"}`
 	if got := strings.ReplaceAll(string(text), `\`, ""); !strings.Contains(got, want) {
 		t.Errorf("got %s: %v", got, err)
+	}
+}
+
+// muteReporter serves the commands that only log.
+type muteReporter struct{ runner.Reporter }
+
+func (muteReporter) Log() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func (muteReporter) Close() error      { return nil }
+
+func remove(t *testing.T, run string, discard bool, o Options) error {
+	_, err := Remove(t.Context(), Removal{Run: run, Discard: discard, Show: func([]report.MachineStatus) {}}, o, muteReporter{})
+	return err
+}
+
+func TestVolumesWithoutPodsAreDeletedOnlyWithDiscard(t *testing.T) {
+	calls := standInKubectl(t, `*"get statefulset --output"*) echo '{"items": [{
+			"metadata": {"name": "x", "annotations": {"dlnode/run": "1", "dlnode/options": "{}", "dlnode/owner": "ann"}},
+			"spec": {"replicas": 0, "template": {"spec": {"containers": [{"args": ["host", "keep", "--stay"]}]}}}}]}';;
+		*whoami*) echo '{"status": {"userInfo": {"username": "ann"}}}';;
+		*"get persistentvolumeclaim"*) echo persistentvolumeclaim/data-x-0;;`)
+	for _, discard := range []bool{false, true} {
+		err := remove(t, "1", discard, Options{Kubernetes: &Kubernetes{}})
+		if deleted := strings.Contains(calls(), "--cascade"); deleted != discard || (err == nil) != discard {
+			t.Errorf("discard %t: got the error %v after:\n%s", discard, err, calls())
+		}
+	}
+}
+
+func TestADirectoryCanGiveUpItsCluster(t *testing.T) {
+	calls := standInKubectl(t, "")
+	dir, pods := t.TempDir(), &Pods{Context: "default", Server: "three", Name: "x", Created: &Kubernetes{}}
+	if err := pods.whyMissing(t.Context(), "x-0"); errors.Is(err, errNoVolume) {
+		t.Errorf("in another cluster: %v", err)
+	}
+	must(t, (&record{ID: "1", Seeded: true, Pods: pods}).write(rundir.Dir(dir)))
+	for _, discard := range []bool{false, true} {
+		if err := remove(t, dir, discard, Options{}); IsDispatched(dir) == discard || strings.Contains(calls(), "delete") {
+			t.Errorf("discard %t: got the error %v after:\n%s", discard, err, calls())
+		}
+	}
+}
+
+func TestAFetchedRunSucceedsAlthoughItsObjectsStay(t *testing.T) {
+	standInKubectl(t, `*--cascade*|"get pod"*) exit 1;;`)
+	for owner, want := range map[string]string{"ann": "cannot delete the objects", "": "another run may use x-1"} {
+		rec := &record{Pods: &Pods{Name: "x", Created: &Kubernetes{}}, Machines: []*Machine{{Name: "x-1"}}}
+		rec.Label.Owner = owner // early releases have none, and let runs share a StatefulSet
+		var log strings.Builder
+		c := podsClient(rec, &log)
+		c.ctx, c.results = t.Context(), &simUser{safe: simSteps}
+		if err := c.cleanUp(t.Context()); err != nil || !strings.Contains(log.String(), want) {
+			t.Errorf("got the error %v, and no %q in:\n%s", err, want, &log)
+		}
 	}
 }

@@ -51,11 +51,11 @@ func (p *Pods) whyMissing(ctx context.Context, name string) error {
 		return err
 	}
 	if set == nil || !slices.Contains(set.pods(), name) {
-		claims, err := p.claims(ctx)
-		if slices.Contains(claims, "persistentvolumeclaim/"+claimOf(name)) {
+		pods, err := p.withVolumes(ctx)
+		if slices.Contains(pods, name) {
 			return errors.New("only its volume is left; a greater --kubernetes brings the pod back")
 		}
-		return cmp.Or(err, errNoVolume)
+		return cmp.Or(err, p.checkServer(ctx), errNoVolume)
 	}
 	if reason := p.lastEvent(ctx, "StatefulSet", "name="+p.Name+",type=Warning"); reason != "" {
 		return pendingError{error: errors.New(reason)}

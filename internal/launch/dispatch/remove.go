@@ -30,14 +30,14 @@ func (c *client) removals(m *machine, discard bool) map[string]host.Removal {
 
 var errAdvanced = errors.New("it has saved a later checkpoint meanwhile")
 
-// removeFrom deletes a machine's own directory, or the other directories of the run that it sees.
-func (c *client) removeFrom(ctx context.Context, m *machine, discard, own bool) error {
+// removeFrom sends those requests of removals whose node satisfies a condition.
+func (c *client) removeFrom(ctx context.Context, m *machine, discard bool, is func(node string) bool) error {
 	if m.conn == nil {
 		return cmp.Or(m.trouble, errors.New("no answer"))
 	}
 	for node, request := range c.removals(m, discard) {
 		peer, gone := m.conn.peer(c.rec.dirOf(node)), false
-		if own != (node == m.Node) {
+		if !is(node) {
 			continue
 		}
 		if m.conn.FirstVersion() {
@@ -50,39 +50,72 @@ func (c *client) removeFrom(ctx context.Context, m *machine, discard, own bool) 
 	return nil
 }
 
-// removeAll removes the run from the machines, reports what could not be removed, and deletes the record.
-func (c *client) removeAll(ctx context.Context, discard bool) error {
+// A leftoverError reports that a machine or a cluster has answered, but failed to delete a run.
+type leftoverError struct{ error }
+
+// cleanUp removes a run that is fetched. What cannot be deleted does not fail the command.
+func (c *client) cleanUp(ctx context.Context) error {
+	_, err := c.removeAll(ctx, c.results.local().Final)
+	if errors.As(err, new(leftoverError)) {
+		c.log.Warn(err.Error())
+		return nil
+	}
+	return err
+}
+
+// removeAll removes the run from the machines, and deletes the record. It returns the machines that may still have files.
+func (c *client) removeAll(ctx context.Context, discard bool) (left []string, err error) {
 	defer c.awaiting("the run to be removed from its machines")()
-	errs := each(len(c.machines), func(i int) error { return c.removeFrom(ctx, c.machines[i], discard, true) })
-	var left []*machine
-	var reasons string
+	errs := each(len(c.machines), func(i int) error {
+		return c.removeFrom(ctx, c.machines[i], discard, func(node string) bool { return node == c.machines[i].Node })
+	})
+	reasons, failed := "", false
 	for i, m := range c.machines {
-		if errs[i] == nil { // one machine after another, since they may share a disk
-			errs[i] = c.removeFrom(ctx, m, discard, false)
+		if errs[i] == nil { // sibling directories go one machine after another, since machines may share a disk
+			errs[i] = c.removeFrom(ctx, m, discard, func(node string) bool { return node != m.Node })
 		}
 		switch {
 		case errs[i] == errAdvanced:
 			m.Settled = false
-			return errors.Join(c.save(), fmt.Errorf("the run stays on %s: %w; repeat the command", m.Name, errAdvanced))
-		case errs[i] != nil && m.Used && !m.isGone():
-			left, reasons = append(left, m), fmt.Sprintf("%s\n  %s: %v", reasons, m.Name, errs[i])
+			return nil, errors.Join(c.save(), fmt.Errorf("the run stays on %s: %w; repeat the command", m.Name, errAdvanced))
+		case errs[i] != nil && m.mayHaveFiles():
+			left, reasons = append(left, m.Name), fmt.Sprintf("%s\n  %s: %v", reasons, m.Name, errs[i])
+			failed = failed || m.conn != nil
 		}
 	}
 	if ctx.Err() != nil {
-		return c.staysError(ctx, nil)
+		return nil, c.staysError(ctx, nil)
 	}
 	if pods := c.rec.Pods; pods != nil && pods.Created != nil && !c.sharesPods(ctx) {
-		c.rec.Machines, c.rec.Seeded, c.rec.Stopping = nil, false, true // after a failure, only the objects are left
-		if err := c.save(); err != nil {
-			return err
-		}
-		if err := pods.release(ctx); err != nil {
-			return fmt.Errorf("cannot delete the objects of the run: %w\nThe same command tries again", err)
-		}
-	} else if left != nil {
-		c.log.Warn("a node and a copy of the data may be left:" + reasons + "\nTo remove them:\n  " +
-			runsCommand("remove", c.rec.ID, c.rec.Pods, namesOf(left)) + " --discard")
+		return nil, c.removeObjects(ctx)
 	}
+	if failed {
+		err = leftoverError{errors.New(c.leftoverText(reasons, left))}
+	} else if left != nil {
+		c.log.Warn(c.leftoverText(reasons, left))
+	}
+	return left, errors.Join(err, c.removeRecord())
+}
+
+// leftoverText says how to remove the run from some machines later. Each of the reasons begins with a line break.
+func (c *client) leftoverText(reasons string, machines []string) string {
+	return "a node and a copy of the data may be left:" + reasons + "\nTo remove them:\n  " +
+		runsCommand("remove", c.rec.ID, c.rec.Pods, machines) + " --discard"
+}
+
+// removeObjects deletes the Kubernetes objects of the run, and then the record.
+func (c *client) removeObjects(ctx context.Context) error {
+	c.rec.Machines, c.rec.Seeded, c.rec.Stopping = nil, false, true // after a failure, only the objects are left
+	if err := c.save(); err != nil {
+		return err
+	}
+	if err := c.rec.Pods.release(ctx); err != nil {
+		return leftoverError{fmt.Errorf("cannot delete the objects of %s: %w\nThe same command tries again", c.rec.Pods.Name, err)}
+	}
+	return c.removeRecord()
+}
+
+func (c *client) removeRecord() error {
 	if c.dir == "" { // the run has no directory on this computer
 		return nil
 	}
@@ -96,9 +129,9 @@ func (c *client) sharesPods(ctx context.Context) bool {
 		return false
 	}
 	c.look(ctx)
-	shared := c.filter(func(m *machine) bool { return host.IsForeign(m.trouble) })
+	shared := c.filter(func(m *machine) bool { return m.conn == nil && !errors.Is(m.trouble, errNoVolume) })
 	if len(shared) > 0 {
-		c.log.Warn("the StatefulSet " + c.rec.Pods.Name + " stays, since another run uses " + diag.List(namesOf(shared)))
+		c.log.Warn("the StatefulSet " + c.rec.Pods.Name + " stays, since another run may use " + diag.List(namesOf(shared)))
 	}
 	return len(shared) > 0
 }
@@ -109,7 +142,7 @@ func (c *client) abandon(ctx context.Context, err error) error {
 	unused := !c.rec.Seeded && len(c.filter(func(m *machine) bool { return m.Used })) == 0
 	hasObjects := c.rec.Pods != nil && c.rec.Pods.Created != nil // deleting them takes too long after a signal
 	if unused && (ctx.Err() == nil || !hasObjects) {
-		return errors.Join(err, c.removeAll(context.WithoutCancel(ctx), false))
+		return errors.Join(err, c.cleanUp(context.WithoutCancel(ctx)))
 	}
 	return c.staysError(ctx, err)
 }
@@ -118,6 +151,10 @@ func (c *client) abandon(ctx context.Context, err error) error {
 func (c *client) staysError(ctx context.Context, err error) error {
 	remains := "The run stays on its machines. The same command attaches to it again, and this one stops and fetches it:\n  " +
 		shell.Local().Join([]string{"dlnode", "stop", string(c.dir)})
+	if !IsDispatched(string(c.dir)) {
+		remains = "The run stays on its machines. 'dlnode stop' takes its directory at any place, and this command gives it a new one:\n  " +
+			runsCommand("adopt", c.rec.ID, c.rec.Pods, namesOf(c.machines))
+	}
 	if ctx.Err() != nil {
 		return &DetachedError{remains}
 	}
@@ -129,15 +166,20 @@ type IncompleteError struct {
 	Dir   rundir.Dir
 	Has   Fetched
 	Risks string // why a machine may have more, with one machine on each line
+
+	resumable bool // the other machines can continue the run
 }
 
 func (c *client) incomplete(risks string) error {
-	return &IncompleteError{c.dir, c.fetched(), risks}
+	return &IncompleteError{c.dir, c.fetched(), risks, !c.rec.hasEarlyPods()}
 }
 
 func (e *IncompleteError) Error() string {
+	advice := "'dlnode stop' tries again"
+	if e.resumable {
+		advice = "With an unchanged job, the run's command resumes it, also with a host's new address. " + advice
+	}
 	return fmt.Sprintf("%s has %s, but the run stays on its machines:\n  %s\n"+
-		"The run's command resumes it, also with a host's new address, and 'dlnode stop' tries again. "+
-		"For a machine that will never return, see 'dlnode runs --help'",
-		e.Dir, e.Has.Text, strings.ReplaceAll(e.Risks, "\n", "\n  "))
+		"%s. For a machine that will never return, see 'dlnode runs --help'",
+		e.Dir, e.Has.Text, strings.ReplaceAll(e.Risks, "\n", "\n  "), advice)
 }

@@ -31,8 +31,7 @@ type runResults struct {
 // intact describes a verified checkpoint. The zero value stands for the start of the run.
 type intact struct {
 	steer.Local
-	version uint64
-	path    string
+	path string
 }
 
 func openRunResults(dir rundir.Dir, rec *record) (results, error) {
@@ -64,10 +63,10 @@ func newestIntact(store *checkpoint.Store, fingerprint [32]byte, after uint64) (
 // describe reads the position of a verified checkpoint.
 func describe(path string) (intact, error) {
 	meta, err := files.ReadJSON[step.Meta](filepath.Join(path, "meta.json"))
-	return intact{steer.Local{Step: meta.Step, Final: meta.Next == step.Done}, meta.Transition, path}, err
+	return intact{steer.Local{Version: meta.Transition, Step: meta.Step, Final: meta.Next == step.Done}, path}, err
 }
 
-func (r *runResults) has(s host.Saved) bool { return s.Newest <= r.newest.Load().version }
+func (r *runResults) has(s host.Saved) bool { return s.Newest <= r.newest.Load().Version }
 func (r *runResults) local() steer.Local    { return r.newest.Load().Local }
 
 // fetch copies the newest intact checkpoint. It also returns an error if that is older than a corrupt checkpoint.
@@ -99,6 +98,9 @@ func (r *runResults) fetch(ctx context.Context, from host.Peer, saved host.Saved
 
 const maxCheckpointsTried = 10
 
+// errNotPruned is the error of a fetch that has succeeded otherwise.
+var errNotPruned = errors.New("cannot remove older checkpoints")
+
 func (r *runResults) fetchVersion(ctx context.Context, from host.Peer, version uint64, show func(host.Transfer)) error {
 	path, err := host.CopyCheckpoint(ctx, from, r.store.Dir(), r.run.Run, version, show)
 	if err != nil {
@@ -110,7 +112,7 @@ func (r *runResults) fetchVersion(ctx context.Context, from host.Peer, version u
 	}
 	r.newest.Store(&fetched)
 	if _, err := r.store.Prune(r.run.Run, version, r.run.Keep); err != nil {
-		return fmt.Errorf("cannot remove older checkpoints: %w", err)
+		return fmt.Errorf("%w: %w", errNotPruned, err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func TestTheNewestIntactCheckpointIsFetched(t *testing.T) {
 	must(t, err)
 	newest := host.Saved{Newest: 30}
 	err = r.fetch(t.Context(), peer, newest, func(host.Transfer) {})
-	if !errors.As(err, new(*checkpoint.Damage)) || r.has(newest) || r.local() != (steer.Local{Step: 20}) {
+	if !errors.As(err, new(*checkpoint.Damage)) || r.has(newest) || r.local() != (steer.Local{Version: 20, Step: 20}) {
 		t.Errorf("got %+v and the error %v", r.local(), err)
 	}
 }

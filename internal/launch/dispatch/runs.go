@@ -32,6 +32,7 @@ type Run struct {
 
 	entries []host.Entry
 	pods    *Pods
+	silent  []string // the hosts that were asked for the run, and have not answered
 }
 
 // states has the values of Run.State. A run has the last value that applies to any of its nodes.
@@ -62,12 +63,12 @@ func (s *site) runs(ctx context.Context) (all []*Run, err error) {
 	if s.Kubernetes != nil {
 		return s.runsInNamespace(ctx)
 	}
-	entries, err := s.entries(ctx, nil, s.Hosts)
+	entries, silent, err := s.entries(ctx, nil, s.Hosts)
 	for i, name := range s.Hosts {
 		for _, e := range entries[i] {
 			j := slices.IndexFunc(all, func(r *Run) bool { return r.ID == e.Orders.ID })
 			if j < 0 {
-				j, all = len(all), append(all, &Run{})
+				j, all = len(all), append(all, &Run{silent: silent})
 			}
 			all[j].add(name, e)
 		}
@@ -83,10 +84,10 @@ func (s *site) runsInNamespace(ctx context.Context) (all []*Run, err error) {
 	sets, err := here.statefulSets(ctx)
 	for _, set := range sets {
 		r := set.run(*here)
-		entries, err := s.entries(ctx, r.pods, r.Machines)
+		entries, _, err := s.entries(ctx, r.pods, r.Machines)
 		if err != nil {
 			s.log.Info(err.Error())
-		} else {
+		} else if r.Machines != nil { // without pods, its volumes cannot be read
 			r.State = "idle"
 		}
 		for i, name := range r.Machines {
@@ -99,10 +100,10 @@ func (s *site) runsInNamespace(ctx context.Context) (all []*Run, err error) {
 	return all, err
 }
 
-// entries returns the run directories of each machine that answers.
-func (s *site) entries(ctx context.Context, pods *Pods, machines []string) ([][]host.Entry, error) {
-	all := make([][]host.Entry, len(machines))
-	return all, errors.Join(each(len(machines), func(i int) error {
+// entries returns the run directories of each machine that answers, and the names of the other machines.
+func (s *site) entries(ctx context.Context, pods *Pods, machines []string) (all [][]host.Entry, silent []string, _ error) {
+	all = make([][]host.Entry, len(machines))
+	errs := each(len(machines), func(i int) error {
 		defer s.awaiting(machines[i] + " to answer")()
 		l, err := s.connect(ctx, pods, machines[i])
 		if err == nil && l.FirstVersion() {
@@ -114,19 +115,32 @@ func (s *site) entries(ctx context.Context, pods *Pods, machines []string) ([][]
 			return fmt.Errorf("the runs on %s are unknown: %w", machines[i], err)
 		}
 		return nil
-	})...)
+	})
+	for i, err := range errs {
+		if err != nil {
+			silent = append(silent, machines[i])
+		}
+	}
+	return all, silent, errors.Join(errs...)
 }
 
-// recover rebuilds the record of a run from its machines. owner must name the owner of another user's run.
-func (s *site) recover(ctx context.Context, id, owner string) (*record, error) {
+// rebuildRecord derives the record of a run from its machines. owner must name the owner of another user's run.
+func (s *site) rebuildRecord(ctx context.Context, id, owner string) (*record, error) {
 	all, err := s.runs(ctx)
 	i := slices.IndexFunc(all, func(r *Run) bool { return r.ID == id && id != "" })
 	if i < 0 {
 		return nil, cmp.Or(err, run.Invalid("no run there has the ID %q; 'dlnode runs list' shows the IDs", id))
 	}
+	if err != nil {
+		s.log.Warn(err.Error())
+	}
 	r, me := all[i], localOwner()
+	mayHaveFiles := r.silent
 	if r.pods != nil {
 		me = r.pods.user(ctx)
+		if mayHaveFiles, err = r.pods.withVolumes(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if r.Owner != "" && r.Owner != cmp.Or(owner, me) {
 		return nil, run.Invalid("the run %s belongs to %s, and you are %s; if it is yours nevertheless, add %s",
@@ -141,23 +155,28 @@ func (s *site) recover(ctx context.Context, id, owner string) (*record, error) {
 			m.Used = r.pods != nil || r.Owner == "" // otherwise it is a new name for a host that the orders list
 		}
 	}
+	for _, name := range mayHaveFiles {
+		if m := rec.add(name); m != nil {
+			m.Used = true
+		}
+	}
 	for _, m := range rec.Machines {
 		m.Unlisted = !slices.Contains(r.Machines, m.Name) && !slices.Contains(s.Hosts, m.Name)
 	}
 	return rec, rec.check()
 }
 
-// Adopt makes a directory that of a run on other machines, and returns the directory. dir is "" for the default.
+// Adopt gives a run on other machines a new run directory, and returns that directory. dir is "" for the default.
 func Adopt(ctx context.Context, id, owner string, dir rundir.Dir, o Options, r runner.Reporter) (rundir.Dir, error) {
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
 	defer s.close()
-	rec, err := s.recover(ctx, id, owner)
+	rec, err := s.rebuildRecord(ctx, id, owner)
 	if err != nil {
 		return "", err
 	}
-	if rec.Secret == "" {
-		return "", fmt.Errorf("no pod that answers has files of the run %s", id)
+	if rec.Secret == "" && rec.Pods != nil {
+		return "", fmt.Errorf("no pod that answers has files of the run %s; if it has no pods, scale up the StatefulSet %s", id, rec.Pods.Name)
 	}
 	dir = cmp.Or(dir, rundir.ForJob(rundir.Name(cmp.Or(rec.Label.Name, id))))
 	lock, err := rundir.Acquire(string(dir), "dlnode runs adopt")
@@ -169,9 +188,11 @@ func Adopt(ctx context.Context, id, owner string, dir rundir.Dir, o Options, r r
 	if err != nil {
 		return "", err
 	}
-	hasOtherRun := files.Exists(dir.Checkpoints()) && c.results.local().Step == 0
-	if hasOtherRun || IsDispatched(string(dir)) {
+	if IsDispatched(string(dir)) {
 		return "", run.Invalid("%s already has a run: choose another directory with --dir", dir)
+	}
+	if files.Exists(dir.Checkpoints()) && c.results.local().Step == 0 {
+		return "", run.Invalid("%s has the files of an earlier run: move it away, or choose another directory with --dir", dir)
 	}
 	return dir, c.save()
 }
@@ -185,15 +206,15 @@ type Removal struct {
 	Show func([]report.MachineStatus) // is called before anything is deleted
 }
 
-// Remove deletes a run from its machines.
-func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) (err error) {
+// Remove deletes a run from its machines, and returns those that it could not reach.
+func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) (left []string, err error) {
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
 	defer s.close()
 	if o.Hosts != nil || o.Kubernetes != nil {
-		rec, err := s.recover(ctx, request.Run, request.Owner)
+		rec, err := s.rebuildRecord(ctx, request.Run, request.Owner)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		adopt := runsCommand("adopt", rec.ID, rec.Pods, o.Hosts)
 		return s.observer("", rec).remove(ctx, request, "To fetch it, adopt it and then use 'dlnode stop':\n  "+adopt)
@@ -201,42 +222,52 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 	dir := rundir.Dir(request.Run)
 	lock, err := rundir.Acquire(request.Run, "dlnode runs remove")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer lock.Release()
 	rec, err := requireRecord(dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c, err := s.client(dir, rec)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.locate(ctx); err != nil && !errors.Is(err, errNoObjects) && !errors.Is(err, errOnlyVolumes) {
-		return err
+		if lost, ok := errors.AsType[noClusterError](err); ok {
+			err = lost.error // its advice leads to this command
+		}
+		if !request.Discard || ctx.Err() != nil {
+			return nil, fmt.Errorf("%w\nWith --discard, %s gives up the run and the steps that are not fetched", err, dir)
+		}
+		s.log.Warn(c.leftoverText("\n  "+err.Error(), nil))
+		return []string{"its cluster"}, c.removeRecord()
 	}
 	return c.remove(ctx, request, fmt.Sprintf("%s has %s. To fetch the newest one:\n  %s",
 		dir, c.fetched().Text, shell.Local().Join([]string{"dlnode", "stop", request.Run})))
 }
 
 // remove shows what the machines have, and deletes it if nothing is lost or the user has agreed to the loss.
-func (c *client) remove(ctx context.Context, request Removal, offer string) error {
+func (c *client) remove(ctx context.Context, request Removal, offer string) (left []string, err error) {
 	c.look(ctx)
 	var shown []report.MachineStatus
 	mayLose := false
 	for _, m := range c.machines {
-		var step uint64
+		var newest host.Saved
 		for _, saved := range m.dirs() {
 			fetched := saved.Newest == 0 || (c.results != nil && c.results.has(saved))
-			step, mayLose = max(step, saved.Step), mayLose || !fetched
+			mayLose = mayLose || !fetched
+			if saved.Newest > newest.Newest {
+				newest = saved
+			}
 		}
-		unknown := m.conn == nil && m.Used && !m.Settled && !m.isGone()
+		unknown := m.conn == nil && m.mayHaveFiles() && !m.Settled
 		mayLose = mayLose || unknown || m.report.Phase == host.Running
-		shown = append(shown, c.status(m, step))
+		shown = append(shown, c.status(m, newest))
 	}
 	request.Show(shown)
 	if mayLose && !request.Discard {
-		return run.Invalid("nothing was removed, since the machines may have steps that are not fetched. %s\n"+
+		return nil, run.Invalid("nothing was removed, since the machines may have steps that are not fetched. %s\n"+
 			"To remove the run and lose these steps, add --discard", offer)
 	}
 	return c.removeAll(ctx, request.Discard)

@@ -86,8 +86,10 @@ type simUser struct {
 }
 
 func (u *simUser) has(s host.Saved) bool { return s.Newest <= u.safe }
-func (u *simUser) local() steer.Local    { return steer.Local{Step: u.safe, Final: u.safe == simSteps} }
-func (u *simUser) done() bool            { return u.safe == simSteps && u.record == nil }
+func (u *simUser) local() steer.Local {
+	return steer.Local{Version: u.safe, Step: u.safe, Final: u.safe == simSteps}
+}
+func (u *simUser) done() bool { return u.safe == simSteps && u.record == nil }
 
 // A simCommand takes the place of drive.go and watch.go.
 type simCommand struct {
@@ -211,7 +213,7 @@ func (w *simulation) train(u *simUser, rec *record) *simCommand {
 		}
 	}
 	if !w.pods && w.fault(8) {
-		names = append(names, names[0]+simAlias)
+		names = append(names, names[0]+simAlias)[w.rand.IntN(2):] // the alias may replace the name
 	}
 	c.list(names)
 	w.note("%s: on %s", u.name, names)
@@ -361,7 +363,10 @@ func (w *simulation) remove(c *simCommand) {
 	}
 	for _, m := range c.filter(func(m *machine) bool { return m.conn != nil && c.ends[m.conn].alive() }) {
 		disk := c.ends[m.conn].disk
-		for node := range c.removals(m, false) {
+		for node, request := range c.removals(m, u.local().Final) {
+			if d := disk.dir(c.rec.dirOf(node)); d != nil && d.saved > request.UpTo {
+				return
+			}
 			disk.dirs = slices.DeleteFunc(disk.dirs, func(d *simDir) bool { return d.name == c.rec.dirOf(node) })
 		}
 		if w.fault(8) {

@@ -42,7 +42,7 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 	}
 	var lines string
 	for i, m := range c.machines {
-		line := c.status(m, m.report.Step)
+		line := c.status(m, m.report.Saved)
 		isNode := func(n report.MemberStatus) bool { return n.Node == m.Node }
 		apart := best.View != "" && !slices.ContainsFunc(slices.Concat(best.Members, best.Others), isNode)
 		if errs[i] != nil {
@@ -52,13 +52,14 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 		}
 		best.Machines = append(best.Machines, line)
 		lines += "\n  " + m.Name + ": " + line.Reason
-		if line.Step > 0 {
+		if line.Has != "" {
 			lines += "; it has " + line.Has
 		}
 	}
 	if len(answers) == 0 {
 		return nil, fmt.Errorf("no node of the run in %s answers:%s", dir, lines)
 	}
+	best.Events = slices.DeleteFunc(best.Events, func(e report.Event) bool { return slices.Contains(ownEvents, e.EventKind()) })
 	best.Job = cmp.Or(best.Job, rundir.Name(string(dir)))
 	return best, nil
 }
@@ -104,11 +105,13 @@ func (c *client) look(ctx context.Context) {
 	}
 }
 
-// status describes a machine after look. step is that of its results.
-func (c *client) status(m *machine, step uint64) report.MachineStatus {
-	s := report.MachineStatus{Name: m.Name, State: cmp.Or(string(m.report.Phase), "idle"), Step: step}
-	if step > 0 {
-		s.Has = kinds[c.rec.Kind].text(step)
+// status describes a machine after look. saved describes its results.
+func (c *client) status(m *machine, saved host.Saved) report.MachineStatus {
+	s := report.MachineStatus{Name: m.Name, State: cmp.Or(string(m.report.Phase), "idle"), Step: saved.Step}
+	if saved.Step > 0 {
+		s.Has = kinds[c.rec.Kind].text(saved.Step)
+	} else if saved.Newest > 0 { // the pods of early releases report no step
+		s.Has = "a checkpoint"
 	}
 	switch {
 	case m.conn == nil:
@@ -117,6 +120,8 @@ func (c *client) status(m *machine, step uint64) report.MachineStatus {
 		s.Reason = m.report.Error
 	case m.Unlisted:
 		s.Reason = "the run's command no longer lists it"
+	case m.Used && !m.mayHaveFiles():
+		s.Reason = "it no longer has files of the run"
 	case m.report.Active:
 		s.Reason = "it is receiving the run, or its node is leaving"
 	default:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -16,11 +17,13 @@ type Fetched struct {
 	steer.Local
 	Kind string // as in host.Orders
 	Text string // such as "the checkpoint of step 12"
+
+	Vanished bool // the machines no longer had the run, so the command has fetched nothing
 }
 
 func (c *client) fetched() Fetched {
 	local := c.results.local()
-	return Fetched{local, c.rec.Kind, kinds[c.rec.Kind].text(local.Step)}
+	return Fetched{local, c.rec.Kind, kinds[c.rec.Kind].text(local.Step), c.vanished}
 }
 
 // Stop stops the run of a directory that [IsDispatched] at a checkpoint, and returns what the directory then has. It
@@ -69,7 +72,11 @@ func (s *site) lockAfterStop(ctx context.Context, dir rundir.Dir, rec *record) (
 	if err != nil {
 		return nil, err
 	}
-	s.log.Info("another command is attached to the run; waiting for it to fetch the checkpoint")
+	if slices.ContainsFunc(c.machines, (*machine).mayHaveFiles) {
+		s.log.Info("another command is attached to the run; waiting for it to fetch the checkpoint")
+	} else {
+		s.log.Info("waiting for another command to send the run to its machines; to stop sooner, press Ctrl-C in that command")
+	}
 	errDone := errors.New("done")
 	err = c.drive(ctx, steer.Signal, func(context.Context) error {
 		if !inUse() || time.Since(c.began) > attachedLimit {
@@ -118,6 +125,15 @@ func (c *client) stop(ctx context.Context) error {
 	return c.drive(ctx, steer.Collect, nil)
 }
 
+// stopForRelaunch is like stop, but fails if the record is still needed, since a new launch would replace it.
+func (c *client) stopForRelaunch(ctx context.Context) error {
+	err := c.stop(ctx)
+	if err == nil && !c.results.local().Final && IsDispatched(string(c.dir)) {
+		return errors.New("the run cannot continue until its earlier objects are deleted")
+	}
+	return err
+}
+
 // completeStop completes the stop that an earlier command has begun, so that the run can be launched again. It returns
 // nil if the run is then removed. If machines are missing, it returns a record with which the others resume.
 func (s *site) completeStop(ctx context.Context, dir rundir.Dir, rec *record) (*record, error) {
@@ -125,7 +141,7 @@ func (s *site) completeStop(ctx context.Context, dir rundir.Dir, rec *record) (*
 	if err != nil {
 		return nil, err
 	}
-	err = c.stop(ctx)
+	err = c.stopForRelaunch(ctx)
 	incomplete := errors.As(err, new(*IncompleteError)) || errors.Is(err, errOnlyVolumes)
 	if !incomplete || c.fatal != nil || rec.hasEarlyPods() {
 		return nil, err

@@ -96,7 +96,7 @@ func (c *client) train(ctx context.Context, l *local, node runner.Options) (resu
 	}
 	fetched := c.results.(*runResults).newest.Load()
 	result = *cmp.Or(c.ended, &result)
-	result.Transition, result.Step, result.Checkpoint = fetched.version, fetched.Step, fetched.path
+	result.Transition, result.Step, result.Checkpoint = fetched.Version, fetched.Step, fetched.path
 	result.Finished, result.Standby = fetched.Final, false
 	if p.page != nil {
 		p.page.end(result)
@@ -139,7 +139,7 @@ func (s *site) collect(ctx context.Context, dir rundir.Dir, rec *record) error {
 	if err != nil {
 		return err
 	}
-	return c.stop(ctx)
+	return c.stopForRelaunch(ctx)
 }
 
 // finish draws the curves of a finished run, and reports the result.

@@ -67,7 +67,11 @@ func (w *watcher) run(ctx context.Context) {
 // poll returns when a poll fails.
 func (w *watcher) poll(ctx context.Context, l *link) error {
 	if l.Protocol != host.Protocol && !w.attaches {
-		return fmt.Errorf("its dlnode has the release %s, which does not work with this one", l.Release)
+		err := fmt.Errorf("its dlnode has the release %s, which does not work with this one", l.Release)
+		if w.rec.Pods != nil {
+			err = fmt.Errorf("%w; machines cache images, so push this release with a new tag", err)
+		}
+		return err
 	}
 	conn, peer := &connection{link: l, wake: notify.NewSignal()}, l.peer(w.rec.dirOf(w.m.Node))
 	for last := (reply{}); ctx.Err() == nil; notify.Wait(ctx, conn.wake, pollInterval) {
@@ -105,6 +109,7 @@ func (c *client) received(m *machine, conn *connection, r reply, past bool) {
 		if p := r.Progress; p != nil && p.World == 0 && p.Step > 0 && time.Since(c.began) < settleTime {
 			shown.Progress = nil // another machine may be the one that trains
 		}
+		c.stopping = c.rec.Stopping
 		c.show(m, shown, past, m.conn == nil)
 	}
 	c.reported(m, conn, r)

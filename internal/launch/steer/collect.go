@@ -12,12 +12,15 @@ import (
 type collection struct {
 	stoppedAt time.Time // when the last machine was ordered to stop; zero before the first order
 	failed    int       // the number of fetches that were given up
+	mayResume bool      // a Spread run has finished by itself, so its machines can recompute a missing result
+	resumed   bool      // they have been ordered to do so
 }
 
 const (
-	stopLimit  = 5 * time.Minute  // for a node to write its checkpoint
-	reachLimit = 30 * time.Second // for a machine to answer again, or to start
-	maxLosses  = 5                // limits memory.losses
+	stopLimit   = 5 * time.Minute  // for a node to write its checkpoint
+	reachLimit  = 30 * time.Second // for a machine to answer again, or to start
+	noticeAfter = 3 * time.Second  // how long a wait may take without a message
+	maxLosses   = 5                // limits memory.losses and memory.cutVersions
 )
 
 // unknown reports whether a machine that does not answer may have a later state than the client. What the machine
@@ -49,7 +52,7 @@ func (s *State) collect() {
 	}
 	if !s.local.Final {
 		s.orderStop()
-		if s.any((*machine).mayAdvance) && s.now.Sub(s.stoppedAt) < stopLimit {
+		if s.awaitNodes() {
 			return
 		}
 	}
@@ -58,6 +61,12 @@ func (s *State) collect() {
 	}
 	if from, d := s.latest(); from != nil {
 		s.start(Fetch, from, d)
+		return
+	}
+	if s.mayResume && !s.local.Final && s.any((*machine).holds) {
+		if !s.awaitMissing() {
+			s.resume()
+		}
 		return
 	}
 	for _, m := range s.machines {
@@ -70,9 +79,37 @@ func (s *State) collect() {
 	}
 	if risks := s.risks(); risks != nil {
 		s.do(Action{Verb: Leave, Text: strings.Join(risks, "\n")})
-	} else {
-		s.do(Action{Verb: Remove})
+		return
 	}
+	for _, m := range s.filter(func(m *machine) bool { return s.lacksLogs(m) && !m.Unlisted }) {
+		s.once(Warn, m.Name+" does not answer, so the copy of its journal may be incomplete")
+	}
+	s.do(Action{Verb: Remove})
+}
+
+// awaitNodes reports whether the command should wait for a node to stop.
+func (s *State) awaitNodes() bool {
+	awaited, waited := s.filter((*machine).mayAdvance), s.now.Sub(s.stoppedAt)
+	if len(awaited) > 0 && waited >= noticeAfter {
+		s.once(Say, "waiting for "+names(awaited)+" to stop")
+	}
+	return len(awaited) > 0 && waited < stopLimit
+}
+
+// resume returns to the goal Train, since a result of the finished run was lost with its machine or is corrupt.
+func (s *State) resume() {
+	s.cfg.Goal, s.usableAt, s.collection = Train, s.now, collection{resumed: true}
+	for _, m := range s.machines {
+		m.order, m.logsDone = 0, false
+		clear(m.unfetchable)
+	}
+	s.once(Say, "a result can't be fetched, so the machines that answer compute it again")
+	s.do(Action{Verb: Resume})
+}
+
+// lacksLogs reports whether a machine that does not answer may have logs that are not fetched.
+func (s *State) lacksLogs(m *machine) bool {
+	return !m.up() && m.Link != Gone && m.Used && s.cfg.Seeded && !m.logsDone
 }
 
 // seedIsObsolete reports whether a machine is still being seeded although the result is fetched. Remove ends the task.
@@ -84,8 +121,8 @@ func (s *State) copy() {
 		return
 	}
 	from, d := s.latest()
-	enough := !s.cfg.Spread && s.any(func(m *machine) bool { return m.copied })
-	if from != nil && !enough && s.failed < len(s.machines) { // the states keep changing, so failures are counted
+	hasReplica := !s.cfg.Spread && s.any(func(m *machine) bool { return m.copied }) // one has the whole state
+	if from != nil && !hasReplica && s.failed < len(s.machines) {                   // the states keep changing, so failures are counted
 		s.start(Fetch, from, d)
 		return
 	}
@@ -95,7 +132,7 @@ func (s *State) copy() {
 	leave := Action{Verb: Leave}
 	if !s.any((*machine).up) {
 		leave.Text = "no machine answers"
-	} else if !enough && s.failed > 0 {
+	} else if !hasReplica && s.failed > 0 {
 		leave.Text = "the newest checkpoint can't be fetched"
 	}
 	s.do(leave)
@@ -115,11 +152,12 @@ func (s *State) latest() (from *machine, latest Dir) {
 		return nil, Dir{}
 	}
 	for _, m := range s.machines {
-		if s.cfg.Goal == Copy && m.copied { // its node has only advanced since
+		if s.cfg.Goal == Copy && m.copied { // a running node is soon ahead again, so one copy has to suffice
 			continue
 		}
 		for _, d := range m.dirs() {
-			finished := d.Newest == latest.Newest && d == m.Own && m.Phase == Finished // its checkpoint is complete
+			// Among equal states, that of a finished node is preferred, since collect can fetch it without a stop.
+			finished := d.Newest == latest.Newest && d == m.Own && m.Phase == Finished
 			if better := from == nil || d.Newest > latest.Newest || finished; better && d.Ahead && !m.unfetchable[d] {
 				from, latest = m, d
 			}
@@ -137,18 +175,23 @@ func (s *State) fetchLogs() bool {
 	return m != nil
 }
 
-// fetched handles the end of a copy. An interrupted copy is repeated for as long as it makes progress.
+// fetched handles the end of a copy. An interrupted copy is repeated for as long as it makes progress. That
+// progress is lost when a running node replaces its checkpoint.
 func (s *State) fetched(m *machine, task Action, o Outcome) {
+	m.source = true
+	if o.Lost && task.Verb == Fetch {
+		m.cutVersions[task.Dir.Newest] = true
+	}
+	outrun := task.Verb == Fetch && len(m.cutVersions) >= maxLosses
 	m.losses++
 	if o.Advanced || !o.Lost {
 		m.losses = 0
 	}
 	switch {
-	case o.Lost && m.losses < maxLosses:
-		m.logsCut = task.Verb == FetchLogs
+	case o.Lost && m.losses < maxLosses && !outrun:
 		s.once(Say, "the copy from "+m.Name+" is interrupted, and resumes when it answers")
 	case task.Verb == FetchLogs:
-		m.logsCut, m.logsDone = false, true
+		m.logsDone = true
 		if o.Error != "" {
 			s.once(Warn, "cannot fetch the journal of "+m.Name+": "+o.Error)
 		}
@@ -169,10 +212,11 @@ func (s *State) awaitMissing() bool {
 			return m.Used || lacking
 		}
 		mayReturn := m.Link == Pending || (m.Link == Down && !m.upAt.IsZero())
-		return mayReturn && (m.logsCut || s.unknown(m)) && s.now.Sub(cmp.Or(m.upAt, s.began)) < reachLimit
+		logsDue := s.lacksLogs(m) && (m.source || m.Link == Pending)
+		return mayReturn && (logsDue || s.unknown(m)) && s.now.Sub(cmp.Or(m.upAt, s.began)) < reachLimit
 	})
 	for _, m := range awaited {
-		if s.now.Sub(cmp.Or(m.upAt, s.began)) >= retractAfter {
+		if s.now.Sub(cmp.Or(m.upAt, s.began)) >= noticeAfter {
 			s.once(Say, "waiting for "+m.Name+" to answer")
 		}
 	}

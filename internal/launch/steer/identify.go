@@ -47,7 +47,12 @@ func (s *State) forgetIfMoved(old *machine) {
 // name, or is new.
 func (s *State) findDir(m *machine) {
 	if twin := s.twinOf(m); twin != nil {
-		s.drop(m, "it is the same machine as "+twin.Name)
+		if why := "it is the same machine as " + twin.Name; twin.Unlisted && !m.Unlisted {
+			m.dropped, twin.aliased, twin.Unlisted = why, true, false
+			s.once(Say, m.Name+" takes part under its earlier name, "+twin.Name)
+		} else {
+			s.drop(m, why)
+		}
 		if !m.Used {
 			s.forget(m)
 		}
@@ -69,14 +74,15 @@ func (s *State) findDir(m *machine) {
 		m.unidentified = true
 		s.start(TakeOver, m, slices.MaxFunc(strays, func(a, b Dir) int { return cmp.Compare(a.Newest, b.Newest) }))
 	} else if m.Used && !m.Settled && s.cfg.Seeded {
-		s.once(Say, m.Name+" answers, but has no files of the run")
+		s.once(Warn, m.Name+" answers, but has no files of the run"+s.cfg.Vanished)
 	}
 }
 
 // twinOf returns the machine that stands for the same computer as m and has precedence over m, or nil.
 func (s *State) twinOf(m *machine) *machine {
 	return s.find(func(other *machine) bool {
-		if other == m || m.Instance == "" || other.Instance != m.Instance || other.dropped != "" {
+		leftOut := other.dropped != "" && other.dropped != notListed
+		if other == m || m.Instance == "" || other.Instance != m.Instance || leftOut {
 			return false
 		}
 		earlier := slices.Index(s.machines, other) < slices.Index(s.machines, m)

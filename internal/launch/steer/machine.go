@@ -73,6 +73,7 @@ type Dir struct {
 
 // Local describes the state that is safe on the client's disk.
 type Local struct {
-	Step  uint64
-	Final bool // the state is the result of the finished run, so no machine can have a later state
+	Version uint64 // comparable with Dir.Newest; 0 if states have no order, as with Config.Spread
+	Step    uint64
+	Final   bool // the state is the result of the finished run, so no machine can have a later state
 }

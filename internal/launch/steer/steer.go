@@ -33,6 +33,7 @@ type Config struct {
 	Spread   bool   // the machines are no replicas: each is seeded by the client, and has its own part of the state
 	Steps    uint64 // of the whole run; 0 if unknown
 	Firewall string // advice for machines that cannot reach each other
+	Vanished string // appended to the warning that a machine has lost its files
 }
 
 // A Verb is a kind of action.
@@ -54,6 +55,7 @@ const (
 
 	Settle // save that the machine is Settled
 	Forget // delete the machine from the record
+	Resume // cancel the stop, and withdraw all orders
 	Say    // show Text
 	Warn   // show Text as a warning
 
@@ -100,18 +102,22 @@ type memory struct {
 	dropped string    // why the run continues without the machine; "" if the machine takes part
 	upAt    time.Time // when the machine was last connected
 	seeking time.Time // since when its node has been Seeking; zero if it is not
-	losses  int       // consecutive copies that lost their connection without progress
+	aliased bool      // the user lists the machine under another name
+	held    bool      // its running node has reported Holds, which lapses while a node returns from standby
 
-	unfetchable map[Dir]bool // the states whose copy has failed
-	copied      bool         // a Fetch from the machine has succeeded
-	logsCut     bool         // the copy of its logs was interrupted
-	logsDone    bool         // its logs are fetched, or given up
+	unfetchable map[Dir]bool    // the states whose copy has failed
+	copied      bool            // a Fetch from the machine has succeeded
+	source      bool            // a copy from the machine was attempted
+	losses      int             // consecutive copies that lost their connection without progress
+	cutVersions map[uint64]bool // the Dir.Newest of each Fetch that lost its connection
+	logsDone    bool            // its logs are fetched, or given up
 }
 
 type machine struct {
 	Machine
 	*memory
 	unidentified bool // one of its sibling directories may turn out to be its own, so it gets no orders yet
+	stale        bool // its state is older than that of the client
 }
 
 func (m *machine) up() bool   { return m.Link == Up }
@@ -130,6 +136,7 @@ func (s *State) Training() bool { return s.cfg.Goal == Train }
 
 // Interrupt changes the goal from Train to Collect.
 func (s *State) Interrupt() {
+	s.mayResume = false
 	if s.Training() {
 		s.cfg.Goal = Collect
 	}
@@ -162,9 +169,12 @@ func (s *State) observe(now time.Time, local Local, machines []Machine) {
 	s.now, s.local, s.machines = now, local, nil
 	for _, seen := range machines {
 		if s.memory[seen.Name] == nil {
-			s.memory[seen.Name] = &memory{unfetchable: map[Dir]bool{}}
+			s.memory[seen.Name] = &memory{unfetchable: map[Dir]bool{}, cutVersions: map[uint64]bool{}}
 		}
 		m := &machine{Machine: seen, memory: s.memory[seen.Name]}
+		m.Unlisted = m.Unlisted && !m.aliased
+		m.held = m.Holds || (m.held && m.Phase == Running)
+		m.stale = m.Own.Newest < local.Version && m.Step < local.Step
 		if m.up() {
 			m.upAt = now
 		} else {

@@ -11,7 +11,7 @@ import (
 
 // Random schedules are in package dispatch, where they include the client's record.
 
-var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs Settle Forget Say Warn Remove Leave")
+var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs Settle Forget Resume Say Warn Remove Leave")
 
 func up(name string, v View) Machine {
 	v.Own.Node = name
@@ -29,11 +29,15 @@ func unlisted(m Machine) Machine {
 
 func saved(node string, step uint64) Dir { return Dir{Node: node, Newest: step, Step: step} }
 
-// play returns the actions of 20 minutes, each after its second. The machines don't change, except that they receive
-// their orders and end a node on Hold. Copies end at once, with the given outcome for a Fetch; other tasks never end.
-func play(cfg Config, fetch Outcome, machines []Machine) (transcript string) {
-	s, local := New(time.Unix(0, 0), cfg), Local{}
+// play returns the actions of 20 minutes, each after its second. The machines receive their orders and end a node on Hold.
+// change, which may be nil, is called in each second.
+// Copies end at once, with the given outcome for a Fetch; other tasks never end.
+func play(cfg Config, local Local, fetch Outcome, machines []Machine, change func(int64, []Machine)) (transcript string) {
+	s := New(time.Unix(0, 0), cfg)
 	for second := range int64(1200) {
+		if change != nil {
+			change(second, machines)
+		}
 		for i, m := range machines {
 			machines[i].Own.Ahead = m.Own.Step > local.Step
 			for j, d := range m.Siblings {
@@ -46,12 +50,14 @@ func play(cfg Config, fetch Outcome, machines []Machine) (transcript string) {
 			case Run, Stop:
 				machines[i].Obeys = a.Verb
 			case Hold:
-				machines[i].Holds, machines[i].Own.Active = false, false
+				machines[i].Holds, machines[i].Own.Active, machines[i].Phase, machines[i].Obeys = false, false, "", Hold
+			case Settle:
+				machines[i].Settled = true
 			case Forget:
 				machines = slices.Delete(machines, i, i+1)
 			case Fetch:
 				if s.Done(a, fetch); fetch.Error == "" {
-					local = Local{Step: a.Dir.Step, Final: a.Dir.Step == cfg.Steps}
+					local = Local{Version: a.Dir.Newest, Step: a.Dir.Step, Final: a.Dir.Step == cfg.Steps}
 				}
 			case FetchLogs:
 				s.Done(a, Outcome{})
@@ -65,21 +71,36 @@ func play(cfg Config, fetch Outcome, machines []Machine) (transcript string) {
 
 func TestDecisions(t *testing.T) {
 	var (
-		fresh   = Config{Steps: 100}
-		attach  = Config{Steps: 100, Seeded: true, Firewall: "open 7946"}
-		stop    = Config{Steps: 100, Seeded: true, Goal: Collect}
-		empty   = View{Absent: true}
-		seeking = View{Phase: Running, Seeking: true}
-		trains  = View{Phase: Running, Holds: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
-		stopped = func(step uint64) View { return View{Phase: Stopped, Own: saved("", step)} }
-		sees    = func(d Dir) View { return View{Absent: true, Siblings: []Dir{d}} }
-		all     = func(machines ...Machine) []Machine { return machines }
+		fresh    = Config{Steps: 100}
+		attach   = Config{Steps: 100, Seeded: true, Firewall: "open 7946"}
+		stop     = Config{Steps: 100, Seeded: true, Goal: Collect}
+		empty    = View{Absent: true}
+		seeking  = View{Phase: Running, Seeking: true}
+		trains   = View{Phase: Running, Holds: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
+		stopped  = func(step uint64) View { return View{Phase: Stopped, Own: saved("", step)} }
+		sees     = func(d Dir) View { return View{Absent: true, Siblings: []Dir{d}} }
+		all      = func(machines ...Machine) []Machine { return machines }
+		search   = Config{Seeded: true, Spread: true}
+		finished = View{Phase: Finished, Seeded: true, Own: saved("", 100)}
+		alias    = up("a.lan", View{Absent: true, Instance: "1"})
+		aliased  = unlisted(up("a", trains))
+		// at replaces the last machine.
+		at = func(when int64, m Machine) func(int64, []Machine) {
+			return func(second int64, all []Machine) {
+				if second == when {
+					all[len(all)-1] = m
+				}
+			}
+		}
 	)
+	aliased.Instance = "1"
 	for name, c := range map[string]struct {
 		cfg         Config
 		machines    []Machine
 		want, never string // regular expressions
 		fetch       Outcome
+		local       Local
+		change      func(second int64, all []Machine)
 	}{
 		"the first host is preferred briefly": {
 			cfg: fresh, machines: all(away("a", Untried), up("b", empty)), want: `^2 Seed b`, never: "Run"},
@@ -103,7 +124,33 @@ func TestDecisions(t *testing.T) {
 			cfg: fresh, machines: all(up("a", View{Absent: true, Instance: "1"}), up("b", View{Absent: true, Instance: "1"})),
 			want: `same machine as a.*Forget b.*Seed a`},
 		"a host is no longer listed": {
-			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)), want: `^0 Hold a`},
+			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)), want: `^0 Hold a.*^1 Fetch a.*^2 Settle a`},
+		"a host is respelled": {
+			cfg: attach, machines: all(aliased, up("b", trains), alias), want: `Forget a.lan.*Run a$`, never: "Hold"},
+		"its new name answers late": {
+			cfg: attach, machines: all(aliased, up("b", trains), away("a.lan", Down)), change: at(5, alias), want: `^5 Run a$`, never: "Run a.lan"},
+		"the only host is behind the client": {
+			cfg: attach, local: Local{Version: 90, Step: 90}, machines: all(up("a", trains)), want: `from step 90.*Seed a`, never: "continues without"},
+		"an early pod reports no step": {
+			cfg: attach, local: Local{Version: 90, Step: 90}, machines: all(up("a", View{Seeded: true, Own: Dir{Newest: 90}})), want: `Run a`, never: "Seed"},
+		"a node returns from standby": {
+			cfg: attach, machines: all(up("a", trains), up("b", trains)), change: at(5, up("b", View{Phase: Running, Obeys: Run})),
+			want: `continues without`, never: "is needed"},
+		"a host has lost its files": {
+			cfg: stop, machines: all(Machine{Name: "a", Used: true, Link: Up, View: empty}), want: `Warn a answers, but has no files`},
+		"the pods are removed": {
+			cfg: attach, machines: all(up("a", trains)), change: at(5, away("a", Gone)), want: `^5 Remove`},
+		"the journal is awaited after the final checkpoint": {
+			cfg: attach, machines: all(up("a", finished)), change: at(1, away("a", Down)), want: `^30 Warn .*journal.*^30 Remove`},
+		"also by the next command": {
+			cfg: stop, local: Local{Step: 100, Final: true}, machines: all(away("a", Pending)), change: at(9, up("a", finished)), want: `FetchLogs a`},
+		"a lost result of a search is computed again, once": {
+			cfg: search, machines: all(away("a", Down), up("b", finished)), want: `Fetch b.*Resume.*Leave a does not`},
+		"but not after a stop": {
+			cfg: search, machines: all(up("a", stopped(30)), up("b", finished)), want: `Remove`, never: "Resume"},
+		"checkpoints are replaced faster than they are copied": {
+			cfg: Config{Goal: Copy}, machines: all(up("a", trains)), change: func(_ int64, all []Machine) { all[0].Own.Newest++ },
+			fetch: Outcome{Error: "cut", Lost: true, Advanced: true}, want: `Leave the newest`},
 		"a firewall separates two hosts": {
 			cfg: attach, machines: all(up("a", trains), up("b", seeking)), want: `^15 Warn b can't reach a; open 7946`, never: "Hold"},
 		"a run moves with its steps": {
@@ -122,7 +169,7 @@ func TestDecisions(t *testing.T) {
 		"a starting pod is awaited": {
 			cfg: stop, machines: all(away("a", Pending)), want: `waiting for a.*^30 Leave`},
 		"a node does not stop": {
-			cfg: stop, machines: all(up("a", trains)), want: `^300 Fetch a.*Leave a has not stopped`},
+			cfg: stop, machines: all(up("a", trains)), want: `waiting for a to stop.*^300 Fetch a.*Leave a has not stopped`},
 		"a corrupt checkpoint stays": {
 			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))), fetch: Outcome{Error: "corrupt"},
 			want: `Fetch b.*Fetch a.*Leave a has a later`},
@@ -133,7 +180,7 @@ func TestDecisions(t *testing.T) {
 		"a fetch changes nothing": {
 			cfg: Config{Goal: Copy}, machines: all(up("a", trains)), want: `\A0 Fetch a a\n1 FetchLogs a a\n2 Leave\n`},
 	} {
-		got := play(c.cfg, c.fetch, c.machines)
+		got := play(c.cfg, c.local, c.fetch, c.machines, c.change)
 		if !regexp.MustCompile("(?ms)"+c.want).MatchString(got) || (c.never != "" && strings.Contains(got, c.never)) {
 			t.Errorf("%s: want %q without %q, got:\n%s", name, c.want, c.never, got)
 		}

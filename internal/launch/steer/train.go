@@ -35,8 +35,8 @@ func (m *machine) usable() bool {
 	return m.up() && m.dropped == "" && !m.unidentified && !unwanted
 }
 
-// holds reports whether a machine could continue the run alone.
-func (m *machine) holds() bool { return m.usable() && (m.Holds || m.Seeded) }
+// holds reports whether a machine could continue the run alone, without repeating steps that the client has.
+func (m *machine) holds() bool { return m.usable() && !m.stale && (m.Holds || m.Seeded) }
 
 // mayJoin reports whether a machine takes part in the run, or is expected to.
 func (m *machine) mayJoin() bool { return m.dropped == "" && m.Link != Down && m.Link != Gone }
@@ -46,8 +46,10 @@ func (s *State) Expected() int { return len(s.filter((*machine).mayJoin)) }
 
 // train keeps the run going, and changes the goal once the run has ended.
 func (s *State) train() {
-	if s.any(func(m *machine) bool { return m.Phase == Finished || m.Phase == Stopped || m.Fatal }) {
+	aborted := s.any(func(m *machine) bool { return m.Phase == Stopped || m.Fatal })
+	if aborted || s.any(func(m *machine) bool { return m.Phase == Finished }) {
 		s.Interrupt()
+		s.mayResume = s.cfg.Spread && !aborted && !s.resumed
 		return
 	}
 	for _, m := range s.filter((*machine).usable) {
@@ -61,6 +63,7 @@ func (s *State) train() {
 		s.once(Say, "scoring the saved model; Ctrl-C skips this")
 	case s.worthWaiting():
 		s.retireUnlisted()
+		s.settleRetired()
 		s.handleCutOff()
 		s.spread()
 		s.sayIfNeeded()
@@ -79,7 +82,7 @@ func (s *State) drop(m *machine, why string) {
 // worthWaiting reports whether a machine takes part, or may do so soon. If a seeded run has had a usable machine during
 // this command, the client itself may have lost its network.
 func (s *State) worthWaiting() bool {
-	offline := s.cfg.Seeded && s.any(func(m *machine) bool { return m.dropped == "" && !m.upAt.IsZero() })
+	offline := s.cfg.Seeded && s.any(func(m *machine) bool { return m.dropped == "" && m.Link != Gone && !m.upAt.IsZero() })
 	return (offline || s.any((*machine).mayJoin)) && s.now.Sub(cmp.Or(s.usableAt, s.began)) < pendingLimit
 }
 
@@ -96,16 +99,35 @@ func (s *State) giveUp() {
 	}
 }
 
+// notListed is the memory.dropped of a retired machine.
+const notListed = "it is no longer listed"
+
 // retireUnlisted ends the nodes of the machines that the user no longer lists, once a listed machine has their steps.
 func (s *State) retireUnlisted() {
-	const why = "it is no longer listed"
-	for _, m := range s.filter(func(m *machine) bool { return !m.Unlisted && m.dropped == why }) {
-		m.dropped = "" // a StatefulSet was scaled up again
+	for _, m := range s.filter(func(m *machine) bool { return !m.Unlisted && m.dropped == notListed }) {
+		m.dropped = "" // a StatefulSet was scaled up again, or the machine has answered to a listed name
+	}
+	if s.any(func(m *machine) bool { return !m.Used && m.Link == Untried }) { // a new name may be an alias
+		return
 	}
 	for _, old := range s.filter(func(m *machine) bool { return m.Unlisted && m.usable() }) {
 		if s.any(func(m *machine) bool { return !m.Unlisted && m.usable() && m.Holds && m.Step >= old.Own.Step }) {
-			old.dropped = why
+			old.dropped = notListed
 			s.once(Say, old.Name+" leaves the run, since "+old.dropped)
+		}
+	}
+}
+
+// settleRetired fetches the last state of each retired machine, so that no later command needs that machine.
+func (s *State) settleRetired() {
+	for _, m := range s.filter(func(m *machine) bool { return m.dropped == notListed && !m.Settled && !m.busy() }) {
+		switch ended := m.order == Hold && m.Obeys == Hold && m.Phase == "" && !m.Own.Active; {
+		case !ended || m.unfetchable[m.Own]:
+		case !m.Own.Ahead:
+			s.do(Action{Verb: Settle, Machine: m.Name})
+			s.once(Say, m.Name+" may now be turned off")
+		case !s.any((*machine).busy):
+			s.start(Fetch, m, m.Own)
 		}
 	}
 }
@@ -214,9 +236,9 @@ func (s *State) sayIfNeeded() {
 		s.once(Warn, "systemd may end the node of "+m.Name+" when this command logs out; "+
 			"run 'loginctl enable-linger' there, and repeat the command")
 	}
-	holders := s.filter(func(m *machine) bool { return m.usable() && m.Holds && m.Obeys == Run && !m.Mortal })
+	holders := s.filter(func(m *machine) bool { return m.usable() && m.held && m.Obeys == Run && !m.Mortal })
 	listed := s.filter(func(m *machine) bool { return !m.Unlisted })
-	needed := len(holders) < min(2, len(listed))
+	needed := len(holders) < min(2, len(listed)) || !slices.ContainsFunc(holders, func(m *machine) bool { return !m.stale })
 	if said := s.needed != nil && *s.needed == needed; said || s.usableAt.IsZero() {
 		s.outdated = time.Time{}
 		return
