@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -143,6 +144,9 @@ func notRunning(run string) error {
 	}
 	if _, err := os.Stat(run); err != nil {
 		return usage("no node is training there: %w", err)
+	}
+	if files.Exists(rundir.Search(run).File()) {
+		return usage("%s is a search: 'dlnode tune show %[1]s' lists its trials", run)
 	}
 	return usage("no node is training in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
 }

@@ -69,6 +69,7 @@ type simulation struct {
 	second    int
 	faulty    bool
 	pods      bool
+	respells  bool // an alias replaces the name of its host, instead of being added
 	computers []*simComputer
 	names     int
 	trace     []string
@@ -79,6 +80,7 @@ type simulation struct {
 type simUser struct {
 	results
 	name   string
+	kind   string // of its work
 	record []byte // machines.json, or nil
 	safe   uint64 // the step of its checkpoint
 
@@ -87,6 +89,9 @@ type simUser struct {
 
 func (u *simUser) has(s host.Saved) bool { return s.Newest <= u.safe }
 func (u *simUser) local() steer.Local {
+	if u.kind != "" {
+		return steer.Local{Step: u.safe, Final: u.safe == simSteps}
+	}
 	return steer.Local{Version: u.safe, Step: u.safe, Final: u.safe == simSteps}
 }
 func (u *simUser) done() bool { return u.safe == simSteps && u.record == nil }
@@ -111,7 +116,7 @@ func (e simEnd) alive() bool { return e.boot == e.since && !e.cut }
 func simulate(t *testing.T, seed int, bug simBug) *simulation {
 	const faultsUntil, limit = 300, 3000 // seconds
 	w := &simulation{rand: rand.New(rand.NewPCG(uint64(seed), 0)), bug: bug, dir: rundir.Dir(t.TempDir())}
-	w.pods = w.chance(3)
+	w.pods, w.respells = w.chance(3), seed%2 == 0
 	for home, n := new(simDisk), 1+w.rand.IntN(4); n > 0 && !w.pods; n-- {
 		if !w.chance(3) {
 			home = new(simDisk)
@@ -119,6 +124,9 @@ func simulate(t *testing.T, seed int, bug simBug) *simulation {
 		w.computers = append(w.computers, &simComputer{name: w.unique("host"), addr: w.unique("addr"), disk: home})
 	}
 	ann, bob := &simUser{name: "ann"}, &simUser{name: "bob"}
+	if seed%3 == 0 {
+		bob.kind = host.SearchKind
+	}
 	for ; w.violation == "" && (!ann.done() || !bob.done()); w.second++ {
 		w.check(w.second < limit, "a run is not fetched, long after the last fault")
 		if w.faulty = w.second < faultsUntil; w.fault(12) {
@@ -188,7 +196,7 @@ func (w *simulation) act(u *simUser) {
 }
 
 func (w *simulation) read(u *simUser) *record {
-	rec := &record{ID: w.unique("id"), Label: host.Label{Owner: u.name, Name: "chats"}}
+	rec := &record{ID: w.unique("id"), Kind: u.kind, Label: host.Label{Owner: u.name, Name: "chats"}}
 	if u.record != nil {
 		w.check(json.Unmarshal(u.record, rec) == nil && rec.check() == nil, "invalid record: %s", u.record)
 	}
@@ -213,7 +221,10 @@ func (w *simulation) train(u *simUser, rec *record) *simCommand {
 		}
 	}
 	if !w.pods && w.fault(8) {
-		names = append(names, names[0]+simAlias)[w.rand.IntN(2):] // the alias may replace the name
+		names = append(names, names[0]+simAlias)
+		if w.respells {
+			names = names[1:]
+		}
 	}
 	c.list(names)
 	w.note("%s: on %s", u.name, names)
@@ -282,7 +293,7 @@ func (w *simulation) advance(c *simCommand) steer.Verb {
 				return a.Verb
 			}
 			c.tasks = append(c.tasks, &doneTask{Action: a, conn: c.machine(a.Machine).conn})
-			if a.Verb == steer.Seed {
+			if a.Verb == steer.Seed && c.rec.Kind == "" { // the machines of a search are all seeded
 				w.checkSeed(c, c.machine(a.Machine))
 			}
 		}

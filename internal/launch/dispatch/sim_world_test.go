@@ -163,6 +163,8 @@ func (w *simulation) runNode(d *simDir) {
 		case peer == d || peer.on == nil || !peer.hasData || peer.on.cut || d.on.cut:
 		case !w.finds(d, peer) && !w.finds(peer, d):
 			w.check(d.on.set == "" || !d.hasData, "the pods %s and %s each train alone", d.on.name, peer.on.name)
+		case d.orders.Kind != "":
+			d.shareResults(peer)
 		case d.orders.Stop:
 			peer.leave(host.Stopped)
 		default:
@@ -182,6 +184,14 @@ func (w *simulation) runNode(d *simDir) {
 		if d.step++; d.step%10 == 0 {
 			d.saved = d.step
 		}
+	}
+}
+
+// shareResults models a search. Its last step stands for the best model, which only one machine gets.
+func (d *simDir) shareResults(peer *simDir) {
+	peer.step = max(peer.step, min(d.step, simSteps-1))
+	if d.step == simSteps {
+		peer.leave(host.Finished)
 	}
 }
 
