@@ -318,3 +318,14 @@ func TestThePageOfANodeOnStandbyFollowsTheRun(t *testing.T) {
 		}
 	})
 }
+
+func TestTheReportingNodeMayChange(t *testing.T) {
+	p := newPeers(nil)
+	for _, self := range []string{"a", "b"} {
+		s := &train.Status{Members: []train.MemberStatus{{Node: "a", Self: self == "a"}, {Node: "b", Self: self == "b"}}}
+		s.Node = self
+		if p.changed(s, time.Time{}); len(p.nodes(s)) != 2 {
+			t.Errorf("got the nodes %+v", p.nodes(s))
+		}
+	}
+}

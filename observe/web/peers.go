@@ -57,7 +57,9 @@ func newPeers(ask func(context.Context, string) (*train.Status, error)) *peers {
 
 // sameNodes reports whether two statuses are of the same nodes in the same roles.
 func sameNodes(a, b *train.Status) bool {
-	same := func(a, b train.MemberStatus) bool { return a.Incarnation == b.Incarnation && a.Role == b.Role }
+	same := func(a, b train.MemberStatus) bool {
+		return a.Incarnation == b.Incarnation && a.Role == b.Role && a.Self == b.Self
+	}
 	return slices.EqualFunc(a.Members, b.Members, same) && slices.EqualFunc(a.Others, b.Others, same)
 }
 
@@ -76,6 +78,7 @@ func (p *peers) changed(s *train.Status, now time.Time) {
 		delete(p.lost, m.Node)
 		reported[m.Incarnation] = p.reported[m.Incarnation]
 	}
+	delete(p.lost, s.Node) // for a run on hosts, the previous status may have come from another node
 	maps.DeleteFunc(p.lost, func(_ string, l lostNode) bool { return now.Sub(l.since) > lostFor })
 	p.reported = reported
 	p.news.Send()
