@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -144,6 +145,9 @@ func notRunning(run string) error {
 	if _, err := os.Stat(run); err != nil {
 		return usage("no node is training there: %w", err)
 	}
+	if files.Exists(rundir.Search(run).File()) {
+		return usage("%s is a search: 'dlnode tune show %[1]s' lists its trials", run)
+	}
 	return usage("no node is training in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
 }
 
@@ -161,7 +165,11 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 		w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
 	}
 	if len(s.Members)+len(s.Others) == 0 { // it is in no cluster
-		w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
+		if isSearch := s.GRPC == "" && s.State == "training"; isSearch && p.Steps > 0 {
+			w.printf("progress  %d of %d trials have ended%s\n", p.Step, p.Steps, ui.ActivityText(p.Activity))
+		} else {
+			w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
+		}
 		printMachines(w, s.Machines)
 		return
 	}
