@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync"
@@ -40,10 +41,11 @@ func newService() *service { return &service{objects: map[string]object{}} }
 // client is the access of one process.
 type client struct {
 	*service
-	left   int          // requests until the process dies; negative: it lives
-	fail   func() error // of each request; nil for none
-	silent bool         // no request is answered
-	cut    int          // bytes after which a connection breaks that reads; 0: none does
+	left   int           // requests until the process dies; negative: it lives
+	fail   func() error  // of each request; nil for none
+	silent bool          // no request is answered
+	delay  time.Duration // of each answer
+	cut    int           // bytes after which a connection breaks that reads; 0: none does
 }
 
 func (s *service) client() *client { return &client{service: s, left: -1} }
@@ -54,6 +56,10 @@ var errDead = fmt.Errorf("this process is dead: %w", fs.ErrInvalid)
 func (c *client) request(ctx context.Context) error {
 	if c.silent {
 		<-ctx.Done()
+	}
+	time.Sleep(c.delay)
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && c.fail == nil {
+		trace.GotFirstResponseByte()
 	}
 	if err := ctx.Err(); err != nil {
 		return err

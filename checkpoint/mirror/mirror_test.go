@@ -359,3 +359,20 @@ func TestASilentServiceIsANamedWaitWithALimit(t *testing.T) {
 		}
 	})
 }
+
+func TestTheLimitAllowsASlowServiceAndHidesNoCause(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newService().client()
+		c.delay = 8 * time.Second
+		m, _ := open(t, c)
+		if err := m.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		cause := errors.New("TLS handshake timeout")
+		c.fail = func() error { return cause } // the second probe is in progress at the limit
+		if _, err := mirror.Open(t.Context(), mirror.Config{Objects: c}); !errors.Is(err, cause) {
+			t.Errorf("got %v, want %v", err, cause)
+		}
+	})
+}

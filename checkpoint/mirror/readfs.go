@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -157,10 +158,16 @@ func (f *readFS) Rename(string, string) error            { return errReadOnly }
 func (f *readFS) SyncDir(string) error                   { return errReadOnly }
 func (f *readFS) RemoveAll(string) error                 { return errReadOnly }
 
-// persist calls f until it succeeds, fails permanently or times out, with exponential backoff.
+// persist calls f until it succeeds, fails permanently or times out, with exponential backoff. If the limit of a retry.Wait cuts an attempt
+// short, the error is that of the attempt before.
 func persist(ctx context.Context, timeout time.Duration, f func() error) error {
+	var previous error
 	for start, n := time.Now(), 0; ; n++ {
 		err := f()
+		if err != nil && errors.As(context.Cause(ctx), new(*retry.SilenceError)) {
+			return cmp.Or(previous, err)
+		}
+		previous = err
 		if err == nil || ctx.Err() != nil || permanent(err) {
 			return err
 		}

@@ -183,6 +183,18 @@ func TestASourceTriesAgain(t *testing.T) {
 	}
 }
 
+func TestASilentSourceHasALimit(t *testing.T) {
+	s := &fakes3.Server{Before: func(_ http.ResponseWriter, r *http.Request) bool {
+		<-r.Context().Done()
+		return true
+	}}
+	src := bucket.Source{Bucket: open(t, serve(t, s), "s3://models/data")}
+	const want = "s3://models/data has not answered for 0 seconds"
+	if err := src.Await(t.Context(), "index", 50*time.Millisecond); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
 // probe starts and stops a Mirror, which tries all kinds of requests.
 func probe(t *testing.T, b *bucket.Bucket) error {
 	m, err := mirror.Open(t.Context(), mirror.Config{Objects: b})
