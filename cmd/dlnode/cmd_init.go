@@ -243,7 +243,11 @@ type jobSource func(context.Context) (string, error)
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (cmd *initCommand) findSource(data string) (jobSource, error) {
 	if strings.Contains(data, "://") {
-		return nil, exit(codeUsage, urls.NotPacked("DATA"))
+		code := codeUsage // as for an unknown name of a dataset
+		if cmd.from != "" || files.IsPattern(data) {
+			code = codeData // as for a missing file
+		}
+		return nil, exit(code, urls.NotPacked("DATA"))
 	}
 	_, err := os.Stat(data)
 	if files.IsPattern(data) {
