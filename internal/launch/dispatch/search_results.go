@@ -70,14 +70,20 @@ func (r *searchResults) copyFrom(from host.Peer, show func(host.Transfer)) host.
 	return host.TrialCopy{From: from, To: r.dir, Search: r.search, Inputs: rundir.Search(r.dir).Inputs(), Show: show}
 }
 
+// fetch copies what a machine has reported. A running search may replace that faster than it is copied, which is no error: the machine's
+// next report then shows what is still missing.
 func (r *searchResults) fetch(ctx context.Context, from host.Peer, saved host.Saved, show func(host.Transfer)) error {
-	if err := errors.Join(r.copyFrom(from, show).All(ctx), r.refresh()); err != nil {
-		return err
+	trials := r.copyFrom(from, show)
+	for range 3 { // a better trial may replace the best model meanwhile
+		if err := errors.Join(trials.All(ctx), r.refresh()); err != nil || r.has(saved) {
+			return err
+		}
 	}
-	if !r.has(saved) {
-		return errors.New("a result or a checkpoint that it has reported no longer exists")
+	now, err := trials.Holdings(ctx)
+	if version, _ := now.Progress(); err == nil && version == saved.Newest {
+		return errors.New("the copied trials differ from those that it has reported")
 	}
-	return nil
+	return err
 }
 
 // fetchLogs copies the results as they appear, which lets tune show, plot and view follow the search.

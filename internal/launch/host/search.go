@@ -103,7 +103,6 @@ func (k *keeper) tunerConfig(o *Orders, last State) (cfg tuner.Config, err error
 	}
 	cfg.Progress = func(ended int, running string) {
 		p := report.Progress{Node: o.Node, Step: uint64(ended), Steps: uint64(cfg.Search.Trials), Activity: report.Activity{Doing: running}}
-		p.Waiting = fmt.Sprintf("%d of %d trials", cfg.Search.Trials-ended, cfg.Search.Trials) // for dlnode status
 		k.Line(report.Line{Progress: &p})
 	}
 	cfg.Gossip, err = k.searchGossip(o, last)

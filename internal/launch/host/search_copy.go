@@ -1,10 +1,12 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -80,19 +82,29 @@ func (c TrialCopy) All(ctx context.Context) error {
 
 // Logs copies the job files and the logs of the trials that the peer has trained, unless a checkpoint has come with its own.
 func (c TrialCopy) Logs(ctx context.Context) error {
-	return c.each(ctx, func(own *tuner.Inventory, trial int, _ tuner.Holding) error {
-		if own.Holdings[trial].Version > 0 {
-			return nil
+	return c.each(ctx, func(own *tuner.Inventory, trial int, h tuner.Holding) error {
+		dir, node := c.To.Trial(trial), rundir.NodeName(1)
+		switch {
+		case own.Holdings[trial].Version == 0:
+			return c.files(ctx, trial, dir.TrialJob(), dir.Log(node))
+		case h.Final: // the final checkpoint may have come before its model was assessed
+			return c.files(ctx, trial, dir.Log(node), dir.Node(node).Journal())
 		}
-		dir := c.To.Trial(trial)
-		return c.files(ctx, trial, dir.TrialJob(), dir.Log(rundir.NodeName(1)))
+		return nil
 	})
 }
 
-// each calls do for each trial of the peer. One that fails does not keep the others from being copied.
+// Holdings returns what the peer has now.
+func (c TrialCopy) Holdings(ctx context.Context) (all tuner.Holdings, err error) {
+	err = c.From.JSON(ctx, CallTrials, nil, &all)
+	return all, err
+}
+
+// each calls do for each trial of the peer. One that fails does not keep the others from being copied. Its error does not count if the
+// trial has advanced or was pruned meanwhile, since that removes files.
 func (c TrialCopy) each(ctx context.Context, do func(own *tuner.Inventory, trial int, h tuner.Holding) error) (failures error) {
-	var theirs tuner.Holdings
-	if err := c.From.JSON(ctx, CallTrials, nil, &theirs); err != nil {
+	theirs, err := c.Holdings(ctx)
+	if err != nil {
 		return err
 	}
 	own, err := c.To.Inventory()
@@ -100,12 +112,16 @@ func (c TrialCopy) each(ctx context.Context, do func(own *tuner.Inventory, trial
 		return err
 	}
 	for _, trial := range slices.Sorted(maps.Keys(theirs)) {
-		switch err := do(own, trial, theirs[trial]); {
-		case err == nil:
-		case errors.Is(err, pipe.ErrLost) || ctx.Err() != nil:
+		failure := do(own, trial, theirs[trial])
+		if failure == nil {
+			continue
+		}
+		now, err := c.Holdings(ctx)
+		if err != nil { // as after the loss of the connection
 			return err
-		default:
-			failures = errors.Join(failures, fmt.Errorf("trial %d: %w", trial, err))
+		}
+		if now[trial] == theirs[trial] {
+			failures = errors.Join(failures, fmt.Errorf("trial %d: %w", trial, failure))
 		}
 	}
 	return failures
@@ -127,7 +143,8 @@ func (c TrialCopy) files(ctx context.Context, trial int, paths ...string) error 
 	return nil
 }
 
-// run copies the newest checkpoint of a trial, after the files that are needed to resume or use it.
+// run copies the newest intact checkpoint of a trial, after the files that are needed to resume or use it. It also returns an error if that
+// is older than the checkpoint that the peer has listed.
 func (c TrialCopy) run(ctx context.Context, trial int, theirs, own tuner.Holding) error {
 	if err := c.To.Inherit(trial, c.Inputs); err != nil {
 		return err
@@ -141,11 +158,6 @@ func (c TrialCopy) run(ctx context.Context, trial int, theirs, own tuner.Holding
 	if err != nil {
 		return err
 	}
-	if own.Version == theirs.Version { // it was copied before its model was hashed
-		if err := files.RemoveAll(store.Path(own.Run, own.Version)); err != nil {
-			return err
-		}
-	}
 	versions, err := Versions(ctx, from, theirs.Run) // a running trial replaces its checkpoints
 	if err != nil {
 		return err
@@ -155,10 +167,30 @@ func (c TrialCopy) run(ctx context.Context, trial int, theirs, own tuner.Holding
 			return err
 		}
 	}
-	newest := slices.Max(append(versions, theirs.Version))
-	if _, err := CopyCheckpoint(ctx, from, store.Dir(), theirs.Run, newest, c.Show); err != nil {
+	var corrupt error
+	for _, version := range slices.DeleteFunc(versions, func(v uint64) bool { return v < max(own.Version, 1) }) {
+		switch err := c.checkpoint(ctx, trial, store, theirs.Run, version); {
+		case errors.As(err, new(*checkpoint.Damage)) || errors.Is(err, fs.ErrNotExist):
+			corrupt = cmp.Or(corrupt, err)
+		case err != nil || version >= theirs.Version:
+			return err
+		default:
+			return corrupt
+		}
+	}
+	return corrupt
+}
+
+// checkpoint copies one checkpoint of a trial, and then removes the earlier ones.
+func (c TrialCopy) checkpoint(ctx context.Context, trial int, store *checkpoint.Store, run checkpoint.Hash, version uint64) error {
+	path, err := CopyCheckpoint(ctx, c.peer(trial), store.Dir(), run, version, c.Show)
+	if err != nil {
 		return err
 	}
-	_, err = store.Prune(theirs.Run, newest, 1)
+	// checkpoint.Store.Complete adds this file later, so an earlier copy may lack it.
+	if err := c.files(ctx, trial, filepath.Join(path, "whole.json")); err != nil {
+		return err
+	}
+	_, err = store.Prune(run, version, 1)
 	return err
 }
