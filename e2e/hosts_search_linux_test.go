@@ -66,6 +66,17 @@ func TestASearchOnHostsOutlivesItsCommandAndAHost(t *testing.T) {
 	s.start("export", "runs/chats-tune", "tuned/").exits(0)
 }
 
+func TestAHostWithoutMemoryForTheFirstTrialIsLeftOut(t *testing.T) {
+	s := newSite(t, "a")
+	writeFile(t, s.laptop, "wide.yaml", `data: {synthetic: {samples: 80000, features: 2, classes: 2}}
+model: [{dense: {units: 1000000, activation: relu}}, {dense: {units: 2, activation: softmax}}]
+loss: sparse_categorical_crossentropy
+optimizer: {sgd: {learning_rate: {min: 0.01, max: 0.1}}}
+batch: {global: 65536, microbatch: 65536}
+`)
+	s.start("tune", "wide.yaml", "--hosts", "a").exits(1, "a is left out: not enough memory")
+}
+
 // The hosts have half a CPU each. The times are those of whole commands, which also copy the program.
 func TestASearchIsFasterOnThreeHosts(t *testing.T) {
 	if !*full {

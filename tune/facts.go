@@ -98,7 +98,8 @@ func (f *Facts) Has(needs []Need) bool { return len(missing(needs, f.of)) == 0 }
 
 func (r Result) equal(o Result) bool {
 	return r.Trial == o.Trial && r.State == o.State && r.Epochs == o.Epochs && r.Score == o.Score && r.Reason == o.Reason &&
-		r.Model == o.Model && r.Saved == o.Saved && slices.Equal(r.Curve, o.Curve) && maps.Equal(r.Values, o.Values)
+		r.Model == o.Model && r.Saved == o.Saved && r.RestoredBase == o.RestoredBase &&
+		slices.Equal(r.Curve, o.Curve) && maps.Equal(r.Values, o.Values)
 }
 
 // Ended reports whether the trial is over.

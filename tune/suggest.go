@@ -72,7 +72,7 @@ func (s *Search) scores(t int, results map[int]Result) []float64 {
 	for i, n := range needs {
 		r := results[n.Trial]
 		score, ok := s.bestWithin(r, n.Epochs)
-		if r.Saved > 0 && n.Epochs == s.Epochs { // at an earlier rung, another worker may only know the trial as paused
+		if (r.Saved > 0 || r.RestoredBase) && n.Epochs == s.Epochs { // at an earlier rung, another worker may only know the trial as paused
 			score = r.Score
 		}
 		out[i] = s.cost(score)

@@ -97,6 +97,10 @@ type Result struct {
 
 	// Saved is the epoch whose weights the model of a finished trial has. It is 0 for other trials, and before numerics version 4.
 	Saved int `json:"saved_epoch,omitempty"`
+
+	// RestoredBase reports that the model of a finished trial has its initial weights, so Saved is 0. If the objective is a validation
+	// metric, Score is that of these weights.
+	RestoredBase bool `json:"restored_base,omitempty"`
 }
 
 // Better reports whether score a is better than b.

@@ -13,12 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -76,7 +79,7 @@ func newTuneCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.name, "name", host, "`name` of this machine, for messages")
 	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
 	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
+	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage+"; not with --hosts or --kubernetes")
 	cmd.addInitFlags(c)
 	cmd.machines.add(fl)
 	c.AddCommand(newTuneShowCommand(m), newTuneBestCommand(m))
@@ -154,6 +157,12 @@ func (cmd *tuneCommand) searchHere(ctx context.Context, cfg tuner.Config, d *ui.
 		return nil, err
 	}
 	cfg.Env, cfg.Notify = cmd.env, d.Event
+	cfg.Notes = func(notes []dataset.Note) {
+		notes, _ = diag.Summary(notes) // the logs of the trials have the details
+		for _, n := range notes {
+			cmd.stderr.lines(run.NoteText(n))
+		}
+	}
 	cfg.Started = func(p tuner.Parallelism) { cmd.announce(d, cfg.Search, p) }
 	cfg.Warn = func(err error) { d.Event("warning: " + err.Error()) }
 	if cmd.tensorboard {
@@ -178,16 +187,27 @@ func (cmd *tuneCommand) announce(d *ui.Display, s *tune.Search, p tuner.Parallel
 	}
 }
 
-// printModel ends a search as dlnode train ends a run: with the commands that use the best trial's model, and with its scores. The search
-// has succeeded, so a failure here is only a warning.
+// printModel ends a search as dlnode train ends a run: with the warnings about the best trial's model, the commands that use it, and its
+// scores. The search has succeeded, so a failure here is only a warning.
 func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, best tune.Result) {
 	dir := tuner.Dir(cmd.dir)
 	if best.State != tune.Finished {
 		return
 	}
 	if !dir.HasModel(best) {
-		cmd.notef("the model of trial %d is not in %s, but on the machine that trained it", best.Trial, dir)
+		if cmd.networked {
+			cmd.notef("the model of trial %d is not in %s, but on the machine that trained it", best.Trial, dir)
+		} else {
+			cmd.notef("warning: the model of trial %d is missing; the same command trains it again", best.Trial)
+		}
 		return
+	}
+	warnings, err := dir.Warnings(best.Trial)
+	if err != nil {
+		cmd.notef("warning: the journal of trial %d can't be read: %v", best.Trial, err)
+	}
+	for _, text := range warnings {
+		cmd.stderr.messagef("warning: %s\n", text)
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 )
 
@@ -43,6 +44,8 @@ func (cmd *tuneCommand) searchFile(c *cobra.Command, arg string) (string, error)
 		defer stop()
 		in.Main, in.name, in.output, in.override, in.tested = new(*cmd.Main), name, file, override, true
 		in.stdout = cmd.stderr // the notes on the data are no results of the search
+		in.notify = func(text string) { cmd.stderr.lines("note: " + text) }
+		in.opened = func(dataset.Dataset) {} // the search says how it reads the data
 		return in.job(ctx, arg)
 	})
 }

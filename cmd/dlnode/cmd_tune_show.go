@@ -38,6 +38,8 @@ type trialResult struct {
 	Curve  []float64              `json:"curve,omitempty"`
 	Values map[string]tuner.Value `json:"values"`
 	Model  string                 `json:"model_sha256,omitempty"`
+
+	RestoredBase bool `json:"restored_base,omitempty"`
 }
 
 func newTuneShowCommand(m *Main) *cobra.Command {
@@ -58,11 +60,18 @@ func newTuneShowCommand(m *Main) *cobra.Command {
 			case f.csv:
 				return trialTable(s, rows).WriteCSV(m.stdout)
 			}
+			noteUnfinishedSearch(m, s, results)
 			return writeTrials(m.stdout, s, rows)
 		},
 	}
 	f.add(c, "print CSV, with one column per hyperparameter", "print JSON")
 	return c
+}
+
+func noteUnfinishedSearch(m *Main, s *tune.Search, results []tune.Result) {
+	if text := locate.UnfinishedSearch(s, results); text != "" {
+		m.notef("%s", text)
+	}
 }
 
 // trialRows lists the trials, the best first, and then those without a score.
@@ -75,7 +84,8 @@ func trialRows(s *tune.Search, results []tune.Result) []trialResult {
 	}
 	for _, r := range slices.Concat(ranking, slices.DeleteFunc(slices.Clone(results), func(r tune.Result) bool { return ranked[r.Trial] })) {
 		row := trialResult{
-			Trial: r.Trial, State: r.State.String(), Reason: r.Reason, Epochs: r.Epochs, Saved: r.Saved, Curve: r.Curve, Model: r.Model, Values: map[string]tuner.Value{},
+			Trial: r.Trial, State: r.State.String(), Reason: r.Reason, Epochs: r.Epochs, Saved: r.Saved, Curve: r.Curve, Model: r.Model,
+			RestoredBase: r.RestoredBase, Values: map[string]tuner.Value{},
 		}
 		if ranked[r.Trial] {
 			row.Score = &r.Score
@@ -105,6 +115,9 @@ func writeTrials(w io.Writer, s *tune.Search, rows []trialResult) error {
 	t := &ui.Table{Columns: slices.Concat([]string{"trial", s.Objective.Name, "epochs"}, s.ShortNames(), []string{"state"})}
 	for _, r := range rows {
 		score, values := r.cells(s)
+		if r.RestoredBase {
+			r.Reason = "restored its initial weights"
+		}
 		t.Rows = append(t.Rows, slices.Concat([]any{r.Trial, score, r.Epochs}, values, []any{strings.TrimSuffix(r.State+": "+r.Reason, ": ")}))
 	}
 	return t.WriteText(w)
@@ -139,6 +152,9 @@ func printBest(m *Main, s *tune.Search, results []tune.Result, dir string) error
 			m.stdout.printf("  %s: %s\n", p.Name, p.Text(x))
 		}
 	}
+	if first := results[0]; first.Trial != best.Trial && first.State == tune.Finished {
+		m.stdout.printf("first trial     %d, %s %s\n", first.Trial, s.Objective.Name, ui.Number(first.Score))
+	}
 	if best.Model != "" {
 		m.stdout.printf("model SHA-256   %s\n", best.Model)
 	}
@@ -146,6 +162,9 @@ func printBest(m *Main, s *tune.Search, results []tune.Result, dir string) error
 	if best.State != tune.Finished {
 		m.notef("warning: no trial has finished: trial %d was stopped after epoch %d of %d, and may fail like those that continued ('dlnode tune show' has their reasons)",
 			best.Trial, best.Epochs, s.Epochs)
+	}
+	if best.RestoredBase {
+		m.notef("warning: the best trial has restored its initial weights, so its model is the base")
 	}
 	noteBetterEpoch(m, s, best)
 	return nil
@@ -186,6 +205,7 @@ func newTuneBestCommand(m *Main) *cobra.Command {
 			if len(ranking) == 0 {
 				return exit(codeData, fmt.Errorf("tune: no trial in %s has a score yet", args[0]))
 			}
+			noteUnfinishedSearch(m, s, results)
 			origin, err := tuner.Dir(args[0]).Origin()
 			if err != nil {
 				return err

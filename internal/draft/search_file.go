@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -15,6 +17,9 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 )
+
+// searchSection matches the first line of a section that marks a search file with a syntax error.
+var searchSection = regexp.MustCompile(`(?m)^(tune|model):[ \t]*([{\[#]|\r?$)`)
 
 // IsSearchFile reports whether the argument of dlnode tune is a search file, and not data. A search file may have any name, or be a pipe.
 func IsSearchFile(path string) bool {
@@ -34,7 +39,7 @@ func IsSearchFile(path string) bool {
 	}
 	root, err := job.Tree(path, text)
 	if err != nil {
-		return false
+		return searchSection.Match(text) // parsing it as a search reports the line
 	}
 	has := map[string]bool{}
 	for entry := range slices.Chunk(root.Content, 2) {
@@ -50,6 +55,9 @@ func (c Command) SearchFile(write Writer) (string, error) {
 		return "", err
 	}
 	name := rundir.Name(cmp.Or(c.JobFile, c.Data))
+	if c.JobFile != "" {
+		name = strings.TrimSuffix(name, "-tune") // the run directory gets that suffix anyway
+	}
 	file := cmp.Or(c.JobFile, name+"-tune.yaml")
 	words := slices.Concat([]string{"dlnode", "tune", filepath.ToSlash(filepath.Clean(c.Data))}, c.Flags, c.fieldFlags())
 	author := shell.POSIX.Join(words)
@@ -62,7 +70,7 @@ func (c Command) SearchFile(write Writer) (string, error) {
 		return file, nil
 	default:
 		return "", run.Invalid("%s already exists, and was not written for this data with these flags\nTo run that search:\n  %s\nTo write and run a new search:\n  %s",
-			file, shellText([]string{"dlnode", "tune"}, c.RunFlags, []string{file}), shellText(words, c.nodeFlags(), []string{"--output", rundir.NextJobFile(name + ".yaml")}))
+			file, shellText([]string{"dlnode", "tune"}, c.RunFlags, []string{file}), shellText(words, c.nodeFlags(), []string{"--output", nextSearchFile(name)}))
 	}
 	text, err := write(name, file, c.override(name+".yaml"))
 	if err != nil {
@@ -76,4 +84,14 @@ func (c Command) SearchFile(write Writer) (string, error) {
 	}
 	c.Say(fmt.Sprintf("wrote %s, which you can edit", file))
 	return file, nil
+}
+
+// nextSearchFile returns a numbered name for a search file that neither exists nor has a run directory.
+func nextSearchFile(name string) string {
+	for i := 2; ; i++ {
+		next := rundir.Numbered(name, i) + "-tune"
+		if !files.Exists(next+".yaml") && !files.Exists(string(rundir.ForJob(next))) {
+			return next + ".yaml"
+		}
+	}
 }

@@ -3,6 +3,7 @@ package draft
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
@@ -35,7 +36,12 @@ func withTestSplit(ctx context.Context, g *dataset.Guess, env dataset.Env, all d
 	if err := dataset.Close(all); err != nil {
 		return nil, nil, err
 	}
-	if train, test, err = g.Open(ctx, env); test != nil {
+	if train, test, err = g.Open(ctx, env); err != nil && ctx.Err() == nil {
+		g.Notes = append(g.Notes, "no test set can be split off: "+strings.SplitN(err.Error(), "\n", 2)[0])
+		*traits.TestSplit = 0
+		return g.Open(ctx, env)
+	}
+	if test != nil {
 		g.Notes = append(g.Notes, fmt.Sprintf("%d samples are held out to score the best trial; to train on them, remove test_split", test.Len()))
 	}
 	return train, test, err

@@ -76,7 +76,7 @@ func (r *Run) SameRun(other *Run) bool {
 	return r.Checkpoints != nil && other.Checkpoints != nil && r.Snapshot.Trajectory == other.Snapshot.Trajectory
 }
 
-// Unfinished returns a warning if the model is not the final model of its run, and otherwise "".
+// Unfinished returns a warning if the model is not the final model of its run or search, and otherwise "".
 func (r *Run) Unfinished() string {
 	var state step.Meta
 	if r.Checkpoints == nil || json.Unmarshal(r.Snapshot.Meta, &state) != nil {
@@ -84,7 +84,7 @@ func (r *Run) Unfinished() string {
 	}
 	maths, err := r.Maths()
 	if err != nil || state.Next == step.Finish || state.Next == step.Done {
-		return ""
+		return r.Checkpoints.UnfinishedSearch
 	}
 	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
 }

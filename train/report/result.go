@@ -37,6 +37,10 @@ type Result struct {
 	// RestoredBase reports that the final model has the initial weights, because they are better than the best epoch. SavedEpoch is then 0.
 	RestoredBase bool `json:"restored_base,omitempty"`
 
+	// Base has the validation results of trained initial weights, in the order of Scalars. It is nil if the run is not finished, or has not
+	// recorded them.
+	Base []Number `json:"base,omitempty"`
+
 	// Standby reports that the node left while it was on standby, so the run may be far ahead of Step.
 	Standby bool `json:"standby,omitempty"`
 

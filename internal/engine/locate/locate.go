@@ -27,6 +27,9 @@ type Checkpoints struct {
 	// Failed returns the transport error of a remote store, which the store itself reports as corruption. For a local
 	// directory it always returns nil.
 	Failed func() error
+
+	// UnfinishedSearch is the result of [UnfinishedSearch] if Path is a search, and otherwise "".
+	UnfinishedSearch string
 }
 
 // IsRun reports whether c holds checkpoints. It is false for a directory whose manifest.json is not a checkpoint's, as
@@ -40,7 +43,7 @@ func Within(store *checkpoint.Store, entries []checkpoint.Entry, path string) *C
 	entries = slices.DeleteFunc(entries, func(e checkpoint.Entry) bool {
 		return e.Path != path && !strings.HasPrefix(filepath.ToSlash(e.Path), below)
 	})
-	return &Checkpoints{path, store, entries, len(entries) == 1 && entries[0].Path == path, func() error { return nil }}
+	return &Checkpoints{Path: path, Store: store, Entries: entries, Single: len(entries) == 1 && entries[0].Path == path, Failed: func() error { return nil }}
 }
 
 // Find returns the checkpoints at a local path, at least one. The path is a run directory, its checkpoints directory, the

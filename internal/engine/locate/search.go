@@ -56,6 +56,22 @@ func TrialResults(dir string) (all []tune.Result, corrupt []error, err error) {
 	return all, corrupt, nil
 }
 
+// UnfinishedSearch says how far a search is, given its results. It returns "" if no trial is left to train.
+func UnfinishedSearch(s *tune.Search, results []tune.Result) string {
+	var facts tune.Facts
+	ended := 0
+	for _, r := range results {
+		_, _ = facts.Add(r) // the trials differ, so there is no conflict
+		if r.Ended() {
+			ended++
+		}
+	}
+	if s.Next(&facts, nil).Verb == tune.Rest {
+		return ""
+	}
+	return fmt.Sprintf("the search has completed only %d of %d trials", ended, s.Trials)
+}
+
 // SearchError reports that Find could not read the search file or the results of a search.
 type SearchError struct{ error }
 
@@ -79,5 +95,9 @@ func bestTrial(dir string) (*Checkpoints, error) {
 		}
 		return nil, fmt.Errorf("no checkpoints in %s, the best trial of the search: they are on the machine that trained it", trial)
 	}
-	return find(string(trial))
+	found, err := find(string(trial))
+	if err == nil {
+		found.UnfinishedSearch = UnfinishedSearch(s, results)
+	}
+	return found, err
 }

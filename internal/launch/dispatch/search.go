@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -31,7 +30,10 @@ func Search(ctx context.Context, cfg tuner.Config, bind string, o Options, r run
 	if err != nil {
 		return nil, err
 	}
-	defer source.close()
+	defer func() {
+		source.close()
+		err = errors.Join(err, files.RemoveAll(string(source.dir)))
+	}()
 	s := newSite(ctx, o, r)
 	defer s.close()
 	rec, err := s.reconcileSearch(ctx, source)
@@ -45,7 +47,6 @@ func Search(ctx context.Context, cfg tuner.Config, bind string, o Options, r run
 	if inv.Complete(cfg.Search) {
 		return inv.Results, s.collect(ctx, rundir.Dir(cfg.Dir), rec)
 	}
-	defer func() { err = errors.Join(err, files.RemoveAll(string(source.dir))) }()
 	if err := source.load(loading); err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func (s *site) reconcileSearch(ctx context.Context, source *searchSource) (*reco
 	case rec.Kind != host.SearchKind || json.Unmarshal(rec.Spec, &spec) != nil || rec.Invitation.Run != source.task.Trajectory:
 		return nil, run.Invalid("the machines of %s have other work, or other initial weights; choose another directory with --dir. "+
 			"To stop and fetch their work:\n  %s", dir, shell.Local().Join([]string{"dlnode", "stop", string(dir)}))
-	case !reflect.DeepEqual(spec, source.spec):
+	case !spec.Equal(source.spec):
 		s.log.Info("the search file has changed; the search is stopped and fetched first, and then continues")
 		return nil, s.collect(ctx, dir, rec)
 	case rec.Stopping:

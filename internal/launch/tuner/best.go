@@ -2,10 +2,14 @@ package tuner
 
 import (
 	"context"
+	"slices"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -14,6 +18,29 @@ import (
 func (d Dir) HasModel(r tune.Result) bool {
 	h, err := d.newest(r.Trial, r.Model)
 	return err == nil && h.Final
+}
+
+// verifyModel verifies the final checkpoint of a trial, if the directory has it.
+func (d Dir) verifyModel(r tune.Result) error {
+	h, err := d.newest(r.Trial, r.Model)
+	if err != nil || !h.Final {
+		return err
+	}
+	store, err := checkpoint.Open(checkpoint.OS(), d.Trial(r.Trial).Checkpoints())
+	if err != nil {
+		return err
+	}
+	return store.Verify(store.Path(h.Run, h.Version))
+}
+
+// Warnings returns the warnings with which the run of a finished trial has ended. They are in its journal, which only the best trials keep.
+func (d Dir) Warnings(trial int) (all []string, err error) {
+	err = journal.NewMerger(string(d.Trial(trial))).ReadAll(func(_ *journal.Source, r *journal.Record) {
+		if r.Assessment != nil {
+			all = slices.Clone(r.Assessment.Warnings)
+		}
+	})
+	return all, files.IgnoreMissing(err)
 }
 
 // OpenTrial describes a trial for which [Dir.HasModel] is true as the result of a run, which can be scored.
@@ -37,7 +64,7 @@ func (d Dir) OpenTrial(ctx context.Context, l run.Loader, r tune.Result) (result
 	if err != nil {
 		return result, err
 	}
-	result.Finished, result.ModelSHA256, result.SavedEpoch = true, r.Model, r.Saved
+	result.Finished, result.ModelSHA256, result.SavedEpoch, result.RestoredBase = true, r.Model, r.Saved, r.RestoredBase
 	result.Dir, result.Data, result.Saved = string(dir), new(t.Train.Info()), run.SavedBy(t, dir, dir.Checkpoints())
 	return result, dataset.Close(t.Train, t.Test)
 }

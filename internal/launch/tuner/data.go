@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"reflect"
 	"sync"
 
@@ -16,6 +17,8 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -58,7 +61,8 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 	case stored == Origin{}:
 		err = files.WriteJSON(rundir.Search(dir).Origin(), now)
 	case stored != now:
-		err = MismatchError{fmt.Errorf("tune: the data has changed since the search in %s started; choose another directory with --dir, or undo the change", dir)}
+		err = MismatchError{fmt.Errorf("tune: the data has changed since the search in %s started; undo the change, or start a new search with %s",
+			dir, shell.Local().Join([]string{"--dir", rundir.Unused(filepath.Clean(string(dir)))}))}
 	}
 	if err != nil {
 		return now, err
@@ -121,16 +125,30 @@ func (d *searchData) build(ctx context.Context, j *job.Job) (*step.Task, error) 
 	return t, nil
 }
 
-// firstNeed measures the data, and returns the need of the first trial. It is 1 if that trial can't be built.
-func (d *searchData) firstNeed(ctx context.Context) (int64, error) {
+// inspectFirst measures the data, passes the notes on the first trial to show unless that is nil, and returns the need of that trial. The
+// need is 1 if the trial can't be built.
+//
+// A Guest without the memory for the trial gets an error. It would otherwise fail one trial after another that larger machines can train.
+func (d *searchData) inspectFirst(ctx context.Context, show func([]dataset.Note)) (int64, error) {
+	guest := d.inputs != nil
 	t, err := d.build(ctx, new(*d.first))
-	if errors.As(err, new(buildError)) { // that becomes the trial's result
-		return 1, nil
+	if failed, ok := errors.AsType[buildError](err); ok && !(guest && errors.As(failed.error, new(*memlimit.Error))) {
+		return 1, nil // the error becomes the trial's result
 	} else if err != nil {
 		return 0, err
 	}
+	if show != nil {
+		notes, err := t.Notes()
+		if err != nil {
+			return 0, run.DataError{Err: err}
+		}
+		show(notes)
+	}
 	d.bytes = agent.DataBytes(t)
-	return d.need(t), nil
+	if guest {
+		err = t.CheckNodes(1, 1, 1, d.bytes)
+	}
+	return d.need(t), err
 }
 
 // need returns the least memory of a node that trains a task, in bytes. A second node may join it.

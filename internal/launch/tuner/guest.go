@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/ledger"
@@ -21,6 +22,17 @@ import (
 type Spec struct {
 	Text   []byte `json:"Text"` // of the search file
 	Origin Origin `json:"Origin"`
+}
+
+// Equal reports whether two specs differ at most in the comments and the layout of their files.
+func (s Spec) Equal(other Spec) bool {
+	content := func(text []byte) (fields any) {
+		if root, err := job.Tree("", text); err != nil || root.Decode(&fields) != nil {
+			return text
+		}
+		return fields
+	}
+	return s.Origin == other.Origin && reflect.DeepEqual(content(s.Text), content(other.Text))
 }
 
 // A Guest is a machine that runs a search from its Spec.

@@ -13,7 +13,7 @@ import (
 
 // A Holding says how much of a trial a directory has. The zero value stands for nothing.
 type Holding struct {
-	Stage  int `json:"Stage,omitempty"`  // the position of its result's state in stages, from 1
+	Stage  int `json:"Stage,omitempty"`  // of its result: see stages
 	Epochs int `json:"Epochs,omitempty"` // of its result
 
 	// These describe its newest checkpoint.
@@ -22,8 +22,8 @@ type Holding struct {
 	Final   bool            `json:"Final,omitempty"` // it has the model of the result
 }
 
-// stages lists the states of a result in the order in which they supersede each other.
-var stages = []tune.State{tune.Paused, tune.Failed, tune.Stopped, tune.Finished}
+// stages numbers the states of a result in the order in which they supersede each other in tune.Facts. Machines exchange these numbers.
+var stages = map[tune.State]int{tune.Paused: 1, tune.Failed: 2, tune.Stopped: 3, tune.Finished: 4}
 
 // Holdings maps the number of a trial to its Holding.
 type Holdings map[int]Holding
@@ -32,7 +32,7 @@ type Holdings map[int]Holding
 func (all Holdings) Progress() (version, ended uint64) {
 	for _, h := range all {
 		version += uint64(h.Stage)<<40 + uint64(h.Epochs) + h.Version // a result outweighs the checkpoints that it makes obsolete
-		if h.Stage > 1 {
+		if h.Stage > stages[tune.Paused] {
 			ended++
 		}
 	}
@@ -60,7 +60,7 @@ func (d Dir) Inventory() (*Inventory, error) {
 			return nil, err
 		}
 		if known {
-			h.Stage, h.Epochs = slices.Index(stages, r.State)+1, r.Epochs
+			h.Stage, h.Epochs = stages[r.State], r.Epochs
 		}
 		inv.Holdings[trial] = h
 	}
@@ -124,14 +124,7 @@ func (inv *Inventory) Has(s *tune.Search, other Holdings) bool {
 // Complete reports whether all trials have ended, and the inventory has the models of the best.
 func (inv *Inventory) Complete(s *tune.Search) bool {
 	lacksModel := func(r tune.Result) bool { return r.State == tune.Finished && !inv.Holdings[r.Trial].Final }
-	if slices.ContainsFunc(kept(s, inv.Results), lacksModel) {
-		return false
-	}
-	var facts tune.Facts
-	for _, r := range inv.Results {
-		_, _ = facts.Add(r) // the trials differ, so there is no conflict
-	}
-	return s.Next(&facts, nil).Verb == tune.Rest
+	return !slices.ContainsFunc(kept(s, inv.Results), lacksModel) && locate.UnfinishedSearch(s, inv.Results) == ""
 }
 
 // EndedSince returns the trials that have ended since an earlier inventory.

@@ -46,13 +46,25 @@ func TestAnInventoryLacksOnlyWhatTheSearchNeeds(t *testing.T) {
 func TestTheBestTrialIsTrainedAgainOnlyIfItsMachineHasFailed(t *testing.T) {
 	for kind, want := range map[cluster.Kind]tune.Verb{cluster.Left: tune.Rest, cluster.Failed: tune.Train} {
 		cfg := Config{Search: &tune.Search{Trials: 2, Best: 1}, Dir: Dir(t.TempDir()), Gossip: &cluster.Config{}, Guest: &Guest{}, Ended: func(Ended) {}}
-		p, other := &peers{t: newTuner(cfg)}, view.Fact{ID: "b", Incarnation: 1}
-		if _, err := p.take(message{tune.Message{From: other.Node().String(), Seq: 1, Results: twoResults}, []int{1}}); err != nil {
-			t.Fatal(err)
-		}
+		p, other := newPeers(newTuner(cfg)), view.Fact{ID: "b", Incarnation: 1}
+		m := message{tune.Message{From: other.Node().String(), Seq: 1, Results: twoResults}, []int{1}}
+		_, err := p.take(m)
+		check(t, err)
 		p.event(cluster.Event{Kind: kind, Fact: other})
+		m.Seq, m.Runs = 2, []tune.Run{{Trial: 1}} // a late message changes nothing
+		_, err = p.take(m)
+		check(t, err)
 		if w := p.t.look(); w.Verb != want || want == tune.Train && w.Trial != 1 {
 			t.Errorf("after the event %v, a worker gets %+v", kind, w)
+		}
+	}
+}
+
+func TestACommentDoesNotChangeASpec(t *testing.T) {
+	spec := Spec{Text: []byte("tune: {trials: 2}")}
+	for text, want := range map[string]bool{"tune:\n  trials: 2 # few": true, "tune: {trials: 3}": false} {
+		if got := spec.Equal(Spec{Text: []byte(text)}); got != want {
+			t.Errorf("%q: Equal is %v", text, got)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package tuner
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/tune"
@@ -14,6 +15,15 @@ func (t *Tuner) noteModel(r tune.Result) {
 	if r.State == tune.Finished && t.cfg.Dir.HasModel(r) {
 		t.models = append(t.models, r.Trial)
 	}
+}
+
+// noteStoredModel is like noteModel for a result of an earlier process, whose model may have become corrupt.
+func (t *Tuner) noteStoredModel(r tune.Result) {
+	if err := t.cfg.Dir.verifyModel(r); err != nil {
+		t.cfg.Warn(fmt.Errorf("the model of trial %d can't be used: %w", r.Trial, err))
+		return
+	}
+	t.noteModel(r)
 }
 
 // isHeld reports whether a machine that has not failed has the model of a trial. The caller holds mu.

@@ -28,8 +28,16 @@ type peers struct {
 
 	// The mutex of the Tuner guards these.
 	unsent []tune.Result
-	known  map[string]view.Node // live peers, by name
-	lack   map[string]view.Node // the peers that need the whole list
+	known  map[string]view.Node    // live peers, by name
+	lack   map[string]view.Node    // the peers that need the whole list
+	gone   map[string]cluster.Kind // how each former peer has gone: Left or Failed
+}
+
+func newPeers(t *Tuner) *peers {
+	return &peers{
+		t: t, mail: make(chan []byte, 1024), wake: notify.NewSignal(),
+		known: map[string]view.Node{}, lack: map[string]view.Node{}, gone: map[string]cluster.Kind{},
+	}
 }
 
 // A message is what a machine sends to the others.
@@ -45,9 +53,7 @@ const (
 
 // connect finds the other workers. It returns when it has their results, or after a timeout.
 func (t *Tuner) connect(ctx context.Context, cfg cluster.Config) (*peers, error) {
-	p := &peers{
-		t: t, mail: make(chan []byte, 1024), wake: notify.NewSignal(), known: map[string]view.Node{}, lack: map[string]view.Node{},
-	}
+	p := newPeers(t)
 	run := sha256.Sum256(fmt.Appendf(nil, "%s %+v", t.cfg.Search.ID(), t.origin))
 	cfg.Label = fmt.Sprintf("tune/%x", run[:16]) // keeps other searches on the network apart
 	cfg.Wait = true
@@ -101,6 +107,7 @@ func (p *peers) event(e cluster.Event) {
 	name := e.Fact.Node().String()
 	switch e.Kind {
 	case cluster.Up:
+		delete(p.gone, name)
 		p.known[name], p.lack[name] = e.Fact.Node(), e.Fact.Node()
 		p.wake.Send()
 		if g := p.t.cfg.Guest; g != nil {
@@ -111,6 +118,7 @@ func (p *peers) event(e cluster.Event) {
 			delete(p.t.othersModels, name)
 		}
 		delete(p.known, name)
+		p.gone[name] = e.Kind
 		p.t.board.Gone(name)
 		p.t.changed.Send()
 	}
@@ -156,6 +164,12 @@ func (p *peers) take(m message) (twice []*trial, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	defer t.changed.Send()
+	if how, ok := p.gone[m.From]; ok { // the message was still on its way
+		m.Runs = nil
+		if how == cluster.Failed {
+			m.Models = nil
+		}
+	}
 	if len(m.Models) > len(t.othersModels[m.From]) { // the list only grows, but messages may overtake each other
 		t.othersModels[m.From] = m.Models
 	}

@@ -37,7 +37,7 @@ type trial struct {
 	curve  []float64  // the objective after each epoch, as far as it is known
 	asked  int        // epochs after which the stopping rule has let the trial continue
 	paused int        // epoch after which it has not; 0 if there is none
-	pause  func()     // makes the nodes leave
+	pause  func()     // makes the nodes leave, or ends the wait for memory
 
 	yielded bool         // the trial ends here without a result
 	nodes   *fleet.Fleet // nil before the first progress
@@ -110,7 +110,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 	if failed, err := r.prepare(ctx); failed != nil || err != nil {
 		return failed, err
 	}
-	if !r.t.budget.reserve(ctx, r.need) {
+	if !r.reserve(ctx) {
 		return nil, nil
 	}
 	defer r.t.budget.release(r.need)
@@ -145,6 +145,23 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		}
 		return nil, fmt.Errorf("trial %d: %w", r.number, err)
 	}
+}
+
+// reserve waits until the memory for the trial is free. It returns false if the trial is interrupted or yields first.
+func (r *trial) reserve(ctx context.Context) bool {
+	if r.t.budget.tryReserve(r.need) {
+		return true
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.mu.Lock()
+	r.pause = cancel
+	r.mu.Unlock()
+	if _, yielded := r.halted(); yielded {
+		return false
+	}
+	r.t.notifyf("trial %d waits for the memory that other trials use", r.number)
+	return r.t.budget.reserve(ctx, r.need)
 }
 
 // failed returns the result of the trial if its run fails. A failure after an epoch at which the trial had to pause does not count: whether
@@ -201,6 +218,9 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 	}
 	r.t.mu.Lock() // nobody writes its result meanwhile
 	err = r.t.cfg.Dir.saveJob(r.number, text)
+	if known, ok := r.t.board.Get(r.number); ok && err == nil { // another text of the job has emptied the directory
+		err = r.t.cfg.Dir.save(known)
+	}
 	r.t.mu.Unlock()
 	if err != nil {
 		return nil, fmt.Errorf("the job of trial %d can't be saved: %w", r.number, err)
@@ -332,8 +352,28 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 	if saved := o.Result.SavedEpoch; out.State == tune.Finished && saved > 0 && !numerics.TrialScoredByCurve.In(r.job.Numerics) {
 		out.Saved, out.Score = saved, out.Curve[saved-1]
 	}
+	if out.State == tune.Finished && o.Result.RestoredBase {
+		out = r.scoredAsBase(out, o.Result)
+	}
 	return r.versioned(out)
 }
+
+// scoredAsBase returns the result of a finished trial whose run has restored its initial weights.
+func (r *trial) scoredAsBase(out tune.Result, run train.Result) tune.Result {
+	s := r.t.cfg.Search
+	out.RestoredBase = true
+	for _, v := range journal.EpochValues(run.Scalars, train.Epoch{Validation: run.Base}) {
+		if v.Name == s.Objective.Name {
+			out.Score = r.scored(float64(v.Value))
+		}
+	}
+	if notFinite(out.Score) {
+		return s.FailureAfter(r.number, r.values, out.Curve, fmt.Sprintf("%s is %v for the restored initial weights", s.Objective.Name, out.Score))
+	}
+	return out
+}
+
+func notFinite(x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) }
 
 // judge asks the stopping rule about all epochs that it has not been asked about. The caller holds mu.
 func (r *trial) judge() {
@@ -343,7 +383,7 @@ func (r *trial) judge() {
 			continue
 		}
 		so := r.curve[:epoch]
-		if slices.ContainsFunc(so, func(x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) }) {
+		if slices.ContainsFunc(so, notFinite) {
 			return // it fails by that
 		}
 		if !r.t.keeps(s.Outcome(r.number, r.values, so, tune.Paused, "")) {

@@ -83,3 +83,32 @@ func TestATrialHasTheScoreOfItsSavedModelSinceNumerics4(t *testing.T) {
 		}
 	}
 }
+
+func TestATrialThatRestoredItsBaseHasTheScoreOfTheBase(t *testing.T) {
+	run := train.Result{
+		Scalars: []string{"loss", "accuracy", "r2_score"}, History: []train.Epoch{{Validation: []train.Number{2, 0.75, 0}}},
+		RestoredBase: true, Base: []train.Number{1, 0.5, train.Number(math.NaN())},
+	}
+	for objective, want := range map[string]tune.Result{
+		"val_loss":     {Score: 1, RestoredBase: true},
+		"val_accuracy": {Score: 0.5, RestoredBase: true},
+		"val_r2_score": {State: tune.Failed},
+	} {
+		r := newTrial(newTuner(Config{Search: &tune.Search{Objective: tune.Objective{Name: objective}}}), tune.Work{})
+		r.job = &job.Job{Maths: job.Maths{Numerics: 8}}
+		got := r.result(fleet.Outcome{Finished: true, Result: run})
+		if got.State != want.State || got.Score != want.Score || got.RestoredBase != want.RestoredBase {
+			t.Errorf("%s: got %+v", objective, got)
+		}
+	}
+}
+
+func TestATrialThatWaitsForMemorySaysSoAndCanYield(t *testing.T) {
+	var r *trial
+	cfg := Config{Search: &tune.Search{Trials: 2}, Notify: func(string) { r.yield() }}
+	r = newTrial(newTuner(cfg), tune.Work{})
+	r.t.budget, r.need = newBudget(cfg, 2, 100, 10), 80
+	if first, second := r.reserve(t.Context()), r.reserve(t.Context()); !first || second {
+		t.Errorf("the reservations are %v and %v, want only the first", first, second)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/run"
@@ -50,6 +52,8 @@ type Config struct {
 	Guest *Guest
 	// Notify, if set, receives remarks for the user.
 	Notify func(text string)
+	// Notes, if set, receives what a run of the first trial says about its data and its settings.
+	Notes func([]dataset.Note)
 	// Started, if set, is called before the first trial.
 	Started func(Parallelism)
 	// Ended is called with each trial that has ended, one at a time.
@@ -117,10 +121,11 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 	if t.origin, err = t.data.fit(ctx, cfg.Search, cfg.Dir); err != nil {
 		return nil, err
 	}
-	need, err := t.data.firstNeed(ctx)
+	need, err := t.data.inspectFirst(ctx, cfg.Notes)
 	if err != nil {
 		return nil, err
 	}
+	debug.FreeOSMemory() // the model of the first trial is garbage
 	t.budget = newBudget(cfg, supervise.Processors(), memlimit.Spare(), need)
 	if cfg.Started != nil {
 		cfg.Started(t.budget.Parallelism)
@@ -136,7 +141,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 		if _, err := t.board.Add(r); err != nil {
 			cfg.Warn(err)
 		}
-		t.noteModel(r)
+		t.noteStoredModel(r)
 	}
 	if cfg.Gossip == nil {
 		err = t.search(ctx)
@@ -220,8 +225,8 @@ func (t *Tuner) next(ctx context.Context) (do func() error, err error) {
 	one := newTrial(t, w)
 	known, ok := t.board.Get(w.Trial)
 	one.again = ok && known.Ended() && w.Verb == tune.Train
-	if one.again && t.cfg.Notify != nil {
-		t.cfg.Notify(fmt.Sprintf("training trial %d again, since its model is missing", w.Trial))
+	if one.again {
+		t.notifyf("training trial %d again, since its model is missing", w.Trial)
 	}
 	t.running[w.Trial] = one
 	t.announce()
@@ -229,6 +234,12 @@ func (t *Tuner) next(ctx context.Context) (do func() error, err error) {
 		return func() error { return t.join(ctx, one) }, nil
 	}
 	return func() error { return t.train(ctx, one) }, nil
+}
+
+func (t *Tuner) notifyf(format string, args ...any) {
+	if t.cfg.Notify != nil {
+		t.cfg.Notify(fmt.Sprintf(format, args...))
+	}
 }
 
 // look returns what a free worker would do now. The caller holds mu.
@@ -277,6 +288,9 @@ func (t *Tuner) train(ctx context.Context, one *trial) error {
 	}
 	t.noteModel(*r)
 	t.retrained[r.Trial] = one.again
+	if one.again && r.State == tune.Failed { // the board keeps the earlier result
+		t.cfg.Warn(fmt.Errorf("trial %d can't be trained again: %s", r.Trial, r.Reason))
+	}
 	return t.learn(*r, time.Since(start))
 }
 

@@ -81,7 +81,7 @@ func trialOf(s *tune.Search, r tune.Result) observe.Trial {
 	for _, score := range r.Curve {
 		addScore(&t, s.Objective, train.Number(score))
 	}
-	if r.Saved > 0 {
+	if r.Saved > 0 || r.RestoredBase {
 		t.Score = new(train.Number(r.Score))
 	}
 	if r.State == tune.Failed { // it has no model

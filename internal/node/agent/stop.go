@@ -60,7 +60,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	end := journal.Record{T: "end", Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
 	if r.Finished {
 		s := a.host.Node().State()
-		r.SavedEpoch, r.RestoredBase = s.SavedEpoch(), s.BaseIsBest
+		r.SavedEpoch, r.RestoredBase, r.Base = s.SavedEpoch(), s.BaseIsBest, s.Base
 		end.Model, r.Assessment = r.ModelSHA256, a.assessment(ctx)
 		if s.HasBest {
 			end.Epoch, end.RestoredBase = r.SavedEpoch, r.RestoredBase
