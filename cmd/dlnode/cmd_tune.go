@@ -202,13 +202,6 @@ func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, best tun
 		}
 		return
 	}
-	warnings, err := dir.Warnings(best.Trial)
-	if err != nil {
-		cmd.notef("warning: the journal of trial %d can't be read: %v", best.Trial, err)
-	}
-	for _, text := range warnings {
-		cmd.stderr.messagef("warning: %s\n", text)
-	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	result, err := dir.OpenTrial(ctx, cmd.loader(), best)
@@ -216,11 +209,26 @@ func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, best tun
 		cmd.notef("warning: the model is saved, but not scored: %v", err)
 		return
 	}
+	cmd.printWarnings(best.Trial, result.HasScores())
 	outcome{job: result.Job, data: result.Data, model: cmd.dir, dir: strings.TrimSuffix(cmd.dir, "-tune"), solo: true}.printUses(cmd.stderr)
 	asTrain := nodeFlags{Main: cmd.Main, node: runner.Options{Mode: runner.Solo}}
 	asTrain.printFinalScores(ctx, result)
 	if result.Saved.HeldOut == "validation" && strings.HasPrefix(s.Objective.Name, "val_") {
 		cmd.stderr.messagef("The validation records also chose the trial, so scores on them are optimistic; the data has no test set.\n")
+	}
+}
+
+// printWarnings prints the warnings with which the run of a trial has ended. If scores follow, it omits the estimate that answers may not
+// stop, since the scores count the answers that do.
+func (cmd *tuneCommand) printWarnings(trial int, scored bool) {
+	warnings, err := tuner.Dir(cmd.dir).Warnings(trial)
+	if err != nil {
+		cmd.notef("warning: the journal of trial %d can't be read: %v", trial, err)
+	}
+	for _, text := range warnings {
+		if !scored || !strings.Contains(text, "answers may not stop") {
+			cmd.stderr.messagef("warning: %s\n", text)
+		}
 	}
 }
 
