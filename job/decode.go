@@ -120,6 +120,7 @@ func (d *decoder) fields(path string, n *yaml.Node, v reflect.Value) {
 		return
 	}
 	var list *pair // the previous field, if it accepts a list
+	var unknown []*yaml.Node
 	for _, p := range d.pairs(path, n) {
 		f := findField(fields, p.key.Value)
 		if f != nil && f.name == "class_weight" && resolve(p.value).Kind == yaml.MappingNode {
@@ -144,13 +145,26 @@ func (d *decoder) fields(path string, n *yaml.Node, v reflect.Value) {
 			d.fail(p.key.Line, join(path, p.key.Value), "unknown field (want a list in brackets: %s: [%s, %s])", list.key.Value, list.value.Value, p.key.Value)
 			continue
 		default:
-			d.fail(p.key.Line, join(path, p.key.Value), "unknown field (want %s)", field.Options(p.key.Value, names(fields)))
+			unknown = append(unknown, p.key)
 		}
 		list = nil
 		if f != nil && p.value.Kind == yaml.ScalarNode && (f.value.Kind() == reflect.Slice || f.value.Type() == layerNamesType) {
 			list = &p
 		}
 	}
+	for _, key := range unknown { // the kinds of the sections are known only now
+		d.fail(key.Line, join(path, key.Value), "unknown field (%s)", adviceFor(key.Value, path, fields))
+	}
+}
+
+// adviceFor names the section among the fields at path that has an unknown key, or else lists these fields.
+func adviceFor(key, path string, fields []entry) string {
+	for _, f := range fields {
+		if s, ok := f.value.Interface().(Section); ok && isSection(f.value.Type()) && find(fieldsOf(indirect(s)), key) != nil {
+			return "it belongs under " + join(join(path, f.name), s.Kind())
+		}
+	}
+	return "want " + field.Options(key, names(fields))
 }
 
 // set decodes the value of field f, written at key. Setting a field twice, under any of its names, is an error.

@@ -119,6 +119,10 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 			"job.yaml:10: epoch: unknown field (want name, seed, data, augment, pretrained, model, weights, trainable_from, lora, loss, label_smoothing, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, clip_norm, precision, batch, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes or gradient_checkpointing; did you mean epochs?)",
 		},
 		{
+			"field outside its section", "nesterov: true\noptimizer: sgd\n" + small,
+			"job.yaml:1: nesterov: unknown field (it belongs under optimizer.sgd)",
+		},
+		{
 			"unknown nested field", with("batch: {steps: 3}\n"),
 			"job.yaml:10: batch.steps: unknown field (want global or microbatch)",
 		},
