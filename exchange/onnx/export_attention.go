@@ -138,6 +138,9 @@ func (e *exporter) rotaryEmbedding(l *nn.RotaryEmbedding, at site) *value {
 	}
 	s := l.Scaling
 	settings := fmt.Sprintf("_%dx%d_%g_%g_%g_%g_%d", steps, dim, l.MaxWavelength, s.Factor, s.LowFrequencyFactor, s.HighFrequencyFactor, s.OriginalLength)
+	if s.YarnAttention != 0 {
+		settings += fmt.Sprintf("_%g", s.YarnAttention)
+	}
 	table := func(name string, data []float32) string {
 		return e.floats("constant/"+name+settings, []int{steps, 1, dim}, data)
 	}

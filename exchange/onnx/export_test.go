@@ -366,3 +366,15 @@ func TestTheLayersOfQwen35AreRejectedByName(t *testing.T) {
 		}
 	}
 }
+
+func TestRotaryTablesWithDifferentAttentionFactorsAreNotShared(t *testing.T) {
+	t.Parallel()
+	const rotary = "rotary_embedding: {max_wavelength: 10, scaling: {factor: 2, low_frequency_factor: 1, high_frequency_factor: 32, original_length: 8, yarn_attention: "
+	graph := func(second string) string {
+		text := "data: {synthetic: {samples: 9}}\nmodel: [projection: {output_shape: [1, 4]}, " + rotary + "2}}, " + rotary + second + "}}, flatten, dense: {units: 1}]\nloss: mse"
+		return textOf(mustExport(t, snapshotOf(t, text, []int{3, 2}, nil), Options{Input: []int{3, 2}}))
+	}
+	if graph("2") == graph("3") {
+		t.Error("the graph does not depend on the attention factor of the second layer")
+	}
+}
