@@ -61,18 +61,23 @@ func cutType(name string) (_, fileType string) {
 // companionName matches the GGUF files that accompany a model: its vision part, an importance matrix, and drafts for speculative decoding.
 var companionName = regexp.MustCompile(`(?i:mmproj)|imatrix|(mtp|dflash|eagle3|dspark)-`)
 
-// modelsAmong returns the file names that are language models, and only the first part of a split model.
+func isProjector(name string) bool { return strings.Contains(strings.ToLower(name), "mmproj") }
+
+// modelsAmong returns the file names that are language models, and only the first part of a split model. If all are named like
+// companions, as in NAME-imatrix-Q4_K_M.gguf, it omits only the vision parts.
 func modelsAmong(names []string) []string {
-	return slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool {
-		return !HasGGUFName(name) || gguf.Parts(name)[0] != name || companionName.MatchString(path.Base(name))
-	})
+	all := slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool { return !HasGGUFName(name) || gguf.Parts(name)[0] != name })
+	if models := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return companionName.MatchString(path.Base(name)) }); len(models) > 0 {
+		return models
+	}
+	return slices.DeleteFunc(all, isProjector)
 }
 
 // chooseGGUF returns the file that a type selects among all names of a repository, or "". The type may be a whole name, with or without
 // its folder and its extension. Otherwise it selects the first model that has it as a part of its name, as in llama.cpp.
 func chooseGGUF(names []string, fileType string) string {
 	all, models := slices.Sorted(slices.Values(names)), modelsAmong(names)
-	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return strings.Contains(strings.ToLower(name), "mmproj") })
+	others := slices.DeleteFunc(slices.Clone(all), isProjector)
 	for _, try := range []struct {
 		names         []string
 		before, after string

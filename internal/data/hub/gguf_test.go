@@ -38,11 +38,17 @@ func TestATypeSelectsOneGGUFFile(t *testing.T) {
 	wantError(t, name+":Q4_K", "no file has the type Q4_K")
 }
 
+func TestModelsThatAreNamedLikeCompanionsAreListed(t *testing.T) {
+	newMock(t).files = map[string]string{"tiny-imatrix-Q4_K_M.gguf": "four", "mmproj-F16.gguf": "vision"}
+	wantError(t, name+":Q4_K", "the repository has tiny-imatrix-Q4_K_M.gguf")
+	wantError(t, name, "(it has tiny-imatrix-Q4_K_M.gguf)")
+}
+
 func TestAModelIsFoundInTheStoreOfOllama(t *testing.T) {
 	store, digest := t.TempDir(), strings.Repeat("0a", 32)
 	t.Setenv("OLLAMA_MODELS", store)
 	for path, kinds := range map[string][]string{
-		"registry.ollama.ai/library/tiny/latest": {"model", "template"}, "registry.ollama.ai/me/tiny/1b": {"projector", "model"},
+		"registry.ollama.ai/library/tiny/latest": {"model", "template"}, "registry.ollama.ai/me/tiny/1b": {"projector", "model", "license"},
 		"example.org/me/tiny/Q8_0": {"model"}, "registry.ollama.ai/library/tiny/lora": {"model", "adapter"}, "registry.ollama.ai/library/tiny/cloud": nil,
 	} {
 		var layers []string

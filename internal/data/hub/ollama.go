@@ -113,7 +113,9 @@ func (m *Model) openOllama() error {
 		case kind == "projector":
 			m.Doubts = append(m.Doubts, VisionDoubt)
 		case kind == "params" || kind == "system" || kind == "license":
-			if err := m.Modelfile.read(kind, filepath.Join(store, "blobs", "sha256-"+digest[1])); err != nil {
+			if err := m.Modelfile.read(kind, filepath.Join(store, "blobs", "sha256-"+digest[1])); err != nil && kind == "license" {
+				m.Doubts = append(m.Doubts, fmt.Sprintf("an export will lack the LICENSE of the model's Modelfile: %v", err))
+			} else if err != nil {
 				return fmt.Errorf("its layer %s: %w", kind, err)
 			}
 		case kind == "messages":
