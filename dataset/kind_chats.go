@@ -36,7 +36,7 @@ type Chats struct {
 	Encoding       string  `yaml:"encoding,later,omitempty" json:"encoding,omitempty"`   // character encoding, such as "windows-1252"; detected by default
 	Sheet          string  `yaml:"sheet,later,omitempty" json:"sheet,omitempty"`         // name of the sheet in an Excel workbook; the first sheet by default
 	Where          string  `yaml:"where,later,omitempty" json:"where,omitempty"`         // conditions that select the records, as for csv
-	Thinking       string  `yaml:"thinking,later,omitempty" json:"thinking,omitempty"`   // whether the prompts let a reasoning model think: "on" or "off"; by default on if an answer has reasoning
+	Thinking       string  `yaml:"thinking,later,omitempty" json:"thinking,omitempty"`   // whether the prompts let a reasoning model think: "on" or "off"; by default on if most chats have reasoning
 	ChatKeys       `yaml:",inline"`
 	RowOrder       `yaml:",inline"`
 }
@@ -227,7 +227,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		return nil, nil, err
 	}
 	unchecked := numerics.UncheckedChats.In(env.Numerics) && c.unset()
-	encoder.AsFinished = numerics.FinishedChats.In(env.Numerics) && c.Thinking == ""
+	encoder.AsFinished = numerics.FinishedChats.In(env.Numerics) && c.Thinking == "" && text.thinking() == ""
 	env.Fitted = nil
 	text = new(*text) // the writer completes it
 	if encoder.Template != nil {
@@ -270,7 +270,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 }
 
 // identify gives the chats their keys. An edit of the system prompt makes no new record, unless it is what tells most chats apart.
-// It also finds out whether any chat has reasoning.
+// It also counts the chats with reasoning.
 func (c *chatWriter) identify(ctx context.Context) error {
 	by := func(rows *source.Records, scheme record.Scheme) error {
 		return rows.Identify(ctx, scheme, record.SameStart, func(dst []byte, _ int, fields [][]byte) []byte {
@@ -278,8 +278,8 @@ func (c *chatWriter) identify(ctx context.Context) error {
 			if parseErr != nil { // it is reported when it is encoded
 				return dst
 			}
-			if parsed.HasReasoning() {
-				c.reasoning.Store(true)
+			if scheme == record.Chat { // the first pass
+				c.count.add(parsed)
 			}
 			return parsed.AppendInputs(dst, scheme == record.ChatWithSystem)
 		})

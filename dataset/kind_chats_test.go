@@ -72,9 +72,29 @@ func TestHugeChatsAreRejectedByTheirLimit(t *testing.T) {
 	}
 }
 
+// thinkingChats opens a file with the given content, for a model whose prompts open a think block.
+func thinkingChats(t *testing.T, spec *Chats, content string, version int) Dataset {
+	const template = "{% for m in messages %}{{ m.content.split('</think>')[-1] }}:{% endfor %}{% if add_generation_prompt %}<think>\n{% endif %}"
+	model := &Windows{Tokenizer: tokenizer.Bytes(), Length: 64, Model: &LanguageSettings{Template: template}}
+	dir := writeTree(t, map[string][]byte{spec.Path: []byte(content)})
+	d, _ := opened(t, spec, Env{Dir: dir, CacheDir: t.TempDir(), Numerics: version, Fitted: &Preprocessing{Preprocess: &Preprocess{Windows: model}}})
+	return d
+}
+
+func TestTheLongestChatIsMeasuredBeyondItsTruncation(t *testing.T) {
+	t.Parallel()
+	turn := `{"role": "user", "content": "a"}, {"role": "assistant", "content": "` + strings.Repeat("b", 37) + `"}` // 40 tokens
+	for _, length := range []int{30, 200} {
+		spec := newChats()
+		spec.Path, spec.SequenceLength = "chats.jsonl", length
+		if notes := fmt.Sprint(Notes(thinkingChats(t, spec, `{"messages": [`+turn+","+turn+`]}`, 0))); !strings.Contains(notes, "the longest has 99 tokens") {
+			t.Errorf("sequence_length %d: %s", length, notes)
+		}
+	}
+}
+
 func TestTheChoiceOfThinkingFollowsTheJobOrElseTheData(t *testing.T) {
 	t.Parallel()
-	const template = "{% for m in messages %}{{ m.content.split('</think>')[-1] }}:{% endfor %}{% if add_generation_prompt %}<think>\n{% endif %}"
 	const on, off = "a:<think>\n", "a:<think>\n\n</think>\n\n"
 	for _, c := range []struct {
 		stated, answer string
@@ -82,17 +102,18 @@ func TestTheChoiceOfThinkingFollowsTheJobOrElseTheData(t *testing.T) {
 		prompt, note   string
 	}{
 		{"", "b", 0, off, "to keep that ability"}, {"", "<think>so</think>b", 0, on, ""},
-		{"on", "b", 0, on, "no answer has reasoning"}, {"off", "<think>so</think>b", 0, off, "(set thinking: on)"},
+		{"on", "b", 0, on, "no answer has reasoning"}, {"off", "<think>so</think>b", 0, off, "set thinking: on under data.chats"},
+		{"", "b\na,c\na,<think>so</think>d", 0, off, "1 of 3 chats have reasoning"},
+		{"", "b\na,<think>so</think>c\na,<think>so</think>d", 0, on, "1 of 3 chats have no reasoning"},
 		{"", "b", 7, "a:", ""}, {"off", "b", 7, off, ""},
 	} {
 		spec := newChats()
 		spec.Path, spec.Thinking = "chats.csv", c.stated
-		model := &Windows{Tokenizer: tokenizer.Bytes(), Length: 64, Model: &LanguageSettings{Template: template}}
-		dir := writeTree(t, map[string][]byte{spec.Path: []byte("prompt,completion\na," + c.answer)})
-		d, _ := opened(t, spec, Env{Dir: dir, CacheDir: t.TempDir(), Numerics: c.version, Fitted: &Preprocessing{Preprocess: &Preprocess{Windows: model}}})
+		d := thinkingChats(t, spec, "prompt,completion\na,"+c.answer, c.version)
+		model := d.Info().Preprocess.Windows
 		x, y := make([]float32, spec.SequenceLength), make([]float32, spec.SequenceLength)
 		_, errRead := d.Read(0, x, y)
-		asked, errAsk := d.Info().Preprocess.Windows.Ask([]byte(`[{"role": "user", "content": "a"}]`))
+		asked, errAsk := model.Ask([]byte(`[{"role": "user", "content": "a"}]`))
 		if err := errors.Join(errRead, errAsk); err != nil {
 			t.Fatal(err)
 		}

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"cmp"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/data/chat"
 )
@@ -14,12 +15,27 @@ func (w *Windows) withThinking(choice string) (_ Windows, applied string, err er
 	}
 	own.Model = new(*w.Model)
 	own.Model.Template, err = chat.WithThinking(w.Model.Template, w.Model.Tokens, choice)
-	return own, chat.ThinkingOf(own.Model.Template), err
+	return own, own.thinking(), err
 }
 
-// defaultThinking returns the choice for chats with or without reasoning.
-func defaultThinking(reasoning bool) string {
-	if reasoning {
+// thinking returns the choice that the chat template follows, or "".
+func (w *Windows) thinking() string {
+	return chat.ThinkingOf(cmp.Or(w.Model, &LanguageSettings{}).Template)
+}
+
+// reasoningCount counts chats, and those of them that have reasoning. It is safe for concurrent use.
+type reasoningCount struct{ chats, reasoning atomic.Int64 }
+
+func (n *reasoningCount) add(c *chat.Chat) {
+	n.chats.Add(1)
+	if c.HasReasoning() {
+		n.reasoning.Add(1)
+	}
+}
+
+// defaultThinking returns the choice that suits most of the chats.
+func (n *reasoningCount) defaultThinking() string {
+	if 2*n.reasoning.Load() > n.chats.Load() {
 		return chat.ThinkingOn
 	}
 	return chat.ThinkingOff
@@ -28,24 +44,26 @@ func defaultThinking(reasoning bool) string {
 // chooseThinking applies the job's choice, which may be empty, to the template. In an evaluation, a model keeps the choice with which it
 // was trained. The chats must have been identified.
 func (c *chatWriter) chooseThinking(stated string, evaluated bool) (err error) {
-	reasoning := c.reasoning.Load()
-	choice := cmp.Or(stated, defaultThinking(reasoning))
-	if evaluated && c.text.Model != nil {
-		choice = cmp.Or(chat.ThinkingOf(c.text.Model.Template), choice)
+	reasoning, chats := c.count.reasoning.Load(), c.count.chats.Load()
+	choice := cmp.Or(stated, c.count.defaultThinking())
+	if evaluated {
+		choice = cmp.Or(c.text.thinking(), choice)
 	}
 	if *c.text, choice, err = c.text.withThinking(choice); err != nil {
 		return err
 	}
 	switch {
 	case evaluated:
-	case choice == "" && stated == chat.ThinkingOn:
-		c.w.Warn("thinking: on has no effect, since the chat template is not that of a model that thinks (remove the field)")
-	case choice == chat.ThinkingOff && reasoning:
-		c.w.Warn("some answers have reasoning, but the prompts switch thinking off (set thinking: on)")
+	case choice == "" && stated != "":
+		c.w.Warn("thinking: %s has no effect, since the chat template has no switch for it that dlnode knows (remove the field)", stated)
+	case choice == chat.ThinkingOff && reasoning > 0:
+		c.w.Warn("%d of %d chats have reasoning, but the prompts switch thinking off (to train on it, set thinking: on under data.chats)", reasoning, chats)
 	case choice == chat.ThinkingOff:
 		c.w.Note("thinking is off: the model learns to answer at once, and its exports do not think; to keep that ability, add reasoning to most answers and set thinking: on")
-	case choice == chat.ThinkingOn && !reasoning:
+	case choice == chat.ThinkingOn && reasoning == 0:
 		c.w.Warn("thinking is on, but no answer has reasoning, so the model learns to skip it (add reasoning to most answers, or set thinking: off)")
+	case choice == chat.ThinkingOn && reasoning < chats:
+		c.w.Note("thinking is on; %d of %d chats have no reasoning, and teach the model to skip it", chats-reasoning, chats)
 	}
 	if choice != "" {
 		c.encoder, err = c.text.chatEncoder()

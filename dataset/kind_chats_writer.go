@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"unique"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -29,8 +28,7 @@ type chatWriter struct {
 	parse   func(fields [][]byte) (*chat.Chat, error) // like read, without the checks of the template
 	facts   []chatFacts                               // by row
 	shared  chatPrefixes
-
-	reasoning atomic.Bool // some answer has reasoning; set by identify
+	count   reasoningCount // set by identify
 }
 
 // chatFacts describes a valid chat.
@@ -123,6 +121,10 @@ func (c *chatWriter) encode(row int, fields [][]byte) (x, y []float32, err error
 	if err == nil {
 		ids, answers, err = c.encoder.Encode(parsed, c.text.Length)
 	}
+	var whole int // the tokens of a truncated chat, whose later answers ids may lack
+	if len(ids) > c.text.Length {
+		whole, err = c.encoder.Length(parsed)
+	}
 	if errors.Is(err, chat.ErrLimit) { // which may depend on the machine
 		return nil, nil, fatalError{err}
 	} else if err := cmp.Or(err, c.text.CheckTokens(ids)); err != nil {
@@ -131,7 +133,7 @@ func (c *chatWriter) encode(row int, fields [][]byte) (x, y []float32, err error
 	x, y = c.w.newChat(len(ids), c.text.Length)
 	c.encoder.CheckVocabulary(parsed, ids)
 	f := &c.facts[row]
-	*f = chatFacts{tokens: len(ids), labels: chat.Fill(x, y, ids, answers), system: unique.Make(parsed.System()), remarks: parsed.Remarks, unused: parsed.Unused}
+	*f = chatFacts{tokens: max(len(ids), whole), labels: chat.Fill(x, y, ids, answers), system: unique.Make(parsed.System()), remarks: parsed.Remarks, unused: parsed.Unused}
 	if len(answers) == 0 {
 		return nil, nil, errLeftOut
 	}

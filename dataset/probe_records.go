@@ -122,15 +122,16 @@ func (g *languageRecords) measure(ctx context.Context, r *source.Records, model 
 	if err != nil {
 		return err
 	}
-	rows, reasoning := split.Permutation(1, 0, r.Len())[:min(r.Len(), maxMeasuredChats)], false
+	rows, count := split.Permutation(1, 0, r.Len())[:min(r.Len(), maxMeasuredChats)], new(reasoningCount)
 	if err := r.Each(ctx, rows, func(_ int, fields [][]byte) error {
-		c, invalid := keys.Read(r.Header, fields)
-		reasoning = reasoning || invalid == nil && c.HasReasoning()
+		if c, invalid := keys.Read(r.Header, fields); invalid == nil {
+			count.add(c)
+		}
 		return nil
 	}); err != nil {
 		return err
 	}
-	text, choice, err := model.withThinking(defaultThinking(reasoning))
+	text, choice, err := model.withThinking(count.defaultThinking())
 	if err != nil {
 		return err
 	}

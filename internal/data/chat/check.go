@@ -17,6 +17,10 @@ type piece struct {
 	answer int // the message that is pointless without it, or -1
 }
 
+func (p piece) isReasoning() bool {
+	return p.what == "reasoning" || strings.Contains(p.what, "reasoning_content")
+}
+
 // Check adds remarks on what the text of a chat lacks or repeats, and on messages that contain special tokens. It mutes
 // answers that are empty, or whose text or tool calls the template drops, since a model would learn to say nothing.
 //
@@ -37,7 +41,7 @@ func (e Encoder) Check(c *Chat, tokens []string) error {
 			c.remark(true, "whose texts contain the special token %s, which the model does not read as text", token)
 		}
 	}
-	probe, pieces := c.marked()
+	probe, pieces := e.trainedPart(c).marked()
 	text, err := e.trainedText(probe)
 	if err != nil {
 		return err
@@ -49,6 +53,7 @@ func (e Encoder) Check(c *Chat, tokens []string) error {
 		case count == 0 && p.answer >= 0:
 			c.muted[p.answer] = true
 			c.remark(true, "in which the chat template drops %s, so that these answers are not trained on", p.what)
+		case count == 0 && p.isReasoning() && e.Template != nil && ThinkingOf(e.Template.source) == ThinkingOff: // the job drops it, and has its own warning
 		case count == 0:
 			c.remark(true, "in which the chat template drops %s", p.what)
 		}

@@ -196,7 +196,7 @@ func (e Encoder) rewritten(c *Chat, n int, prompt bool, s sample) (string, error
 	return "", errors.New("cannot find the answer, because the chat template changes the text of a chat when a message is added")
 }
 
-// text is like Template.Render, but also for a model without a template.
+// text is like Template.Render, but also for a model without a template. Training and generation take every prompt from it.
 func (e Encoder) text(c *Chat, n int, prompt bool) (string, error) {
 	switch {
 	case e.Template != nil:

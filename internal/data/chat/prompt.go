@@ -38,7 +38,7 @@ func (e Encoder) PromptOf(c *Chat, o Options) ([]int32, error) {
 	if err := e.apply(c, o); err != nil {
 		return nil, err
 	}
-	text, err := e.prompt(c, len(c.messages))
+	text, err := e.Text(c, true)
 	if err != nil {
 		return nil, err
 	}

@@ -16,13 +16,10 @@ import (
 // Servers send the prompt, so a sample consists of the prompt of its last answer and of that answer. Earlier answers can only be trained
 // on where that prompt has them.
 
-// prompt returns the text from which a model generates message n. Training and generation both tokenize this text on its own.
-func (e Encoder) prompt(c *Chat, n int) (string, error) { return e.text(c, n, true) }
-
 // exchange returns the prompt of answer i, and the text that the model is to generate after it. That text is empty if the template
 // starts a finished answer in a way that has no counterpart in the prompt.
 func (e Encoder) exchange(c *Chat, i int) (prompt, answer string, err error) {
-	prompt, errPrompt := e.prompt(c, i)
+	prompt, errPrompt := e.text(c, i, true)
 	finished, errFinished := e.text(c, i+1, false)
 	if err := cmp.Or(errPrompt, errFinished); err != nil {
 		return "", "", err
@@ -62,7 +59,7 @@ func (e Encoder) exchange(c *Chat, i int) (prompt, answer string, err error) {
 func (e Encoder) body(c *Chat, i int) (string, error) {
 	mark := marker(-1) // Check uses the others
 	c = c.with(i-1, "content", c.content(i-1)+mark)
-	prompt, errPrompt := e.prompt(c, i)
+	prompt, errPrompt := e.text(c, i, true)
 	finished, errFinished := e.text(c, i+1, false)
 	if err := cmp.Or(errPrompt, errFinished); err != nil {
 		return "", err
@@ -79,8 +76,8 @@ func (e Encoder) body(c *Chat, i int) (string, error) {
 	return trimmed(emptyBlock.ReplaceAllString(body, ""), false), nil
 }
 
-// afterPrompt returns a sample whose last answer follows its own prompt, given the sample of the finished chat. It returns the latter if it
-// is such a sample already, or if there is none.
+// afterPrompt returns a sample whose last answer follows its own prompt, given the sample of the finished chat. It returns the given
+// sample if its last answer already follows that prompt, or if the template does not allow that.
 func (e Encoder) afterPrompt(c *Chat, finished sample) (sample, error) {
 	last := finished.answers[len(finished.answers)-1]
 	prompt, answer, err := e.exchange(c, last.message)
@@ -122,8 +119,21 @@ func (e Encoder) remarkUnserved(c *Chat, answers []located) {
 	}
 }
 
+// trainedPart returns a chat without the messages after its last answer, which no sample contains.
+func (e Encoder) trainedPart(c *Chat) *Chat {
+	for i := range slices.Backward(c.messages) {
+		if c.isAnswer(i) && !e.AsFinished {
+			part := *c
+			part.messages = c.messages[:i+1]
+			return &part
+		}
+	}
+	return c
+}
+
 // trainedText returns the text of a chat's sample.
 func (e Encoder) trainedText(c *Chat) (string, error) {
+	c = e.trainedPart(c)
 	if last := len(c.messages) - 1; e.Template != nil && !e.AsFinished && c.isAnswer(last) {
 		if prompt, answer, err := e.exchange(c, last); err != nil || answer != "" {
 			return prompt + answer, err

@@ -50,7 +50,10 @@ func TestAnAnswerFollowsItsPromptOrCausesAWarning(t *testing.T) {
 		{opening, ThinkingOn, plain, "U:q.A:<think>\n[\n</think>\n\n<b>.]", ""},
 		{opening, ThinkingOn, inKey, "U:q.A:<think>\n[so\n</think>\n\nb.]", ""},
 		{opening, ThinkingOn, inContent, "U:q.A:<think>\n[so\n</think>\n\nb.]", ""},
-		{opening, ThinkingOff, inContent, "U:q.A:" + empty + "[b.]", "drops reasoning"},
+		{opening, ThinkingOff, inContent, "U:q.A:" + empty + "[b.]", ""},
+		{opening, ThinkingOff, inKey, "U:q.A:" + empty + "[b.]", ""},
+		{opening, ThinkingOn, inContent + "," + question, "U:q.A:<think>\n[so\n</think>\n\nb.]", ""},
+		{dropping, ThinkingOn, inContent + "," + plain, "U:q.A:[\n\nb.]U:q.A:[<b>.]", "drops reasoning"},
 		{opening, ThinkingOff, `{"role": "tool", "content": "q"}, ` + answer, "T:q.A:[<b>.]", ""},
 		{opening, ThinkingOff, earlier + plain, "U:q.A:[a.]U:q.A:" + empty + "[<b>.]", "whose earlier answers"},
 		{dropping, ThinkingOff, plain, "U:q.A:" + empty + "[<b>.]", ""},
@@ -112,5 +115,13 @@ func TestAnExportIgnoresTheDateOfAServer(t *testing.T) {
 	}
 	if got, err := template.Render(&Chat{}, 0, true); got != "fixed" {
 		t.Errorf("got %q (%v)", got, err)
+	}
+}
+
+func TestTheLastDefaultSystemPromptIsReadBack(t *testing.T) {
+	t.Parallel()
+	const prompt = "a\\n\r" + systemEnd + `\`
+	if got := SystemOf(WithSystem(WithSystem(dropping, "first"), prompt)); got != prompt || SystemOf(dropping) != "" {
+		t.Errorf("got %q, and %q without a prompt", got, SystemOf(dropping))
 	}
 }

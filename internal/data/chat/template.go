@@ -83,16 +83,6 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	return t, nil
 }
 
-// WithSystem returns the source of a template that adds a system prompt to a chat that has none, and otherwise equals the given one.
-func WithSystem(source, prompt string) string {
-	if source == "" || prompt == "" {
-		return source
-	}
-	literal := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`).Replace(prompt) // the escapes that all readers know
-	return `{%- if messages[0].role not in ["system", "developer"] %}{%- set messages = [{"role": "system", "content": "` + literal +
-		`"}] + messages %}{%- endif %}` + "\n" + source
-}
-
 // rendering is the state of one call of Render.
 type rendering struct {
 	budget

@@ -42,6 +42,9 @@ var (
 // EmptyReasoning returns the start of an answer that only ends a think block without reasoning, or "".
 func EmptyReasoning(answer string) string { return emptyBlock.FindString(answer) }
 
+// FinalBlock returns the think block without reasoning that ends a prompt, or "". The block may be open.
+func FinalBlock(prompt string) string { return finalBlock.FindString(prompt) }
+
 // ThinkingOf returns the choice that [WithThinking] has written into the source of a template, or "".
 func ThinkingOf(source string) string {
 	switch {
