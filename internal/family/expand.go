@@ -68,6 +68,9 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 			return nil, err
 		}
 	}
+	if !numerics.LiteralGGUF.In(j.Numerics) {
+		m.System = published.Modelfile.System
+	}
 	origin, err := json.Marshal(m.Origin)
 	if err != nil {
 		return nil, err

@@ -83,7 +83,7 @@ func TestAModelfileGivesThePromptsOfTheChatTemplate(t *testing.T) {
 		{"<s>{% for m in messages %}{% if m.role == 'system' %}{{ raise_exception('no') }}{% endif %}{% endfor %}" + turns + prompt, "", ""},
 		{"<s>" + turns + prompt, "Say \"\"\"\nyes\tor no", ""},
 		{"<s>{% if tools %}{{ tools }}{% endif %}" + turns + prompt, "", "does not cover tools"},
-		{"<s>" + turns + prompt + "{% if enable_thinking %}!{% endif %}", "", ""},
+		{"<s>" + turns + prompt + "{% if enable_thinking %}!{% endif %}", "", "no choice of thinking"},
 		{"<s>{% for m in messages if m.role != 'system' %}<turn>{% if loop.last and messages[0].role == 'system' %}{{ messages[0].content }}: {% endif %}" +
 			"{{ m.content }}<end>{% endfor %}", "Be brief.", ""},
 		{"<s>{% for m in messages %}{{ loop.index }}. {{ m.content }}{% endfor %}", "", "no TEMPLATE, so add one before you use Ollama: the text"},
@@ -134,7 +134,11 @@ func TestAModelfileLetsOllamaSwitchAndSeparateThinking(t *testing.T) {
 	w, err := dataset.OpenWindows("../data/chat/testdata/model", 8)
 	must(t, err)
 	w.Model.Template = "{% for m in messages %}{{ m.content }}:{% endfor %}<think>{{ '\\n' }}"
-	source, err := ollamaTemplate(w)
+	if source, _, err := ollamaTemplate(w); err != nil || strings.Contains(source, ".Think") {
+		t.Errorf("a run without a choice of thinking: got %s (%v)", source, err)
+	}
+	w.Length = 0 // as published
+	source, _, err := ollamaTemplate(w)
 	must(t, err)
 	for think, want := range map[bool]string{true: "a:<think>\n", false: "a:<think>\n\n</think>\n\n"} {
 		var got strings.Builder

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/gguf"
@@ -189,12 +190,18 @@ func CheckGGUF(r *gguf.Reader) error {
 }
 
 // UnpackGGUF writes the settings of a GGUF file, and those that Ollama stores beside it, as a model directory without weights.
-func UnpackGGUF(dir, path string, stored hub.Modelfile) error {
+// version is the numerics version.
+func UnpackGGUF(dir, path string, stored hub.Modelfile, version int) error {
 	f, err := openGGUFFile(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close() // read-only
+	if numerics.LiteralGGUF.In(version) {
+		stored = hub.Modelfile{}
+	} else {
+		gguf.RepairTokenizer(f.Metadata)
+	}
 	t, err := gguf.ReadTokenizer(f.Metadata)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -214,7 +221,10 @@ func UnpackGGUF(dir, path string, stored hub.Modelfile) error {
 		tokenizerConfigFile: jsonFile(t.Roles), "generation_config.json": jsonFile(generation),
 	}
 	if template := gguf.Get(m, templateKey, ""); template != "" {
-		all[templateFile] = strings.NewReader(chat.WithSystem(template, stored.System))
+		if stored.System != "" && !chat.RejectsSystem(template) {
+			template = chat.WithSystem(template, stored.System)
+		}
+		all[templateFile] = strings.NewReader(template)
 	}
 	if m.Err != nil {
 		return fmt.Errorf("%s: %w", path, m.Err)
@@ -226,7 +236,7 @@ func UnpackGGUF(dir, path string, stored hub.Modelfile) error {
 const templateKey = "tokenizer.chat_template"
 
 // GGUFDoubts returns the warnings about a GGUF file. It fails if dlnode can't run the file's model.
-func GGUFDoubts(path string) (doubts []string, err error) {
+func GGUFDoubts(path string, stored hub.Modelfile) (doubts []string, err error) {
 	f, err := openGGUFFile(path)
 	if err != nil {
 		return nil, err
@@ -234,6 +244,9 @@ func GGUFDoubts(path string) (doubts []string, err error) {
 	if f.Metadata[templateKey] == nil {
 		doubts = append(doubts, "the GGUF file has no Jinja chat template, and a TEMPLATE or SYSTEM of Ollama is not read, so the model continues plain text "+
 			"(for chats, use a newer file, or set data.chats.tokenizer to a directory with the model's tokenizer and template)")
+	}
+	if template, _ := f.Metadata[templateKey].(string); stored.System != "" && chat.RejectsSystem(template) {
+		doubts = append(doubts, "the SYSTEM of the model's Modelfile is not used, since the chat template rejects system prompts (put its text into the first message)")
 	}
 	if slices.ContainsFunc(f.Reader.Tensors, isVision) {
 		doubts = append(doubts, hub.VisionDoubt)

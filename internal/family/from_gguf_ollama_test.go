@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/gguf"
@@ -31,7 +32,7 @@ func TestOllamasFileOfQwen35HasThePublishedWeights(t *testing.T) {
 		return all
 	}
 	published, file, dir := filepath.Join("testdata", "qwen3_5"), filepath.Join("testdata", "ollama", "qwen3_5.gguf"), t.TempDir()
-	must(t, UnpackGGUF(dir, file, hub.Modelfile{}))
+	must(t, UnpackGGUF(dir, file, hub.Modelfile{}, 0))
 	got, want := weights(dir, file), weights(published, filepath.Join(published, weightsFile))
 	if !slices.EqualFunc(got, want, func(a, b float32) bool { return math.Abs(float64(a-b)) <= 1e-3*math.Abs(float64(b))+1e-6 }) {
 		t.Errorf("got %v\nwant %v", got, want)
@@ -107,17 +108,31 @@ func TestGemmasTemplatePutsASystemPromptIntoTheFirstTurn(t *testing.T) {
 	}
 }
 
-func TestOllamasGemma3AddsNoSpace(t *testing.T) {
+func TestOllamasSettingsApplyIfTheVersionAndTheTemplateAllow(t *testing.T) {
 	t.Parallel()
-	const key = "tokenizer.ggml.add_space_prefix"
-	f, path := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf")
-	delete(f.Metadata, key)
-	must(t, files.Write(path, f))
-	read, err := openGGUFFile(path)
-	must(t, err)
-	must(t, read.Close())
-	if read.Metadata[key] != false {
-		t.Errorf("%s is %v", key, read.Metadata[key])
+	const plain = "{{ bos_token + messages[0].content }}"
+	const strict = plain + "{% if messages[0].role != 'user' %}{{ raise_exception('no') }}{% endif %}"
+	stored := hub.Modelfile{System: "Be brief.", Parameters: map[string]any{"temperature": 0.6}}
+	for _, c := range []struct {
+		template, system string
+		version, doubts  int
+	}{{plain, stored.System, 8, 0}, {strict, "", 8, 1}, {plain, "", 7, 0}} {
+		f, path, dir := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf"), t.TempDir()
+		maps.Copy(f.Metadata, gguf.Metadata{templateKey: c.template, "general.sampling.temp": 0.0})
+		maps.Copy(f.Metadata, gguf.Metadata{"tokenizer.ggml.model": "llama", "tokenizer.ggml.scores": make([]float64, 100)}) // SentencePiece
+		delete(f.Metadata, "tokenizer.ggml.add_space_prefix")
+		must(t, files.Write(path, f))
+		must(t, UnpackGGUF(dir, path, stored, c.version))
+		w, err := dataset.OpenWindows(dir, 8)
+		must(t, err)
+		doubts, err := GGUFDoubts(path, stored)
+		must(t, err)
+		if chat.SystemOf(w.Model.Template) != c.system || len(doubts) != c.doubts || samplingOf(w).temperature != 0 {
+			t.Errorf("%+v: got %+v and the doubts %q", c, w.Model, doubts)
+		}
+		if tokenizer, err := w.Tokenizer.MarshalJSON(); err != nil || strings.Contains(string(tokenizer), "Prepend") != (c.version == 7) {
+			t.Errorf("%+v: only version 7 should add a space (%v)", c, err)
+		}
 	}
 }
 

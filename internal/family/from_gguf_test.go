@@ -29,7 +29,7 @@ func unpacked(t *testing.T, f gguf.File) (dir string, err error) {
 	t.Helper()
 	path, dir := filepath.Join(t.TempDir(), "a.gguf"), t.TempDir()
 	must(t, files.Write(path, f))
-	if err := UnpackGGUF(dir, path, hub.Modelfile{}); err != nil {
+	if err := UnpackGGUF(dir, path, hub.Modelfile{}, 0); err != nil {
 		return "", err
 	}
 	return dir, os.Rename(path, filepath.Join(dir, weightsFile))
@@ -172,7 +172,7 @@ func TestWhatAGGUFFileCannotRunIsNamed(t *testing.T) {
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		} else if err == nil {
-			if doubts, err := GGUFDoubts(filepath.Join(dir, weightsFile)); len(doubts) != 2 {
+			if doubts, err := GGUFDoubts(filepath.Join(dir, weightsFile), hub.Modelfile{}); len(doubts) != 2 {
 				t.Errorf("got %q (%v), want warnings of the vision part and of the missing template", doubts, err)
 			}
 		}

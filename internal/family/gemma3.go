@@ -175,9 +175,6 @@ const gemmaTemplate = `{{- bos_token }}
 
 // gemma3OfOllama rewrites a header from Ollama's own converter as llama.cpp would have written it, with what Ollama has built in.
 func (c *ggufConfig) gemma3OfOllama() {
-	if key := "tokenizer.ggml.add_space_prefix"; c.Metadata[key] == nil { // llama.cpp's converter always writes it
-		c.Metadata[key] = false
-	}
 	vision := c.Has("vision.block_count")
 	if !vision && !c.Has("rope.local.freq_base") {
 		return

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/nn"
@@ -50,11 +49,11 @@ func (r *Run) GGUFAdapter() (file gguf.File, err error) {
 	return file, nil
 }
 
-// AdapterTemplate returns the chat template that llama.cpp needs with the adapters, or "" if the base model's template
-// writes the same prompts.
+// AdapterTemplate returns the chat template that llama.cpp needs with the adapters, or "" if the run has none. The template in the base's
+// file may lack what training has added, and what Ollama stores beside that file.
 func (r *Run) AdapterTemplate() string {
 	w := r.Preprocessing.Preprocess.Windows
-	if w == nil || w.Model == nil || templateAsTrained(w) == w.Model.Template && chat.ThinkingOf(w.Model.Template) == "" {
+	if w == nil || w.Model == nil {
 		return ""
 	}
 	return templateAsTrained(w)

@@ -177,7 +177,7 @@ func TestAnAdapterThatIsNotFiniteIsNotExported(t *testing.T) {
 func TestAQuantizedFileIsExportedWithItsOwnBlocks(t *testing.T) {
 	t.Parallel()
 	base, dir, out := filepath.Join("testdata", "llama-quantized", "model.gguf"), t.TempDir(), filepath.Join(t.TempDir(), "a.gguf")
-	must(t, UnpackGGUF(dir, base, hub.Modelfile{}))
+	must(t, UnpackGGUF(dir, base, hub.Modelfile{}, 0))
 	m, err := Open(dir, Options{})
 	must(t, err)
 	g, err := m.GGUF()

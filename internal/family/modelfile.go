@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -40,10 +41,11 @@ func modelfile(from string, w *dataset.Windows, context int) (text string, warni
 	warnings = templateWarnings(w.Model.Template)
 	if w.Model.Template == "" {
 		b.WriteString("TEMPLATE {{ .Prompt }}\n")
-	} else if template, err := ollamaTemplate(w); err != nil {
+	} else if template, caveats, err := ollamaTemplate(w); err != nil {
 		warnings = append(warnings, fmt.Sprintf("warning: the Modelfile has no TEMPLATE, so add one before you use Ollama: %v", err))
 	} else {
-		if system := w.Model.System; system != "" && quotable(system) { // the template also has it, as its default
+		warnings = append(warnings, caveats...)
+		if system := chat.SystemOf(templateAsTrained(w)); system != "" && quotable(system) { // the template also has it, as its default
 			fmt.Fprintf(&b, "SYSTEM \"\"\"%s\"\"\"\n", system)
 		}
 		fmt.Fprintf(&b, "TEMPLATE \"\"\"%s\"\"\"\n", template)

@@ -15,7 +15,7 @@ import (
 // The keys of generation_config.json under which a run keeps the parts of its base's Modelfile. The underscore marks them as no settings.
 const ollamaParametersKey, ollamaLicenseKey = "_ollama_parameters", "_ollama_license"
 
-// keepModelfile adds the parameters and the license of a model in Ollama's store to its generation settings.
+// keepModelfile adds the parameters and the license of a model in Ollama's store to its generation settings. Only exports use them.
 func keepModelfile(generation map[string]any, stored hub.Modelfile) {
 	if stored.License != "" {
 		generation[ollamaLicenseKey] = stored.License
@@ -23,20 +23,15 @@ func keepModelfile(generation map[string]any, stored hub.Modelfile) {
 	if len(stored.Parameters) > 0 {
 		generation[ollamaParametersKey] = stored.Parameters
 	}
-	if temperature, ok := stored.Parameters["temperature"].(float64); ok {
-		generation["do_sample"] = temperature > 0
-	}
-	for _, key := range []string{"temperature", "top_k", "top_p"} {
-		if value, ok := stored.Parameters[key].(float64); ok && generation["do_sample"] == true {
-			generation[key] = value
-		}
-	}
 }
 
 var parameterName = regexp.MustCompile(`^\w+$`)
 
+// neutralPenalties holds the parameters of Ollama that change even a greedy answer, with the values at which they have no effect.
+var neutralPenalties = map[string]any{"repeat_penalty": 1.0, "presence_penalty": 0.0, "frequency_penalty": 0.0}
+
 // writeParameters writes the parameters with which Ollama samples and stops as dlnode generate does. Those of a base from Ollama's store
-// take precedence, and its license follows. The warnings name what a Modelfile cannot hold.
+// take precedence, and its license follows. The warnings name their penalties, and what a Modelfile cannot hold.
 func writeParameters(b *strings.Builder, w *dataset.Windows) (warnings []string) {
 	s := samplingOf(w)
 	all := map[string]any{"temperature": s.temperature, "top_k": s.topK, "top_p": s.topP, "repeat_penalty": 1.0}
@@ -64,6 +59,10 @@ func writeParameters(b *strings.Builder, w *dataset.Windows) (warnings []string)
 	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		write("PARAMETER "+key, all[key], parameterName.MatchString(key))
+		if neutral, ok := neutralPenalties[key]; ok && all[key] != neutral {
+			warnings = append(warnings, fmt.Sprintf("warning: the Modelfile keeps the base's PARAMETER %s %v, which can change answers; "+
+				"dlnode scores and generates without it (for the same in Ollama, set it to %v)", key, all[key], neutral))
+		}
 	}
 	if license, ok := w.Model.Generation[ollamaLicenseKey].(string); ok {
 		write("LICENSE", strings.Map(printable, license), true)

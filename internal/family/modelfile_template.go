@@ -78,16 +78,23 @@ func layoutOf(w *dataset.Windows, system bool) (l layout, err error) {
 }
 
 // ollamaTemplate returns the chat template in the language of text/template. A chat that ends with an answer continues that answer.
-func ollamaTemplate(w *dataset.Windows) (_ string, err error) {
+// w.Length is 0 for a published model.
+func ollamaTemplate(w *dataset.Windows) (_ string, warnings []string, err error) {
 	quiet := *w
 	quiet.Model = new(*w.Model)
 	if quiet.Model.Template, err = chat.WithThinking(w.Model.Template, w.Model.Tokens, chat.ThinkingOff); err != nil {
-		return "", err
+		return "", nil, err
+	}
+	// A run without a choice of thinking may never close a think block, and Ollama would then take its whole answer for reasoning.
+	if trained := w.Length > 0; trained && chat.ThinkingOf(w.Model.Template) == "" && chat.ThinkingOf(quiet.Model.Template) != "" {
+		quiet = *w
+		warnings = []string{"warning: the run has no choice of thinking, so Ollama before 0.30 can neither switch thinking off nor separate it from the answer, " +
+			"and other servers may take the answer for reasoning (train a new run on chats)"}
 	}
 	usual, errUsual := actionsOf(w)
 	off, errOff := actionsOf(&quiet)
 	if err := cmp.Or(errUsual, errOff); err != nil {
-		return "", err
+		return "", nil, err
 	}
 	l, tags := eitherLayout("and $.IsThinkSet (not $.Think)", off, usual), ""
 	if off != usual { // Ollama separates the reasoning from an answer by the texts around this field
@@ -97,7 +104,7 @@ func ollamaTemplate(w *dataset.Windows) (_ string, err error) {
 		`{{ if eq .Role "user" }}{{ if $last }}` + either("eq (len (slice $.Messages $i)) 1", l[beforeLast], l[beforeNext]) + `{{ end }}` +
 		`{{ .Content }}{{ $last = .Role }}` +
 		`{{ else if eq .Role "assistant" }}` + l[beforeAnswer] + tags + `{{ .Content }}{{ $last = .Role }}{{ end }}{{ end }}` +
-		`{{ if eq $last "user" }}` + l[afterLast] + `{{ end }}`, nil
+		`{{ if eq $last "user" }}` + l[afterLast] + `{{ end }}`, warnings, nil
 }
 
 // actionsOf returns the layout of a chat template as parts of a text/template, which insert the system prompt of a request.

@@ -33,6 +33,7 @@ type Origin struct {
 	Files   map[string]string `json:"files"`             // the settings to export, by path; the tokenizer is part of the preprocessing
 
 	GGUFType floats.Type `json:"gguf_type,omitempty"` // the type of most weights, if they are from a GGUF file
+	System   string      `json:"system,omitempty"`    // the SYSTEM of a model in Ollama's store, which Digest does not cover
 }
 
 // ErrNoOrigin is the error for a job that does not start from a published model.

@@ -82,6 +82,7 @@ const (
 
 	ImagesByPath Rule = 7 // In a table, copies of an image under other names may fall on both sides of a split.
 
+	LiteralGGUF   Rule = 7 // A GGUF base has neither the `SYSTEM` and parameters of its Modelfile, nor Ollama's repairs of its tokenizer.
 	FinishedChats Rule = 7 // Unless the job sets `thinking`, answers are trained on as the finished chat has them, even if their prompts differ.
 	UnrankedStart Rule = 7 // The validation of trained initial weights is not part of the state, and `restore_best` never restores them.
 )

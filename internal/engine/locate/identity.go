@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/job"
@@ -65,19 +66,18 @@ func MatchBase(ctx context.Context, model string, run []byte, env dataset.Env) (
 	if err != nil {
 		return Other, ""
 	}
-	digest := ""
-	if base.Digest != "" {
-		digest = digestOf(ctx, model, env)
+	m, digest := peek(ctx, model, env), ""
+	if m != nil && base.Digest != "" {
+		digest, _ = m.Digest(ctx) // as in peek
 	}
 	switch {
-	case digest != "" && digest == base.Digest:
+	case digest != "" && digest == base.Digest && (m.Modelfile.System == base.System || numerics.LiteralGGUF.In(stored.Numerics)):
 		return Same, base.Name
 	case (&job.Pretrained{From: model}).Name() != base.Name:
 		return Other, base.Name
 	case digest != "":
 		return Replaced, base.Name
-	}
-	if m := peek(ctx, model, env); base.Digest == "" && m != nil && m.IsLocal() {
+	case base.Digest == "" && m != nil && m.IsLocal():
 		return Unverified, base.Name
 	}
 	return Assumed, base.Name

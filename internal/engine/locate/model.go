@@ -82,7 +82,7 @@ func (s models) openGGUF(ctx context.Context, m *hub.Model) (*hub.Model, error) 
 	if _, err := m.Weights(ctx); err != nil {
 		return nil, err
 	}
-	doubts, err := family.GGUFDoubts(m.GGUF)
+	doubts, err := family.GGUFDoubts(m.GGUF, m.Modelfile)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (s models) openGGUF(ctx context.Context, m *hub.Model) (*hub.Model, error) 
 	if s.peeking {
 		return m, nil
 	}
-	return s.merged(m, func(dir string) error { return family.UnpackGGUF(dir, m.GGUF, m.Modelfile) }, gguf.Parts(m.GGUF)[0])
+	return s.merged(m, func(dir string) error { return family.UnpackGGUF(dir, m.GGUF, m.Modelfile, s.env.Numerics) }, gguf.Parts(m.GGUF)[0])
 }
 
 func (s models) openAdapter(ctx context.Context, m *hub.Model, weights string) (*hub.Model, error) {
@@ -189,6 +189,9 @@ const keepMerged = 24 * time.Hour
 func (s models) merged(m *hub.Model, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
 	key, cache := sha256.New(), s.env.CacheDir
 	fmt.Fprintln(key, numerics.Newest, m.Modelfile) // another release may derive other files
+	if m.GGUF != "" {
+		fmt.Fprintln(key, numerics.Of(s.env.Numerics))
+	}
 	for _, source := range sources {
 		names := []string{"."}
 		entries, _ := os.ReadDir(source) // write reports what it cannot read

@@ -36,7 +36,7 @@ func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, te
 	if table, ok := j.Data.(*dataset.CSV); ok && table.NormalizeTarget == "log" {
 		return nil, nil, j.Blame("data.csv.normalize_target", errors.New("log cannot be exported with a published model (store the logarithm in the table instead)"))
 	}
-	files, err := locate.Model(ctx, j.Pretrained.From, env)
+	files, err := locate.Model(ctx, j.Pretrained.From, DataEnv(j, env))
 	if err != nil {
 		return nil, nil, j.Blame("pretrained", err)
 	}

@@ -142,6 +142,7 @@ func FuzzReader(f *testing.F) {
 				t.Fatalf("%+v has %d bytes (%v)", e, n, err)
 			}
 		}
+		RepairTokenizer(m)
 		if tokenizer, err := ReadTokenizer(m); err == nil && len(tokenizer.JSON) == 0 {
 			t.Fatal("the tokenizer is empty")
 		}

@@ -47,6 +47,24 @@ var turnEnds = []string{"<|eot_id|>", "<|eom_id|>", "<|im_end|>", "<|end|>", "<e
 // gemmaTurnStart is a special token for Ollama, whatever its type.
 const gemmaTurnStart = "<start_of_turn>"
 
+// RepairTokenizer adds to metadata what some converters have omitted, and what Ollama has built in.
+func RepairTokenizer(m Metadata) {
+	f := m.Under("tokenizer.ggml.")
+	if m["general.architecture"] == "gemma3" && !f.Has("add_space_prefix") { // llama.cpp's converter always writes it
+		m[f.Prefix+"add_space_prefix"] = false
+	}
+	tokens, types := Need[[]string](f, "tokens"), slices.Clone(Need[[]int32](f, "token_type"))
+	if f.Err != nil || len(types) != len(tokens) { // ReadTokenizer reports it
+		return
+	}
+	for id, token := range tokens {
+		if types[id] == normalToken && (slices.Contains(turnEnds, token) || token == gemmaTurnStart) {
+			types[id] = controlToken
+		}
+	}
+	m[f.Prefix+"token_type"] = types
+}
+
 // ReadTokenizer builds a tokenizer from the "tokenizer.ggml." keys of GGUF metadata, which [Vocabulary.Metadata] writes.
 func ReadTokenizer(m Metadata) (*Tokenizer, error) {
 	f := m.Under("tokenizer.ggml.")
@@ -57,12 +75,6 @@ func ReadTokenizer(m Metadata) (*Tokenizer, error) {
 	}
 	if f.Err != nil {
 		return nil, f.Err
-	}
-	t.types = slices.Clone(t.types)
-	for id, token := range t.tokens { // some converters have left the markers of turns as normal tokens
-		if t.types[id] == normalToken && (slices.Contains(turnEnds, token) || token == gemmaTurnStart) {
-			t.types[id] = controlToken
-		}
 	}
 	t.readRoles(f)
 	for n := len(t.tokens); n > 0 && t.types[n-1] == unusedToken; n-- { // they only fill up the embeddings
@@ -133,7 +145,7 @@ func (t *Tokenizer) readRoles(f *Fields) {
 		}
 	}
 	for id, token := range t.tokens {
-		if slices.Contains(turnEnds, token) {
+		if t.types[id] != normalToken && slices.Contains(turnEnds, token) {
 			end(id)
 		}
 	}

@@ -104,6 +104,11 @@ func TestTheOmissionsOfEarlyConvertersAreRepaired(t *testing.T) {
 	delete(m, "tokenizer.ggml.pre")
 	m["tokenizer.ggml.tokens"] = []string{"a", "b", "ab", "<|start_header_id|>", "<end_of_turn>", "<start_of_turn>"}
 	m["tokenizer.ggml.token_type"] = []int32{normalToken, normalToken, normalToken, controlToken, normalToken, normalToken}
+	m["general.architecture"] = "gemma3"
+	RepairTokenizer(m)
+	if space := m["tokenizer.ggml.add_space_prefix"]; space != false {
+		t.Errorf("add_space_prefix is %v", space)
+	}
 	got, err := ReadTokenizer(m)
 	if err != nil {
 		t.Fatal(err)
