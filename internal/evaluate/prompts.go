@@ -6,10 +6,12 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/job"
 )
 
 // sharePrompts gives the base of a run the prompts of that run, whichever of the two models it is. They then differ only in their weights,
@@ -34,42 +36,43 @@ func (e *evaluation) isBase(ctx context.Context, model, tuned *run.Run) bool {
 	return match != locate.Other && match != locate.Replaced
 }
 
-// withPromptsOf returns a copy of a model with the query and document prompts of a run, or with its choice of thinking.
+// withPromptsOf returns a copy of a model with the query and document prompts of a run, with its choice of thinking, or with
+// the rule by which an older run reads chats.
 func withPromptsOf(model, tuned *run.Run) (_ *run.Run, err error) {
 	own, errOwn := model.Preprocessing()
 	theirs, errTheirs := tuned.Preprocessing()
 	if err := cmp.Or(errOwn, errTheirs); err != nil || own == nil || theirs == nil {
 		return model, err
 	}
+	prompted := *model
+	prompted.Snapshot = new(*model.Snapshot)
 	switch to, from := own.Preprocess, theirs.Preprocess; {
 	case to.Embeds() && from.Embeds():
 		to.Prompts, to.Text.Prompt = from.Prompts, from.Text.Prompt
-	case thinkingOf(from) != "" && to.Windows != nil && to.Windows.Model != nil:
+	case run.ThinkingOf(from) != "" && to.Windows != nil && to.Windows.Model != nil:
 		settings := to.Windows.Model
-		if settings.Template, err = chat.WithThinking(settings.Template, settings.Tokens, thinkingOf(from)); err != nil {
+		if settings.Template, err = chat.WithThinking(settings.Template, settings.Tokens, run.ThinkingOf(from)); err != nil {
 			return nil, err
 		}
+	case to != nil && to.Windows != nil && model.Checkpoints == nil && numerics.FinishedChats.In(job.NumericsOf(tuned.Snapshot.Job)):
+		maths, err := model.Maths()
+		if err != nil {
+			return nil, err
+		}
+		maths.Numerics = int(numerics.FinishedChats)
+		prompted.Snapshot.Job = maths.Canonical()
 	default:
 		return model, nil
 	}
-	prompted := *model
-	prompted.Snapshot = new(*model.Snapshot)
 	prompted.Snapshot.Data = own.Encode()
 	return &prompted, nil
-}
-
-// thinkingOf returns a chat model's choice of thinking, or "".
-func thinkingOf(p *dataset.Preprocess) string {
-	if p == nil || p.Windows == nil || p.Windows.Model == nil {
-		return ""
-	}
-	return chat.ThinkingOf(p.Windows.Model.Template)
 }
 
 // notePrompts says in what the prompts of the two models differ.
 func (e *evaluation) notePrompts() {
 	other := e.reference.set
-	if own := e.set.systemPrompt(); own != other.systemPrompt() && (e.Data.isOther() || own == "") { // a run's own chats have its prompt
+	inChats := !e.Data.isOther() && e.set.language().System != "" // a run's own chats have the prompt that it took from them
+	if e.set.systemPrompt() != other.systemPrompt() && !inChats {
 		e.notef("the models have different default system prompts; in chats without a system message, each gets its own")
 	}
 	if own, theirs := e.set.prompts(), other.prompts(); own != theirs {
@@ -80,8 +83,8 @@ func (e *evaluation) notePrompts() {
 // prompts describes the settings with which the model is prompted, in the terms of a job.
 func (s *set) prompts() string {
 	switch info := s.data.Info(); {
-	case thinkingOf(info.Preprocess) != "":
-		return "thinking " + thinkingOf(info.Preprocess)
+	case run.ThinkingOf(info.Preprocess) != "":
+		return "thinking " + run.ThinkingOf(info.Preprocess)
 	case !info.Preprocess.Embeds():
 		return "no choice of thinking"
 	case recipe.OfPairs(info) == recipe.Retrieval:
@@ -93,8 +96,13 @@ func (s *set) prompts() string {
 
 // systemPrompt returns the system prompt that the model adds to chats without one, or "".
 func (s *set) systemPrompt() string {
+	return cmp.Or(s.language().System, chat.SystemOf(s.language().Template))
+}
+
+// language returns the settings of a language model. They are empty for any other model.
+func (s *set) language() *dataset.LanguageSettings {
 	if !s.task.PredictsTokens() {
-		return ""
+		return &dataset.LanguageSettings{}
 	}
-	return cmp.Or(s.data.Info().Preprocess.Windows.Model, &dataset.LanguageSettings{}).System
+	return cmp.Or(s.data.Info().Preprocess.Windows.Model, &dataset.LanguageSettings{})
 }

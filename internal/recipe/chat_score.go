@@ -149,6 +149,9 @@ func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult
 	prompt, answer := turns[m.Turn].Prompt, withoutEnd(text, turns[m.Turn].Answer)
 	m.Truncated = len(prompt)+len(answer) >= length
 	given := emptyReasoning(text, answer)
+	if given == 0 && m.Turn < len(turns)-1 {
+		prompt = slices.Concat(prompt, droppedBlock(text, prompt))
+	}
 	m.Input, m.Expected = Question(text, prompt), strings.TrimSpace(text.Tokenizer.Decode(answer[given:]))
 	return m, Request{slices.Concat(prompt, answer[:given]), AnswerLimit(len(answer) - given)}
 }
@@ -177,10 +180,27 @@ func emptyReasoning(text *dataset.Windows, answer []int32) int {
 	return 0
 }
 
+// marker stands for the content of a message, to find what a template puts around it.
+const marker = "9f3b1c"
+
+// droppedBlock returns the empty think block that switches thinking off, if the prompt of an earlier answer lacks it. A sample has that
+// block only before its last answer, whereas a server sends it for each answer.
+func droppedBlock(text *dataset.Windows, prompt []int32) []int32 {
+	if text.Model == nil || chatdata.ThinkingOf(text.Model.Template) != chatdata.ThinkingOff {
+		return nil
+	}
+	served, err := text.Render([]byte(`[{"role":"user","content":"`+marker+`"}]`), true)
+	block := chatdata.FinalBlock(served)
+	_, header, found := strings.Cut(strings.TrimSuffix(served, block), marker)
+	if err != nil || !found || !strings.HasSuffix(text.Tokenizer.DecodeAll(prompt), strings.TrimLeft(header, " \n")) {
+		return nil
+	}
+	return text.Tokenizer.Encode(nil, block, false)
+}
+
 // Question returns the user's message in a prompt. It finds what the template puts around a message by rendering a marker. If that is
 // not in the prompt, it returns all of its text.
 func Question(w *dataset.Windows, prompt []int32) string {
-	const marker = "9f3b1c"
 	const user, assistant = `{"role":"user","content":"` + marker + `"}`, `{"role":"assistant","content":"` + marker + `"}`
 	text := w.Tokenizer.DecodeAll(prompt)
 	for _, messages := range []string{user, user + "," + assistant + "," + user} { // after the template's system prompt, or after a turn

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/tokenizer"
+	chatdata "github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
@@ -70,6 +73,25 @@ func TestUnfinishedReasoningIsNoAnswer(t *testing.T) {
 	for expected, given := range map[string]string{"4": "<think>maybe 4", "so</think>4": "maybe 4"} {
 		if rouge := answerValues(expected, given, false)[1]; rouge != 0 {
 			t.Errorf("%q and %q: got ROUGE-L %v, want 0", expected, given, rouge)
+		}
+	}
+}
+
+func TestAnEarlierCallIsAskedForWithoutThinking(t *testing.T) {
+	const block = "<think>\n\n</think>\n\n"
+	const template = "{% for m in messages %}U:{{ m.content }}.{% endfor %}A:{% if enable_thinking is false %}" + block + "{% endif %}"
+	for _, c := range []struct{ thinking, sample, want string }{
+		{"off", "U:q.A:", "U:q.A:" + block}, {"off", "U:q.A:" + block, "U:q.A:" + block}, {"on", "U:q.A:", "U:q.A:"},
+	} {
+		source, err := chatdata.WithThinking(template, nil, c.thinking)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := &dataset.Windows{Tokenizer: tokenizer.Bytes(), Model: &dataset.LanguageSettings{Template: source}}
+		ids := func(s string) []int32 { return text.Tokenizer.Encode(nil, s, false) }
+		result, request := ask(text, []chatdata.Turn{{Prompt: ids(c.sample), Answer: ids(`{"tool": "a"}`)}, {Answer: ids("done")}}, 100)
+		if got := text.Tokenizer.DecodeAll(request.Prompt); got != c.want || result.Input != "q" {
+			t.Errorf("%q: got the prompt %q and the question %q", c, got, result.Input)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -37,6 +38,11 @@ func (r *Run) OpenSplits(ctx context.Context, j *job.Job, env dataset.Env) (t *s
 			return nil, inference.Incompatible(err)
 		}
 	}
+	if chats, ok := spec.(*dataset.Chats); ok && env.Fitted != nil {
+		chats = new(*chats)
+		chats.Thinking = cmp.Or(ThinkingOf(env.Fitted.Preprocess), chats.Thinking)
+		spec = chats
+	}
 	train, test, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
 	if err != nil {
 		return nil, err
@@ -53,6 +59,14 @@ func (r *Run) OpenSplits(ctx context.Context, j *job.Job, env dataset.Env) (t *s
 		return nil, inference.Incompatible(errors.Join(err, dataset.Close(train, test)))
 	}
 	return t, nil
+}
+
+// ThinkingOf returns a chat model's choice of thinking, or "".
+func ThinkingOf(p *dataset.Preprocess) string {
+	if p == nil || p.Windows == nil || p.Windows.Model == nil {
+		return ""
+	}
+	return chat.ThinkingOf(p.Windows.Model.Template)
 }
 
 // checkMeaning fails if the samples of a task mean something else than those of the model, whose preprocessing may be nil. That happens
