@@ -5,7 +5,7 @@
     python served_prompts.py DLNODE ./bench --llama-cpp SOURCES
 
 prompts   For llama.cpp's templates of the supported architectures, the tokens before each trained answer must equal those of llama-server's
-          /apply-template and /tokenize, unless dlnode train has warned of that chat.
+          /apply-template and /tokenize, unless dlnode train has warned of that answer.
 answers   Tiny models memorize some answers, and must give them in dlnode generate, llama-server and Ollama, apart from their reasoning.
 
 The models are random, and have the first tokens of a published vocabulary. llama-server and ollama must be in PATH. The exit code is 1 if a
@@ -165,8 +165,8 @@ def llama_server() -> contextlib.AbstractContextManager[str]:
     return serve("llama-server -m tuned.gguf --host 127.0.0.1 --port {port} --ctx-size 512 --parallel 1 --threads 1", "/health")
 
 
-def compare(address: str, chat: Message, trained: list[list[int]], warned: bool) -> list[str]:
-    """Returns the outcome for each trained answer of a chat, given the tokens before it."""
+def compare(address: str, chat: Message, trained: list[list[int]], warnings: list[str]) -> list[str]:
+    """Returns the outcome for each trained answer of a chat, given the tokens before it. A warning of earlier answers does not cover the last."""
     places = [i for i, message in enumerate(chat["messages"]) if message["role"] == "assistant"]
     try:
         texts = [post(address, "/apply-template", chat | {"messages": chat["messages"][:i]})["prompt"] for i in places]
@@ -177,7 +177,7 @@ def compare(address: str, chat: Message, trained: list[list[int]], warned: bool)
     for ids, text in zip(trained, texts[-len(trained):]):  # a call that the template drops is not trained on
         if ids == post(address, "/tokenize", {"content": text, "add_special": True})["tokens"]:
             outcomes.append("equal")
-        elif warned:
+        elif any(ids is not trained[-1] or "whose answers are trained" in warning for warning in warnings):
             outcomes.append("last answer, warned" if ids is trained[-1] else "earlier answer, warned")
         else:
             outcomes.append("DIFFERENT")
@@ -202,8 +202,8 @@ def check_prompts(args: argparse.Namespace, thinking: str, tools: bool) -> colle
         printed = tune(args.dlnode)
         with llama_server() as address:
             for chat, sample in samples:
-                warned = any("than servers send" in note and note[:40] in printed for note in sample["notes"])
-                counts.update(compare(address, chat, [turn["Prompt"] for turn in sample["turns"]], warned))
+                warnings = [note for note in sample["notes"] if "than servers send" in note and note[:40] in printed]
+                counts.update(compare(address, chat, [turn["Prompt"] for turn in sample["turns"]], warnings))
     return counts
 
 
