@@ -23,7 +23,7 @@ import (
 )
 
 // cacheLayout is part of the cache key. It changes when the entries of earlier releases lack something.
-const cacheLayout = 4
+const cacheLayout = 5
 
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
 // fields of the spec. On a cache miss, decode writes the dataset, which replaces those of other versions of the files.

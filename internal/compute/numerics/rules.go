@@ -80,7 +80,8 @@ const (
 	LiteralAnnotations Rule = 6 // Each row of an annotation tool is a text, tags have one spelling, and offsets without a quote count code points.
 	DistinctCopies     Rule = 6 // Queries or documents that differ only in case or whitespace are different, and so negatives of each other.
 
-	ImagesByPath Rule = 7 // In a table, copies of an image under other names may fall on both sides of a split.
+	ImagesByPath      Rule = 7 // In a table, copies of an image under other names may fall on both sides of a split.
+	ImputedCheckboxes Rule = 7 // In a column whose only value is true or false, gaps are imputed with that value instead of its opposite.
 
 	FinishedChats Rule = 7 // Unless the job sets `thinking`, answers are trained on as the finished chat has them, even if their prompts differ.
 	UnrankedStart Rule = 7 // The validation of trained initial weights is not part of the state, and `restore_best` never restores them.

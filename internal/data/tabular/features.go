@@ -21,9 +21,10 @@ import (
 
 // featurePlan describes how a column becomes a feature.
 type featurePlan struct {
-	at   int
-	kind column.Kind // Number, Truth, Name or Date
-	read column.Reading
+	at       int
+	kind     column.Kind // Number, Truth, Name or Date
+	read     column.Reading
+	checkbox bool // its only value is true or false, and a gap means the other; set by Fitted.column
 }
 
 // accepts reports whether a field is a valid value of the feature.
@@ -300,9 +301,9 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 		return nil, err
 	}
 	cols := &Transform{Targets: r.storedTargets(), Pictures: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
-	var imputed []string
+	var imputed, checkboxes []string
 	for k, p := range plans {
-		col, err := r.column(ctx, p, usable)
+		col, err := r.column(ctx, &p, usable)
 		if err != nil {
 			return nil, err
 		}
@@ -314,13 +315,20 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 		if !last || p.kind == column.Name || p.read.Fill == nil || gaps == 0 {
 			continue
 		}
-		imputed = append(imputed, fmt.Sprintf("%s (%d)", r.Header[p.at], gaps))
+		if entry := fmt.Sprintf("%s (%d)", r.Header[p.at], gaps); p.checkbox {
+			checkboxes = append(checkboxes, entry)
+		} else {
+			imputed = append(imputed, entry)
+		}
 		if r.Indicator {
 			cols.Columns = append(cols.Columns, Column{Name: r.Header[p.at], Scale: 1, Read: &column.Reading{Absent: true, NA: p.read.NA}})
 		}
 	}
 	if imputed != nil {
 		r.log.Note("missing values that are imputed with the %s: %s", r.Missing, diag.List(imputed))
+	}
+	if checkboxes != nil {
+		r.log.Note("missing values that are read as the opposite of their column's only value: %s", diag.List(checkboxes))
 	}
 	return cols, r.estimateMedians(ctx, cols.Columns, usable)
 }
@@ -351,7 +359,7 @@ func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable [
 }
 
 // column computes the preprocessing of one feature. It returns nil for a constant part of a date.
-func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Column, error) {
+func (r *Fitted) column(ctx context.Context, p *featurePlan, usable []int) (*Column, error) {
 	read := p.read
 	col := &Column{Name: r.Header[p.at], Scale: 1, Read: &read}
 	if p.kind == column.Name {
@@ -359,7 +367,7 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	}
 	var values []float64
 	if p.kind != column.Number || r.Missing == "median" {
-		all, err := r.values(ctx, usable, p)
+		all, err := r.values(ctx, usable, *p)
 		if err != nil {
 			return nil, err
 		}
@@ -378,20 +386,28 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	if p.kind == column.Date && stats.Low == stats.High {
 		return nil, nil
 	}
+	gaps, oneTruth := r.surveys[p.at].Missing.N, stats.Low == stats.High && (stats.Low == 0 || stats.Low == 1)
+	p.checkbox = oneTruth && gaps > 0 && read.Fill != nil && !numerics.ImputedCheckboxes.In(r.Numerics)
+	if p.checkbox { // imputation would make the column constant
+		read.Fill = new(1 - stats.Low)
+		for range gaps {
+			stats.Add(*read.Fill)
+		}
+	}
 	col.normalize(r.Normalize, stats)
 	mean, _ := stats.Moments()
 	if !numerics.NoColumnRanges.In(r.Numerics) {
-		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean, Missing: r.surveys[p.at].Missing.N > 0} // see estimateMedians
+		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean, Missing: gaps > 0} // see estimateMedians
 	}
-	if read.Fill == nil {
+	if read.Fill == nil || p.checkbox {
 		return col, nil
 	}
 	read.Fill = &mean
 	if r.Missing == "median" {
 		*read.Fill = median(values)
 	}
-	if n := r.surveys[p.at].Missing.N; n > 0 {
-		r.log.Detail("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, n, *read.Fill, r.Missing)
+	if gaps > 0 {
+		r.log.Detail("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, gaps, *read.Fill, r.Missing)
 	}
 	return col, nil
 }

@@ -52,7 +52,7 @@ func (r *Fitted) FindSeries(ctx context.Context) error {
 	})
 }
 
-// rankTimes sets the Times from a column. Only the training rows are sorted, and no rows of a table that is evaluated.
+// rankTimes sets the Times of all rows from a column. They are needed because test rows and evaluated tables keep the order of their files.
 func (r *Fitted) rankTimes(ctx context.Context, at int) error {
 	read, err := r.timeReading(ctx, at)
 	if err != nil { // a table that is only evaluated needs no valid times

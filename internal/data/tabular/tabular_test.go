@@ -26,7 +26,7 @@ func fitColumn(t *testing.T, values string, o Options) (transform *Transform, er
 	if err := os.WriteFile(table.Path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o.Target, o.TargetType, o.Numerics = "y", "class", numerics.Newest
+	o.Target, o.TargetType, o.Numerics = "y", "class", numerics.Of(o.Numerics)
 	o.Normalize, o.Missing = cmp.Or(o.Normalize, "none"), cmp.Or(o.Missing, "error")
 	o.Decimal, o.DateOrder = cmp.Or(o.Decimal, "auto"), cmp.Or(o.DateOrder, "auto")
 	err = table.With(t.Context(), func(records *source.Records) error {
@@ -52,6 +52,10 @@ func TestAFieldIsEncodedAsTheTrainingRowsDetermine(t *testing.T) {
 		{"numbers as categories", "3 1 2 3 1 2", Options{Names: []string{"x"}}, "2", []float32{0, 1, 0}},
 		{"mean", "1 9 2 NA", Options{Missing: "mean"}, "", []float32{4}},
 		{"median", "1 9 2 NA 4", Options{Missing: "median"}, "", []float32{3}},
+		{"checkbox", "yes none Yes none", Options{Missing: "median", Normalize: "standard"}, "none", []float32{-1}},
+		{"numeric checkbox", "1 NA 1 1", Options{Missing: "mean"}, "", []float32{0}},
+		{"checkbox in numerics 7", "yes none yes none", Options{Missing: "median", Numerics: 7}, "none", []float32{1}},
+		{"boolean with gaps", "yes no yes none", Options{Missing: "median"}, "none", []float32{1}},
 		{"indicator", "1 9 2 NA", Options{Missing: "mean", Indicator: true}, "", []float32{4, 1}},
 		{"marker", "1 9 2 -999", Options{Missing: "mean", NAValues: []NAValue{{Value: "-999"}}}, "-999", []float32{4}},
 		{"decimal point", "0.5 2.25 1.5 0.5", Options{}, "1,250", []float32{1250}},

@@ -24,6 +24,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
+	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},
 	{"internal/engine/step", "TheBaseIsACandidate", "UnrankedStart"},
 	{"dataset", "ExportsOfAnnotationTools", "LiteralAnnotations"},
 	{"dataset", "CopiesOfADocument", "DistinctCopies"},
