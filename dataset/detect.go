@@ -149,10 +149,14 @@ func (p *probe) hasChatsWithoutModel(err error) bool {
 // unused field whose values look like ratings, unless [Hints.Where] names that field.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	train, test, err = g.open(ctx, env)
-	if err != nil || TraitsOf(g.Spec).Samples == trait.Chats { // chats often have such fields for other purposes, so they only get a warning
+	if err != nil {
 		return train, test, err
 	}
-	if err := manifestOf(train).checkVerdicts(); err != nil {
+	err = manifestOf(train).checkFilters()
+	if err == nil && TraitsOf(g.Spec).Samples != trait.Chats { // chats often have such fields for other purposes, so they only get a warning
+		err = manifestOf(train).checkVerdicts()
+	}
+	if err != nil {
 		return nil, nil, errors.Join(err, Close(train, test))
 	}
 	return train, test, nil

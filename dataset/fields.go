@@ -37,12 +37,16 @@ func (s *manifest) fieldNotes() (notes []Note) {
 	return notes
 }
 
-// checkVerdicts returns an error if a filter names an unknown key, or if an unused field looks like a rating, which messages call a
-// verdict. It applies to a new job; an existing job gets the warnings of fieldNotes.
-func (s *manifest) checkVerdicts() error {
+// checkFilters returns an error if a filter names an unknown key. It applies to a new job; an existing job gets the warnings of fieldNotes.
+func (s *manifest) checkFilters() error {
 	if i := slices.IndexFunc(s.Fields, func(f schema.Field) bool { return f.Problem != "" }); i >= 0 {
 		return fmt.Errorf("dataset: %s", s.Fields[i].Problem)
 	}
+	return nil
+}
+
+// checkVerdicts is like checkFilters for an unused field that looks like a rating, which messages call a verdict.
+func (s *manifest) checkVerdicts() error {
 	for _, f := range s.Fields {
 		if f.Ratings != nil {
 			return fmt.Errorf("dataset: %s", f.Doubt(withFlag))

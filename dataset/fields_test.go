@@ -70,6 +70,7 @@ func TestAFieldThatLooksLikeAVerdictMustBeSettled(t *testing.T) {
 		{spans + `, "token_start": $2}], "annotator": $2, "tokens": [{"ws": $2}]}`, Hints{}, "", []string{"60 samples"}},
 		{chat + `"correct": $2}`, chats, "", []string{"60 samples", "{true correct has values"}},
 		{chat + `"correct": $2}`, chats, "correct=1", []string{"30 samples", "completion as target; correct as filter"}},
+		{`{"messages": [{"role": "user", "content": "soup $n"}, {"role": "assistant", "content": "good"}]}`, chats, "messages.rol=user", []string{"error: ", `has the key "rol"`}},
 		{chat + `"weight": $2}`, chats, "", []string{"30 samples", "weight as mark"}},
 		{`{"text": "the good soup $n", "label": "c$2", "part": $20, "id": $n}`, Hints{}, "part=0,1", []string{"6 samples", "label as target; part as filter; unused: id"}},
 		{`{"text": "the good soup $n", "label": {"answer": "c$2"}}`, Hints{}, "", []string{"error: ", "holds spans or other objects"}},

@@ -216,7 +216,7 @@ func (d *TinyShakespeare) open(ctx context.Context, env Env) (train, test Datase
 // openFor reads the text with the tokenizer and the sequence length of a model.
 func (d *TinyShakespeare) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
 	c := d.Corpus
-	if !c.accepts(o.steps()) || o.Required || c.Test != "" { // Corpus.openFor selects no split
+	if !c.accepts(o.steps()) || o.Required || c.Test != "" { // Corpus.openFor would ignore a requested split and a test file
 		return o.openRaw(ctx, env)
 	}
 	if c.Path, err = tinyShakespeare().archive(ctx, env, c.Path); err != nil {

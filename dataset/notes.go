@@ -40,7 +40,7 @@ func SkippedText(train Dataset) string {
 	if len(s.Skipped) > 0 {
 		n := max(s.SkippedCount, len(s.Skipped))
 		what := "files or rows that cannot be decoded"
-		if !slices.ContainsFunc(s.Skipped[:min(len(s.Skipped), diag.MaxListed)], func(why string) bool { return !strings.Contains(why, column.ErrMissing.Error()) }) {
+		if !slices.ContainsFunc(s.Skipped, func(why string) bool { return !strings.Contains(why, column.ErrMissing.Error()) }) {
 			what = "rows with missing values"
 		}
 		reasons = append(reasons, fmt.Sprintf("%d %s; the first: %s", n, what, s.Skipped[0]))
