@@ -118,8 +118,8 @@ var mutants = []mutant{
 	}}},
 	// The best weights alias the parameters. Training changes them.
 	{"best-is-an-alias", "internal/engine/step/callbacks.go", []edit{{
-		`s.best = append(s.best[:0], s.params...)`,
-		`s.best = s.params`,
+		`s.best = append(s.best[:0], best...)`,
+		`s.best = best`,
 	}}},
 	// An epoch's last step uses the next epoch's order. Samples are missed or repeated (I1).
 	{"epoch-advances-early", "shard/plan.go", []edit{{

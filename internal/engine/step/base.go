@@ -33,12 +33,12 @@ func (t *Task) commitBase(s *State, a *Attempt, vd *Verdict) {
 	s.Next = Update
 }
 
-// baseIsBest reports whether the base is better than the best epoch, by the metric of early stopping. The base does not count against the
-// patience, since a run may get worse before it gets better.
+// baseIsBest reports whether the base is better than the best epoch, by the metric of early stopping, or all epochs have NaN.
+// The base does not count against the patience, since a run may get worse before it gets better.
 func (t *Task) baseIsBest(s *State) bool {
 	es := t.Job.EarlyStopping
 	base := t.Monitored(report.Epoch{Validation: s.Base}, es.Monitor) // NaN without a base, and for a training metric
-	return es.StartFromEpoch == 0 && improves(base, s.Stopping.Best, false, 0, es.Maximizes())
+	return es.StartFromEpoch == 0 && improves(base, s.Stopping.Best, s.Stopping.BestEpoch == 0, 0, es.Maximizes())
 }
 
 // BaseAttempt returns the first attempt at validating the base without a state change.

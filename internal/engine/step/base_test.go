@@ -34,8 +34,10 @@ func TestTheBaseIsACandidateForTheBestWeights(t *testing.T) {
 		return built, fitted
 	}
 	const ruinous, restoring = "optimizer: {sgd: 500}\n", "early_stopping: {patience: 5, restore_best: true}\n"
+	const overflowing = "optimizer: {adamw: {learning_rate: 1.0e+30, weight_decay: 1}}\non_nonfinite: skip\n"
 	_, base := fit("optimizer: {adam: 0.01}", nil)
 	for settings, want := range map[string]bool{
+		overflowing + restoring:             true,
 		ruinous + restoring:                 true,
 		ruinous + restoring + "numerics: 7": false,
 		ruinous:                             false,
@@ -48,15 +50,17 @@ func TestTheBaseIsACandidateForTheBestWeights(t *testing.T) {
 		}
 	}
 
-	short, ended := fit(ruinous+restoring+"epochs: 1", base)
-	long, want := fit(ruinous+restoring+"epochs: 3", base)
-	s, err := long.GoOn(short, ended.Snapshot())
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := newSolo(long, s, 1)
-	defer r.Close()
-	if got, err := r.fit(t.Context(), nil); err != nil || got.State != want.State {
-		t.Errorf("a run that is extended after restoring its base differs from the longer run (error: %v)", err)
+	for _, optimizer := range []string{ruinous, overflowing} {
+		short, ended := fit(optimizer+restoring+"epochs: 1", base)
+		long, want := fit(optimizer+restoring+"epochs: 3", base)
+		s, err := long.GoOn(short, ended.Snapshot())
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := newSolo(long, s, 1)
+		t.Cleanup(r.Close)
+		if got, err := r.fit(t.Context(), nil); err != nil || got.State != want.State {
+			t.Errorf("%q: a run that is extended after restoring its base differs from the longer run (error: %v)", optimizer, err)
+		}
 	}
 }

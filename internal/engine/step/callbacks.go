@@ -32,15 +32,23 @@ func (t *Task) decideNext(s *State) {
 	if r := t.Job.ReduceOnPlateau; r != nil {
 		t.observeLast(s.History, r.Monitor, func(value report.Number, epoch int) bool { return s.Plateau.observe(r, value, epoch) })
 	}
-	if es := t.Job.EarlyStopping; es != nil && t.observeStopping(&s.Stopping, s.History) && es.RestoreBest {
-		best := s.params
-		if s.BaseIsBest = t.baseIsBest(s); s.BaseIsBest {
-			best = t.initial().params
+	if es := t.Job.EarlyStopping; es != nil {
+		improved := t.observeStopping(&s.Stopping, s.History)
+		if es.RestoreBest && (improved || !s.HasBest && t.baseIsBest(s)) {
+			t.keepBest(s)
 		}
-		s.best = append(s.best[:0], best...)
-		s.HasBest = true
 	}
 	t.endOrContinue(s)
+}
+
+// keepBest records the current weights as the best ones, unless the base is better.
+func (t *Task) keepBest(s *State) {
+	best := s.params
+	if s.BaseIsBest = t.baseIsBest(s); s.BaseIsBest {
+		best = t.initial().params
+	}
+	s.best = append(s.best[:0], best...)
+	s.HasBest = true
 }
 
 // observeLast passes the monitored metric of the last epoch to observe. It repeats that for each earlier epoch of the same round, so that

@@ -58,6 +58,8 @@ func BestEpoch(j *job.Job, r train.Result) string {
 	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), strings.Join(texts, ", "))
 	switch {
 	case !r.Finished:
+	case r.RestoredBase && restored && j.EarlyStopping.MinDelta > 0:
+		text += "; it does not beat the initial weights by min_delta, so these were restored"
 	case r.RestoredBase:
 		text += "; the initial weights are better, and were restored"
 	case restored:
