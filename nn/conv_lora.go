@@ -31,7 +31,7 @@ func (c *Conv2D) withAdapter(b *builder, axes int) error {
 	if err := NewDropout(b.lora.Dropout).add(b); err != nil {
 		return err
 	}
-	a, err := b.adapt(Adapted{}, base.kernel, base.kernel.Len/c.Filters)
+	a, err := b.adaptWithoutDropout(Adapted{}, base.kernel, base.kernel.Len/c.Filters)
 	if err != nil {
 		return err
 	}

@@ -157,6 +157,16 @@ type adapter struct {
 
 // adapt returns the adapter, if any, of the current layer's kernel with in inputs. own holds the layer's own LoRA fields.
 func (b *builder) adapt(own Adapted, kernel Tensor, in int) (adapter, error) {
+	a, err := b.adaptWithoutDropout(own, kernel, in)
+	if a.rank > 0 && b.dropsAdapterInputs() {
+		a.drop = newDropout(b.lora.Dropout, b.width, b.draw())
+		a.drop.time = b.time()
+	}
+	return a, err
+}
+
+// adaptWithoutDropout is adapt for a layer that applies the adapter's dropout itself.
+func (b *builder) adaptWithoutDropout(own Adapted, kernel Tensor, in int) (adapter, error) {
 	name := b.name
 	b.adaptable = append(b.adaptable, name)
 	if l := b.lora; l != nil && slices.ContainsFunc(l.targets(), func(p string) bool { return matches(p, name) }) {
@@ -174,10 +184,6 @@ func (b *builder) adapt(own Adapted, kernel Tensor, in int) (adapter, error) {
 	o := adapter{in: in, units: units, rank: own.LoraRank, scale: 1}
 	if own.LoraAlpha > 0 {
 		o.scale = float32(own.LoraAlpha / float64(own.LoraRank))
-	}
-	if b.dropsAdapterInputs() {
-		o.drop = newDropout(b.lora.Dropout, b.width, b.draw())
-		o.drop.time = b.time()
 	}
 	initializer := adapterUniform
 	if numerics.HeUniformAdapters.In(b.numerics) {
