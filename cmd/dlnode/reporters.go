@@ -79,6 +79,8 @@ type personReporter struct {
 	loaded  func()      // ends the line that shows the time of loading
 	alone   atomic.Bool // it omits what concerns a cluster, until there is one
 
+	nonfinite atomic.Int64 // counts the events about results that are not finite
+
 	solo   bool
 	resume string // as in outcome
 }
@@ -97,7 +99,15 @@ func (r *personReporter) show(record slog.Record) {
 	text, kind := ui.RecordText(record)
 	switch {
 	case kind == report.EventViewRejected, kind == report.EventView && r.alone.Load(): // normal parts of the protocol
-	case kind == diag.Detail, kind == report.EventEarlyStop: // dlnode data show has the one, and the outcome the other
+	case kind == diag.Detail: // dlnode data show prints the details
+	case kind == report.EventEarlyStop: // the outcome reports it
+	case kind == report.EventNonfinite, kind == report.EventSkipped:
+		const shown = 6 // a run that has diverged has both events in every step
+		if n := r.nonfinite.Add(1); n <= shown {
+			r.display.Event(text)
+		} else if n == shown+1 {
+			r.display.Event("further results that are not finite are not shown")
+		}
 	default:
 		r.display.Event(text)
 	}

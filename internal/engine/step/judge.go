@@ -298,7 +298,7 @@ func (j *judge) checkExponents() {
 	tensor, badGrad := exact.FirstNonFinite(vd.grad)
 	scalar, badScalar := exact.FirstNonFinite(vd.scalar)
 	fail := func(what string) error {
-		return fmt.Errorf("step %d: the %s is not finite; lower the learning rate, set clip_norm, or set on_nonfinite: skip", a.Step, what)
+		return fmt.Errorf("step %d: the %s is not finite; lower the learning rate (clip_norm and on_nonfinite: skip help only with rare spikes)", a.Step, what)
 	}
 	switch {
 	case a.Overflow != nil && !a.Overflow.sameAs(vd), vd.nonfiniteConfirmed && !badGrad && !badScalar:

@@ -42,7 +42,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if s.Skipped > 0 {
+		if s.Skipped > 0 && checkSkipped(a.task, s) == nil { // the error has the same text
 			r.Warnings = append(r.Warnings, skippedText(s))
 		}
 		LogAssessment(a.log, r)
@@ -84,7 +84,7 @@ func checkSkipped(t *step.Task, s *step.State) error {
 }
 
 func skippedText(s *step.State) string {
-	return fmt.Sprintf("%d of %d steps were skipped because the gradient was not finite; lower the learning rate, or set clip_norm", s.Skipped, s.Step)
+	return fmt.Sprintf("%d of %d steps were skipped because the gradient was not finite; lower the learning rate", s.Skipped, s.Step)
 }
 
 // LogAssessment logs the comparisons and the warnings of an assessment.
