@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -27,7 +28,7 @@ type Changes struct {
 
 	Restarts bool // the job can be trained in another directory
 	Misfits  bool // it can't, because its model doesn't fit the data
-	Forks    bool // it can start from the weights of the run
+	Forks    bool // it can start from the weights of the run, and its changes then take effect
 }
 
 // NewestRun returns the run in a checkpoint directory that got furthest, and its store. The run is nil if none can be read.
@@ -90,10 +91,17 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string, elsewhere [
 	}
 	if c.Base == nil && added == nil {
 		fork, _, err := l.Begin(ctx, new(*j), Existing{}, last, dir)
+		c.Forks = err == nil && !ignoresFields(fork, last)
 		closeData(fork)
-		c.Forks = err == nil
 	}
 	return c
+}
+
+// ignoresFields reports whether some data fields of a fork have no effect, because it keeps the preprocessing of a checkpoint.
+func ignoresFields(fork *step.Task, from *checkpoint.Snapshot) bool {
+	s, _ := sourceOf(fork.Job, from) // building the fork would have failed
+	own := preprocessingOf(fork.Train)
+	return s != nil && s.keepsInputs(own) && len(s.overridden(fork.Job, own)) > 0
 }
 
 func (l Loader) baseChanges(ctx context.Context, j *job.Job, run []byte) []string {

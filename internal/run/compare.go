@@ -115,7 +115,10 @@ func (s *source) overridden(j *job.Job, own *dataset.Preprocessing) []string {
 	case was.Text == nil || is.Text == nil:
 		return nil
 	}
-	return slices.DeleteFunc(job.Diff(here, there), func(line string) bool { return !fields.MatchString(line) })
+	return slices.DeleteFunc(job.Diff(here, there), func(line string) bool {
+		keptScale := strings.HasPrefix(line, "normalize_target") && s.keepsTargets(own) // a new head gets a new scale
+		return !fields.MatchString(line) && !keptScale
+	})
 }
 
 // dataFields returns the fields of the data section in a canonical job, or nil if it has none or they only locate packed data.

@@ -48,7 +48,11 @@ func (l Loader) inherit(ctx context.Context, j *job.Job, from *checkpoint.Snapsh
 			"or is already preprocessed (pack it again from a job file with weights.from; %s)", s.name, refitHint))}
 	}
 	if fields := s.overridden(j, own); len(fields) > 0 {
-		l.notify("warning: the run keeps the preprocessing of %s (there), so these data fields have no effect: %s (%s)", s.name, strings.Join(fields, "; "), refitHint)
+		for i, line := range fields {
+			fields[i] = inTime.Replace(line + "\n")
+		}
+		l.notify("warning: the run keeps the preprocessing of %s, so these data fields have no effect: %s (to change the set of inputs, train from scratch; %s)",
+			s.name, strings.Join(fields, "; "), refitHint)
 	}
 	return t, err
 }

@@ -156,7 +156,7 @@ func TestVocabularyAndClassesComeWithEveryFormOfTheWeights(t *testing.T) {
 	w.wantSamples(w.task(first, "data: {text_csv: {path: b.csv}}", textModel(3)), want...)
 	for _, from := range []string{"$/first", filepath.Dir(file), file, "$/w.safetensors", "$/w.onnx"} {
 		w.wantSamples(w.task(nil, texts("b, lower: false"), textModel(3), "weights: "+from), want...)
-		w.wantRemark("no effect: lower: false here, true there")
+		w.wantRemark("no effect: lower: false now, true before")
 	}
 	w.wantSamples(w.task(first, texts("b, maxlen: 3"), textModel(3)), "[0 3 2] [1]", "[0 0 3] [2]")
 }
@@ -214,7 +214,7 @@ func TestColumnsKeepTheirOrderAndScales(t *testing.T) {
 	const model = "model: [dense: {units: 2}, dense: {name: top, units: 1}]\nloss: mean_squared_error"
 	first := w.trained("data: {csv: {path: a.csv, target: price}}", model)
 	w.wantSamples(w.task(first, "data: {csv: {path: b.csv, target: price, normalize: none}}", model), "[2 0 1] [3]", "[0 0 1] [5]")
-	w.wantRemark("no effect: normalize: none here, standard there")
+	w.wantRemark("no effect: normalize: none now, standard before")
 	w.wantSamples(w.task(nil, "data: {csv: {path: b.csv, target: price}}", model, "weights: {from: $/first, layers: [dense]}"), "[2 0 1] [-1]", "[0 0 1] [1]")
 	w.wantError("refit: true", first, "data: {csv: {path: c.csv, target: price}}", model)
 
@@ -264,4 +264,19 @@ func TestANewCategoryNeedsANewFirstLayer(t *testing.T) {
 	first := w.trained("data: {csv: {path: a.csv, target: y}}", model)
 	w.wantError("{from: RUN, refit: true, skip_mismatch: true}", first, data, model, "weights: {refit: true}")
 	w.wantSamples(w.task(nil, data, model, "weights: {from: $/first, refit: true, skip_mismatch: true}"), "[1 0 0] [-1]", "[0 1 0] [-1]", "[0 0 1] [1]", "[0 0 1] [1]")
+}
+
+func TestAForkThatWouldIgnoreAFieldWarnsAndIsNotOffered(t *testing.T) {
+	w := newWorkspace(t, map[string]string{"t.csv": "a,b,y\n1.5,7,10.5\n2.5,3,200\n4,5,31\n8,2,4\n"})
+	with := func(field string) string {
+		return "data: {csv: {path: $/t.csv, target: y, " + field + "}}\nmodel: [{dense: 1}]\nloss: mse\noptimizer: sgd\nbatch: 2"
+	}
+	first := w.trained(with(""))
+	for field, want := range map[string]string{"normalize_target: log": "no effect: normalize_target", "ignore: [b]": "b is new", "on_broken: skip": ""} {
+		w.task(first, with(field))
+		w.wantRemark(want)
+		if c := w.loader.Changes(t.Context(), w.job(with(field)), w.at("first/checkpoints"), nil); c.Forks != (want == "") {
+			t.Errorf("%s: a fork is offered: %v", field, c.Forks)
+		}
+	}
 }

@@ -74,6 +74,7 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 }
 
 // inheritRecords adds the trained records of a run to a ledger, or marks that as partial. snap is a checkpoint of the run, or nil.
+// It reports whether that run is known to have had the same data as the ledger's own run.
 func (l Loader) inheritRecords(ctx context.Context, own *ledger.Ledger, found *locate.Checkpoints, snap *checkpoint.Snapshot) (sameData bool) {
 	earlier, ledgerErr := l.ledgerOf(ctx, found, snap)
 	switch {
