@@ -15,15 +15,21 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 )
 
-// printFinalScores prints the scores of a finished run that has held-out records. Training has succeeded, so a failure
-// here is only a warning.
+// printFinalScores prints the scores of a finished run on its held-out records, and on those of the run before it.
+// Training has succeeded, so a failure here is only a warning.
 func (f *nodeFlags) printFinalScores(ctx context.Context, result runner.Result) {
-	if !result.HasScores() {
+	if result.Saved == nil {
 		return
 	}
 	out := f.messages()
 	o := runner.ScoreOptions{Request: f.evaluation()}
 	o.Loader.Env.KeepBytes = f.node.Data.CacheBytes
+	if !result.HasScores() {
+		card := result.WithEarlier(ctx, &scorecard.Card{}, o.Request)
+		out.lines(card.Notes...)
+		printEarlier(out, card)
+		return
+	}
 	o.Waiting = func(node string) {
 		out.messagef("\n%s is scoring the saved model; Ctrl-C skips this.\n", ui.Clean(node))
 	}
@@ -55,6 +61,11 @@ func printStoredCard(out *printer, card *scorecard.Card) {
 	} else {
 		printCard(out, card, "model")
 	}
+	printEarlier(out, card)
+}
+
+// printEarlier prints the scores on the data of the earlier run, if a card has them.
+func printEarlier(out *printer, card *scorecard.Card) {
 	if card.Earlier != nil {
 		out.printf("\nThe data of the earlier run, %s:", ui.Clean(card.Earlier.Base))
 		printCard(out, card.Earlier, "tuned")

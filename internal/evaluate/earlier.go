@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -20,13 +21,19 @@ import (
 )
 
 // WithEarlier adds to the result of [Final] whether the model has forgotten what the run before it learned. If the held-out records of
-// that run cannot be scored, it adds a note instead. It returns card itself unless the run has continued a run with other data.
+// that run cannot be scored, it adds a note instead. A later call tries again. It returns card itself if that already has the result, or
+// unless the run has continued a run with other data. For a run without held-out records of its own, card is empty.
 func WithEarlier(ctx context.Context, saved *run.Saved, card *scorecard.Card, req Request) *scorecard.Card {
-	known, err := ledger.Read(rundir.StoreOf(saved.InitialState()))
-	if saved.Base == nil || err == nil && (known == nil || known.Source == "") { // without a base, the run has learned another task
+	if card.Earlier != nil || saved.Base == nil { // without a base, the run has learned another task
 		return card
 	}
+	known, err := ledger.Read(rundir.StoreOf(saved.InitialState()))
+	if err == nil && (known == nil || known.Source == "") {
+		return card
+	}
+	const unscored = "could not be scored, so the model may have forgotten them"
 	both, name := *card, "the earlier run"
+	both.Notes = slices.DeleteFunc(slices.Clone(card.Notes), func(note string) bool { return strings.Contains(note, unscored) })
 	if err == nil {
 		name = relative(known.Source)
 		req.Records = max(enoughRecords, card.Records)
@@ -35,17 +42,31 @@ func WithEarlier(ctx context.Context, saved *run.Saved, card *scorecard.Card, re
 	switch {
 	case err != nil:
 		reason, _, _ := strings.Cut(cmp.Or(context.Cause(ctx), err).Error(), "\n") // the rest is advice for dlnode eval
-		note := fmt.Sprintf("the held-out records of %s could not be scored, so the model may have forgotten them: %s", name, reason)
-		both.Notes = append(slices.Clip(card.Notes), note)
-	case hasWorse(both.Earlier) && !hasWorse(card): // a model that is also worse on its own data has another problem
-		both.Earlier.Notes = append(both.Earlier.Notes, fmt.Sprintf("warning: the model has forgotten some of what %s learned (to keep it, put "+
-			"the data of both runs into one folder, and train on that folder, again starting from %[1]s)", name))
+		both.Notes = append(both.Notes, fmt.Sprintf("the held-out records of %s %s: %s", name, unscored, reason))
+	case len(card.Scores) > 0 && isWorse(card.Scores[0]): // a model that is also worse on its own data has another problem
+	case slices.ContainsFunc(both.Earlier.Scores, isWorse):
+		both.Earlier.Notes = append(both.Earlier.Notes, fmt.Sprintf("warning: the model has forgotten some of what %s learned"+trainOnBoth, name))
+	case slices.ContainsFunc(both.Earlier.Scores, collapsedOnFew):
+		both.Earlier.Notes = append(both.Earlier.Notes,
+			fmt.Sprintf("warning: the model seems to have forgotten what %s learned, though the records are too few to be sure"+trainOnBoth, name))
 	}
 	return &both
 }
 
-func hasWorse(c *scorecard.Card) bool {
-	return slices.ContainsFunc(c.Scores, func(s scorecard.Score) bool { return s.Verdict == scorecard.Worse })
+const trainOnBoth = " (to keep it, put the data of both runs into one folder, and train on that folder, again starting from %[1]s)"
+
+func isWorse(s scorecard.Score) bool { return s.Verdict == scorecard.Worse }
+
+// collapsedOnFew reports whether a score has lost half of its range, or an error has doubled, on so few records that even this may be chance.
+func collapsedOnFew(s scorecard.Score) bool {
+	const few = 20
+	switch {
+	case s.Records >= few || s.Verdict != scorecard.Chance:
+		return false
+	case s.IsError:
+		return s.Difference.Value > math.Abs(s.Base.Value)
+	}
+	return s.Difference.Value <= -0.5
 }
 
 // scoreEarlier compares a saved model with the run at path, on those of its held-out records that neither was trained on.

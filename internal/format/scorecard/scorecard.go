@@ -85,6 +85,8 @@ type Score struct {
 	Records int      `json:"records"` // those to which the score applies
 	Tuned   Estimate `json:"model"`
 
+	IsError bool `json:"-"` // lower values are better; known only where the score was computed
+
 	Baseline *Baseline `json:"baseline,omitempty"` // nil if the score has no baseline
 
 	// The other fields are empty if the model is compared with nothing.

@@ -77,12 +77,17 @@ func (r Result) Scores(ctx context.Context, o ScoreOptions) (card *scorecard.Car
 	if r.page != nil {
 		r.page.examples.AddScored(card, r.SavedEpoch, len(r.History))
 	}
-	if stored, _ := evaluate.Stored(r.Saved, r.ModelSHA256); stored != nil { // obtainScores has reported an error
+	both := r.WithEarlier(ctx, card, o.Request)                                              // only this machine may have the earlier run
+	if stored, _ := evaluate.Stored(r.Saved, r.ModelSHA256); stored != nil && both == card { // obtainScores has reported an error
 		return card, err
 	}
+	return both, errors.Join(err, evaluate.Store(r.Saved, both))
+}
+
+// WithEarlier calls [evaluate.WithEarlier] with the threads of the node. The result must have a saved model.
+func (r Result) WithEarlier(ctx context.Context, card *scorecard.Card, req evaluate.Request) *scorecard.Card {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(r.threads))
-	card = evaluate.WithEarlier(ctx, r.Saved, card, o.Request) // only this machine may have the earlier run
-	return card, errors.Join(err, evaluate.Store(r.Saved, card))
+	return evaluate.WithEarlier(ctx, r.Saved, card, req)
 }
 
 // obtainScores returns the stored scores, or else another node's scores, or else computes them. It offers the result to
