@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -122,6 +123,9 @@ func (o Output) class(p []float32) int {
 	return o.Decision.Class(p)
 }
 
+// HasThreshold reports whether a threshold on a probability decides between two classes.
+func (o Output) HasThreshold() bool { return o.Classes() == 2 && !o.loss.Custom }
+
 // Margin returns a value that grows with a binary classifier's confidence in class 1.
 func (o Output) Margin(out []float32) float32 {
 	p := o.Of(out)
@@ -145,17 +149,22 @@ func (classes) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 		return nil, err
 	}
 	if n := slices.Sorted(maps.Values(sizes)); o.weighted || n[len(n)-1] >= imbalance*n[0] {
+		own := tallyByClass(results.Records, func(r RecordResult) float64 { return r.Values[0] })
+		trivial := tallyByClass(results.Records, func(r RecordResult) float64 { return r.Trivial[0] })
 		results.Statistics = []Statistic{{
-			Name: "balanced_accuracy", Title: "balanced accuracy",
-			Of:      meanRecall(results.Records, func(r RecordResult) float64 { return r.Values[0] }),
-			Trivial: meanRecall(results.Records, func(r RecordResult) float64 { return r.Trivial[0] }),
+			Name: "balanced_accuracy", Title: "balanced accuracy", Of: own.meanRecall, Trivial: trivial.meanRecall,
+			// A bootstrap sees no uncertainty in a class whose few records are all right, or all wrong.
+			Interval: new(confidence.MeanProportion(own(slices.Repeat([]int{1}, len(results.Records))))),
 		}}
 	}
 	return results, nil
 }
 
-// meanRecall returns the mean recall of the classes that occur, as a Statistic.Of. right is 1 for a correct prediction, and otherwise 0.
-func meanRecall(records []RecordResult, right func(RecordResult) float64) func(counts []int) float64 {
+// A classTally returns the correct predictions and the records of each class, if record i occurs counts[i] times.
+type classTally func(counts []int) (hits, sizes []int)
+
+// tallyByClass returns the tally of some records. right is 1 for a correct prediction, and otherwise 0.
+func tallyByClass(records []RecordResult, right func(RecordResult) float64) classTally {
 	ids, class, correct := map[string]int{}, make([]int, len(records)), make([]int, len(records))
 	for i, r := range records {
 		if _, seen := ids[r.Expected]; !seen {
@@ -163,19 +172,25 @@ func meanRecall(records []RecordResult, right func(RecordResult) float64) func(c
 		}
 		class[i], correct[i] = ids[r.Expected], int(right(r))
 	}
-	return func(counts []int) float64 {
-		hits, sizes := make([]int, len(ids)), make([]int, len(ids))
+	return func(counts []int) (hits, sizes []int) {
+		hits, sizes = make([]int, len(ids)), make([]int, len(ids))
 		for i, n := range counts {
 			hits[class[i]] += n * correct[i]
 			sizes[class[i]] += n
 		}
-		var sum, present float64
-		for c, n := range sizes {
-			if n > 0 {
-				sum += float64(hits[c]) / float64(n)
-				present++
-			}
-		}
-		return sum / present
+		return hits, sizes
 	}
+}
+
+// meanRecall returns the mean recall of the classes that occur, as a Statistic.Of.
+func (tally classTally) meanRecall(counts []int) float64 {
+	hits, sizes := tally(counts)
+	var sum, present float64
+	for c, n := range sizes {
+		if n > 0 {
+			sum += float64(hits[c]) / float64(n)
+			present++
+		}
+	}
+	return sum / present
 }

@@ -19,8 +19,8 @@ func baselineNote(c *scorecard.Card) string {
 		if s.Baseline == nil || len(values) == listed {
 			continue
 		}
-		if values == nil && s.Baseline.Verdict != scorecard.Better {
-			remark = "; the model does not clearly beat it"
+		if values == nil {
+			remark = baselineRemark(s)
 		}
 		format := "%s %.3g"
 		if s.Baseline.Value >= 100 {
@@ -32,6 +32,24 @@ func baselineNote(c *scorecard.Card) string {
 		return ""
 	}
 	return fmt.Sprintf("baseline (%s): %s%s", c.Baseline, strings.Join(values, ", "), remark)
+}
+
+// baselineRemark tells a model that does not beat its baseline from one whose lead is uncertain. It returns "" for a clear lead.
+func baselineRemark(s scorecard.Score) string {
+	const fewest = 6 // with fewer records, even a win on each of them is not significant
+	lead := s.Tuned.Value - s.Baseline.Value
+	if s.IsError {
+		lead = -lead
+	}
+	switch {
+	case s.Baseline.Verdict == scorecard.Better:
+		return ""
+	case lead <= 0:
+		return "; the model does not beat it"
+	case s.Records < fewest:
+		return fmt.Sprintf("; the model is ahead, but it takes at least %d held-out records to rule out chance", fewest)
+	}
+	return "; the model is ahead, but that may be chance"
 }
 
 // answerCounts counts the answers of one model that are worth a note.

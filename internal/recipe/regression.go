@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
@@ -60,15 +61,26 @@ func (regression) Baseline(o Output) *Baseline {
 	if o.loss.Custom {
 		return nil
 	}
-	linear := slices.Clone[[]float32]
-	if columns := o.Columns(); len(columns) == 1 && columns[0].Log {
-		linear = func(y []float32) []float32 { return []float32{tabular.Restore(&columns[0], y[0])} }
-	}
-	return &Baseline{
+	b := &Baseline{
 		Metric: "root_mean_squared_error", Squared: "mean_squared_error", Rule: "mean", Numeric: true,
-		Truth: linear, Predicted: linear,
+		Truth: slices.Clone[[]float32], Predicted: slices.Clone[[]float32],
 		Fit: func(targets iter.Seq[Target]) []float32 { return means(targets, o.Units) },
 	}
+	if columns := o.Columns(); len(columns) == 1 && columns[0].Log {
+		restore := func(y []float32) []float32 { return []float32{tabular.Restore(&columns[0], y[0])} }
+		b.Rule, b.Fit, b.Truth, b.Predicted = "geometric mean", geometricMean, restore, restore
+	}
+	return b
+}
+
+// geometricMean returns what a model of a target's logarithm predicts if its inputs say nothing.
+func geometricMean(targets iter.Seq[Target]) []float32 {
+	var sum, weight float64
+	for t := range targets {
+		sum += float64(t.Weight * fmath.Log(float64(t.Value)))
+		weight += t.Weight
+	}
+	return []float32{float32(fmath.Exp(sum / weight))}
 }
 
 func (regression) Decode(Output, []float32, int) Answer { return Answer{} }

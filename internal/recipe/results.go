@@ -109,7 +109,7 @@ func (m Measure) compare(own, base []float64) scorecard.Score {
 	}
 	d := m.Scale.difference(differences)
 	s := scorecard.Score{
-		Name: m.Name, Title: m.Title, Records: len(own),
+		Name: m.Name, Title: m.Title, Records: len(own), IsError: m.Scale == Error,
 		Tuned: scorecard.Estimate(m.Scale.mean(own)), Base: new(scorecard.Estimate(m.Scale.mean(base))), Difference: new(scorecard.Estimate(d)),
 	}
 	s.Verdict = verdict(slices.Equal(own, base), d.Low <= 0 && d.High >= 0, m.Scale.shortfall(s.Tuned.Value) < m.Scale.shortfall(s.Base.Value))
@@ -187,7 +187,8 @@ func (s *Results) Join(output string, part *Results) {
 		s.Measures = append(s.Measures, m.of(output))
 	}
 	for _, statistic := range part.Statistics {
-		s.Statistics = append(s.Statistics, Statistic{output + "_" + statistic.Name, output + ": " + statistic.Title, statistic.Of, statistic.Trivial})
+		statistic.Name, statistic.Title = output+"_"+statistic.Name, output+": "+statistic.Title
+		s.Statistics = append(s.Statistics, statistic)
 	}
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	if part.Baseline != "" {

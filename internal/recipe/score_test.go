@@ -216,7 +216,7 @@ func TestSearchesAmongOtherDocumentsGetNoVerdict(t *testing.T) {
 
 func TestBalancedAccuracyAveragesTheClassesThatOccur(t *testing.T) {
 	records := []RecordResult{{Expected: "a", Given: "a"}, {Expected: "a", Given: "b"}, {Expected: "b", Given: "b"}, {Expected: "c", Given: "a"}}
-	of := meanRecall(records, func(r RecordResult) float64 { return binaryValue(r.Expected == r.Given) })
+	of := tallyByClass(records, func(r RecordResult) float64 { return binaryValue(r.Expected == r.Given) }).meanRecall
 	if all, some := of([]int{1, 1, 1, 1}), of([]int{1, 3, 2, 0}); all != 0.5 || some != 0.625 {
 		t.Errorf("got %v and %v, want 0.5 and 0.625", all, some)
 	}

@@ -17,6 +17,8 @@ type Statistic struct {
 	Of func(counts []int) float64
 	// Trivial is Of for the baseline. If it is nil, the baseline has 0.
 	Trivial func(counts []int) float64
+	// Interval, if it is set, replaces the interval of the bootstrap.
+	Interval *confidence.Interval
 }
 
 // enoughToResample is the number of records below which the intervals of a bootstrap are much too narrow.
@@ -47,18 +49,28 @@ func (s *Results) addStatistics(card *scorecard.Card, base *Results) {
 			card.Notes = append(card.Notes, statistic.Title+" is not shown: it is undefined on these records")
 			continue
 		}
-		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records) - card.Unequal, Tuned: scorecard.Estimate(a.Interval())}
+		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records) - card.Unequal, Tuned: s.estimate(statistic.Name, a)}
 		trivial := make(confidence.Replicates, len(a))
 		if statistic.Trivial != nil {
 			trivial = confidence.Bootstrap(len(s.Records), statistic.Trivial)[0]
 		}
 		score.Baseline = &scorecard.Baseline{Value: trivial[0], Verdict: resampledVerdict(a.Minus(trivial), few)}
 		if base != nil {
-			score.Base, score.Difference = new(scorecard.Estimate(b.Interval())), new(scorecard.Estimate(d))
+			score.Base, score.Difference = new(base.estimate(statistic.Name, b)), new(scorecard.Estimate(d))
 			score.Verdict = resampledVerdict(differences, few)
 		}
 		card.Scores = append(card.Scores, score)
 	}
+}
+
+// estimate returns the value and the interval of the named statistic, given its replicates.
+func (s *Results) estimate(name string, r confidence.Replicates) scorecard.Estimate {
+	for _, statistic := range s.Statistics {
+		if statistic.Name == name && statistic.Interval != nil {
+			return scorecard.Estimate(*statistic.Interval)
+		}
+	}
+	return scorecard.Estimate(r.Interval())
 }
 
 // resampledVerdict interprets the replicates of a difference. With few records, any difference may be chance.

@@ -20,6 +20,20 @@ func Proportion(k, n int) Interval {
 	return Interval{float64(k) / float64(n), lowerBound(k, n), 1 - lowerBound(n-k, n)}
 }
 
+// MeanProportion returns the mean of independent proportions, with k[i] successes in n[i] > 0 trials. On each side, the margins of their
+// exact intervals add up like standard deviations.
+func MeanProportion(k, n []int) Interval {
+	var sum, below, above float64
+	for i := range n {
+		p := Proportion(k[i], n[i])
+		sum += p.Value
+		below += float64((p.Value - p.Low) * (p.Value - p.Low))
+		above += float64((p.High - p.Value) * (p.High - p.Value))
+	}
+	count := float64(len(n))
+	return Interval{sum / count, (sum - math.Sqrt(below)) / count, (sum + math.Sqrt(above)) / count}
+}
+
 // lowerBound returns the probability of success at which k or more successes in n trials have the probability tail.
 func lowerBound(k, n int) float64 {
 	if k == 0 {

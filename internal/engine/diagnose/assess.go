@@ -82,7 +82,10 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 				return err
 			}
 			if learned = auc.Beats; learned {
-				a.Comparisons, warning = append(a.Comparisons, auc), fmt.Sprintf(rareClassText, c.Metric, auc.Model)
+				a.Comparisons = append(a.Comparisons, auc)
+				if warning, err = s.rareClassWarning(ctx, o, c.Metric, auc.Model); err != nil {
+					return err
+				}
 			}
 		}
 		gap, err := s.statisticsGap(ctx, o, train)

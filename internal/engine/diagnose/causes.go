@@ -17,14 +17,20 @@ var checks = []func(*task.Task, *sample) string{identicalInputs, averagedPadding
 // Causes warns of the settings that have no effect, and of everything that will keep the model of a task from learning.
 // It does not read a remote dataset.
 func Causes(ctx context.Context, t *task.Task) (notes []dataset.Note) {
-	s := &sample{}
-	if !dataset.Remote(t.Train) {
-		if err := guarded(func() (err error) { s, err = draw(ctx, t, t.Train, fewSamples); return err }); err != nil {
-			return []dataset.Note{{Text: "the samples could not be checked: " + err.Error()}}
+	err := guarded(func() (err error) {
+		s := &sample{}
+		if !dataset.Remote(t.Train) {
+			if s, err = draw(ctx, t, t.Train, fewSamples); err != nil {
+				return err
+			}
 		}
-	}
-	for _, cause := range slices.Concat(idleSettings(t), causesIn(t, s)) {
-		notes = append(notes, dataset.Note{Warning: true, Text: cause})
+		for _, cause := range slices.Concat(idleSettings(t), causesIn(t, s)) {
+			notes = append(notes, dataset.Note{Warning: true, Text: cause})
+		}
+		return nil
+	})
+	if err != nil {
+		return []dataset.Note{{Text: "the job and the samples could not be checked: " + err.Error()}}
 	}
 	return notes
 }

@@ -34,45 +34,72 @@ func (c Course) setback(t *task.Task) []string {
 	if c.Base == nil || !c.Finished {
 		return nil
 	}
-	k, sign := 0, 1.0
+	k, minDelta := 0, 0.0
 	if es := t.Job.EarlyStopping; es != nil && strings.HasPrefix(es.Monitor, "val_") {
-		k = max(0, slices.Index(c.Scalars, strings.TrimPrefix(es.Monitor, "val_")))
-		if job.Increases(c.Scalars[k]) {
-			sign = -1
-		}
+		k, minDelta = max(0, slices.Index(c.Scalars, strings.TrimPrefix(es.Monitor, "val_"))), es.MinDelta
 	}
 	var text string
-	switch before, saved := float64(c.Base[k]), float64(c.SavedResults()[k]); {
+	switch before, saved := c.Base[k], c.SavedResults()[k]; {
 	case c.Saved == 0:
-		text = fmt.Sprintf("the saved model has learned nothing: val_%s was %.4g before training, and %.4g after the last epoch",
-			c.Scalars[k], before, c.History[len(c.History)-1].Validation[k])
-	case sign*(saved-before) > minGain*math.Abs(before):
+		text = fmt.Sprintf("the saved model has learned nothing in this run, and keeps its initial weights: val_%s was %.4g before training, "+
+			"and %.4g after the last epoch", c.Scalars[k], before, c.History[len(c.History)-1].Validation[k])
+		if minDelta > 0 {
+			text += fmt.Sprintf(" (early_stopping.min_delta ignores gains of up to %g)", minDelta)
+		}
+	case clearlyWorse(c.Scalars[k], before, saved):
 		text = fmt.Sprintf("the saved model is worse than before training: val_%s went from %.4g to %.4g", c.Scalars[k], before, saved)
 	default:
 		return nil
 	}
-	return []string{text, likelyCause + c.causeOfSetback(t)}
+	if cause := c.causeOfSetback(t); cause != "" {
+		return []string{text, likelyCause + cause}
+	}
+	return []string{text}
+}
+
+// clearlyWorse reports whether the error that a metric measures has grown by more than minGain, or has become NaN.
+func clearlyWorse(metric string, before, after report.Number) bool {
+	const minDrop = 0.02 // near a score of 1, a single sample would exceed minGain
+	switch {
+	case math.IsNaN(float64(after)):
+		return !math.IsNaN(float64(before))
+	case job.Increases(metric):
+		return before-after > max(minGain*(1-before), minDrop)
+	}
+	return after-before > minGain*max(before, -before)
 }
 
 const likelyCause = "likely cause: "
 
-// causeOfSetback tells overfitting from divergence by the training loss. That of the initial weights is unknown, so their validation loss
-// stands in for it.
+// causeOfSetback tells overfitting from divergence, or returns "" if the losses show neither. A training loss above the validation loss of
+// the initial weights does not prove divergence, since dropout and augmentation raise it too.
 func (c Course) causeOfSetback(t *task.Task) string {
-	first, last := c.History[0], c.History[len(c.History)-1]
-	base, trained := float64(c.Base[0]), float64(last.Train[0])
-	margin := float64(minGain * math.Abs(base))
+	base, first, last := c.Base[0], c.History[0], c.History[len(c.History)-1]
+	rate, lossRose := scheduleOf(t).Initial, clearlyWorse("loss", base, last.Validation[0])
+	stable := first.Validation[0] <= 2*base && last.Train[0] <= first.Train[0]
 	switch {
 	case addedDropout(t) != "":
 		return "pretrained.dropout (remove it)"
-	case float64(last.Validation[0]) <= base+margin:
-		return "the initial weights already fit such data (add other data, or lower the learning rate)"
-	case trained > base+margin:
-		return rateTooHigh(t, fmt.Sprintf("the training loss, %.4g, is also above the loss before training", trained))
+	case !lossRose && c.Saved > 0:
+		return ""
+	case !lossRose:
+		return fmt.Sprintf("the initial weights already fit such data, or the learning rate of %g does not suit them (add other data, or try another rate)", rate)
+	case !stable && clearlyWorse("loss", base, last.Train[0]):
+		return rateTooHigh(t, fmt.Sprintf("the training loss, %.4g, is also worse than the loss before training", last.Train[0]))
 	case last.Train[0] < first.Train[0] && last.Validation[0] > first.Validation[0]:
-		return overfits(first, last) + " (the model overfits: use fewer epochs, a lower learning rate or more samples)"
+		remedy := "a lower learning rate or more samples"
+		if c.Saved > 0 && first.Validation[0] < base {
+			remedy = "fewer epochs, " + remedy
+		}
+		return overfits(first, last) + " (the model overfits: use " + remedy + ")"
 	}
-	return fmt.Sprintf("the learning rate of %g is too high for these weights, or the model overfits (lower the rate, or add samples)", scheduleOf(t).Initial)
+	return fmt.Sprintf("the learning rate of %g is too high for these weights, or the model overfits (lower the rate, or add samples)", rate)
+}
+
+// endsInWarmup reports whether the last epoch ended before the learning rate had reached its peak.
+func (c Course) endsInWarmup(t *task.Task) bool {
+	s := scheduleOf(t)
+	return len(c.History) > 0 && c.History[len(c.History)-1].Step < s.WarmupSteps+s.WarmupEpochs*t.StepsPerEpoch()
 }
 
 // causeOfFailure returns what the losses of the first and the last epoch say about a model that does not beat its baseline, or "".
@@ -81,10 +108,9 @@ func (c Course) causeOfFailure(t *task.Task) string {
 		return ""
 	}
 	first, last := c.History[0], c.History[len(c.History)-1]
-	s := scheduleOf(t)
 	switch from, to := first.Train[0], last.Train[0]; {
-	case last.Step < s.WarmupSteps+s.WarmupEpochs*t.StepsPerEpoch():
-		return fmt.Sprintf("training ended within the warm-up, at a learning rate of %.2g instead of %g (shorten the warm-up)", last.LR, s.Initial)
+	case c.endsInWarmup(t):
+		return fmt.Sprintf("training ended within the warm-up, at a learning rate of %.2g instead of %g (shorten the warm-up)", last.LR, scheduleOf(t).Initial)
 	case math.Abs(float64(to/from)-1) < 0.01:
 		return fmt.Sprintf("the training loss hardly changed in %d epochs, from %.4g to %.4g (the learning rate may be too low, or the "+
 			"inputs may say nothing about the target)", len(c.History), from, to)

@@ -1,6 +1,8 @@
 package diagnose_test
 
 import (
+	"math"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
@@ -10,6 +12,7 @@ import (
 func TestARunIsComparedWithItsStart(t *testing.T) {
 	t.Parallel()
 	s := onTrain(taskOf(t, rare, raw+sigmoid), 10, -145)
+	nan := report.Number(math.NaN())
 	for _, c := range []struct {
 		losses [][2]report.Number // training and validation, by epoch; the base has 1
 		saved  int
@@ -20,7 +23,11 @@ func TestARunIsComparedWithItsStart(t *testing.T) {
 		{[][2]report.Number{{1, 0.5}, {9, 9}}, 1, nil},
 		{[][2]report.Number{{1, 1.01}}, 0, []string{"has learned nothing", "already fit"}},
 		{[][2]report.Number{{7, 9}}, 1, []string{"val_loss went from 1 to 9", "the learning rate of 0.02 is too high: the training loss, 7,"}},
-		{[][2]report.Number{{0.8, 1.1}, {0.2, 2}}, 0, []string{"was 1 before training, and 2 after", "overfits: use fewer epochs"}},
+		{[][2]report.Number{{0.8, 1.1}, {0.2, 2}}, 0, []string{"was 1 before training, and 2 after", "overfits: use a lower"}},
+		{[][2]report.Number{{0.8, 0.9}, {0.2, 2}}, 2, []string{"worse than before", "overfits: use fewer epochs"}},
+		{[][2]report.Number{{1.6, 1.1}, {1.2, 1.3}}, 2, []string{"worse than before", "the model overfits:"}}, // as with augmentation
+		{[][2]report.Number{{9, 5}, {7, 6}}, 2, []string{"worse than before", "is too high:"}},
+		{[][2]report.Number{{nan, nan}}, 1, []string{"went from 1 to NaN", "is too high:"}},
 	} {
 		s.Course = diagnose.Course{Scalars: []string{"loss"}, Base: []report.Number{1}, Saved: c.saved, Finished: true}
 		for _, l := range c.losses {
@@ -28,6 +35,18 @@ func TestARunIsComparedWithItsStart(t *testing.T) {
 		}
 		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, c.want...)
 	}
+}
+
+func TestAMonitoredAccuracyIsJudgedByItsErrors(t *testing.T) {
+	t.Parallel()
+	s := onTrain(taskOf(t, rare, raw+sigmoid+"metrics: [accuracy]\nvalidation: 0.2\nearly_stopping: {monitor: val_accuracy, min_delta: 0.1}"), 10, -145)
+	s.Course = diagnose.Course{Scalars: []string{"loss", "accuracy"}, Base: []report.Number{1, 0.99}, Saved: 1, Finished: true}
+	for accuracy, want := range map[report.Number][]string{0.98: nil, 0.945: {"val_accuracy went from 0.99 to 0.945"}} {
+		s.History = []report.Epoch{{Train: s.Base, Validation: []report.Number{1, accuracy}}}
+		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, want...)
+	}
+	s.Saved = 0
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "min_delta ignores gains of up to 0.1", "already fit")
 }
 
 func TestTheHistoryExplainsAModelThatHasNotLearned(t *testing.T) {
@@ -39,5 +58,9 @@ func TestTheHistoryExplainsAModelThatHasNotLearned(t *testing.T) {
 		s := onTrain(taskOf(t, rare, raw+sigmoid+"optimizer: {sgd: {learning_rate: "+rate+"}}"))
 		s.History = []report.Epoch{{Step: 1, Train: []report.Number{1}}, {Step: 2, Train: []report.Number{4}}}
 		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline", want)
+		s.Finished = true
+		if got := diagnose.EndlessAnswers(s.Task, s.Course, ""); strings.Contains(got, "warm-up") != strings.Contains(want, "warm-up") {
+			t.Errorf("%s: %s", rate, got)
+		}
 	}
 }

@@ -298,11 +298,18 @@ func TestARareClassIsJudgedByItsRanking(t *testing.T) {
 		built := taskOf(t, csv, raw+model)
 		a := diagnose.Assess(t.Context(), onTrain(built, params...))
 		wantTexts(t, a.Warnings, "the model separates the classes (auc 0.939), but its accuracy is")
+		wantTexts(t, a.Warnings, "--threshold 0.0147)") // x = 79 has the probability 0.01463, and x = 80 has 0.01477
 		if len(a.Comparisons) != 2 || !a.Comparisons[1].Beats || math.Abs(float64(a.Comparisons[1].Model)-845.0/900) > 1e-9 {
 			t.Errorf("got %+v, want the auc 845/900", a.Comparisons)
 		}
 		wantTexts(t, diagnose.Assess(t.Context(), onTrain(built)).Warnings, "does not beat the baseline")
 	}
+}
+
+func TestALogarithmicTargetHasTheGeometricMeanAsItsBaseline(t *testing.T) {
+	csv := table("x,y", 20, func(i int) string { return fmt.Sprintf("%d,%d", i, 1+i%2*99) })
+	a := diagnose.Assess(t.Context(), onTrain(taskOf(t, csv, "data: {csv: {path: data.csv, target: y, normalize_target: log}}\n"+linear)))
+	wantTexts(t, a.Warnings, "baseline 63.957 (geometric mean)") // the errors of 10 are 9 and 90
 }
 
 func TestTheHistoryShowsLikelyCauses(t *testing.T) {

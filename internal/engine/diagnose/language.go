@@ -93,7 +93,9 @@ func EndlessAnswers(t *task.Task, c Course, evidence string) string {
 		return ""
 	}
 	remedy := "train for longer"
-	if lora := t.Job.Lora; lora != nil && len(lora.TrainableTokenIndices) == 0 {
+	if c.Finished && c.endsInWarmup(t) {
+		remedy = "shorten the warm-up, within which training ended"
+	} else if lora := t.Job.Lora; lora != nil && len(lora.TrainableTokenIndices) == 0 {
 		remedy = fmt.Sprintf("if the model is a base model, train the end token with lora.trainable_token_indices: %v; otherwise %s", idList(languageOf(t).Ends()), remedy)
 	}
 	return fmt.Sprintf("the model's answers may not stop: %s (%s)", evidence, remedy)

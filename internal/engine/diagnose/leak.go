@@ -3,6 +3,7 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -65,37 +66,51 @@ func leak(t *task.Task, o output, c report.Comparison, train *sample) string {
 		names = append(names, f.Name)
 	}
 	return fmt.Sprintf("%s is nearly perfect, and %s %s: is that known at the time of the prediction? If not, it leaks the target "+
-		"(set ignore: [%[3]s])", c.Metric, rule, diag.List(slices.Compact(names)))
+		"(add it to the data's field ignore, as in ignore: [%[3]s], and train from scratch)", c.Metric, rule, diag.List(slices.Compact(names)))
 }
 
-// givesClass reports whether each value of a feature has one class. All rare values count as one, so that a numeric column qualifies if it
-// is missing or 0 for just one class.
+// givesClass reports whether the class follows from a feature. Each category must have one class, and all rare ones count as one category.
+// In a numeric column, a single value must tell two classes apart, such as 0 or the value that fills its gaps.
 func givesClass(f feature, o output, rows *sample) bool {
-	byValue := map[uint64][]float32{}
-	var all, rare []float32
+	byValue, all := map[uint64]classCounts{}, classCounts{}
 	for i := range rows.N {
 		value, class := hash(rows.x(i)[f.lo:f.hi]), o.answerIn(rows.y(i))[0]
-		byValue[value], all = append(byValue[value], class), append(all, class)
-	}
-	wrong := 0
-	for _, classes := range byValue {
-		if len(classes) < rareValue {
-			rare = append(rare, classes...)
-		} else {
-			wrong += minority(classes)
+		if byValue[value] == nil {
+			byValue[value] = classCounts{}
 		}
+		byValue[value][class]++
+		all[class]++
 	}
-	return float64(wrong+minority(rare)) < exactError*float64(minority(all))
+	frequent := slices.DeleteFunc(slices.Collect(maps.Values(byValue)), func(c classCounts) bool { return c.total() < rareValue })
+	if f.Names != nil {
+		return all.separatedBy(frequent...)
+	}
+	return slices.ContainsFunc(frequent, func(c classCounts) bool { return all.separatedBy(c) })
 }
 
-// minority counts the elements that differ from the most frequent one.
-func minority(classes []float32) int {
-	counts, most := map[float32]int{}, 0
-	for _, c := range classes {
-		counts[c]++
-		most = max(most, counts[c])
+// classCounts holds the number of rows of each class.
+type classCounts map[float32]int
+
+func (c classCounts) total() (rows int) {
+	for _, n := range c {
+		rows += n
 	}
-	return len(classes) - most
+	return rows
+}
+
+// minority counts the rows outside the most frequent class.
+func (c classCounts) minority() int { return c.total() - slices.Max(slices.Collect(maps.Values(c))) }
+
+// separatedBy reports whether some disjoint groups of the rows, and the remaining rows, each have nearly only one class.
+func (c classCounts) separatedBy(groups ...classCounts) bool {
+	rest, wrong := maps.Clone(c), 0
+	for _, group := range groups {
+		wrong += group.minority()
+		for class, n := range group {
+			rest[class] -= n
+		}
+	}
+	return float64(wrong+rest.minority()) < exactError*float64(c.minority())
 }
 
 // summands returns a few numeric features of which the target is a linear function, or nil. None of them can be left out.

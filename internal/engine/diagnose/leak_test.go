@@ -16,12 +16,12 @@ func TestColumnsThatGiveTheTargetAreNamed(t *testing.T) {
 		row   func(a, b, c float64) []any
 		want  []string
 	}{
-		"sum":           {linear, func(a, b, c float64) []any { return []any{a + b + c/3, a, b, a + b} }, []string{"set ignore: [q, r]"}},
+		"sum":           {linear, func(a, b, c float64) []any { return []any{a + b + c/3, a, b, a + b} }, []string{"ignore: [q, r]"}},
 		"noisy sum":     {linear, func(a, b, c float64) []any { return []any{c * c, a, b, a + b + c/10} }, nil},
 		"whole formula": {linear, func(a, b, c float64) []any { return []any{a, b, c, a + b - c} }, nil},
-		"gaps":          {sigmoid, func(a, b, c float64) []any { return []any{a, map[bool]any{true: b, false: ""}[c > 0], a * b, c > 0} }, []string{"set ignore: [q]"}},
-		"categories":    {sigmoid, func(a, b, c float64) []any { return []any{a, b, fmt.Sprint("is", a > 0, c > 0), c > 0} }, []string{"set ignore: [r]"}},
-		"measurements":  {sigmoid, func(a, b, c float64) []any { return []any{a, b, c + math.Copysign(3, c), c > 0} }, nil},
+		"gaps":          {sigmoid, func(a, b, c float64) []any { return []any{a, map[bool]any{true: b, false: ""}[c > 0], a * b, c > 0} }, []string{"ignore: [q]"}},
+		"categories":    {sigmoid, func(a, b, c float64) []any { return []any{a, b, fmt.Sprint("is", a > 0, c > 0), c > 0} }, []string{"ignore: [r]"}},
+		"measurements":  {sigmoid, func(a, b, c float64) []any { return []any{a, b, math.Round(9*c) + math.Copysign(30, c), c > 0} }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			csv := table("p,q,r,y", 300, func(i int) string {

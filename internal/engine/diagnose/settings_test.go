@@ -40,8 +40,8 @@ func readConditions(t *testing.T) (all []condition) {
 	return all
 }
 
-// addFields adds the fields of a section, and those of the sections within it.
-func addFields(all map[string]bool, section string, of reflect.Type) {
+// addFields counts the fields of a section, and those of the sections within it.
+func addFields(all map[string]int, section string, of reflect.Type) {
 	for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice {
 		of = of.Elem()
 	}
@@ -53,7 +53,7 @@ func addFields(all map[string]bool, section string, of reflect.Type) {
 		if name == "" || name == "-" {
 			continue
 		}
-		all[section+"."+name] = true
+		all[section+"."+name]++
 		if section == "job" {
 			addFields(all, name, f.Type)
 		} else {
@@ -64,7 +64,7 @@ func addFields(all map[string]bool, section string, of reflect.Type) {
 
 func TestEveryFieldOfAJobHasACondition(t *testing.T) {
 	t.Parallel()
-	fields, r := map[string]bool{}, job.Standard()
+	fields, r := map[string]int{}, job.Standard()
 	addFields(fields, "job", reflect.TypeFor[job.Job]())
 	for section, kinds := range map[string]job.Family{"data": r.Datasets, "model": r.Layers, "optimizer": r.Optimizers} {
 		for _, kind := range kinds.Kinds() {
@@ -72,9 +72,17 @@ func TestEveryFieldOfAJobHasACondition(t *testing.T) {
 			addFields(fields, section, reflect.TypeOf(spec))
 		}
 	}
+	const reviewed = 552 // uses of a name beyond its first, by other kinds of layers, data or optimizers
+	reused := 0
+	for _, n := range fields {
+		reused += n - 1
+	}
+	if reused != reviewed {
+		t.Errorf("names are reused %d times, not %d: check that their conditions hold for the new fields, and update the number", reused, reviewed)
+	}
 	for _, c := range readConditions(t) {
 		for _, name := range c.fields {
-			if !fields[name] {
+			if fields[name] == 0 {
 				t.Errorf("%s is not a field, or is listed twice", name)
 			}
 			delete(fields, name)

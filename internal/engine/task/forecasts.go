@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -32,7 +33,7 @@ func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) 
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range points {
+	for p := range points {
 		k, isWanted := wanted[p.in.ID(p.index)]
 		if !isWanted {
 			k = -1
@@ -56,30 +57,41 @@ type point struct {
 	time, series record.Key
 }
 
-// chronology returns the samples of all splits, sorted by time. Samples of the same time keep their order.
-func (t *Task) chronology(ctx context.Context) (points []point, err error) {
-	for _, part := range []dataset.Dataset{t.AllData, t.Test} {
-		if part == nil {
-			continue
-		}
-		records, err := dataset.KeysOf(ctx, part)
-		if err != nil {
+// chronology returns the samples of all splits, sorted by time. Samples of the same time keep their order. It holds them in memory only
+// if they are out of order.
+func (t *Task) chronology(ctx context.Context) (_ iter.Seq[point], err error) {
+	parts := slices.DeleteFunc([]dataset.Dataset{t.AllData, t.Test}, func(d dataset.Dataset) bool { return d == nil })
+	records := make([]record.List, len(parts))
+	for k, part := range parts {
+		if records[k], err = dataset.KeysOf(ctx, part); err != nil {
 			return nil, err
 		}
-		points = slices.Grow(points, part.Len())
-		for i := range part.Len() {
-			p := point{place: place{part, i}}
-			if records.Times != nil {
-				p.time = records.Times[i]
+	}
+	points := func(yield func(point) bool) {
+		for k, part := range parts {
+			for i := range part.Len() {
+				if !yield(point{place{part, i}, keyAt(records[k].Times, i), keyAt(records[k].Series, i)}) {
+					return
+				}
 			}
-			if records.Series != nil {
-				p.series = records.Series[i]
-			}
-			points = append(points, p)
 		}
 	}
-	slices.SortStableFunc(points, func(a, b point) int { return cmp.Compare(a.time, b.time) })
-	return points, nil
+	var latest record.Key
+	for p := range points {
+		if p.time < latest {
+			return slices.Values(slices.SortedStableFunc(points, func(a, b point) int { return cmp.Compare(a.time, b.time) })), ctx.Err()
+		}
+		latest = p.time
+	}
+	return points, ctx.Err()
+}
+
+// keyAt returns keys[i], or 0 if there are no keys.
+func keyAt(keys []record.Key, i int) record.Key {
+	if keys == nil {
+		return 0
+	}
+	return keys[i]
 }
 
 // A timeline finds the predecessor of each wanted sample, while all samples are added in chronological order.

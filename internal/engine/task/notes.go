@@ -111,15 +111,18 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		counts []int
 	}{{"training", train}, {"validation", held}} {
 		missing, samples := emptyClasses(info, part.counts, expected), 0
-		unseen := 0 // the training samples of the missing classes
+		unseen := 0  // the training samples of the missing classes
+		present := 0 // the number of other classes
 		for class, n := range part.counts {
 			samples += n
 			if n == 0 {
 				unseen += train[class]
+			} else {
+				present++
 			}
 		}
 		switch {
-		case len(missing) == 0, unseen > 0 && 10*unseen < t.Train.Len(): // a random validation set may lack rare classes
+		case len(missing) == 0, unseen > 0 && 10*unseen < t.Train.Len() && present > 1: // a random validation set may lack rare classes
 		case samples < fewPerClass*len(part.counts):
 			warn("the %s set has no samples of class %s: it has only %d samples", part.name, strings.Join(missing, ", "), samples)
 		default:

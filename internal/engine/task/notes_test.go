@@ -61,6 +61,10 @@ func TestNotesDescribeTheDataset(t *testing.T) {
 	if got := notesOf(t, classTask(t, []string{"a", "b", "c"}, rare)); len(got) != 2 {
 		t.Errorf("a rare class may be absent from the validation set by chance, but the notes are %q", got)
 	}
+	alone := notesOf(t, classTask(t, []string{"a", "b"}, slices.Concat([]float32{1, 1, 1}, make([]float32, 80))))
+	if !strings.Contains(strings.Join(alone, "\n"), "validation set has no samples of class b") {
+		t.Errorf("a validation set with a single class needs a warning, but the notes are %q", alone)
+	}
 	few := notesOf(t, classTask(t, []string{"a", "b"}, []float32{0, 1, 0, 1, 0, 1, 0, 0}))
 	if want := "warning: the validation set has no samples of class b: it has only 2 samples"; !slices.Contains(few, want) {
 		t.Errorf("notes are\n%s\nwant %s", strings.Join(few, "\n"), want)
