@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // withThinking returns a copy of w whose chat template follows a choice, and that choice. It is empty if the model does not think.
@@ -59,11 +60,11 @@ func (c *chatWriter) chooseThinking(stated string, evaluated bool) (err error) {
 	case choice == chat.ThinkingOff && reasoning > 0:
 		c.w.Warn("%d of %d chats have reasoning, but the prompts switch thinking off (to train on it, set thinking: on under data.chats)", reasoning, chats)
 	case choice == chat.ThinkingOff:
-		c.w.Note("thinking is off: the model learns to answer at once, and its exports do not think; to keep that ability, add reasoning to most answers and set thinking: on")
+		c.w.NoteOn(diag.OnPrompts, "thinking is off: the model learns to answer at once, and its exports do not think; to keep that ability, add reasoning to most answers and set thinking: on")
 	case choice == chat.ThinkingOn && reasoning == 0:
 		c.w.Warn("thinking is on, but no answer has reasoning, so the model learns to skip it (add reasoning to most answers, or set thinking: off)")
 	case choice == chat.ThinkingOn && reasoning < chats:
-		c.w.Note("thinking is on; %d of %d chats have no reasoning, and teach the model to skip it", chats-reasoning, chats)
+		c.w.NoteOn(diag.OnPrompts, "thinking is on; %d of %d chats have no reasoning, and teach the model to skip it", chats-reasoning, chats)
 	}
 	if choice != "" {
 		c.encoder, err = c.text.chatEncoder()

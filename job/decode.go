@@ -163,6 +163,9 @@ func adviceFor(key, path string, fields []entry) string {
 		if s, ok := f.value.Interface().(Section); ok && isSection(f.value.Type()) && find(fieldsOf(indirect(s)), key) != nil {
 			return "it belongs under " + join(join(path, f.name), s.Kind())
 		}
+		if section := reflect.Indirect(f.value); f.value.Kind() == reflect.Pointer && section.Kind() == reflect.Struct && findField(fieldsOf(section), key) != nil {
+			return "it belongs under " + join(path, f.name)
+		}
 	}
 	return "want " + field.Options(key, names(fields))
 }

@@ -123,6 +123,10 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 			"job.yaml:1: nesterov: unknown field (it belongs under optimizer.sgd)",
 		},
 		{
+			"synonym outside its section", with("lora_dropout: 0.1\nlora: {r: 8}\n"),
+			"job.yaml:10: lora_dropout: unknown field (it belongs under lora)",
+		},
+		{
 			"unknown nested field", with("batch: {steps: 3}\n"),
 			"job.yaml:10: batch.steps: unknown field (want global or microbatch)",
 		},

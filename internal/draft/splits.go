@@ -16,7 +16,8 @@ func splitNotes(d subject) []string {
 		return nil
 	}
 	held := test + float64((1-test)*validationFor(d.Samples))
-	return []string{fmt.Sprintf("%.0f%% of the samples are held out for testing and early stopping; to train on more, remove test_split from the job", 100*held)}
+	return []string{fmt.Sprintf("%.0f%% of the samples are held out for testing and early stopping; to train on more, remove test_split from the job "+
+		"(the scores are then optimistic, since their samples also choose the epoch)", 100*held)}
 }
 
 // withTestSplit opens guessed data again, with a test set if one can be split off. It replaces all, the data without a test set.

@@ -23,6 +23,7 @@ const (
 	OnSamples = "samples" // their numbers and classes
 	OnColumns = "columns" // their roles and types
 	OnReading = "reading" // any other decision of a reader
+	OnPrompts = "prompts" // whether they let a model think
 	OnWeights = "weights" // the initial ones
 	Detail    = "detail"
 )
@@ -63,6 +64,11 @@ type Log []Note
 // Note adds an informational note.
 func (l *Log) Note(format string, args ...any) {
 	*l = append(*l, Note{Text: fmt.Sprintf(format, args...)})
+}
+
+// NoteOn adds a note with a topic, which a summary keeps apart from the notes of other topics.
+func (l *Log) NoteOn(topic, format string, args ...any) {
+	*l = append(*l, Note{Topic: topic, Text: fmt.Sprintf(format, args...)})
 }
 
 // Detail adds a note that a summary omits.

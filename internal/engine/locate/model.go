@@ -138,8 +138,9 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 			return fmt.Errorf("%s: %w (to start from its weights, add weights: {from: %[1]s} to a job with the same layers)", name, err)
 		}
 		if tuned.Quantized() {
-			return fmt.Errorf("%s has a quantized base, which would take 4 bytes for each weight once it is merged "+
-				"(run 'dlnode export %[1]s FILE.gguf', and start from that file; it does not record which samples were trained on, so validate on new ones)", name)
+			return fmt.Errorf("%s has a quantized base, so a new round cannot start from it. Put the data of both rounds into one folder, and train "+
+				"on that from the same base. Or run 'dlnode export %[1]s FILE.gguf', and start from that file; dlnode then cannot check whether the "+
+				"model forgets the earlier data, or whether it was trained on the new validation samples", name)
 		}
 		if err := s.readBase(ctx, tuned, path); err != nil {
 			s.env.Log.Warn("an export will lack files of the base model", "error", err)
