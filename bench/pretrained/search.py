@@ -5,13 +5,14 @@
 DATA is as for defaults.py, and WORK is a new directory. Both commands train for one pass over the same chats as the settings with 0.65 of the
 samples there, and validate on the same chats. Further chats are their test set. A line is added to WORK/results.txt after each command.
 
-Results for bash with SmolLM2-135M-Instruct. The losses are the same on every machine; the best in defaults.py is 1.623.
+These are the losses of SmolLM2-135M-Instruct, which are the same on every machine.
 
-    batch, rate   8, 0.0012 (train)   8, 0.0006   8, 0.002   4, 0.0012   4, 0.002
-    loss          1.666               1.731       1.639      1.616       1.606
+    batch, rate   8, 0.0012 (train)   8, 0.0006   8, 0.002   4, 0.0012   4, 0.002   best in defaults.py
+    bash          1.666               1.731       1.639      1.616       1.606      1.623
+    paraphrase    1.895               1.894       1.919      1.895       1.978      1.895
 
-The search took 871 CPU seconds, or 4.9 times the 177 of train. That is one measurement with AVX2, on two vCPUs under a varying load.
-paraphrase has not been measured.
+The searches took 871 and 1,188 CPU seconds, or 4.9 and 4.0 times those of train. Each is one measurement with AVX2, on two vCPUs under a
+varying load.
 """
 import argparse
 import json
