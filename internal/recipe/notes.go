@@ -10,17 +10,19 @@ import (
 // This file writes the notes below a table of scores.
 
 // baselineNote lists the first scores of the baseline, and says so if the model doesn't beat the baseline in the first
-// score.
+// score. It names that score if the model does beat the baseline in another one.
 func baselineNote(c *scorecard.Card) string {
 	const listed = 3
 	var values []string
-	remark := ""
+	var remark, first, scope string
 	for _, s := range c.Scores {
 		if s.Baseline == nil || len(values) == listed {
 			continue
 		}
 		if values == nil {
-			remark = baselineRemark(s)
+			remark, first = baselineRemark(s), s.Title
+		} else if s.Baseline.Verdict == scorecard.Better {
+			scope = "in " + first + ", "
 		}
 		format := "%s %.3g"
 		if s.Baseline.Value >= 100 {
@@ -30,6 +32,9 @@ func baselineNote(c *scorecard.Card) string {
 	}
 	if values == nil {
 		return ""
+	}
+	if remark != "" {
+		remark = "; " + scope + remark
 	}
 	return fmt.Sprintf("baseline (%s): %s%s", c.Baseline, strings.Join(values, ", "), remark)
 }
@@ -45,11 +50,11 @@ func baselineRemark(s scorecard.Score) string {
 	case s.Baseline.Verdict == scorecard.Better:
 		return ""
 	case lead <= 0:
-		return "; the model does not beat it"
+		return "the model does not beat it"
 	case s.Records < fewest:
-		return fmt.Sprintf("; the model is ahead, but it takes at least %d held-out records to rule out chance", fewest)
+		return fmt.Sprintf("the model is ahead, but it takes at least %d held-out records to rule out chance", fewest)
 	}
-	return "; the model is ahead, but that may be chance"
+	return "the model is ahead, but that may be chance"
 }
 
 // answerCounts counts the answers of one model that are worth a note.
