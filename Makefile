@@ -53,7 +53,7 @@ dist: ## build a release in dist/: archives, wheels, Debian packages, an image, 
 
 .PHONY: packages
 packages: ## build the packages for this machine twice, compare and test them
-	cd packaging && go vet . && go test -count=1 .
+	cd packaging && go vet . && go test -count=1 -timeout 30m .
 
 .PHONY: test
 test: ## all tests but the long ones; TESTFLAGS=-v for flags of go test
