@@ -1,5 +1,7 @@
 package dataset
 
+import "github.com/dlnode/dlnode/internal/data/trait"
+
 // Meaning is the former name of Preprocessing.
 //
 // Deprecated: use Preprocessing.
@@ -14,3 +16,9 @@ func MeaningOf(info Info) *Preprocessing { return PreprocessingOf(info) }
 //
 // Deprecated: use DecodePreprocessing.
 func DecodeMeaning(b []byte) (*Preprocessing, error) { return DecodePreprocessing(b) }
+
+// TraitsOf returns what the other packages of this module know about a kind of data. The fields of its result may
+// change between releases.
+//
+// Deprecated: use Describe.
+func TraitsOf(spec any) trait.Set { return traitsOf(spec) }

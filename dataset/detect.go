@@ -153,7 +153,7 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 		return train, test, err
 	}
 	err = manifestOf(train).checkFilters()
-	if err == nil && TraitsOf(g.Spec).Samples != trait.Chats { // chats often have such fields for other purposes, so they only get a warning
+	if err == nil && traitsOf(g.Spec).Samples != trait.Chats { // chats often have such fields for other purposes, so they only get a warning
 		err = manifestOf(train).checkVerdicts()
 	}
 	if err != nil {
@@ -196,7 +196,7 @@ func (g *Guess) LeftOut(train, test Dataset) (n, total int) {
 	if test != nil {
 		samples += test.Len()
 	}
-	if TraitsOf(g.Spec).Samples == trait.Chats { // a valid chat may lack an answer to train on
+	if traitsOf(g.Spec).Samples == trait.Chats { // a valid chat may lack an answer to train on
 		return g.records - samples, g.records
 	}
 	n = manifestOf(train).SkippedCount

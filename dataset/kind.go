@@ -78,8 +78,10 @@ func descriptorOf(spec any) descriptor {
 	return descriptor{}
 }
 
-// TraitsOf serves the other packages of this module. The fields of its result may change between releases; programs should use [Describe].
-func TraitsOf(spec any) trait.Set {
+func init() { trait.Register(traitsOf) }
+
+// traitsOf implements [trait.Of].
+func traitsOf(spec any) trait.Set {
 	d := descriptorOf(spec)
 	d.Set.TestSplit = d.testSplit
 	return d.Set

@@ -185,11 +185,11 @@ func WithImageSteps(spec Spec, model picture.Steps) (Spec, error) {
 		return spec, nil
 	}
 	unset, _ := NewSpec(spec.Kind())
-	if TraitsOf(spec).Resize == nil || TraitsOf(unset).Resize == nil {
+	if traitsOf(spec).Resize == nil || traitsOf(unset).Resize == nil {
 		return nil, fmt.Errorf("the pretrained model takes image files, which %s does not read (use image_folder, or csv with pictures)", spec.Kind())
 	}
 	spec = clone(spec)
-	err := adoptSteps(TraitsOf(spec).Resize, TraitsOf(unset).Resize, model)
+	err := adoptSteps(traitsOf(spec).Resize, traitsOf(unset).Resize, model)
 	if c, ok := spec.(*CSV); ok && len(c.Pictures) != 1 {
 		err = errors.Join(err, field.Check(false, "pictures", c.Pictures, "one column with the paths of the images for the pretrained model"))
 	}

@@ -109,9 +109,9 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 		if b.task != "" {
 			return nil, fmt.Errorf("%s and %s do not suit --task %s, which needs %s", r.From, path, b.task, recipe.Needs(b.task))
 		}
-		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataset.TraitsOf(g.Spec).Samples, r.From, modelNeeds[base.Input])
+		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, trait.Of(g.Spec).Samples, r.From, modelNeeds[base.Input])
 	}
-	if dataset.TraitsOf(g.Spec).Samples == trait.Pairs {
+	if trait.Of(g.Spec).Samples == trait.Pairs {
 		if b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Embedding, Absent: b.files.Absent}); err != nil {
 			return nil, err
 		}

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
@@ -31,7 +30,7 @@ func (b *writer) data(d subject) {
 
 // fieldsOf returns the fields of the data section. A published dataset has none.
 func (b *writer) fieldsOf(d subject) trait.Fields {
-	if fields := dataset.TraitsOf(d.Spec).Fields; fields != nil {
+	if fields := trait.Of(d.Spec).Fields; fields != nil {
 		return fields(b.published)
 	}
 	return nil

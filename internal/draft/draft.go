@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
@@ -48,7 +47,7 @@ func fromScratch(d subject) firstJob {
 	return firstJob{subject: d, Batch: job.Batch{Global: batch, Microbatch: batch / 4}}
 }
 
-func (d subject) isCorpus() bool { return dataset.TraitsOf(d.Spec).Samples == trait.Corpus }
+func (d subject) isCorpus() bool { return trait.Of(d.Spec).Samples == trait.Corpus }
 
 // String returns the text of the job, without the settings.
 func (f firstJob) String() string {
@@ -168,7 +167,7 @@ func kindOf(d subject) kind {
 	input := inputs(d)[0].Shape // images come first
 	inColor := len(input) == 3 && input[2] == 3
 	switch {
-	case dataset.TraitsOf(d.Spec).Text != nil && len(input) == 1:
+	case trait.Of(d.Spec).Text != nil && len(input) == 1:
 		return texts
 	case len(input) < 2, len(input) > 3, slices.Min(input[:2]) < smallestSide:
 		return tabular

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -139,7 +140,7 @@ func (c Command) Open(ctx context.Context, write Writer, mayEdit func() bool) (f
 		return nil, err
 	}
 	f.text, f.Dir = string(text), cmp.Or(f.Dir, string(runDirOf(f.Job, f.JobFile)))
-	f.Prompt = dataset.TraitsOf(f.Job.Data).Prompt // a successor to the job may not be able to infer it
+	f.Prompt = trait.Of(f.Job.Data).Prompt // a successor to the job may not be able to infer it
 	return f, nil
 }
 
@@ -202,7 +203,7 @@ func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) e
 	if err != nil {
 		return err
 	}
-	if f.Prompt != "" && f.Prompt != dataset.TraitsOf(j.Data).Prompt {
+	if f.Prompt != "" && f.Prompt != trait.Of(j.Data).Prompt {
 		return f.otherJob("does not have the prompt " + f.Prompt)
 	}
 	changed, updated, err := f.changedSettings(text)

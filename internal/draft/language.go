@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -20,7 +21,7 @@ func (b *writer) languageJob(f firstJob) {
 	}
 	b.line("  %s: {%s} # context length in characters", d.Spec.Kind(), strings.Join(entries, ", "))
 	b.line("\nmodel: # for better results: embedding_dim 128, intermediate_dim 512, and four transformer_decoder layers")
-	b.line("  - token_and_position_embedding: {vocabulary_size: %d, sequence_length: %d, embedding_dim: %d, name: embedding}", d.Info.Classes, *dataset.TraitsOf(d.Spec).Length, width)
+	b.line("  - token_and_position_embedding: {vocabulary_size: %d, sequence_length: %d, embedding_dim: %d, name: embedding}", d.Info.Classes, *trait.Of(d.Spec).Length, width)
 	for range 2 {
 		b.line("  - transformer_decoder: {intermediate_dim: %d, num_heads: 4, activation: gelu, normalize_first: true}", 4*width)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	table "github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -48,7 +49,7 @@ func features(d subject, k kind) (n network) {
 	parts := inputs(d)
 	var vectors []string // names of what is concatenated
 	for i, p := range parts {
-		first, o := len(n), dataset.TraitsOf(d.Spec).Text
+		first, o := len(n), trait.Of(d.Spec).Text
 		switch {
 		case k >= digits && i == 0:
 			n = imageLayers(p.Shape, k)

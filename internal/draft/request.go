@@ -46,7 +46,7 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	if t := dataset.TraitsOf(g.Spec); t.Samples == trait.Corpus { // the number of its samples depends on their length
+	if t := trait.Of(g.Spec); t.Samples == trait.Corpus { // the number of its samples depends on their length
 		*t.Length = cmp.Or(r.Settings.count(MaxLength), *t.Length)
 	}
 	if err := r.Timer.fitPhotos(ctx, g); err != nil {

@@ -26,7 +26,7 @@ func withTestSplit(ctx context.Context, g *dataset.Guess, env dataset.Env, all d
 		enoughChats = 200 // each is scored by generating an answer
 		fewest      = 30  // samples; a tenth of fewer would say nothing
 	)
-	traits, samples := dataset.TraitsOf(g.Spec), all.Len()-dataset.HeldOut(all)
+	traits, samples := trait.Of(g.Spec), all.Len()-dataset.HeldOut(all)
 	if traits.TestSplit == nil || samples < fewest {
 		return all, nil, nil
 	}

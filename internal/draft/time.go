@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/cores"
@@ -122,7 +123,7 @@ func (m Timer) fitPhotos(ctx context.Context, g *dataset.Guess) error {
 	if g.Photos == 0 || m.Passive {
 		return nil
 	}
-	resize := dataset.TraitsOf(g.Spec).Resize // the other columns of a table take no time worth mentioning
+	resize := trait.Of(g.Spec).Resize // the other columns of a table take no time worth mentioning
 	size, color := *resize.Size, *resize.Color
 	largest := size[0]
 	size[0], size[1] = smallestPhoto, smallestPhoto

@@ -22,7 +22,7 @@ func (chat) ShowsScores() bool { return true }
 func (k chat) is(o Output) bool { return k.corpus.is(o) && o.padded }
 
 func (chat) adapt(spec dataset.Spec, b *Base) bool {
-	t := dataset.TraitsOf(spec)
+	t := trait.Of(spec)
 	if t.Samples != trait.Chats || b.Input != Language {
 		return false
 	}

@@ -24,7 +24,7 @@ func (k corpus) is(o Output) bool { return k.steps.is(o) && o.language }
 func isLanguage(spec any) bool { return reads(spec, trait.Corpus) || reads(spec, trait.Chats) }
 
 func (corpus) adapt(spec dataset.Spec, b *Base) bool {
-	t := dataset.TraitsOf(spec)
+	t := trait.Of(spec)
 	if t.Samples != trait.Corpus || b.Input != Language {
 		return false
 	}

@@ -54,7 +54,7 @@ func (embedding) Check(o Output) error {
 const passageLength = 512
 
 func (embedding) adapt(spec dataset.Spec, b *Base) bool {
-	t := dataset.TraitsOf(spec)
+	t := trait.Of(spec)
 	if t.Samples != trait.Pairs || b.Input != Text {
 		return false
 	}

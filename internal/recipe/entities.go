@@ -30,7 +30,7 @@ func (entities) Head(o Output) Head {
 }
 
 func (entities) adapt(spec dataset.Spec, b *Base) bool {
-	t := dataset.TraitsOf(spec)
+	t := trait.Of(spec)
 	if t.Samples != trait.Tagged || b.Input != Text {
 		return false
 	}

@@ -124,4 +124,4 @@ func (o Output) Columns() []dataset.Column {
 }
 
 // reads reports whether a spec reads such samples.
-func reads(spec any, samples trait.Samples) bool { return dataset.TraitsOf(spec).Samples == samples }
+func reads(spec any, samples trait.Samples) bool { return trait.Of(spec).Samples == samples }

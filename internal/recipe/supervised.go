@@ -30,12 +30,12 @@ func (supervised) adapt(spec dataset.Spec, b *Base) bool {
 	if b.Input != Text || !reads(spec, trait.Texts) {
 		return false
 	}
-	*dataset.TraitsOf(spec).Text = b.textOptions()
+	*trait.Of(spec).Text = b.textOptions()
 	return true
 }
 
 func adaptImages(spec dataset.Spec, b *Base) bool {
-	image, own := b.Preprocessing.Preprocess.Image, dataset.TraitsOf(spec).Resize
+	image, own := b.Preprocessing.Preprocess.Image, trait.Of(spec).Resize
 	if own == nil {
 		return false
 	}

@@ -38,6 +38,16 @@ type Set struct {
 	Fields func(published bool) Fields
 }
 
+// of is the function that package dataset has registered.
+var of = func(any) Set { return Set{} }
+
+// Register sets the function behind [Of]. Package dataset calls it when it is initialized, so that it need not export
+// a function for this module's own use.
+func Register(traitsOf func(spec any) Set) { of = traitsOf }
+
+// Of returns the traits of a spec of package dataset, and the zero Set for any other value.
+func Of(spec any) Set { return of(spec) }
+
 // Resize points to the fields of a spec that say how its images are resized.
 type Resize struct {
 	Size                    *[]int

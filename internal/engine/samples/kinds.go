@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
@@ -112,7 +113,7 @@ func (r *Reader) checkKind(path, kind string) error {
 	if isLanguage(p) {
 		accepted = append(accepted, source.Text, linesKind, source.CSV, source.TSV)
 	}
-	if own := dataset.TraitsOf(r.Job.Data).Format; own.Read != nil {
+	if own := trait.Of(r.Job.Data).Format; own.Read != nil {
 		accepted = append(accepted, own.Name)
 	}
 	switch {

@@ -20,7 +20,7 @@ import (
 // texts, even if it has a chat template.
 func (r *Reader) promptEncoder(header []string, column string) (dataset.PromptEncoder, error) {
 	w := *r.Preprocessing.Preprocess.Windows
-	if dataset.TraitsOf(r.Job.Data).Samples == trait.Corpus && w.Model != nil {
+	if trait.Of(r.Job.Data).Samples == trait.Corpus && w.Model != nil {
 		w.Model = new(*w.Model)
 		w.Model.Template = ""
 	}

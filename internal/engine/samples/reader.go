@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -199,7 +200,7 @@ func (r *Reader) selects(path, kind string) (bool, error) {
 
 func (r *Reader) file(ctx context.Context, path string) error {
 	kind, stdin := cmp.Or(r.Kind, source.KindOf(path)), r.isStdin(path)
-	own := dataset.TraitsOf(r.Job.Data).Format
+	own := trait.Of(r.Job.Data).Format
 	if r.Kind == "" && slices.Contains(own.Extensions, strings.ToLower(filepath.Ext(path))) {
 		kind = own.Name
 	}

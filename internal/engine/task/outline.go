@@ -10,7 +10,7 @@ import (
 // have one feature, so the real task needs at least as much memory. Outline returns nil if the model can't be built from that.
 func Outline(j *job.Job) *Task {
 	info := dataset.Info{Input: []int{1}, Target: 1, Classes: 2}
-	switch data := dataset.TraitsOf(j.Data); data.Samples {
+	switch data := trait.Of(j.Data); data.Samples {
 	case trait.Chats:
 		info.Input[0], info.Target, info.Sequence, info.Padded = *data.Length, *data.Length, true, true
 		info.Longest = 1
