@@ -40,49 +40,91 @@ func readConditions(t *testing.T) (all []condition) {
 	return all
 }
 
-// addFields counts the fields of a section, and those of the sections within it.
-func addFields(all map[string]int, section string, of reflect.Type) {
+// addFields appends the fields of a section, and those of the sections within it, as SECTION.NAME.
+func addFields(all []string, section string, of reflect.Type) []string {
 	for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice {
 		of = of.Elem()
 	}
 	if of.Kind() != reflect.Struct {
-		return
+		return all
 	}
 	for _, f := range reflect.VisibleFields(of) {
 		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 		if name == "" || name == "-" {
 			continue
 		}
-		all[section+"."+name]++
+		all = append(all, section+"."+name)
 		if section == "job" {
-			addFields(all, name, f.Type)
+			all = addFields(all, name, f.Type)
 		} else {
-			addFields(all, section, f.Type)
+			all = addFields(all, section, f.Type)
+		}
+	}
+	return all
+}
+
+// fieldsByOwner returns the fields of the job itself, and those of each kind of data, layer and optimizer.
+func fieldsByOwner() map[string][]string {
+	owners := map[string][]string{"job": addFields(nil, "job", reflect.TypeFor[job.Job]())}
+	r := job.Standard()
+	for section, kinds := range map[string]job.Family{"data": r.Datasets, "model": r.Layers, "optimizer": r.Optimizers} {
+		for _, kind := range kinds.Kinds() {
+			spec, _ := kinds.New(kind)
+			owners[section+" "+kind] = addFields(nil, section, reflect.TypeOf(spec))
+		}
+	}
+	return owners
+}
+
+// A condition in settings.txt is stated for a name, so it also claims to hold for each kind that reuses the name.
+// testdata/fields.txt lists the fields of each kind for which that has been checked.
+func TestTheConditionsWereCheckedForTheFieldsOfEachKind(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("testdata/fields.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checked := map[string]bool{}
+	_, list, _ := strings.Cut(string(text), "\n\n")
+	for line := range strings.Lines(list) {
+		owner, names, _ := strings.Cut(line, ":")
+		for name := range strings.FieldsSeq(names) {
+			checked[owner+": "+name] = true
+		}
+	}
+	present := map[string]bool{}
+	for owner, fields := range fieldsByOwner() {
+		if owner == "job" {
+			continue // its names belong to no other section
+		}
+		for _, field := range fields {
+			_, name, _ := strings.Cut(field, ".")
+			present[owner+": "+name] = true
+		}
+	}
+	for _, field := range slices.Sorted(maps.Keys(present)) {
+		if !checked[field] {
+			t.Errorf("%s is new: check its condition in testdata/settings.txt, and add it to testdata/fields.txt", field)
+		}
+	}
+	for _, field := range slices.Sorted(maps.Keys(checked)) {
+		if !present[field] {
+			t.Errorf("%s does not exist: remove it from testdata/fields.txt", field)
 		}
 	}
 }
 
 func TestEveryFieldOfAJobHasACondition(t *testing.T) {
 	t.Parallel()
-	fields, r := map[string]int{}, job.Standard()
-	addFields(fields, "job", reflect.TypeFor[job.Job]())
-	for section, kinds := range map[string]job.Family{"data": r.Datasets, "model": r.Layers, "optimizer": r.Optimizers} {
-		for _, kind := range kinds.Kinds() {
-			spec, _ := kinds.New(kind)
-			addFields(fields, section, reflect.TypeOf(spec))
+	fields := map[string]bool{}
+	for _, owned := range fieldsByOwner() {
+		for _, name := range owned {
+			fields[name] = true
 		}
-	}
-	const reviewed = 552 // uses of a name beyond its first, by other kinds of layers, data or optimizers
-	reused := 0
-	for _, n := range fields {
-		reused += n - 1
-	}
-	if reused != reviewed {
-		t.Errorf("names are reused %d times, not %d: check that their conditions hold for the new fields, and update the number", reused, reviewed)
 	}
 	for _, c := range readConditions(t) {
 		for _, name := range c.fields {
-			if fields[name] == 0 {
+			if !fields[name] {
 				t.Errorf("%s is not a field, or is listed twice", name)
 			}
 			delete(fields, name)
