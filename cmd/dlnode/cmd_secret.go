@@ -13,8 +13,9 @@ func newSecretCommand(m *Main) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "secret",
 		Short: "Generate a cluster secret, or a token for monitoring",
-		Long: "Print a new secret: 256 random bits, as one line. All nodes of a cluster need the same secret:\n\n" +
-			"  (umask 077; dlnode secret > secret)    # copy the file to all machines\n" +
+		Long: "Print a new secret: 256 random bits, as one line. All nodes of a cluster need the same secret,\n" +
+			"so copy the file to all machines:\n\n" +
+			"  (umask 077; dlnode secret > secret)\n" +
 			"  dlnode run --secret-file secret ...\n\n" +
 			"Read-only access needs only a token derived from the secret. The token does not reveal the secret:\n\n" +
 			"  dlnode secret --http-token --secret-file secret",

@@ -37,7 +37,8 @@ func newServiceCommand(m *Main) *cobra.Command {
 			"This requires Linux, root, and the unit file from the dlnode package. The job, the secret and the flags\n" +
 			"are copied to " + serviceDir + ", and the run directory is /var/lib/dlnode/NAME. Repeating the command\n" +
 			"with another job file or other flags replaces them and restarts the node; the secret is kept.\n\n" +
-			"  systemctl disable --now dlnode@NAME  # stop it; keeps the run directory\n\n" +
+			"To stop the node, which keeps the run directory:\n\n" +
+			"  systemctl disable --now dlnode@NAME\n\n" +
 			"On a machine that has no job of its own, use 'dlnode service join ADDRESS'.",
 		RunE: func(c *cobra.Command, args []string) error {
 			return startService(c.Context(), m, args[0], c.Flags())
@@ -306,7 +307,8 @@ func newServiceJoinCommand(m *Main) *cobra.Command {
 		Long: "Run 'dlnode join --stay ADDRESS' as the systemd unit dlnode@join, now and after each boot. The machine\n" +
 			"then takes part in every run at ADDRESS. The command asks for the cluster secret if none is set, and\n" +
 			"copies it to " + serviceDir + ". The run directories are in " + joinRuns + ".\n\n" +
-			"  systemctl disable --now dlnode@join  # stop it; keeps the run directories",
+			"To stop the node, which keeps the run directories:\n\n" +
+			"  systemctl disable --now dlnode@join",
 		RunE: func(c *cobra.Command, args []string) error {
 			addr, err := access.NodeAddress(args[0])
 			if err != nil {

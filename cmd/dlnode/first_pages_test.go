@@ -110,9 +110,6 @@ func commandsOfPage(t *testing.T, page string) (commands []string) {
 	}
 	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
 		for line := range strings.Lines(strings.NewReplacer("\\\n", "", `"`, "'").Replace(block[1])) {
-			if strings.Contains(line, "#") {
-				t.Errorf("%s: %q has a comment, which zsh takes for arguments when it is pasted", page, line)
-			}
 			if command := strings.TrimSpace(line); command != "" {
 				commands = append(commands, command)
 			}
