@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 )
 
 var (
@@ -71,10 +73,9 @@ func config(t *testing.T) Config {
 	} else if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if data := os.Getenv("DLNODE_TEST_DATA"); data != "" {
-		if _, err := os.Stat(filepath.Join(data, "mnist")); err == nil {
-			cfg.Job, cfg.Env = MNIST(), []string{"DLNODE_DATA=" + data}
-		}
+	if realdata.Has(realdata.MNIST) {
+		cfg.Job = MNIST()
+		cfg.Env = []string{"DLNODE_DATA=" + realdata.MNISTCache(t)}
 	}
 	cfg.Job.Epochs, cfg.Job.LocalSteps = *epochs, *local
 	began := time.Now()

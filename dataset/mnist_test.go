@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -10,24 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 )
-
-// realCache returns a cache directory that has MNIST: $DLNODE_TEST_DATA, or
-// else the user's. Tests that need it are skipped where it isn't.
-func realCache(t testing.TB) string {
-	t.Helper()
-	dir := os.Getenv("DLNODE_TEST_DATA")
-	if dir == "" {
-		var err error
-		if dir, err = DefaultCacheDir(); err != nil {
-			needsData(t, "mnist")
-		}
-	}
-	if _, err := os.Stat(filepath.Join(dir, "mnist", mnist().Files[0].Name)); err != nil {
-		needsData(t, "mnist") // or run `dlnode data get mnist`
-	}
-	return dir
-}
 
 // shared keeps MNIST between tests: to unpack it takes the race detector seconds.
 var shared struct {
@@ -38,8 +21,11 @@ var shared struct {
 
 func openMNIST(t testing.TB) (train, test Dataset) {
 	t.Helper()
-	env := Env{CacheDir: realCache(t), Offline: true}
-	shared.Do(func() { shared.train, shared.test, shared.err = Open(context.Background(), &MNIST{}, env) })
+	realdata.Path(t, realdata.MNIST) // skips each test, not only the first
+	shared.Do(func() {
+		env := Env{CacheDir: realdata.MNISTCache(t), Offline: true}
+		shared.train, shared.test, shared.err = Open(context.Background(), &MNIST{}, env)
+	})
 	if shared.err != nil {
 		t.Fatal(shared.err)
 	}
@@ -124,7 +110,7 @@ func TestTheFingerprintOfMNISTIsTheRecordedOne(t *testing.T) {
 }
 
 func TestGetOfACachedMNISTChangesNoFile(t *testing.T) {
-	cache := realCache(t)
+	cache := realdata.MNISTCache(t)
 	called := false
 	dir, err := Get(t.Context(), "mnist", Env{CacheDir: cache, Offline: true, Progress: func(Progress) { called = true }})
 	if err != nil || dir != filepath.Join(cache, "mnist") || called {
@@ -136,7 +122,7 @@ func TestGetOfACachedMNISTChangesNoFile(t *testing.T) {
 }
 
 func BenchmarkOpenMNIST(b *testing.B) {
-	env := Env{CacheDir: realCache(b), Offline: true}
+	env := Env{CacheDir: realdata.MNISTCache(b), Offline: true}
 	for b.Loop() {
 		if _, _, err := Open(b.Context(), &MNIST{}, env); err != nil {
 			b.Fatal(err)

@@ -4,31 +4,19 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 )
 
-// realFile returns a file of $DLNODE_TEST_DATA for a long test.
+// realFile returns a file of real data for a long test.
 func realFile(t testing.TB, name string) string {
 	t.Helper()
 	longtest.Only(t)
-	path := filepath.Join(os.Getenv("DLNODE_TEST_DATA"), name)
-	if _, err := os.Stat(path); os.Getenv("DLNODE_TEST_DATA") == "" || err != nil {
-		needsData(t, name)
-	}
-	return path
-}
-
-// needsData skips a test in the words that CI looks for: it fails where the data
-// is there and its test was skipped.
-func needsData(t testing.TB, name string) {
-	t.Helper()
-	t.Skipf("needs data: %s (a path in DLNODE_TEST_DATA)", name)
+	return realdata.Path(t, name)
 }
 
 // counts returns how many samples each class has.

@@ -129,7 +129,8 @@ func (f *fleet) startApart(id string, n rig.Node) *process {
 }
 
 func (f *fleet) environment() []string {
-	return []string{"DLNODE_DATA=" + cmp.Or(f.job.cache, dataDir()), brake.Variable + "=" + string(f.brakeFile())}
+	cache := cmp.Or(f.job.cache, filepath.Join(f.dir, "cache"))
+	return []string{"DLNODE_DATA=" + cache, brake.Variable + "=" + string(f.brakeFile())}
 }
 
 // add adds a process that was just started.

@@ -4,11 +4,10 @@ package e2e
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
@@ -19,7 +18,7 @@ type job struct {
 	file    string // that has yaml; "": each fleet writes its own
 	samples int    // trained on in an epoch
 	micro   int    // microbatches in a full step
-	cache   string // of data sets; "": the tests' own
+	cache   string // of data sets; "": each fleet has its own
 }
 
 // network is a job on synthetic data. Its size decides how long a step takes.
@@ -65,26 +64,16 @@ func endless() job {
 // theJob is the example mnist-mlp-wide with -full, and small without.
 func theJob(t *testing.T) job {
 	t.Helper()
-	if *full && dataDir() != "" {
-		return job{name: "mnist-mlp-wide", yaml: readFile(t, "../examples/mnist-mlp-wide.yaml"), samples: 54000, micro: 12}
+	if !*full || !realdata.Has(realdata.MNIST) {
+		return small()
 	}
-	return small()
-}
-
-// dataDir returns a cache directory with MNIST in it, or "".
-func dataDir() string {
-	dir := os.Getenv("DLNODE_TEST_DATA")
-	if dir == "" {
-		cache, err := os.UserCacheDir()
-		if err != nil {
-			return ""
-		}
-		dir = filepath.Join(cache, "dlnode")
+	return job{
+		name:    "mnist-mlp-wide",
+		yaml:    readFile(t, "../examples/mnist-mlp-wide.yaml"),
+		samples: 54000,
+		micro:   12,
+		cache:   realdata.MNISTCache(t),
 	}
-	if _, err := os.Stat(filepath.Join(dir, "mnist")); err != nil {
-		return ""
-	}
-	return dir
 }
 
 // oracles holds an *oracle for each job file.

@@ -20,6 +20,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
@@ -73,9 +74,6 @@ type prepared struct {
 }
 
 func (s study) prepare(t *testing.T) *prepared {
-	if dataDir() == "" {
-		t.Skip("no real data: set DLNODE_TEST_DATA to a directory that holds mnist/*.gz and the two archives")
-	}
 	n, dir := ifFull(s.few, s.samples), t.TempDir()
 	line := s.data(t, dir, n)
 	text := regexp.MustCompile(`(?m)^data: .*$`).ReplaceAllLiteralString(readFile(t, "../examples/"+s.name+".yaml"), "data: {"+line+"}")
@@ -125,6 +123,7 @@ func (p *prepared) train(t *testing.T, from string, count int) {
 
 // digits writes the first images of MNIST.
 func digits(t *testing.T, dir string, n int) string {
+	mnist := realdata.Path(t, realdata.MNIST)
 	for _, part := range []struct {
 		name string
 		n    int
@@ -134,7 +133,7 @@ func digits(t *testing.T, dir string, n int) string {
 			head, each int
 		}{{"images-idx3-ubyte", 16, 28 * 28}, {"labels-idx1-ubyte", 8, 1}} {
 			name := part.name + "-" + file.name
-			z, err := gzip.NewReader(strings.NewReader(readFile(t, filepath.Join(dataDir(), "mnist", name+".gz"))))
+			z, err := gzip.NewReader(strings.NewReader(readFile(t, filepath.Join(mnist, name+".gz"))))
 			check(t, err)
 			cut := make([]byte, file.head+part.n*file.each)
 			_, err = io.ReadFull(z, cut)
@@ -162,10 +161,8 @@ func photos(t *testing.T, dir string, n int) string {
 // cutArchive copies the first files of directories of an archive. want has their number by the end of the directory's name.
 func cutArchive(t *testing.T, name, to string, want map[string]int) {
 	t.Helper()
-	f, err := os.Open(filepath.Join(dataDir(), name))
-	if err != nil {
-		t.Skipf("no real data: %v", err)
-	}
+	f, err := os.Open(realdata.Path(t, name))
+	check(t, err)
 	defer f.Close() // only read from
 	var in io.Reader = f
 	if strings.HasSuffix(name, ".gz") {

@@ -11,11 +11,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 )
 
 // standard holds the image of a file against the standard library's, and reports whether Decode reads the file.
@@ -158,9 +159,9 @@ func tooLarge(file []byte) bool {
 // photos returns the first photographs of an archive.
 func photos(t testing.TB, most int) (files [][]byte) {
 	t.Helper()
-	f, err := os.Open(filepath.Join(os.Getenv("DLNODE_TEST_DATA"), "dogs-vs-cats-2000.tar"))
+	f, err := os.Open(realdata.Path(t, "dogs-vs-cats-2000.tar"))
 	if err != nil {
-		t.Skip("needs data: dogs-vs-cats-2000.tar (in the directory DLNODE_TEST_DATA)")
+		t.Fatal(err)
 	}
 	defer f.Close() // only read from
 	for in := tar.NewReader(f); len(files) < most; {

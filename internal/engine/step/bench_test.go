@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -48,7 +49,8 @@ func benchmarkStep(b *testing.B, t *Task, threads int) {
 // mnistTask returns a dense network that trains for a million epochs.
 func mnistTask(tb testing.TB, units []int, global, micro int) *Task {
 	tb.Helper()
-	train, _, err := dataset.Open(context.Background(), &dataset.MNIST{}, dataset.Env{CacheDir: mnistDir(tb), Offline: true})
+	env := dataset.Env{CacheDir: realdata.MNISTCache(tb), Offline: true}
+	train, _, err := dataset.Open(context.Background(), &dataset.MNIST{}, env)
 	if err != nil {
 		tb.Fatal(err)
 	}

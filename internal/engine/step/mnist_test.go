@@ -2,32 +2,20 @@ package step
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
-
-// mnistDir returns $DLNODE_TEST_DATA if it has MNIST. CI looks for the text of the skip: it fails if
-// a test is skipped although the data are there.
-func mnistDir(tb testing.TB) string {
-	tb.Helper()
-	dir := os.Getenv("DLNODE_TEST_DATA")
-	if _, err := os.Stat(filepath.Join(dir, "mnist")); dir == "" || err != nil {
-		tb.Skip("needs data: mnist (a path in DLNODE_TEST_DATA)")
-	}
-	return dir
-}
 
 // One epoch of 30000 samples gives accuracies of 0.9518 and 0.8458. The limits are lower, so that a
 // change of the rounding doesn't fail the test.
 func TestConvolutionsAndLSTMsLearnMNIST(t *testing.T) {
 	longtest.Only(t)
-	dir := mnistDir(t)
+	dir := realdata.MNISTCache(t)
 	train, test, err := dataset.Open(context.Background(), &dataset.MNIST{}, dataset.Env{CacheDir: dir, Offline: true})
 	if err != nil {
 		t.Fatal(err)

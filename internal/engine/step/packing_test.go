@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/realdata"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -70,21 +70,15 @@ func TestPackedGradientsAreSmall(t *testing.T) {
 // exampleTask returns a job of examples/ with another batch.
 func exampleTask(t *testing.T, name, cache string, global, micro int) *Task {
 	t.Helper()
-	dir := os.Getenv("DLNODE_TEST_DATA")
 	j := must(job.Load(filepath.Join("..", "..", "..", "examples", name+".yaml")))(t)
-	env, file := dataset.Env{CacheDir: cache, Offline: true}, ""
+	env := dataset.Env{CacheDir: cache, Offline: true}
 	switch data := j.Data.(type) {
 	case *dataset.MNIST:
-		env.CacheDir, file = dir, filepath.Join(dir, "mnist")
+		env.CacheDir = realdata.MNISTCache(t)
 	case *dataset.IMDb:
-		file = filepath.Join(dir, "aclImdb_v1_labelled.tar.gz")
-		data.Path = file
+		data.Path = realdata.Path(t, "aclImdb_v1_labelled.tar.gz")
 	case *dataset.CatsVsDogs:
-		file = filepath.Join(dir, "dogs-vs-cats-2000.tar")
-		data.Path = file
-	}
-	if _, err := os.Stat(file); dir == "" || err != nil {
-		t.Skipf("no data of %s in DLNODE_TEST_DATA", name)
+		data.Path = realdata.Path(t, "dogs-vs-cats-2000.tar")
 	}
 	train, test, err := dataset.Open(t.Context(), j.Data, env)
 	if err != nil {

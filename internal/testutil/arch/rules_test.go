@@ -103,7 +103,7 @@ var libraries = map[string][]string{
 // testLibraries may be imported by any test.
 var testLibraries = []string{
 	"github.com/google/go-cmp", "github.com/google/jsonschema-go", "github.com/rogpeppe/go-internal",
-	"go.uber.org/goleak", "golang.org/x/tools", "gonum.org/v1/gonum", "pgregory.net/rapid",
+	"go.uber.org/goleak", "golang.org/x/text", "golang.org/x/tools", "gonum.org/v1/gonum", "pgregory.net/rapid",
 }
 
 // pure lists the pure packages, and the pure files of packages that have others.
@@ -276,9 +276,12 @@ func exactlyRounded(s source, name string) bool {
 // hubSettings reads the HF_* variables, which apply to every program that uses the Hugging Face cache.
 const hubSettings = "internal/data/hub/settings.go"
 
+// testSettings lists the packages that read the variables which configure tests.
+var testSettings = []string{"internal/testutil/longtest", "internal/testutil/realdata"}
+
 // processProblems checks that only the command ends the process or reads the environment.
 func processProblems(s source) (bad []string) {
-	if s.test || top(s.path) == "cmd" || s.dir() == "internal/testutil/longtest" {
+	if s.test || top(s.path) == "cmd" || slices.Contains(testSettings, s.dir()) {
 		return nil
 	}
 	never := map[string][]string{
