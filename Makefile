@@ -1,8 +1,8 @@
 # make            build, test and lint
 # make help       list the other targets
 
-SHELL := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# The options are a part of SHELL, since the make of macOS, version 3.81, ignores .SHELLFLAGS.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := all
 
 # Tests find MNIST in the directory mnist of this one, or in the user's cache.
