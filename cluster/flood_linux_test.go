@@ -4,17 +4,18 @@ import (
 	"bytes"
 	"encoding/binary"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/testutil/otherpeer"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 // Streams of an unauthenticated peer fill the memory for those whose senders have not shown the secret yet.
 func TestLargeStreamsOfAnUnauthenticatedPeerDontKeepMembersOut(t *testing.T) {
 	t.Parallel()
+	from := otherpeer.Dialer(t)
 	log := &testlog.Text{}
 	cfg := quick("a")
 	cfg.StreamTimeout = time.Minute // they stay
@@ -23,7 +24,6 @@ func TestLargeStreamsOfAnUnauthenticatedPeerDontKeepMembersOut(t *testing.T) {
 	const encrypted, size = 10, 16<<20 - 5                                                               // with its head, a quarter of what a node holds
 	message := binary.BigEndian.AppendUint32(append(appendLabel(nil, wireLabel("")), encrypted), size+1) // never complete
 	message = append(message, bytes.Repeat([]byte("x"), size)...)
-	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range 4 {
 		conn, err := from.Dial("tcp", a.Addr())
 		if err != nil {

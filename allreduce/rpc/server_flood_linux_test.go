@@ -2,18 +2,19 @@ package rpc
 
 import (
 	"io"
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/otherpeer"
 )
 
 // Unauthenticated peers at another address open connections as fast as the server rejects them.
 func TestMembersGetThroughAFlood(t *testing.T) {
 	longtest.OnlyOrRaced(t)
+	d := otherpeer.Dialer(t)
 	pings := 0
 	s := Serve(ServerConfig{Listener: listen(t), Local: TCP, TLS: withSecret(t, "a"), Handlers: answers(&pings)})
 	defer s.Close()
@@ -25,7 +26,6 @@ func TestMembersGetThroughAFlood(t *testing.T) {
 	defer over.Store(true)
 	for range 128 { // each waits for the server, or a slow machine would only test whether the kernel's backlog overflows
 		clients.Go(func() {
-			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 			for !over.Load() {
 				if c, err := d.Dial("tcp", s.Addr()); err == nil {
 					c.Write([]byte("garbage")) // an error means that the server has closed it

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -31,10 +29,10 @@ type recorder struct {
 	bytes bytes.Buffer
 }
 
-func record(t *testing.T, to string) *recorder {
+func record(t *testing.T) *recorder {
 	t.Helper()
 	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	r := &recorder{l: l, to: to}
+	r := &recorder{l: l, to: freeAddress(t)}
 	r.tasks.Go(r.accept)
 	t.Cleanup(func() { l.Close(); r.tasks.Wait() })
 	return r
@@ -67,6 +65,13 @@ func (r *recorder) Write(b []byte) (int, error) {
 	return r.bytes.Write(b)
 }
 
+// freeAddress returns an address of the loopback interface that nothing listens on.
+func freeAddress(t *testing.T) string {
+	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	defer l.Close()
+	return l.Addr().String()
+}
+
 // commonest returns the share of the byte value that is most frequent. It is 1/256 of random bytes. Numbers in clear have many
 // zeros, and many bytes with the sign and exponent of others.
 func commonest(b []byte) float64 {
@@ -84,10 +89,9 @@ func TestTrafficWithASecretShowsNoNameAndNoNumber(t *testing.T) {
 	want := fitted(t, task)
 	for _, secret := range []string{"", "a secret for a test"} {
 		f := newCluster(t, task)
-		grpc := fmt.Sprintf("127.%d.%d.1:7947", 1+rand.N(250), rand.N(250))
-		wire := record(t, grpc)
+		wire := record(t)
 		a := f.config("dromedary", "", 2)
-		a.GRPC, a.AdvertiseGRPC = grpc, wire.l.Addr().String() // there is no unix socket for that address
+		a.GRPC, a.AdvertiseGRPC = wire.to, wire.l.Addr().String() // there is no unix socket for that address
 		a.Gossip.Secret = []byte(secret)
 		b := f.config("capercaillie", "", 2)
 		b.Gossip.Secret = []byte(secret)
@@ -108,7 +112,7 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 	task := smallTask(t)
 	want := fitted(t, task)
 	f := newCluster(t, task)
-	grpc := fmt.Sprintf("127.%d.%d.1:7947", 1+rand.N(250), rand.N(250))
+	grpc := freeAddress(t)
 	a := f.config("a", "", 1)
 	a.GRPC, a.Gossip.Secret = grpc, []byte("a secret for a test")
 	a.Stay = true // the run may end before the calls
