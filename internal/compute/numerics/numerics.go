@@ -20,6 +20,7 @@ var versions = [...]struct {
 	6: {decoder: 8},  // released as 049ecf6
 	7: {decoder: 9},  // released as 6110581
 	8: {decoder: 10}, // released as f3d4a6f
+	9: {decoder: 11},
 }
 
 const (
