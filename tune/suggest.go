@@ -37,6 +37,9 @@ func (s *Search) Suggest(t int, earlier []Result) Values {
 	}
 	scores := s.scores(t, results)
 	h := &history{taken: map[string]bool{}}
+	for _, v := range s.fixed {
+		h.taken[s.key(v)] = true
+	}
 	for i := range t {
 		v := results[i].Values
 		if v == nil {
@@ -111,6 +114,9 @@ func (s *Search) models() bool { return s.method(0) == "gp" || s.method(0) == "t
 
 // next returns feasible, untried values for trial t, or nil if there are none.
 func (s *Search) next(t int, h *history) Values {
+	if t < len(s.fixed) && s.fixed[t] != nil {
+		return s.fixed[t]
+	}
 	if v := s.defaults(); t == 0 && v != nil {
 		return v
 	}

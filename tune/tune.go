@@ -28,6 +28,7 @@ type Search struct {
 	id          string
 	constraints []constraint // satisfied by every trial
 	space       *node        // the job, with a parameter at each range; nil for a search built in Go
+	fixed       []Values     // of the first trials; see Fix
 	shape       *Shape       // of the samples; nil if unknown
 }
 

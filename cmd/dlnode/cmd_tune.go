@@ -34,6 +34,7 @@ type tuneCommand struct {
 	init                                   initCommand
 	workers, threads                       int
 	dir, bind, advertise, name, secretFile string
+	grpc                                   string // accepted, so that the flags of train for a firewall also work here
 	join                                   []string
 	insecure, networked                    bool // networked: --join or --bind is there
 	tensorboard                            bool
@@ -48,9 +49,9 @@ func newTuneCommand(m *Main) *cobra.Command {
 		Long: "Train a job with many hyperparameter values, and find the best. The search file is a job file with\n" +
 			"ranges in place of values, and a tune section. The result is the same for any number of workers.\n\n" +
 			"For DATA, a small search around the job of 'dlnode train' is written to NAME-tune.yaml, where you can\n" +
-			"edit it. At the end, the best model is scored on held-out records.\n\n" +
+			"edit it. At the end, the best model is scored on held-out records, and compared with the first trial.\n\n" +
 			"With --hosts or --kubernetes, other machines share the trials, and this one gets the result.\n\n" +
-			"The same command resumes a search that was interrupted, killed or given more trials.",
+			"The same command resumes a search that was interrupted, killed, or given more trials or choices.",
 		Example: "  dlnode tune houses.csv --target price\n  dlnode tune chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
@@ -59,6 +60,10 @@ func newTuneCommand(m *Main) *cobra.Command {
 			}
 			if err := cmd.checkMachines(c.Flags()); err != nil {
 				return err
+			}
+			if cmd.grpc != "" {
+				cmd.notef("--grpc has no effect on a search: the machines share the trials through the port of --bind, " +
+					"and need all ports only to train one trial together")
 			}
 			file, err := cmd.searchFile(c, args[0])
 			if err != nil {
@@ -75,6 +80,7 @@ func newTuneCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, after the job or else the search file)")
 	fl.StringSliceVar(&cmd.join, "join", nil, "`host:port` of other machines that run the same search, comma-separated")
 	fl.StringVar(&cmd.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, the search is local")
+	fl.StringVar(&cmd.grpc, "grpc", "", "`host:port` as for train on hosts; it has no effect, since each trial takes free ports")
 	fl.StringVar(&cmd.advertise, "advertise", "", "`host` or host:port at which other machines reach --bind, if different")
 	fl.StringVar(&cmd.name, "name", host, "`name` of this machine, for messages")
 	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
@@ -104,6 +110,9 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 		return loadError(ctx, err)
 	}
 	defer lock.Release() // also released when the process exits
+	if err := cmd.noteKeptTrials(s); err != nil {
+		return err
+	}
 	cfg := tuner.Config{Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Data: cmd.loader()}
 	if cmd.machines.printManifests {
 		objects, err := dispatch.SearchManifests(ctx, cfg, cmd.machines.pods)
@@ -144,7 +153,7 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	if err := printBest(cmd.Main, s, results, cmd.dir); err != nil {
 		return err
 	}
-	cmd.printModel(ctx, s, s.Ranking(results)[0])
+	cmd.printModel(ctx, s, results)
 	return nil
 }
 
@@ -182,15 +191,35 @@ func (cmd *tuneCommand) announce(d *ui.Display, s *tune.Search, p tuner.Parallel
 	if p.Workers < p.Wanted {
 		d.Event(fmt.Sprintf("the free memory does not suffice for %d workers; a trial gets %s", p.Wanted, ui.Plural(p.Threads, "thread")))
 	}
-	if p.Workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
+	noteLag(d, s, p.Workers)
+}
+
+// noteLag says so if the sampler can't give each of some workers its own trial.
+func noteLag(d *ui.Display, s *tune.Search, workers int) {
+	if workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
 		d.Event(fmt.Sprintf("at most %s at the same time (tune.lag); the other workers join them", ui.Plural(s.Lag, "trial")))
 	}
 }
 
+// noteKeptTrials says so if some trials of the search are from before its ranges were edited.
+func (cmd *tuneCommand) noteKeptTrials(s *tune.Search) error {
+	origin, err := tuner.Dir(cmd.dir).Origin()
+	if err != nil || len(origin.Kept) == 0 {
+		return err
+	}
+	text := "the search keeps " + ui.Plural(len(origin.Kept), "trial") + " from before its ranges were edited"
+	if s.Trials <= len(origin.Kept) {
+		text += "; to try the new values, increase tune.trials in " + s.File
+	}
+	cmd.notef("%s", text)
+	return nil
+}
+
 // printModel ends a search as dlnode train ends a run: with the warnings about the best trial's model, the commands that use it, and its
 // scores. The search has succeeded, so a failure here is only a warning.
-func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, best tune.Result) {
+func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, results []tune.Result) {
 	dir := tuner.Dir(cmd.dir)
+	best := s.Ranking(results)[0]
 	if best.State != tune.Finished {
 		return
 	}
@@ -215,6 +244,29 @@ func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, best tun
 	asTrain.printFinalScores(ctx, result)
 	if result.Saved.HeldOut == "validation" && strings.HasPrefix(s.Objective.Name, "val_") {
 		cmd.stderr.messagef("The validation records also chose the trial, so scores on them are optimistic; the data has no test set.\n")
+	}
+	if split := tuner.UnusedSplit(s, result); split != "" && ctx.Err() == nil {
+		cmd.printComparison(ctx, best, results[0], split)
+	}
+}
+
+// printComparison prints the scores of the best trial beside those of the first, on a split that has chosen neither.
+func (cmd *tuneCommand) printComparison(ctx context.Context, best, first tune.Result, split string) {
+	dir := tuner.Dir(cmd.dir)
+	if first.Trial == best.Trial || first.State != tune.Finished {
+		return
+	}
+	if !dir.HasModel(first) {
+		cmd.notef("the best trial is not compared with the first, whose model is not in %s", dir)
+		return
+	}
+	card, err := dir.Compare(ctx, best, first, split, cmd.evaluation())
+	if card != nil {
+		cmd.stderr.printf("\nThe best trial and the first, on records that chose neither:")
+		printCard(cmd.stderr, card, "best trial")
+	}
+	if err != nil {
+		cmd.notef("warning: comparing the best trial with the first: %v", err)
 	}
 }
 

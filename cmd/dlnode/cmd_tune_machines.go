@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -30,6 +31,7 @@ func (cmd *tuneCommand) checkMachines(fl *pflag.FlagSet) (err error) {
 func (cmd *tuneCommand) searchElsewhere(ctx context.Context, cfg tuner.Config, d *ui.Display) (results []tune.Result, err error) {
 	r := &personReporter{stderr: cmd.stderr, display: d, loaded: func() {}}
 	r.log = slog.New(ui.Handler{Func: r.show})
+	noteLag(d, cfg.Search, leastWorkers(cmd.elsewhere, cfg.Workers))
 	signaled, err := cmd.attached(ctx, cmd.elsewhere, func(ctx context.Context) (err error) {
 		results, err = dispatch.Search(ctx, cfg, cmd.bind, *cmd.elsewhere, r)
 		return err
@@ -38,4 +40,13 @@ func (cmd *tuneCommand) searchElsewhere(ctx context.Context, cfg tuner.Config, d
 		err = errInterrupted
 	}
 	return results, err
+}
+
+// leastWorkers returns how many workers a search on hosts or pods has at least. each is the value of --workers. Its
+// default depends on the CPUs, which are known for pods but not for hosts.
+func leastWorkers(o *dispatch.Options, each int) int {
+	if k := o.Kubernetes; k != nil {
+		return k.Pods * cmp.Or(each, k.CPUs)
+	}
+	return len(o.Hosts) * cmp.Or(each, 1)
 }

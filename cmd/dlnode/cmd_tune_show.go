@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/tune"
@@ -158,10 +159,10 @@ func printBest(m *Main, s *tune.Search, results []tune.Result, dir string) error
 	if best.Model != "" {
 		m.stdout.printf("model SHA-256   %s\n", best.Model)
 	}
-	m.stdout.printf("its job file:\n  dlnode tune best %s > best.yaml\n", shellText([]string{dir}))
+	m.stdout.printf("%s\n", advice.To("its job file", advice.Dlnode("tune best", dir).Into("best.yaml")))
 	if best.State != tune.Finished {
-		m.notef("warning: no trial has finished: trial %d was stopped after epoch %d of %d, and may fail like those that continued ('dlnode tune show' has their reasons)",
-			best.Trial, best.Epochs, s.Epochs)
+		m.notef("warning: no trial has finished: trial %d was stopped after epoch %d of %d, and may fail like those that continued\n%s",
+			best.Trial, best.Epochs, s.Epochs, advice.To("To see their reasons", advice.Dlnode("tune show", dir)))
 	}
 	if best.RestoredBase {
 		m.notef("warning: the best trial has restored its initial weights, so its model is the base")
@@ -211,6 +212,8 @@ func newTuneBestCommand(m *Main) *cobra.Command {
 				return err
 			}
 			s.Pin(origin.Numerics) // without it, a later release would train another model
+			// With the name of the search, the job would use the run directory of the job that the search was made from.
+			s.SetName(fmt.Sprintf("%.48s-trial-%d", s.Name(), ranking[0].Trial))
 			text, err := s.JobFile(ranking[0].Values)
 			if err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
@@ -83,6 +84,14 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 	sameJob := bytes.Equal(a.Job, b.Job) || e.Against.SameRun(e.Model)
 	if sameJob && bytes.Equal(a.Data, b.Data) {
 		return &set{task: first.task, data: first.data}, nil
+	}
+	// Data without preprocessing can't be opened again, but two runs on the same such data read the same samples.
+	if len(a.Data) == 0 && len(b.Data) == 0 && step.DataUseOf(a).Fingerprint == step.DataUseOf(b).Fingerprint {
+		t, err := e.Against.TaskFor(first.data)
+		if err != nil {
+			return nil, err
+		}
+		return &set{task: t, data: t.AllData}, nil
 	}
 	info, err := e.Against.SampleInfo()
 	switch {

@@ -26,6 +26,8 @@
 //	runs/NAME-tune/             a search
 //	    search.yaml             the search file with which it was started or resumed
 //	    origin.json             what it depends on beside that file
+//	    growth.json             while edited ranges replace the earlier ones: the new search
+//	    comparison.json         the scores of the best trial beside those of the first
 //	    inputs/                 while it is sent to other machines: the initial state of its trials
 //	    inputs.json             on such a machine: where its copy of that state and of the data is
 //	    trials/007/             the run of a trial
@@ -177,6 +179,12 @@ func (s Search) File() string { return Dir(s).path(searchName) }
 
 // Origin returns the file that records what a search depends on besides its search file.
 func (s Search) Origin() string { return Dir(s).path(OriginName) }
+
+// Growth returns the file that exists while a search with edited ranges replaces the earlier one.
+func (s Search) Growth() string { return Dir(s).path("growth.json") }
+
+// Comparison returns the file with the scores of the best trial and of the first.
+func (s Search) Comparison() string { return Dir(s).path("comparison.json") }
 
 // Inputs returns the run directory from which the initial state of the trials is sent to other machines.
 func (s Search) Inputs() Dir { return Dir(s).Node("inputs") }

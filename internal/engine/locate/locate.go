@@ -82,7 +82,7 @@ func find(path string) (*Checkpoints, error) {
 	case files.Exists(rundir.Search(path).File()):
 		return bestTrial(path)
 	case rundir.Dir(path).IsTrial():
-		return nil, fmt.Errorf("no checkpoints in %s: only those of the best trials are kept (tune.keep in the search file sets how many)", path)
+		return nil, fmt.Errorf("no checkpoints in %s: only those of the first and the best trials are kept (tune.keep in the search file sets how many)", path)
 	}
 	children, _ := os.ReadDir(path) // only for the hint: 'dlnode run' saves to runs/JOB/NODE
 	for _, child := range children {

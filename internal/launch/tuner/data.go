@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"reflect"
 	"sync"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -38,15 +36,13 @@ type searchData struct {
 }
 
 // fit restricts the search to values whose model can be built for the samples. It returns what the search depends on besides its
-// file, and a MismatchError if the search started with different data.
+// file, and a MismatchError if the search started with different data or initial weights.
 func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	stored, err := dir.Origin()
 	if err != nil {
 		return stored, err
 	}
-	s.Pin(stored.Numerics)
+	stored.applyTo(s)
 	j, err := s.Job(s.Suggest(0, nil))
 	if err != nil {
 		return stored, &train.ConfigError{Err: err}
@@ -57,33 +53,46 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 		return stored, err
 	}
 	now := Origin{Numerics: j.Numerics, Data: fmt.Sprintf("%x", d.train.Fingerprint())}
-	switch {
-	case stored == Origin{}:
-		err = files.WriteJSON(rundir.Search(dir).Origin(), now)
-	case stored != now:
-		err = MismatchError{fmt.Errorf("tune: the data has changed since the search in %s started; undo the change, or start a new search with %s",
-			dir, shell.Local().Join([]string{"--dir", rundir.Unused(filepath.Clean(string(dir)))}))}
+	if stored.exists() && (stored.Numerics != now.Numerics || stored.Data != now.Data) {
+		return stored, dir.changed("the data")
 	}
-	if err != nil {
-		return now, err
+	if err := fitShape(s, j, d.train.Info()); err != nil {
+		return stored, &train.ConfigError{Err: err}
 	}
-	info := d.train.Info()
-	shape := tune.Shape{Input: info.Input, Target: info.Target, Classes: info.Classes, Sequence: info.Sequence}
+	// The client has verified the inputs of a Guest, and a search of an earlier release has no run to compare with.
+	if stored.exists() && (d.inputs != nil || stored.Run == "") {
+		return stored, nil
+	}
+	if j, err = s.Job(s.Suggest(0, nil)); err != nil { // the shape may have excluded the earlier suggestion
+		return stored, &train.ConfigError{Err: err}
+	}
+	weights := initialWeightsOf(j)
+	switch err := d.identifyRun(ctx, &now, j); {
+	case err != nil:
+		return stored, err
+	case !stored.exists():
+		return now, files.WriteJSON(rundir.Search(dir).Origin(), now)
+	case !stored.sameStart(now):
+		return stored, dir.changed(weights)
+	}
+	return stored, nil
+}
+
+// fitShape tells a search what the samples of one of its jobs are like.
+func fitShape(s *tune.Search, j *job.Job, info dataset.Info) error {
 	spec, err := j.NetworkFor(info)
 	if err != nil {
-		return now, &train.ConfigError{Err: err}
+		return err
 	}
+	shape := tune.Shape{Input: info.Input, Target: info.Target, Classes: info.Classes, Sequence: info.Sequence}
 	shape.Inputs = spec.Inputs
 	for _, o := range spec.Outputs {
 		shape.Labels = append(shape.Labels, o.Target)
 	}
-	if err := s.Fit(shape); err != nil {
-		return now, &train.ConfigError{Err: err}
-	}
-	return now, nil
+	return s.Fit(shape)
 }
 
-// of opens the data of a job, unless they are open. The caller holds mu.
+// of opens the data of a job, unless they are open. The caller holds mu, or no worker has started.
 func (d *searchData) of(ctx context.Context, j *job.Job) error {
 	if d.inputs != nil {
 		if err := cmp.Or(d.checkInputs(j), d.inputs.Adopt(j)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe/tensorboard"
@@ -20,17 +21,6 @@ import (
 
 // Dir is the directory of a search. Each file is written atomically, so it can be read while the search runs, and after a crash.
 type Dir rundir.Search
-
-// Origin is what a search depends on beside its file.
-type Origin struct {
-	Numerics int    `json:"numerics"`    // version with which it started, and which it keeps
-	Data     string `json:"data_sha256"` // fingerprint of the data of its first trial
-}
-
-// Origin returns that of the search in the directory, and the zero value if there is none yet.
-func (d Dir) Origin() (Origin, error) {
-	return files.ReadOptionalJSON[Origin](rundir.Search(d).Origin())
-}
 
 // Search returns the path of the search file.
 func (d Dir) Search() string { return rundir.Search(d).File() }
@@ -109,7 +99,7 @@ func (d Dir) Has(s *tune.Search) bool {
 	return err == nil && len(s.Changes(before)) == 0
 }
 
-// MismatchError reports a directory that has a different search, or one that started with different data.
+// MismatchError reports a directory that has a different search, or one that started with other data or weights.
 type MismatchError struct{ error }
 
 // Open locks the directory, and starts a search in it or resumes the one that is there. text is the search file.
@@ -124,8 +114,11 @@ func (d Dir) Open(s *tune.Search, text []byte) (*rundir.Lock, error) {
 	return lock, nil
 }
 
-// saveSearch writes the search file, unless the directory has a different search that has begun.
+// saveSearch writes the search file, unless the directory has a search that has begun, and whose trials s can't keep.
 func (d Dir) saveSearch(s *tune.Search, text []byte) error {
+	if err := d.completeGrowth(); err != nil {
+		return err
+	}
 	origin := rundir.Search(d).Origin()
 	if begun := files.Exists(rundir.Search(d).Trials()) || files.Exists(rundir.Dir(d).Machines()); !begun && files.Exists(origin) {
 		return errors.Join(files.Remove(origin), write(d.Search(), text)) // the earlier search was rejected, or only printed its manifests
@@ -141,9 +134,18 @@ func (d Dir) saveSearch(s *tune.Search, text []byte) error {
 	if err != nil {
 		return fmt.Errorf("the search in %s can't be resumed: %w", d, err)
 	}
-	if changes := s.Changes(before); len(changes) > 0 {
-		return fmt.Errorf("the search in %s (there) has different trials than %s (here); choose another directory with --dir, or revert these changes:\n  %s",
-			d, s.File, strings.Join(changes, "\n  "))
+	changes := s.Changes(before)
+	if len(changes) == 0 {
+		return write(d.Search(), text)
 	}
-	return write(d.Search(), text)
+	err = d.grow(before, s, text)
+	if errors.Is(err, errOtherTrials) {
+		return fmt.Errorf("the search in %s (there) has different trials than %s (here); "+
+			"start a new search with %s, or revert these changes:\n  %s",
+			d, s.File, d.another(), strings.Join(changes, "\n  "))
+	}
+	return err
 }
+
+// another returns the flag that starts a new search beside the one in the directory.
+func (d Dir) another() advice.Command { return advice.Flag("dir", rundir.Dir(d).Beside("")) }

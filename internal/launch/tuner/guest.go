@@ -32,7 +32,7 @@ func (s Spec) Equal(other Spec) bool {
 		}
 		return fields
 	}
-	return s.Origin == other.Origin && reflect.DeepEqual(content(s.Text), content(other.Text))
+	return s.Origin.label() == other.Origin.label() && reflect.DeepEqual(content(s.Text), content(other.Text))
 }
 
 // A Guest is a machine that runs a search from its Spec.
@@ -63,7 +63,7 @@ func (d Dir) Describe(ctx context.Context, s *tune.Search, l run.Loader) (spec S
 func (d *searchData) checkInputs(j *job.Job) error {
 	if field := run.OtherInputs(d.first, j); field != "" {
 		return run.Invalid("the trials differ in %s, but hosts and pods get only one version of the data and the initial weights; "+
-			"remove that range, or start 'dlnode tune --join' on machines that have the files", field)
+			"remove that range, or use the flag --join on machines that have the files", field)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (d Dir) Restore(spec Spec) (*tune.Search, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Pin(spec.Origin.Numerics)
+	spec.Origin.applyTo(s)
 	if !files.Exists(d.Search()) {
 		err = write(d.Search(), spec.Text)
 	}

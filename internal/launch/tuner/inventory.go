@@ -101,14 +101,13 @@ func (inv *Inventory) LacksResult(trial int, other Holding) bool {
 	return cmp.Or(other.Stage-own.Stage, other.Epochs-own.Epochs) > 0
 }
 
-// LacksCheckpoint reports whether another directory has a later checkpoint of a trial that is unfinished or among the best.
+// LacksCheckpoint reports whether another directory has a later checkpoint of a trial that is unfinished or not obsolete.
 func (inv *Inventory) LacksCheckpoint(s *tune.Search, trial int, other Holding) bool {
 	own := inv.Holdings[trial]
 	if later := other.Version > own.Version || other.Final && !own.Final; !later {
 		return false
 	}
-	r, known := inv.result(trial)
-	return !known || !r.Ended() || slices.ContainsFunc(kept(s, inv.Results), func(r tune.Result) bool { return r.Trial == trial })
+	return !slices.Contains(obsolete(s, inv.Results), trial)
 }
 
 // Has reports whether another directory has nothing that the inventory lacks.
@@ -145,18 +144,21 @@ func kept(s *tune.Search, results []tune.Result) []tune.Result {
 	return ranking[:min(s.Best, len(ranking))]
 }
 
-// obsolete returns the trials that have ended, and are not among the best.
+// obsolete returns the trials that have ended, and are not among the best. A finished first trial is not obsolete
+// either, since the best is compared with it. Unlike the models of the best, its model is not trained again if it is lost.
 func obsolete(s *tune.Search, results []tune.Result) (trials []int) {
 	best := kept(s, results)
 	for _, r := range results {
-		if r.Ended() && !slices.ContainsFunc(best, func(b tune.Result) bool { return b.Trial == r.Trial }) {
+		isBest := slices.ContainsFunc(best, func(b tune.Result) bool { return b.Trial == r.Trial })
+		isReference := r.Trial == 0 && r.State == tune.Finished
+		if r.Ended() && !isBest && !isReference {
 			trials = append(trials, r.Trial)
 		}
 	}
 	return trials
 }
 
-// Prune removes the checkpoints and journals of all ended trials but the best.
+// Prune removes the checkpoints and journals of all ended trials but the best and the first.
 func (d Dir) Prune(s *tune.Search, results []tune.Result) (err error) {
 	for _, trial := range obsolete(s, results) {
 		err = errors.Join(err, d.prune(trial))

@@ -1,6 +1,7 @@
 package tuner
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/cluster"
@@ -17,7 +18,8 @@ var twoResults = []tune.Result{
 func TestAnInventoryLacksOnlyWhatTheSearchNeeds(t *testing.T) {
 	s := &tune.Search{Trials: 2, Best: 1}
 	result, model := Holding{Stage: 4, Epochs: 1}, Holding{Stage: 4, Epochs: 1, Version: 9, Final: true}
-	inv := &Inventory{twoResults, Holdings{0: result, 1: {Stage: 4, Epochs: 1, Version: 9}, 2: {Version: 5}}}
+	worse := tune.Result{Trial: 4, Epochs: 1, Curve: []float64{0.9}, Score: 0.9}
+	inv := &Inventory{append(slices.Clone(twoResults), worse), Holdings{4: result, 0: result, 1: {Stage: 4, Epochs: 1, Version: 9}, 2: {Version: 5}}}
 	for about, c := range map[string]struct {
 		other Holdings
 		has   bool
@@ -25,7 +27,8 @@ func TestAnInventoryLacksOnlyWhatTheSearchNeeds(t *testing.T) {
 		"the same results":           {Holdings{0: result, 1: result}, true},
 		"a superseded result":        {Holdings{0: {Stage: 1, Epochs: 1}}, true},
 		"a new result":               {Holdings{2: {Stage: 1, Epochs: 1}}, false},
-		"the model of a worse trial": {Holdings{0: model}, true},
+		"the model of a worse trial": {Holdings{4: model}, true},
+		"the first model":            {Holdings{0: model}, false},
 		"the best model":             {Holdings{1: model}, false},
 		"an earlier checkpoint":      {Holdings{2: {Version: 4}}, true},
 		"a later checkpoint":         {Holdings{2: {Version: 6}}, false},

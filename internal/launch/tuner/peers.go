@@ -54,7 +54,7 @@ const (
 // connect finds the other workers. It returns when it has their results, or after a timeout.
 func (t *Tuner) connect(ctx context.Context, cfg cluster.Config) (*peers, error) {
 	p := newPeers(t)
-	run := sha256.Sum256(fmt.Appendf(nil, "%s %+v", t.cfg.Search.ID(), t.origin))
+	run := sha256.Sum256(fmt.Appendf(nil, "%s %s", t.cfg.Search.ID(), t.origin.label()))
 	cfg.Label = fmt.Sprintf("tune/%x", run[:16]) // keeps other searches on the network apart
 	cfg.Wait = true
 	cfg.Receive = func(msg []byte) {
@@ -89,7 +89,7 @@ func (p *peers) meet(ctx context.Context) error {
 		if errors.Is(err, cluster.ErrSecret) || errors.Is(err, cluster.ErrLoopback) {
 			return err
 		}
-		p.t.cfg.Warn(fmt.Errorf("running the search locally until a worker with the same search file, data and dlnode release responds: %w", err))
+		p.t.cfg.Warn(fmt.Errorf("running the search locally until a worker with the same search file, data, initial weights and dlnode release responds: %w", err))
 		return nil
 	}
 	select {

@@ -26,13 +26,13 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/notify"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -108,7 +108,7 @@ func newTuner(cfg Config) *Tuner {
 func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 	if files.Exists(rundir.Dir(cfg.Dir).Machines()) {
 		return nil, run.Invalid("the search in %s is on other machines. To attach to it, repeat its command with --hosts or --kubernetes. "+
-			"To continue it here, first stop and fetch it:\n  %s", cfg.Dir, shell.Local().Join([]string{"dlnode", "stop", string(cfg.Dir)}))
+			"To continue it here, first stop and fetch it:\n  %s", cfg.Dir, advice.Dlnode("stop", string(cfg.Dir)))
 	}
 	t := newTuner(cfg)
 	if g := cfg.Guest; g != nil {
@@ -340,7 +340,7 @@ func countEnded(all []tune.Result) (n int) {
 	return n
 }
 
-// prune removes the checkpoints and journals of all ended trials but the best. The caller holds mu.
+// prune removes the checkpoints and journals of all ended trials but the best and the first. The caller holds mu.
 func (t *Tuner) prune() {
 	for _, trial := range obsolete(t.cfg.Search, t.board.List()) {
 		if t.pruned[trial] || t.running[trial] != nil {
