@@ -9,7 +9,10 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -113,7 +116,54 @@ type Config struct {
 	Locked bool
 
 	//lint:ignore U1000 package bridge calls the promoted methods
-	hidden[startup.Options] // settings that only dlnode's own packages use; callers can ignore this field
+	hidden[startup.Private] // settings that only dlnode's own packages use; callers can ignore this field
+}
+
+// node converts all fields except those for observers to the form that package startup takes.
+func (c Config) node(known *tasks) startup.Config {
+	node := startup.Config{
+		Config: agent.Config{
+			Settings: agent.Settings{
+				Threads:      c.Threads,
+				ReserveProc:  c.ReserveProc,
+				Zone:         c.Zone,
+				MinNodes:     c.MinNodes,
+				Expect:       c.Expect,
+				ExpectFor:    c.ExpectFor,
+				WaitForState: c.WaitForState,
+				NoStandby:    c.NoStandby,
+				Stay:         c.Stay,
+			},
+			Faults:        agent.Faults{Flip: c.Flip, Even: c.Even},
+			Task:          known.engine(c.Task),
+			Gossip:        c.Gossip,
+			GRPC:          c.GRPC,
+			AdvertiseGRPC: c.AdvertiseGRPC,
+			TLS:           c.TLS,
+			Dir:           c.Dir,
+			Checkpoints:   c.Checkpoints,
+			Locked:        c.Locked,
+			Mirror:        c.Mirror,
+			HTTP:          c.HTTP,
+			Past:          c.Past,
+			Log:           c.Log,
+		},
+		Loader:        run.Loader{Env: c.Data},
+		Job:           c.Job,
+		Fork:          c.Fork,
+		DataFromPeers: c.DataFromPeers,
+	}
+	if c.Health != nil {
+		node.Health = c.Health.get()
+	}
+	if p := c.FromPeers; p != nil {
+		open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
+			t, err := p.Open(ctx, others)
+			return known.engine(t), err
+		}
+		node.FromPeers = &agent.FromPeers{Job: p.Job, Kept: p.Kept, Open: open, Forget: p.Forget, OwnData: p.OwnData}
+	}
+	return node
 }
 
 // FromPeers builds the task of a node that has the job but not the dataset. The node first finds a node with the same job. Most

@@ -5,13 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/testutil/fields"
 )
 
 func TestInternalErrorsBecomePublicOnes(t *testing.T) {
@@ -40,47 +42,17 @@ func TestInternalErrorsBecomePublicOnes(t *testing.T) {
 	}
 }
 
-// Each field gets a value of its own, so that a missing or swapped one shows.
-func TestConversionsKeepAllFields(t *testing.T) {
-	var c Config
-	fill(&c)
-	c.Task, c.FromPeers, c.Health, c.Epoch, c.WithoutGradient = nil, nil, nil, nil, true
-	compare(t, c.internal().Config, c)
-}
-
-func fill(pointer any) {
-	v := reflect.ValueOf(pointer).Elem()
-	for i := range v.NumField() {
-		switch f := v.Field(i); {
-		case !f.CanSet():
-		case f.Kind() == reflect.String:
-			f.SetString(fmt.Sprint(i))
-		case f.Kind() == reflect.Bool:
-			f.SetBool(true)
-		case f.CanInt():
-			f.SetInt(int64(i + 1))
-		case f.CanUint():
-			f.SetUint(uint64(i + 1))
-		case f.Kind() == reflect.Slice:
-			f.Set(reflect.MakeSlice(f.Type(), i+1, i+1))
-		case f.Kind() == reflect.Pointer:
-			f.Set(reflect.New(f.Type().Elem()))
-		case f.Kind() == reflect.Struct:
-			fill(f.Addr().Interface())
-		}
+func TestTheConversionOfAConfigDropsNoField(t *testing.T) {
+	convert := func(c Config) (node startup.Config) {
+		node = c.node(new(tasks))
+		c.addObservers(&node, new(tasks))
+		return node
 	}
-}
-
-// internalFields are no settings of the API: package startup derives the first two from the job, and the command sets the others.
-var internalFields = []string{"Reopen", "Accepted", "Busy", "Sweeps", "Earlier", "Met", "Scoring"}
-
-// compare checks that each exported field of got is in want too, with the same value.
-func compare(t *testing.T, got, want any) {
-	for f, v := range reflect.ValueOf(got).Fields() {
-		w := reflect.ValueOf(want).FieldByName(f.Name)
-		if f.IsExported() && !slices.Contains(internalFields, f.Name) && !(w.IsValid() && (v.IsZero() && w.IsZero() || reflect.DeepEqual(v.Interface(), w.Interface()))) {
-			t.Errorf("%T.%s is %v, want %v", got, f.Name, v, w)
-		}
+	// These fields change their type or their name on the way.
+	indirect := []string{"Data", "Task", "FromPeers", "Health", "Observers", "Line", "Epoch", "Status", "WithoutGradient"}
+	fields.CheckCopied(t, convert, indirect...)
+	if got := convert(Config{Data: dataset.Env{Offline: true}}); !got.Loader.Env.Offline {
+		t.Error("Data is dropped")
 	}
 }
 

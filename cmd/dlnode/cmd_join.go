@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,9 +18,6 @@ type joinCommand struct {
 	runs         string // parent of the run directories
 	stay, resume bool
 }
-
-// notForJoin lists the flags of dlnode run whose values a joined node takes from the cluster, or doesn't need.
-var notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
 
 func newJoinCommand(m *Main) *cobra.Command {
 	cmd := &joinCommand{nodeFlags: nodeFlags{Main: m, joins: true}}

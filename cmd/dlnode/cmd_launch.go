@@ -314,33 +314,28 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	if cmd.nodes > 0 {
 		l.Fits = func(j *job.Job) error { return step.CheckJobMemory(j, cmd.nodeThreads(), cmd.nodes, cmd.nodes) }
 	}
-	existing, err := l.FindRun(ctx, j, rundir.Dir(cmd.dir).Checkpoints())
-	if err != nil {
-		return data, err
-	}
-	from, err := l.InitialState(existing, cmd.fork)
+	origin, err := l.FindOrigin(ctx, j, rundir.Dir(cmd.dir).Checkpoints(), cmd.fork)
 	if err != nil {
 		return data, loadError(ctx, err)
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	t, records, err := l.Begin(ctx, j, existing, from, cmd.fork)
+	p, err := l.Prepare(ctx, j, origin)
 	if err != nil {
 		return data, loadError(ctx, err)
 	}
-	data.foreign = !existing.Accepts(t)
-	if data.notes, err = t.Notes(); err == nil && !data.foreign {
-		err = run.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
-	}
-	data.notes, _ = diag.Summary(data.notes) // the logs of the nodes have the details
+	defer p.Close()
+	t := p.Task
 	data.info, data.hasTest = new(t.Train.Info()), t.Test != nil
-	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {
-		err = t.CheckMemory(cmd.nodeThreads(), cmd.nodes)
+	data.notes, _ = diag.Summary(p.Notes) // the logs of the nodes have the details
+	data.foreign = !p.Accepts(t)
+	data.forked = t.ForkStart() != nil && !data.foreign
+	if cmd.nodes > 0 {
+		if err := t.CheckMemory(cmd.nodeThreads(), cmd.nodes); err != nil {
+			return data, err
+		}
 	}
-	if err == nil {
-		data.forked, err = existing.KeepStart(t)
-	}
-	return data, err
+	return data, loadError(ctx, p.Keep(ctx))
 }
 
 // withForkCommand adds a command to the error about a directory that has another run: it trains the job from that run's last checkpoint,

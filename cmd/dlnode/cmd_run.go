@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,6 +30,7 @@ import (
 type nodeFlags struct {
 	*Main
 	node               runner.Options // without the options of the process: see the method options
+	group              *runner.Group  // nil unless the node shares its run directory
 	shared, supervised bool
 	joins              bool // the command is dlnode join
 	end                endFlags
@@ -38,6 +40,15 @@ type nodeFlags struct {
 	logFormat, logLevel  string
 	level                slog.Level // the parsed logLevel
 }
+
+// These lists name the flags of dlnode run that other commands have.
+var (
+	// trainNodeFlags are those of dlnode train.
+	trainNodeFlags = strings.Fields(`dir threads fork http tensorboard listen expect expect-for wait-for-state
+		bind grpc advertise advertise-grpc secret-file shared left-code`)
+	// dlnode join has all but notForJoin, whose values a joined node takes from the cluster, or doesn't need.
+	notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
+)
 
 func newRunCommand(m *Main) *cobra.Command {
 	cmd := &nodeFlags{Main: m}
@@ -117,7 +128,7 @@ func (f *nodeFlags) resolve(fl *pflag.FlagSet) {
 	} else {
 		f.node.ExpectFor = 0 // wait for --join without a limit
 	}
-	f.node.WaitForState = cmp.Or(f.node.WaitForState, -1) // package train takes 0 for the default
+	f.node.WaitForState = cmp.Or(f.node.WaitForState, -1) // a node takes 0 for the default
 	f.node.EmptyJoin = fl.Changed("join") && len(f.node.Join) == 0
 	f.node.Named, f.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
 	if fl.Changed("shared") {
@@ -153,7 +164,11 @@ func (f *nodeFlags) check() error {
 // options returns the node's options, from the flags and from the process.
 func (f *nodeFlags) options() (o runner.Options, err error) {
 	o = f.node
-	o.Loader, o.Stay, o.Background, o.Version, o.NoCurves = f.loader().With(f.inputs), f.end.after == afterStay, f.background, release(), f.noCurves
+	o.Loader = f.loader().With(f.inputs)
+	o.Stay = f.end.after == afterStay
+	o.Background = f.background
+	o.Version = release()
+	o.NoCurves = f.noCurves
 	o.ReserveProc = f.getenv("GOMAXPROCS") == "" // launch sets it for nodes that share a machine
 	o.Faults, err = f.faults()
 	return o, err
@@ -163,34 +178,36 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 	if err := f.check(); err != nil {
 		return err
 	}
-	if f.node.Job, err = loadJob(jobFile); err != nil {
+	j, err := loadJob(jobFile)
+	if err != nil {
 		return err
 	}
-	if err := f.inputs.Adopt(f.node.Job); err != nil {
+	if err := f.inputs.Adopt(j); err != nil {
 		return err
 	}
-	f.node.JobFile = jobFile
 	ctx, stop := f.untilStopped(ctx, f.supervised)
 	defer stop()
 	f.followAllocation()
-	if usual := rundir.ForJob(f.node.Job.Name); f.node.Shares(usual, f.Remark) {
+	if usual := rundir.ForJob(j.Name); f.node.Shares(usual, f.Remark) {
 		defer func() { f.leave(err) }()
-		if err := f.enter(ctx, usual); err != nil {
+		if err := f.enter(ctx, jobFile, usual); err != nil {
 			return err
 		}
 	}
-	result, err := f.train(ctx)
+	o, err := f.options()
+	if err != nil {
+		return err
+	}
+	result, err := f.train(ctx, runner.Request{Options: o, Job: j, JobFile: jobFile, Group: f.group})
 	result.Close(ctx)
 	return err
 }
 
-// train runs the node.
-func (f *nodeFlags) train(ctx context.Context) (runner.Result, error) {
-	o, err := f.options()
-	if err != nil {
-		return runner.Result{}, err
-	}
-	result, err := runUnlessStarting(ctx, f.newReporter(), func(r runner.Reporter) (runner.Result, error) { return runner.Run(ctx, o, r) })
+// train runs a node on this machine. The caller closes the result.
+func (f *nodeFlags) train(ctx context.Context, request runner.Request) (runner.Result, error) {
+	result, err := runUnlessStarting(ctx, f.newReporter(), func(r runner.Reporter) (runner.Result, error) {
+		return runner.Run(ctx, request, r)
+	})
 	return result, loadError(ctx, err)
 }
 
@@ -207,10 +224,10 @@ func (f *nodeFlags) followAllocation() {
 
 // enter registers the node in a shared run directory. From then on, the command prints only while its node is the
 // leader.
-func (f *nodeFlags) enter(ctx context.Context, usual rundir.Dir) (err error) {
-	f.node, err = f.node.Enter(ctx, usual, f.Remark)
-	if f.node.Group != nil {
-		f.Main = f.whileLeading(f.node.Group, f.events)
+func (f *nodeFlags) enter(ctx context.Context, jobFile string, usual rundir.Dir) (err error) {
+	f.group, err = f.node.Enter(ctx, jobFile, usual, f.Remark)
+	if f.group != nil {
+		f.Main = f.whileLeading(f.group, f.events)
 	}
 	if errors.Is(err, context.Canceled) {
 		return errInterrupted
@@ -219,12 +236,12 @@ func (f *nodeFlags) enter(ctx context.Context, usual rundir.Dir) (err error) {
 }
 
 // leave leaves a shared run directory. err is the result of the command.
-func (f *nodeFlags) leave(err error) { f.node.Group.Leave(err, codeOf(err) > codeFailed) }
+func (f *nodeFlags) leave(err error) { f.group.Leave(err, codeOf(err) > codeFailed) }
 
 // resumeCommand returns the command that resumes the run.
 func (f *nodeFlags) resumeCommand() string {
 	words := append([]string{"dlnode"}, f.args...)
-	if tasks := f.node.Slurm.Tasks; f.node.Group != nil && tasks > 0 {
+	if tasks := f.node.Slurm.Tasks; f.group != nil && tasks > 0 {
 		words = append([]string{"srun", "-n", strconv.Itoa(tasks)}, words...)
 	}
 	return shellText(words)

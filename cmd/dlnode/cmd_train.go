@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
-	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -24,10 +25,10 @@ type trainCommand struct {
 	elsewhere *dispatch.Options // the hosts or pods that train; nil if this machine trains
 }
 
-// The flags that train shares with init and with run.
-var (
-	trainInitFlags = slices.Concat([]string{"from", "task", "target", "where", "prompt", "encoding", "machines", "link", "output"}, draft.SettingNames)
-	trainNodeFlags = strings.Fields("dir threads fork http tensorboard listen expect expect-for wait-for-state bind grpc advertise advertise-grpc secret-file shared left-code")
+// trainInitFlags are the flags that train shares with init.
+var trainInitFlags = slices.Concat(
+	strings.Fields("from task target where prompt encoding machines link output"),
+	draft.SettingNames,
 )
 
 func newTrainCommand(m *Main) *cobra.Command {
@@ -58,15 +59,60 @@ func newTrainCommand(m *Main) *cobra.Command {
 	}
 	cmd.machines.add(fl)
 	output := fl.Lookup("output")
-	cmd.init.output, output.DefValue, output.Usage = "", "", "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
+	cmd.init.output, output.DefValue = "", ""
+	output.Usage = "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
 	fl.Lookup("dir").Usage = "run `directory`; if it contains an earlier run, that run is resumed (default runs/NAME)"
 	fl.Lookup("expect-for").Usage = "timeout of --expect"
 	fl.Lookup("http").Usage = "`host:port` of the live page, or off (default a free port that only this machine can reach; off with --shared)"
 	return c
 }
 
+// run opens the job, trains it, and prints the scores of its model. arg is data or a job file.
 func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	ctx := c.Context()
+	if err := cmd.readFlags(c, arg); err != nil {
+		return err
+	}
+	cmd.followAllocation()
+
+	// Nodes that share a run directory meet there first, so that only the oldest one writes the job and prints.
+	if jobFile, usual := cmd.jobCommand(c, arg).Places(); cmd.node.Shares(usual, cmd.Remark) {
+		var stop func()
+		ctx, stop = cmd.untilStopped(ctx, false)
+		defer stop()
+		defer func() { cmd.leave(err) }()
+		if err := cmd.enter(ctx, jobFile, usual); err != nil {
+			return err
+		}
+	}
+
+	// The job is read from its file, which is first written if the argument is data.
+	file, err := cmd.openJob(ctx, c, arg)
+	if err != nil {
+		return err
+	}
+
+	// The run starts or resumes, on this machine or on others. The client of other machines handles signals itself.
+	if cmd.elsewhere == nil {
+		var stop func()
+		ctx, stop = cmd.untilStopped(ctx, false)
+		defer stop()
+	}
+	result, err := cmd.trainJob(ctx, file)
+	defer result.Close(ctx)
+	if err != nil && !result.Started {
+		return cmd.explainFailedStart(ctx, file, result, err)
+	}
+
+	// The scores compare the saved model with its base, on held-out records.
+	if err == nil && result.Finished && cmd.group.Leads() {
+		cmd.printFinalScores(ctx, result)
+	}
+	return err
+}
+
+// readFlags checks the flags, and decides which machines train.
+func (cmd *trainCommand) readFlags(c *cobra.Command, arg string) (err error) {
 	if arg == "" {
 		return usage("train: the argument is empty (want DATA or job.yaml)")
 	}
@@ -74,53 +120,27 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	if cmd.elsewhere, err = cmd.machines.options(c.Flags()); err != nil {
 		return err
 	}
-	network := cmd.node.Network
-	if cmd.elsewhere != nil { // the network flags are meant for the hosts
+	if cmd.elsewhere != nil {
+		// The network flags are meant for the other machines. This one joins no cluster.
+		cmd.elsewhere.Settings = host.SettingsOf(cmd.node)
 		cmd.node.Network, cmd.node.Shared = runner.Network{}, new(false)
 	}
-	if err := cmd.check(); err != nil {
-		return err
-	}
-	if cmd.elsewhere != nil {
-		cmd.node.Network = network
-	}
-	cmd.followAllocation()
-	var usual rundir.Dir
-	if cmd.node.JobFile, usual = cmd.jobCommand(c, arg).Places(); cmd.node.Shares(usual, cmd.Remark) {
-		var stop func()
-		ctx, stop = cmd.untilStopped(ctx, false)
-		defer stop()
-		defer func() { cmd.leave(err) }()
-		if err := cmd.enter(ctx, usual); err != nil {
-			return err
-		}
-	}
-
-	file, err := cmd.openJob(ctx, c, arg)
-	if err != nil {
-		return err
-	}
-	train, stop := cmd.trainHere, func() {}
-	if cmd.elsewhere != nil {
-		train = cmd.trainElsewhere
-	} else {
-		ctx, stop = cmd.untilStopped(ctx, false)
-	}
-	defer stop()
-	result, err := cmd.trainJob(ctx, file, train)
-	defer func() { result.Close(ctx) }() // also after an error
-	if err == nil && result.Finished && cmd.node.Group.Leads() {
-		cmd.printFinalScores(ctx, result)
-	}
-	return err
+	return cmd.check()
 }
 
 // jobCommand returns the parts of the command line that determine the job.
 func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command {
-	in := &cmd.init
 	job := draft.Command{
-		Data: arg, JobFile: in.output, Dir: cmd.node.Dir, From: in.from, Prompt: in.prompt, Flags: in.flags(), Settings: in.settings,
-		RunFlags: givenFlags(c, trainInitFlags...), Loader: cmd.loader(), Say: func(text string) { cmd.stderr.messagef("%s\n", text) },
+		Data:     arg,
+		JobFile:  cmd.init.output,
+		Dir:      cmd.node.Dir,
+		From:     cmd.init.from,
+		Prompt:   cmd.init.prompt,
+		Flags:    cmd.init.flags(),
+		Settings: cmd.init.settings,
+		RunFlags: givenFlags(c, trainInitFlags...),
+		Loader:   cmd.loader(),
+		Say:      func(text string) { cmd.stderr.messagef("%s\n", text) },
 	}
 	if draft.IsJobFile(arg) {
 		job.Data, job.JobFile = "", arg
@@ -136,61 +156,79 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 	if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 && draft.IsJobFile(arg) {
 		return nil, usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
 	}
-	return cmd.jobCommand(c, arg).Open(ctx, func(name, file, override string) (string, error) {
-		ctx, stop := interruptible(ctx)
-		defer stop()
-		var read dataset.Dataset // the run logs the dataset's notes, so they are printed here only if no run starts
+	write := func(name, file, override string) (string, error) {
 		in := cmd.init
-		in.Main, in.name, in.output, in.override, in.opened = cmd.Main, name, file, override, func(train dataset.Dataset) { read = train }
-		if cmd.machines.printManifests { // standard output is only for the objects
-			in.Main = new(*cmd.Main)
-			in.stdout = cmd.stderr
-		}
-		var notes []string
-		in.notify = func(text string) { notes = append(notes, text) }
-		text, err := in.job(ctx, arg)
-		if notes != nil {
-			in.stdout.lines("note: " + strings.Join(notes, ". "))
-		}
-		if ctx.Err() != nil {
-			return "", errInterrupted
-		}
-		if err != nil && read != nil {
-			printReading(in.stdout, read)
-		}
-		return text, err
-	}, cmd.node.Group.Leads)
+		in.name, in.output = name, file
+		in.override = override
+		return cmd.draftJob(ctx, in, arg)
+	}
+	return cmd.jobCommand(c, arg).Open(ctx, write, cmd.group.Leads)
 }
 
-// trainJob calls train for a job file. If the run can't be resumed, the error lists what has changed since its start.
-// The caller closes the result.
-func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File, train func(context.Context) (runner.Result, error)) (result runner.Result, err error) {
-	cmd.node.Draft, cmd.node.Job, cmd.node.JobFile, cmd.node.Dir = file, file.Job, file.JobFile, file.Dir
+// draftJob returns the text of the first job for some data, as dlnode init writes it.
+func (cmd *trainCommand) draftJob(ctx context.Context, in initCommand, data string) (string, error) {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	in.Main = cmd.Main
+	if cmd.machines.printManifests { // standard output is only for the objects
+		in.Main = new(*cmd.Main)
+		in.stdout = cmd.stderr
+	}
+	var read dataset.Dataset
+	in.opened = func(train dataset.Dataset) { read = train }
+	var notes []string
+	in.notify = func(text string) { notes = append(notes, text) }
+
+	text, err := in.job(ctx, data)
+	if notes != nil {
+		in.stdout.lines("note: " + strings.Join(notes, ". "))
+	}
+	if ctx.Err() != nil {
+		return "", errInterrupted
+	}
+	if err != nil && read != nil { // without an error, the run logs how the data was read
+		printReading(in.stdout, read)
+	}
+	return text, err
+}
+
+// trainJob starts or resumes the run of a job file. The caller closes the result, also after an error.
+func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (runner.Result, error) {
 	if file.BaseReplaced(ctx) {
-		err = errBaseReplaced
-	} else {
-		result, err = train(ctx)
+		return runner.Result{}, errBaseReplaced
 	}
-	if started := result.Saved != nil || cmd.elsewhere != nil && result.Job != nil; err == nil || started {
-		return result, err
+	o, err := cmd.options()
+	if err != nil {
+		return runner.Result{}, err
 	}
+	o.Dir = file.Dir
+	if cmd.group == nil { // the hosts of a shared cluster have other users, so a page must be requested there
+		o.Page.Addr = cmp.Or(o.Page.Addr, loopbackPage())
+	}
+	request := runner.Request{
+		Options: o,
+		Job:     file.Job,
+		JobFile: file.JobFile,
+		Draft:   file,
+		Group:   cmd.group,
+	}
+	if cmd.elsewhere != nil {
+		return cmd.trainElsewhere(ctx, request)
+	}
+	return cmd.train(ctx, request)
+}
+
+// explainFailedStart returns the error of a run that did not start, and undoes the command's changes to the job file.
+// If the job cannot resume the run, the error lists what has changed since the start of the run.
+func (cmd *trainCommand) explainFailedStart(ctx context.Context, file *draft.File, r runner.Result, err error) error {
 	why := failureOf(err, cmd.node.Fork != "")
-	unbuilt := !result.Built && !why.Forked && (why.Invalid || codeOf(err) == codeData)
-	if (why.Rejected || unbuilt) && ctx.Err() == nil {
+	badInput := why.Invalid || codeOf(err) == codeData
+	unbuilt := badInput && !r.Built && !why.Forked
+	mayHaveChanged := why.Rejected || unbuilt
+	if mayHaveChanged && ctx.Err() == nil {
 		err = file.Explain(ctx, why)
 	}
-	return result, errors.Join(err, file.Restore())
-}
-
-// trainHere runs a node on this machine.
-func (cmd *trainCommand) trainHere(ctx context.Context) (runner.Result, error) {
-	if cmd.elsewhere != nil { // the hosts have already finished the run
-		cmd.node.Network, cmd.node.Page.Addr = runner.Network{}, "off"
-	}
-	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users
-		cmd.node.Page.Addr = loopbackPage()
-	}
-	return cmd.train(ctx)
+	return errors.Join(err, file.Restore())
 }
 
 var errBaseReplaced = &train.OtherTrajectoryError{Differences: []string{"the base"}}
@@ -199,10 +237,13 @@ var errBaseReplaced = &train.OtherTrajectoryError{Differences: []string{"the bas
 func failureOf(err error, forked bool) draft.Failure {
 	why := draft.Failure{Err: err, Forked: forked, Invalid: is[*train.ConfigError](err)}
 	if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok {
-		why.Rejected, why.BaseReplaced, why.OtherEnd, why.Differences = true, other == errBaseReplaced, other.Reason, other.Differences
+		why.Rejected = true
+		why.BaseReplaced = other == errBaseReplaced
+		why.OtherEnd, why.Differences = other.Reason, other.Differences
 	}
 	if other, ok := errors.AsType[*dispatch.OtherRunError](err); ok {
-		why.Rejected, why.Elsewhere, why.OtherEnd = true, other.Job, other.End
+		why.Rejected = true
+		why.OtherEnd, why.Elsewhere = other.End, other.Job
 	}
 	return why
 }

@@ -83,17 +83,12 @@ func needsProgram(name, flag string) error {
 }
 
 // trainElsewhere is like nodeFlags.train, but trains on hosts or pods.
-func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Result, err error) {
-	node, err := cmd.options()
-	if err != nil {
-		return result, err
-	}
+func (cmd *trainCommand) trainElsewhere(ctx context.Context, node runner.Request) (result runner.Result, err error) {
 	if cmd.machines.printManifests {
 		objects, err := dispatch.Manifests(ctx, node, cmd.machines.pods)
 		cmd.stdout.printf("%s", objects)
 		return result, err
 	}
-	node.Page.Addr = cmp.Or(node.Page.Addr, loopbackPage())
 	signaled, err := cmd.attached(ctx, cmd.elsewhere, func(ctx context.Context) (err error) {
 		result, err = dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
 		return err
@@ -103,11 +98,12 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Resu
 	}
 	switch {
 	case err == dispatch.ErrFinished:
-		return cmd.trainHere(ctx)
+		node.Page.Addr = "off" // a node on this machine only reports the result
+		return cmd.train(ctx, node)
 	case is[*dispatch.DetachedError](err):
 		cmd.stderr.messagef("%v\n", err)
 		return result, runner.ErrLeft
-	case err != nil && result.Job == nil && signaled:
+	case err != nil && !result.Started && signaled:
 		return result, errInterrupted
 	}
 	return result, err

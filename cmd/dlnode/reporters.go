@@ -35,7 +35,7 @@ func (f *nodeFlags) newReporter() runner.Reporter {
 	if f.isWatched() {
 		r := &personReporter{stderr: f.stderr, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo || f.joins, resume: f.resumeCommand()}
 		r.log = slog.New(ui.Handler{Level: f.level, Func: r.show})
-		r.alone.Store(solo && f.node.Group == nil)
+		r.alone.Store(solo && f.group == nil)
 		return r
 	}
 	log := f.newLog(f.stderr)

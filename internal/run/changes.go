@@ -90,7 +90,7 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string, elsewhere [
 		}
 	}
 	if c.Base == nil && added == nil {
-		fork, _, err := l.Begin(ctx, new(*j), Existing{}, last, dir)
+		fork, _, err := l.begin(ctx, new(*j), Origin{From: last, Fork: dir})
 		c.Forks = err == nil && !ignoresFields(fork, last)
 		closeData(fork)
 	}

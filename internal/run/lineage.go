@@ -20,10 +20,10 @@ import (
 // A run that starts from another run must not validate on records that the other was trained on. It looks them up once, when it begins.
 // The samples to leave out become a part of its initial state, and the records a part of its own ledger.
 
-// Begin is like [Loader.Task] for a run that may be starting now. from is the result of [Loader.InitialState] for fork. If the run begins
-// from trained weights, Begin also returns its ledger, for [KeepLedger].
-func (l Loader) Begin(ctx context.Context, j *job.Job, e Existing, from *checkpoint.Snapshot, fork string) (*step.Task, *ledger.Ledger, error) {
-	source := fork
+// begin is like [Loader.Task] for a run that may be starting now. If the run begins from trained weights, begin also
+// returns its ledger, for [KeepLedger].
+func (l Loader) begin(ctx context.Context, j *job.Job, o Origin) (*step.Task, *ledger.Ledger, error) {
+	from, source := o.From, o.Fork
 	switch {
 	case from != nil:
 	case j.Pretrained != nil:
@@ -32,7 +32,7 @@ func (l Loader) Begin(ctx context.Context, j *job.Job, e Existing, from *checkpo
 		source = j.Weights.From
 	}
 	t, err := l.Task(ctx, j, from)
-	resumes := from != nil && slices.ContainsFunc(e.same, func(r checkpoint.Run) bool { return r.ID == from.Trajectory })
+	resumes := from != nil && slices.ContainsFunc(o.same, func(r checkpoint.Run) bool { return r.ID == from.Trajectory })
 	if err != nil || resumes || source == "" || numerics.UntrackedData.In(j.Numerics) {
 		return t, nil, err
 	}
@@ -140,7 +140,7 @@ func HasPublishedBase(t *step.Task) bool {
 	return t.Job.Pretrained != nil && t.ForkStart() != nil && IsPublished(t.Job.Pretrained.From) && !descendsFromRun(t.ForkStart())
 }
 
-// KeepLedger stores the ledger of a task's run in its directory of checkpoints, unless it is there. own is from [Loader.Begin], or nil.
+// KeepLedger stores the ledger of a task's run in its directory of checkpoints, unless it is there. own is [Prepared.Ledger], or nil.
 func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledger) (err error) {
 	if own != nil {
 		return own.Write(dir)

@@ -139,13 +139,11 @@ func TestA16BitBaseChangesNoBit(t *testing.T) {
 
 			saveIn(t, w.at("run"), task.ForkStart())
 			saveIn(t, w.at("run"), got.Snapshot())
-			existing, err := w.loader.FindRun(t.Context(), w.job(lines...), w.at("run"))
-			w.must(err)
-			from, err := w.loader.InitialState(existing, "")
+			origin, err := w.loader.FindOrigin(t.Context(), w.job(lines...), w.at("run"), "")
 			w.must(err)
 			last, err := w.loader.InitialState(Existing{}, w.at("run"))
 			w.must(err)
-			if resumed := w.task(from, lines...); resumed.Trajectory != wide.Trajectory || resumed.HeldBytes() != task.HeldBytes() {
+			if resumed := w.task(origin.From, lines...); resumed.Trajectory != wide.Trajectory || resumed.HeldBytes() != task.HeldBytes() {
 				t.Errorf("the resumed run differs, or has %d frozen bytes", resumed.HeldBytes())
 			}
 			if !bytes.Equal(w.exported(last), w.exported(want.Snapshot())) {

@@ -123,17 +123,15 @@ func TestARunNeedsItsPublishedModelOnlyToStart(t *testing.T) {
 			w.must(os.RemoveAll(w.at("model")))
 
 			j := w.job(lines...)
-			existing, err := w.loader.FindRun(t.Context(), j, w.at("run"))
+			origin, err := w.loader.FindOrigin(t.Context(), j, w.at("run"), "")
 			w.must(err)
-			from, err := w.loader.InitialState(existing, "")
-			w.must(err)
-			resumed, err := w.loader.Task(t.Context(), j, from)
+			resumed, err := w.loader.Task(t.Context(), j, origin.From)
 			w.must(err)
 			defer closeData(resumed)
 			if resumed.Trajectory != first.Trajectory {
 				t.Errorf("the resumed run differs: %q", first.Identity().Differences("start", "resume", resumed.Identity()))
 			}
-			w.wantError("other", from, lines[0], "pretrained: $/other", classLoss)
+			w.wantError("other", origin.From, lines[0], "pretrained: $/other", classLoss)
 		})
 	}
 }

@@ -26,7 +26,7 @@ func (l Loader) exactTask(ctx context.Context, run *Run, j *job.Job, fork string
 	if err != nil {
 		return nil, err
 	}
-	t, _, err := l.Begin(ctx, j, Existing{}, from, fork)
+	t, _, err := l.begin(ctx, j, Origin{From: from, Fork: fork})
 	if err != nil {
 		return nil, err
 	}

@@ -127,16 +127,3 @@ func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, err
 func (e Existing) Accepts(t *step.Task) bool {
 	return len(e.runs) == 0 || slices.ContainsFunc(e.runs, func(r checkpoint.Run) bool { return r.ID == t.Trajectory || t.Earlier(r.ID, r.Job) != nil })
 }
-
-// KeepStart saves the initial state of a fork in its checkpoint directory, so that all nodes that share the directory start from it.
-// It reports whether they can do so without the path of the fork.
-func (e Existing) KeepStart(t *step.Task) (kept bool, err error) {
-	start := t.ForkStart()
-	if start == nil || !e.Accepts(t) {
-		return false, nil
-	}
-	if err := e.store.KeepStart(start); err != nil {
-		return false, fmt.Errorf("the initial state of the fork: %w", err)
-	}
-	return true, nil
-}

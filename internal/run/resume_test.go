@@ -40,6 +40,16 @@ func existingIn(t *testing.T, task *step.Task, dir string) Existing {
 	return b
 }
 
+// keep calls Prepared.Keep for a task.
+func keep(t *testing.T, task *step.Task, dir string) Prepared {
+	t.Helper()
+	p := Prepared{Existing: existingIn(t, task, dir), Task: task}
+	if err := p.Keep(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
 // saveIn saves a state in a directory, as the nodes of its run do.
 func saveIn(t *testing.T, dir string, snap *checkpoint.Snapshot) {
 	t.Helper()
@@ -58,10 +68,7 @@ func TestAForkDoesNotStartInTheDirectoryOfAnotherRun(t *testing.T) {
 	dir, run := t.TempDir(), forkedTask(t, 4, nil)
 	saveIn(t, dir, laterState(run))
 	fork := forkedTask(t, 4, laterState(run))
-	b := existingIn(t, fork, dir)
-	if kept, err := b.KeepStart(fork); kept || err != nil {
-		t.Fatalf("its initial state was written: %v, %v", kept, err)
-	}
+	b := keep(t, fork, dir)
 	if versions, err := b.store.Versions(fork.Trajectory); len(versions) > 0 || err != nil {
 		t.Errorf("the directory has its states %v, %v", versions, err)
 	}
@@ -76,9 +83,7 @@ func TestAForkOfAnEarlierReleaseNeedsForkOnce(t *testing.T) {
 	if start, err := existingIn(t, long, dir).start(); start != nil || err != nil {
 		t.Fatalf("a initial state that nobody has written: %v, %v", start, err)
 	}
-	if kept, err := existingIn(t, long, dir).KeepStart(long); !kept || err != nil {
-		t.Fatalf("the initial state is not kept: %v, %v", kept, err)
-	}
+	keep(t, long, dir)
 	for _, task := range []*step.Task{short, long} {
 		start, err := existingIn(t, task, dir).start()
 		if err != nil || start == nil {

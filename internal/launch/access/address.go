@@ -48,6 +48,9 @@ func HostOf(addr string) string {
 // Page says where a live page is served, and at which address other machines reach it.
 type Page struct{ Addr, Advertise string }
 
+// Off reports whether no page is wanted.
+func (p Page) Off() bool { return p.Addr == "" || p.Addr == "off" }
+
 // ServePage serves the live page described by cfg. Other machines may read it with the token derived from the secret.
 func (c Credentials) ServePage(at Page, cfg web.Config) (*web.Server, error) {
 	var err error

@@ -14,6 +14,7 @@ package dispatch
 import (
 	"context"
 
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -25,6 +26,8 @@ type Options struct {
 	Hosts      []string    // as ssh takes them
 	Programs   []string    // builds of dlnode for hosts with another system or processor
 	Kubernetes *Kubernetes // nil if there are Hosts
+
+	Settings host.Settings // of the nodes that [Train] starts
 
 	// Stop is closed to stop the whole run at a checkpoint. Canceling the context only detaches the client, and the run
 	// continues.

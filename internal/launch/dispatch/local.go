@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -34,9 +32,8 @@ type local struct {
 	jobFile     string
 	checkpoints string
 	log         *slog.Logger
-	task        *step.Task
-	existing    run.Existing
-	ledger      *ledger.Ledger  // the result of run.Loader.Begin
+	task        *step.Task // that of prepared
+	prepared    *run.Prepared
 	warnings    map[string]bool // already logged here, so the nodes' repetitions are not shown
 
 	// These are set by load.
@@ -46,8 +43,8 @@ type local struct {
 	data          func() (*dataset.Share, error)
 }
 
-// openLocal builds the task that the options describe, without writing any file. rec may be nil.
-func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Logger) (_ *local, err error) {
+// openLocal builds the task of a request, without writing any file. rec may be nil.
+func openLocal(ctx context.Context, o runner.Request, rec *record, log *slog.Logger) (*local, error) {
 	l := &local{dir: rundir.Dir(o.Dir), jobFile: o.JobFile, log: log, warnings: map[string]bool{}}
 	var bucket string
 	if l.checkpoints, bucket = run.CheckpointDir(o.Job, o.Dir); bucket != "" {
@@ -60,22 +57,15 @@ func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Log
 		}
 	}
 	o.Loader.Env = o.Data.Env(o.Loader.Env, o.Dir)
-	if l.existing, err = o.Loader.FindRun(ctx, o.Job, l.checkpoints); err != nil {
-		return nil, err
-	}
-	from, err := o.Loader.InitialState(l.existing, o.Fork)
+	origin, err := o.Loader.FindOrigin(ctx, o.Job, l.checkpoints, o.Fork)
 	if err != nil {
 		return nil, err
 	}
-	if l.task, l.ledger, err = o.Loader.Begin(ctx, o.Job, l.existing, from, o.Fork); err != nil {
+	if l.prepared, err = o.Loader.Prepare(ctx, o.Job, origin); err != nil {
 		return nil, err
 	}
-	notes, err := l.task.Notes()
-	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-		l.close()
-		return nil, run.DataError{Err: err}
-	}
-	notes, _ = diag.Summary(notes) // the logs of the nodes have the details
+	l.task = l.prepared.Task
+	notes, _ := diag.Summary(l.prepared.Notes) // the logs of the nodes have the details
 	for _, note := range notes {
 		l.warnings[run.NoteText(note)] = true
 		log.Info(run.NoteText(note))
@@ -83,7 +73,7 @@ func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Log
 	return l, nil
 }
 
-func (l *local) close() { _ = dataset.Close(l.task.Train, l.task.Test) } // the datasets were only read
+func (l *local) close() { l.prepared.Close() }
 
 // load finds the state to resume from, and writes the files that every run directory has from the start.
 func (l *local) load(ctx context.Context) error {
@@ -105,7 +95,7 @@ func (l *local) load(ctx context.Context) error {
 		return err
 	}
 	l.version, l.step, l.finished = state.Transition, state.Step, state.Next == step.Done
-	if _, err := l.existing.KeepStart(l.task); err != nil {
+	if err := l.prepared.Keep(ctx); err != nil {
 		return err
 	}
 	if resumed.Run != "" { // this run extends a shorter run, which the machines don't know
@@ -125,7 +115,7 @@ func (l *local) load(ctx context.Context) error {
 		return nil
 	})
 	l.data = sync.OnceValues(func() (*dataset.Share, error) { return l.task.Share(ctx) })
-	return errors.Join(run.KeepLedger(ctx, l.checkpoints, l.task, l.ledger), l.dir.RememberJob(l.jobFile))
+	return l.dir.RememberJob(l.jobFile)
 }
 
 // recordContinuation writes the journal entry that links this run to the run it extends, so that both share one

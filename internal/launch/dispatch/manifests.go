@@ -28,7 +28,7 @@ import (
 
 // Manifests returns the Kubernetes objects for a run. If the user applies them, [Train] uses them instead of
 // creating its own.
-func Manifests(ctx context.Context, node runner.Options, k Kubernetes) ([]byte, error) {
+func Manifests(ctx context.Context, node runner.Request, k Kubernetes) ([]byte, error) {
 	l, err := openLocal(ctx, node, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ type livePage struct {
 
 // openPage returns nil if the page is disabled, or if its port is taken.
 func openPage(o runner.Options, log *slog.Logger) (*livePage, error) {
-	if o.Page.Addr == "" || o.Page.Addr == "off" {
+	if o.Page.Off() {
 		return nil, nil
 	}
 	p := &livePage{dir: rundir.Dir(o.Dir), log: log}

@@ -36,7 +36,9 @@ func openSearch(ctx context.Context, cfg tuner.Config, log *slog.Logger) (*searc
 		return nil, err
 	}
 	first.Checkpoint.Dir = rundir.CheckpointsName // as in every trial
-	l, err := openLocal(ctx, runner.Options{Job: first, JobFile: cfg.Dir.Search(), Dir: dir, Loader: cfg.Data}, nil, log)
+	request := runner.Request{Job: first, JobFile: cfg.Dir.Search()}
+	request.Dir, request.Loader = dir, cfg.Data
+	l, err := openLocal(ctx, request, nil, log)
 	return &searchSource{l, cfg, spec}, err
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/chart"
-	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
@@ -22,7 +21,7 @@ var ErrFinished = errors.New("the run has already finished")
 
 // Train trains the run that node describes on other machines, or attaches to the run if they already have it. Otherwise
 // it is like runner.Run.
-func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporter) (result runner.Result, err error) {
+func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporter) (result runner.Result, err error) {
 	defer r.Close() // finish reports its error
 	began, dir := time.Now(), rundir.Dir(node.Dir)
 	lock, err := rundir.Acquire(node.Dir, "dlnode train")
@@ -63,6 +62,7 @@ func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporte
 		return result, err
 	}
 	result.Job, result.Dir, result.Checkpoints, result.Data = node.Job, node.Dir, l.checkpoints, new(l.task.Train.Info())
+	result.Started = true
 	result.Saved = run.SavedBy(l.task, dir, l.checkpoints)
 	result.Result, err = c.train(ctx, l, node)
 	result.Took = time.Since(began)
@@ -76,16 +76,14 @@ func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporte
 }
 
 // train launches a run, and returns the result that was fetched.
-func (c *client) train(ctx context.Context, l *local, node runner.Options) (result report.Result, err error) {
+func (c *client) train(ctx context.Context, l *local, node runner.Request) (result report.Result, err error) {
 	c.out.Line(report.Line{}) // the data and the model are loaded
 	maps.Copy(c.said, l.warnings)
 	if node.Expect = max(len(c.Hosts), cmp.Or(c.Kubernetes, &Kubernetes{}).Pods); node.Expect > node.Job.Units() {
 		node.ReportIdleMachines(c.log)
 	}
-	p := plan{source: l, steps: l.task.TotalSteps(), settings: host.Settings{
-		Bind: node.Bind, GRPC: node.GRPC, Threads: node.Threads, WaitForState: node.WaitForState, TensorBoard: node.TensorBoard,
-	}}
-	if p.page, err = openPage(node, c.log); err != nil {
+	p := plan{source: l, steps: l.task.TotalSteps(), settings: c.Settings}
+	if p.page, err = openPage(node.Options, c.log); err != nil {
 		return result, err
 	}
 	if p.page != nil {
@@ -143,7 +141,7 @@ func (s *site) collect(ctx context.Context, dir rundir.Dir, rec *record) error {
 }
 
 // finish draws the curves of a finished run, and reports the result.
-func finish(result runner.Result, node runner.Options, r runner.Reporter) error {
+func finish(result runner.Result, node runner.Request, r runner.Reporter) error {
 	if a := result.Assessment; a != nil {
 		agent.LogAssessment(r.Log(), a)
 	}

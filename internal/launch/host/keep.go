@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
@@ -39,13 +40,11 @@ func Keep(ctx context.Context, cfg Config) (err error) {
 	log, flush := repeat.Logger(cfg.Log)
 	defer flush()
 	cfg.Log = log
-	k := &keeper{Config: cfg, probes: train.NewHealth()}
-	if cfg.Node.Health != "" {
-		if k.probes, err = train.ServeHealth(cfg.Node.Health, cfg.Log); err != nil {
-			return err
-		}
-		defer k.probes.Close()
+	k := &keeper{Config: cfg}
+	if k.probes, err = runner.ServeHealth(cfg.Node.Health, log); err != nil {
+		return err
 	}
+	defer k.probes.Close()
 	for {
 		if err := k.carryOut(ctx); err != nil || !cfg.Stay {
 			return err
@@ -59,7 +58,7 @@ func Keep(ctx context.Context, cfg Config) (err error) {
 // keeper holds the state of one call of Keep. It is the runner.Reporter of the nodes that it starts.
 type keeper struct {
 	Config
-	probes *train.Health
+	probes *agent.Health
 	orders atomic.Pointer[Orders] // as last read
 
 	mu    sync.Mutex

@@ -98,16 +98,6 @@ type Orders struct {
 	Resumes int  `json:"Resumes,omitempty"` // how often the run was resumed on its machines after a stop
 }
 
-// Settings are the flags of dlnode train that apply to each node. A change restarts the node.
-type Settings struct {
-	Bind         string        `json:"Bind"` // not yet resolved; by default, a free port on all interfaces
-	GRPC         string        `json:"GRPC"` // likewise
-	Threads      int           `json:"Threads"`
-	WaitForState time.Duration `json:"WaitForState"`
-	TensorBoard  bool          `json:"TensorBoard,omitempty"`
-	Workers      int           `json:"Workers,omitempty"` // of a search
-}
-
 // A Phase is the stage that a node has reached.
 type Phase = steer.Phase
 

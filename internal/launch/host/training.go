@@ -58,24 +58,28 @@ func (training) stop(ctx context.Context, o *Orders, s State, warn func(string))
 }
 
 // run runs a node, and scores its model.
-func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (_ Phase, err error) {
-	n := k.Node
-	if n.Job, err = startup.JoinedJob(&o.Invitation); err != nil {
+func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phase, error) {
+	job, err := startup.JoinedJob(&o.Invitation)
+	if err != nil {
 		return Failed, err
 	}
-	n.Mode, n.Name, n.Named, n.Dir = runner.Supervised, o.Node, true, string(k.Dir.run())
-	n.Bind, n.GRPC, n.Threads, n.WaitForState = cmp.Or(o.Bind, ":0"), o.GRPC, o.Threads, o.WaitForState
-	n.Access, n.Data.CacheBytes, n.TensorBoard = access.Credentials{Secret: o.Secret}, allData, o.TensorBoard
+	n := o.applyTo(k.Node)
+	n.Mode = runner.Supervised
+	n.Name, n.Named = o.Node, true
+	n.Dir = string(k.Dir.run())
+	n.Bind = cmp.Or(n.Bind, ":0")
+	n.Access = access.Credentials{Secret: o.Secret}
+	n.Data.CacheBytes = allData
 	if err := n.ResolveInterfaces(); err != nil {
 		return Failed, err
 	}
 	n.PreferPortOf(cmp.Or(last.Ready, &report.Ready{}).Gossip)
-	result, err := runner.RunGuest(ctx, n, runner.Guest{
+	result, err := runner.RunGuest(ctx, job, n, runner.Guest{
 		Invitation: o.Invitation, Bases: basesCache(k.Bases, o), Memory: last.Memory, Probes: k.probes, Examples: o.Examples,
 		Discover: func() []string { return k.orders.Load().Seeds },
 		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
 	}, k)
-	defer func() { result.Close(ctx) }() // also after an error
+	defer result.Close(ctx) // also after an error
 	switch {
 	case ctx.Err() != nil && result.Finished && result.ModelSHA256 == "": // the other machines are still hashing and scoring
 		return "", nil
@@ -96,7 +100,8 @@ func (k *keeper) score(ctx context.Context, result runner.Result) {
 	if !result.HasScores() {
 		return
 	}
-	o := runner.ScoreOptions{Request: evaluate.Request{Loader: k.Node.Loader}}
+	var o runner.ScoreOptions
+	o.Loader = k.Node.Loader
 	o.Loader.Env.KeepBytes = allData
 	o.Progress = func(p evaluate.Progress) {
 		k.mu.Lock()

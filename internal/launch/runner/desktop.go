@@ -33,7 +33,7 @@ func StayAwake(ctx context.Context, log *slog.Logger) {
 func (n *node) shareComputer() (stop func()) {
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background()) // outlasts a request to stop, which a checkpoint follows
-	n.cfg.Observers = append(n.cfg.Observers, train.Observer{Line: func(l train.Line) {
+	n.observe(train.Observer{Line: func(l train.Line) {
 		if n.Stay && l.Event != nil && slices.Contains([]report.EventKind{report.EventFinished, report.EventStopped}, l.Event.EventKind()) {
 			cancel()
 		}
@@ -41,7 +41,7 @@ func (n *node) shareComputer() (stop func()) {
 	running.Go(func() { StayAwake(ctx, n.log) })
 	if n.Background {
 		var busy atomic.Bool
-		n.hidden.Busy = busy.Load
+		n.cfg.Busy = busy.Load
 		threads := cmp.Or(n.Threads, cores.Threads())
 		running.Go(func() {
 			defer busy.Store(false)

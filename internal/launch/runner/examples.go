@@ -15,7 +15,7 @@ func (n *node) recordExamples(ctx context.Context, p *livePage) {
 	}
 	scores := n.endsWithScores() // the page must not refer to the node
 	p.examples.LimitAnswers(a.wanted)
-	n.cfg.Observers = append(n.cfg.Observers,
+	n.observe(
 		train.Observer{Task: func(t *train.Task) { a.scored.Store(scores && (t.Validation != nil || t.Test != nil)) }, Line: a.follow},
 		train.Observer{Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
 }

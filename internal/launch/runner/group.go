@@ -28,27 +28,28 @@ type Group struct {
 }
 
 // Enter registers the node in a shared run directory, and waits until the run is prepared or this node has to prepare
-// it. It returns the node's options with Group set. usual is the default directory. Call Enter only if [Options.Shares]
-// is true, and call Group.Leave even after an error. The job file need not exist yet.
-func (o Options) Enter(ctx context.Context, usual rundir.Dir, note func(text string)) (Options, error) {
-	dir, err := o.openShared(usual)
+// it. It sets the name, the directory and the addresses in o. usual is the default directory, and the job file need not
+// exist yet. Call Enter only if [Options.Shares] is true, and leave the group even after an error.
+func (o *Options) Enter(ctx context.Context, jobFile string, usual rundir.Dir, note func(text string)) (*Group, error) {
+	dir, err := o.openShared(jobFile, usual)
 	if err != nil {
-		return o, err
+		return nil, err
 	}
 	if o.Access, err = o.Access.OrShared(dir.Path); err != nil {
-		return o, run.Invalid("%w (write a secret to a private file with 'dlnode secret', and give it to all nodes with --secret-file)", err)
+		return nil, run.Invalid("%w (write a secret to a private file with 'dlnode secret', "+
+			"and give it to all nodes with --secret-file)", err)
 	}
 	g := &Group{note: note}
 	if g.lock, err = rundir.Share(dir.Path, "one of the nodes with --shared"); err != nil {
-		return o, err
+		return nil, err
 	}
 	if g.member, err = dir.Enter(ctx, g.warn); err != nil {
-		return o, errors.Join(err, g.lock.Release())
+		return nil, errors.Join(err, g.lock.Release())
 	}
 	if !o.Named {
 		o.Name = fmt.Sprintf("%.50s-%d", o.Name, g.member.Number)
 	}
-	o.Group, o.Dir, o.Label = g, dir.Path, cmp.Or(o.Label, dir.Label)
+	o.Dir, o.Label = dir.Path, cmp.Or(o.Label, dir.Label)
 	if o.Bind == "" {
 		o.Bind = net.JoinHostPort(hostAddress(ctx), "0")
 	} else if o.bindsNetwork && o.Bind == o.bindHost() { // without a port; a host may have several nodes
@@ -58,12 +59,12 @@ func (o Options) Enter(ctx context.Context, usual rundir.Dir, note func(text str
 		note(fmt.Sprintf("%s joins the run in %s; the oldest live node prepares it and prints its progress", o.Name, dir.Path))
 	}
 	if !g.member.Await(ctx, rendezvous.Prepared) {
-		return o, context.Canceled
+		return g, context.Canceled
 	}
 	if o.Expect == 0 && o.Slurm.Tasks > 1 { // those that don't enter have other jobs
 		o.Expect, o.ExpectFor = g.member.Gather(ctx, o.Slurm.Tasks), cmp.Or(o.ExpectFor, loadingTime)
 	}
-	return o, nil
+	return g, nil
 }
 
 // loadingTime is how long the first step waits for tasks that are known to be loading the model.
@@ -98,9 +99,9 @@ func (n *node) joinGroup() {
 	}}
 	n.cfg.Log = slog.New(slog.NewMultiHandler(n.log.Handler(), ownProblems))
 	n.cfg.Dir, n.cfg.Gossip.Discover = g.member.NodeDir(), g.member.Seeds
-	n.hidden.Locked, n.hidden.Sweeps = true, g.Leads
+	n.cfg.Locked, n.cfg.Sweeps = true, g.Leads
 	warned := false
-	n.cfg.Observers = append(n.cfg.Observers, train.Observer{Line: func(l train.Line) {
+	n.observe(train.Observer{Line: func(l train.Line) {
 		if l.Ready != nil {
 			g.warn(errors.Join(g.member.Publish(l.Ready.Gossip), g.member.Complete(rendezvous.Prepared)))
 		} else if l.Progress != nil && !warned {

@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/swarm"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/job"
 )
 
 // A Guest is a node that has only an invitation to its run. It gets the data and the weights from other nodes. The
@@ -17,22 +17,23 @@ type Guest struct {
 	Parent rundir.Dir    // parent of its default run directory
 	Bases  swarm.Cache   // caches pretrained weights for later runs; by default with the limit of the data cache
 	Memory view.Memory   // from the node's previous process
-	Probes *train.Health // answers health checks between runs too; may be nil
+	Probes *agent.Health // answers health checks between runs too; may be nil
 
 	Examples bool // it records example predictions, for a live page on another machine
 
 	Claimed  func(dir string)  // receives its run directory
-	Met      func(agent.Peers) // as in agent.Config
+	Met      func(agent.Peers) // as in agent.Hooks
 	Discover func() []string   // returns more seed addresses for each attempt to join; may be nil
 }
 
-// RunGuest is like [Run]. The job of the options must be startup.JoinedJob of the invitation. The caller deletes the copy of the data once
+// RunGuest is like [Run]. j must be startup.JoinedJob of the invitation. The caller deletes the copy of the data once
 // the run is finished.
-func RunGuest(ctx context.Context, o Options, g Guest, r Reporter) (Result, error) {
+func RunGuest(ctx context.Context, j *job.Job, o Options, g Guest, r Reporter) (Result, error) {
 	o.Label, o.Data.From = g.Label, Peers
-	n := newNode(o, r)
-	n.guest, n.joined = g, &agent.Joined{Invitation: g.Invitation}
-	n.joined.Cache = g.Bases
-	n.earlier.Memory, n.met = g.Memory, g.Met
+	n := newNode(Request{Options: o, Job: j}, r)
+	n.guest = g
+	n.cfg.Joined = &agent.Joined{Invitation: g.Invitation, Cache: g.Bases}
+	n.cfg.Earlier.Memory, n.cfg.Met = g.Memory, g.Met
+	n.cfg.Health = g.Probes
 	return n.run(ctx)
 }

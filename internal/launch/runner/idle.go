@@ -14,22 +14,22 @@ const usualMachines = 8
 // ReportIdleMachines logs how many machines the job has work for, if that is fewer than usualMachines. The message is a
 // warning if the job has work for only one machine, or for fewer than are expected. The job is not adapted to --listen,
 // because the model is a function of the job.
-func (o Options) ReportIdleMachines(log *slog.Logger) {
-	units := o.Job.Units()
-	if units >= max(usualMachines, o.Expect) {
+func (r Request) ReportIdleMachines(log *slog.Logger) {
+	units := r.Job.Units()
+	if units >= max(usualMachines, r.Expect) {
 		return
 	}
 	reason := "a step has " + ui.Plural(units, "microbatch") + " (batch.global / batch.microbatch)"
-	if inRounds := o.Job.Sync != nil && o.Job.Sync.LocalSteps > 1; inRounds || units < o.Job.Batch.Microbatches() {
+	if inRounds := r.Job.Sync != nil && r.Job.Sync.LocalSteps > 1; inRounds || units < r.Job.Batch.Microbatches() {
 		reason = "it has " + ui.Plural(units, "virtual worker") + " (sync.virtual_workers)"
 	}
-	machines := max(2, o.Expect)
+	machines := max(2, r.Expect)
 	if machines <= units {
 		log.Info(fmt.Sprintf("the job has work for up to %d machines, because %s; --machines writes one for more", units, reason))
 		return
 	}
 	remedy := fmt.Sprintf("; edit it, or write one with 'dlnode init --machines %d'", machines)
-	if successor := o.Draft.Successor(); successor != "" && !strings.Contains(successor, " --machines ") {
+	if successor := r.Draft.Successor(); successor != "" && !strings.Contains(successor, " --machines ") {
 		remedy = fmt.Sprintf(".\nTo train on %d machines, with a new job:\n  %s --machines %[1]d", machines, successor)
 	}
 	have := "one machine"

@@ -27,14 +27,14 @@ import (
 
 // JoinOptions describe a node that gets its job, its data and its weights from a cluster.
 type JoinOptions struct {
-	Node       Options // without the job, the directories and the other nodes
+	Node       Options // without the directories and the other nodes
 	Addr       string  // host:port of the gRPC server that invites this node
 	Runs       rundir.Joins
 	Persists   bool // after a run, the node waits for the next one at Addr
 	Resume     bool // resume a stopped run even if no node answers at Addr
 	SaveSecret bool // save Node.Access.Secret as the user's secret once the cluster has accepted it
 
-	// Finished is called with the result of each finished run, before its copy of the data is deleted. It is optional.
+	// Finished is called with the result of each finished run, before its copy of the data is deleted.
 	Finished func(context.Context, Result)
 }
 
@@ -48,8 +48,8 @@ type joiner struct {
 	client *rpc.Client
 	strict *rpc.Client // needs the secret even for a node of the same user on this machine, as gossip does
 	record joinRecord
-	idle   agent.Config  // of the server that answers between runs
-	probes *train.Health // nil without health checks
+	idle   agent.Config // of the server that answers between runs
+	probes *agent.Health
 }
 
 const (
@@ -75,12 +75,10 @@ func Join(ctx context.Context, o JoinOptions, newReporter func() Reporter) error
 	config.TrustUser = false
 	j.strict = rpc.NewClient(config)
 	defer j.strict.Close()
-	if o.Node.Health != "" {
-		if j.probes, err = serveHealth(o.Node.Health, j.log); err != nil {
-			return err
-		}
-		defer j.probes.Close()
+	if j.probes, err = ServeHealth(o.Node.Health, j.log); err != nil {
+		return err
 	}
+	defer j.probes.Close()
 	return j.serve(ctx)
 }
 
@@ -121,7 +119,7 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 	var waiting atomic.Value
 	waiting.Store("a run at " + j.Addr)
 	j.idle.GRPC = j.idleAddr()
-	stop, err := agent.ServeIdle(j.idle, "", "idle", func() string { return waiting.Load().(string) })
+	stop, err := agent.ServeIdle(j.idle, "", "idle", func() string { return waiting.Load().(string) }, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -209,16 +207,15 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		return err
 	}
 	o := j.Node
-	o.Job = job
 	o.Join = run.Seeds
 	if run.resumed { // the others may have finished and exited
 		o.ExpectFor = DefaultExpectFor
 	}
 	o.findPorts()
-	guest := Guest{Invitation: run.Invitation, Parent: j.Runs.Run(o.Job.Name, run.Run), Memory: run.Memory, Probes: j.probes}
+	guest := Guest{Invitation: run.Invitation, Parent: j.Runs.Run(job.Name, run.Run), Memory: run.Memory, Probes: j.probes}
 	guest.Claimed = func(dir string) {
 		run.Dir = dir
-		j.log.Info(fmt.Sprintf("joining the run %s of %s", o.Job.Name, j.Addr), "dir", dir)
+		j.log.Info(fmt.Sprintf("joining the run %s of %s", job.Name, j.Addr), "dir", dir)
 	}
 	guest.Met = func(p agent.Peers) {
 		run.Memory = p.Memory
@@ -238,7 +235,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		replaced = j.awaitOtherRun(training, guest.Run)
 		leave()
 	})
-	result, err := RunGuest(training, o, guest, j.newReporter())
+	result, err := RunGuest(training, job, o, guest, j.newReporter())
 	leave()
 	watcher.Wait()
 	run.replaced = replaced
@@ -259,9 +256,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 
 // finish reports a finished run, and deletes its copy of the data.
 func (j *joiner) finish(ctx context.Context, result Result) {
-	if j.Finished != nil {
-		j.Finished(ctx, result)
-	}
+	j.Finished(ctx, result)
 	if err := startup.RemoveCopiedData(result.Dir); err != nil {
 		j.log.Warn("cannot remove the copy of the data", "error", err)
 	}

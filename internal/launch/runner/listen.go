@@ -49,7 +49,7 @@ func (n *node) logHowToJoin(grpc string) {
 		grpc = host
 	}
 	command := shell.Local().Join([]string{"dlnode", "join", grpc})
-	if other := n.earlier.Memory.Ahead; other.ID != "" && n.invites() {
+	if other := n.cfg.Earlier.Memory.Ahead; other.ID != "" && n.invites() {
 		n.log.Info(other.ID + " may have continued this run. If it has finished, this machine gets the result when you repeat there: " + command)
 	}
 	n.log.Info("to add a machine to this run, run there: " + command)
@@ -95,24 +95,24 @@ func usualOrFree(host, port string) string {
 }
 
 // invites reports whether the node is the first machine of a run.
-func (n *node) invites() bool { return n.Listen && n.joined == nil }
+func (n *node) invites() bool { return n.Listen && n.cfg.Joined == nil }
 
 // rememberPeers makes the first machine of a run keep its peers in a file, so that after a restart it knows which
 // machines have a later state.
 func (n *node) rememberPeers() {
-	if n.invites() {
-		file := rundir.Dir(n.Dir).Peers()
-		var err error
-		if n.earlier, err = files.ReadOptionalJSON[agent.Peers](file); err != nil {
-			n.log.Warn("cannot read which machines have joined this run", "error", err)
-		}
-		n.met = func(p agent.Peers) {
-			if err := files.WriteJSON(file, p); err != nil {
-				n.log.Warn("cannot record which machines have joined this run", "error", err)
-			}
+	if !n.invites() {
+		return
+	}
+	file := rundir.Dir(n.Dir).Peers()
+	var err error
+	if n.cfg.Earlier, err = files.ReadOptionalJSON[agent.Peers](file); err != nil {
+		n.log.Warn("cannot read which machines have joined this run", "error", err)
+	}
+	n.cfg.Met = func(p agent.Peers) {
+		if err := files.WriteJSON(file, p); err != nil {
+			n.log.Warn("cannot record which machines have joined this run", "error", err)
 		}
 	}
-	n.hidden.Earlier, n.hidden.Met = n.earlier, n.met
 }
 
 // forgetPeers deletes the file of rememberPeers once the run has ended or stopped, since no other machine is ahead

@@ -30,11 +30,11 @@ const warmUp = 5 * time.Second
 // machines can join, and its estimated time after the first steps. Call it after all other observers are added.
 func (n *node) narrate(ctx context.Context) {
 	a := &narrator{node: n, threads: cmp.Or(n.Threads, cores.Threads())}
-	n.hidden.Built = func(t *step.Task) {
+	n.cfg.Built = func(t *step.Task) {
 		a.built = t
 		a.logMemory(t)
 	}
-	n.cfg.Line = func(l train.Line) { // Line is called before the observers
+	n.watch.Line = func(l train.Line) { // Line is called before the observers
 		if l.Ready != nil && n.Listen {
 			a.joinAt = l.Ready.GRPC
 		}
@@ -58,8 +58,8 @@ type narrator struct {
 // logMemory logs the peak of the whole command: that of decoding the data, which is over, of training, or of assessing the final model.
 func (a *narrator) logMemory(t *step.Task) {
 	beside := agent.DataBytes(t)
-	if slices.ContainsFunc(a.cfg.Observers, func(o train.Observer) bool { return o.Epoch != nil }) {
-		gradients := slices.ContainsFunc(a.cfg.Observers, func(o train.Observer) bool { return o.Gradients })
+	if slices.ContainsFunc(a.watch.Observers, func(o train.Observer) bool { return o.Epoch != nil }) {
+		gradients := slices.ContainsFunc(a.watch.Observers, func(o train.Observer) bool { return o.Gradients })
 		beside += t.EpochCopyBytes(gradients) + t.EpochPredictorBytes(a.threads)
 	}
 	gigabytes := func(nodes int) float64 {
@@ -91,6 +91,7 @@ func (a *narrator) progress(ctx context.Context, p *train.Progress) {
 	if a.began.IsZero() {
 		a.began, a.first = time.Now(), p.Step
 		a.logStart(p)
+		a.result.Started = true
 		a.result.Saved = run.SavedBy(a.built, rundir.Dir(a.Dir), a.Checkpoints.Dir)
 		if grown := a.Draft.Outgrown(a.built.AllData.Len()); grown != "" {
 			a.log.Warn(grown)

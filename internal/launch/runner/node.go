@@ -29,42 +29,37 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A node holds the state of one call of Run, with its own copy of the options, in which it fills in the defaults.
+// A node holds the state of one call of Run, with its own copy of the request, in which it fills in the defaults.
 type node struct {
-	Options
+	Request
+	guest    Guest // zero unless the node has joined by invitation
 	out      Reporter
 	log      *slog.Logger // of out
 	flushLog func()       // logs the warnings that were only counted
 
-	// These are set for a joined node.
-	joined *agent.Joined
-	guest  Guest
-
-	// These are set if machines join by invitation: see agent.Config.
-	earlier agent.Peers
-	met     func(agent.Peers)
-
-	cfg    train.Config
-	hidden *startup.Options // of cfg
-	page   *livePage        // may be nil
-	task   *train.Task      // nil until the data is open
-	ended  atomic.Bool      // the run is finished, and the node stays
+	cfg    startup.Config // what the request becomes
+	watch  train.Config   // has only the observers, which package train adds to cfg
+	page   *livePage      // may be nil
+	ended  atomic.Bool    // the run is finished, and the node stays
 	result Result
 
 	stopExamples func() // cancels the example predictions of the page
 }
 
-func newNode(o Options, r Reporter) *node {
-	n := &node{Options: o, out: r, result: Result{Job: o.Job}}
+func newNode(request Request, r Reporter) *node {
+	n := &node{Request: request, out: r, result: Result{Job: request.Job, threads: request.Threads}}
 	n.log, n.flushLog = repeat.Logger(r.Log())
-	n.hidden = bridge.Of(&n.cfg)
 	return n
+}
+
+// observe adds observers, which are called after the earlier ones.
+func (n *node) observe(observers ...train.Observer) {
+	n.watch.Observers = append(n.watch.Observers, observers...)
 }
 
 func (n *node) run(ctx context.Context) (Result, error) {
 	defer n.out.Close() // train reports its error
 	err := n.serve(ctx)
-	n.result.Built = n.result.Built || n.task != nil
 	return n.result, err
 }
 
@@ -90,9 +85,8 @@ func (n *node) serve(ctx context.Context) (err error) {
 		n.guest.Claimed(n.Dir)
 	}
 	defer n.announce(ctx)()
-	n.cfg.Health = n.guest.Probes
-	if n.Health != "" && n.cfg.Health == nil {
-		if n.cfg.Health, err = serveHealth(n.Health, n.log); err != nil {
+	if n.cfg.Health == nil { // a guest has that of its process
+		if n.cfg.Health, err = ServeHealth(n.Health, n.log); err != nil {
 			return err
 		}
 		defer n.cfg.Health.Close()
@@ -120,27 +114,35 @@ func (n *node) configure() error {
 		return err
 	}
 	n.Access.Warn(n.log, secrets)
-	certificates, err := n.Access.TLS(n.log)
-	if err != nil {
+	if n.cfg.TLS, err = n.Access.TLS(n.log); err != nil {
 		return err
 	}
-	gossip := cluster.Config{Name: n.Name, Bind: n.Bind, Advertise: n.Advertise, Insecure: n.Access.Insecure, Label: n.Label, Join: n.Join, Discover: n.guest.Discover}
+	n.cfg.Gossip = cluster.Config{
+		Name:      n.Name,
+		Bind:      n.Bind,
+		Advertise: n.Advertise,
+		Insecure:  n.Access.Insecure,
+		Label:     n.Label,
+		Join:      n.Join,
+		Discover:  n.guest.Discover,
+	}
 	if len(secrets) > 0 {
-		gossip.Secret, gossip.Accept = secrets[0], secrets[1:]
+		n.cfg.Gossip.Secret, n.cfg.Gossip.Accept = secrets[0], secrets[1:]
 	}
-	n.cfg = train.Config{
-		Job: n.Job, DataFromPeers: n.Data.From == Peers, Fork: n.Fork, Gossip: gossip, TLS: certificates,
-		GRPC: n.GRPC, AdvertiseGRPC: n.AdvertiseGRPC, Zone: n.Zone, Threads: n.Threads, ReserveProc: n.ReserveProc,
-		MinNodes: n.MinNodes, Expect: n.Expect, ExpectFor: n.ExpectFor, WaitForState: n.WaitForState, Stay: n.Stay, NoStandby: n.NoStandby, Log: n.log,
-	}
-	*n.hidden = startup.Options{Joined: n.joined, LabelByRun: n.Listen && n.Label == "", Past: agent.NewPast(), Faults: n.Faults}
+	n.cfg.Settings, n.cfg.Faults = n.Settings, n.Faults
+	n.cfg.Job, n.cfg.Fork = n.Job, n.Fork
+	n.cfg.GRPC, n.cfg.AdvertiseGRPC = n.GRPC, n.AdvertiseGRPC
+	n.cfg.DataFromPeers = n.Data.From == Peers
+	n.cfg.LabelByRun = n.Listen && n.Label == ""
+	n.cfg.Past = agent.NewPast()
+	n.cfg.Log = n.log
 	if n.Mode != Supervised { // launch chooses the node that reads the data
-		n.hidden.OwnDataAfter = DefaultExpectFor
+		n.cfg.OwnDataAfter = DefaultExpectFor
 	}
 	return nil
 }
 
-// claimDir sets the directories and the final name of the node. release unlocks a default directory; package train
+// claimDir sets the directories and the final name of the node. release unlocks a default directory; package agent
 // locks any other directory.
 func (n *node) claimDir() (release func() error, err error) {
 	release = func() error { return nil }
@@ -157,13 +159,13 @@ func (n *node) claimDir() (release func() error, err error) {
 			"To continue it here, first stop and fetch it:\n  %s", n.Dir, stop))
 	}
 	n.Checkpoints = n.Checkpoints.Of(n.Job, n.Dir)
-	n.cfg.Dir, n.cfg.Checkpoints, n.cfg.Data = n.Dir, n.Checkpoints.Dir, n.Data.Env(n.Loader.Env, n.Dir)
-	if n.joined != nil && !n.Named {
+	n.cfg.Dir, n.cfg.Checkpoints = n.Dir, n.Checkpoints.Dir
+	if n.cfg.Joined != nil && !n.Named {
 		n.Name = joinedName(n.cfg.Gossip)
 		n.cfg.Gossip.Name = n.Name
 	}
 	if !n.Named {
-		n.hidden.BaseName = n.Name
+		n.cfg.BaseName = n.Name
 	}
 	if n.Group != nil {
 		n.joinGroup()
@@ -178,7 +180,7 @@ func (n *node) lockDefaultDir(parent rundir.Dir) (release func() error, err erro
 		name := rundir.Numbered(n.Name, i)
 		lock, err := rundir.Acquire(string(parent.Node(name)), "node "+name)
 		if err == nil {
-			n.cfg.Gossip.Name, n.hidden.Locked = name, true
+			n.cfg.Gossip.Name, n.cfg.Locked = name, true
 			return lock.Release, nil
 		}
 		used, ok := errors.AsType[*rundir.InUseError](err)
@@ -190,10 +192,13 @@ func (n *node) lockDefaultDir(parent rundir.Dir) (release func() error, err erro
 	}
 }
 
-// serveHealth starts serving health checks at the address of --health.
-func serveHealth(addr string, log *slog.Logger) (*train.Health, error) {
-	h, err := train.ServeHealth(addr, log)
-	if errors.As(err, new(*train.ConfigError)) {
+// ServeHealth serves health checks at the address of --health. Without an address, the result only records the health.
+func ServeHealth(addr string, log *slog.Logger) (*agent.Health, error) {
+	if addr == "" {
+		return agent.NewHealth(), nil
+	}
+	h, err := agent.ServeHealth(addr, log)
+	if errors.As(err, new(*run.ConfigError)) {
 		return nil, run.Invalid("--health: %w", err)
 	}
 	if err == nil {
@@ -209,12 +214,12 @@ func (n *node) train(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.Loader.Env = n.cfg.Data
-	n.cfg.Mirror, n.hidden.Loader = uploads.Mirror, new(uploads.Resuming(n.Loader))
-	n.cfg.Observers = append(n.cfg.Observers, describeRun(n.Job, n.cfg.Dir, n.log, n.page.describe), n.observer(), train.Observer{Line: n.out.Line})
+	n.Loader.Env = n.Data.Env(n.Loader.Env, n.Dir)
+	n.cfg.Mirror, n.cfg.Loader = uploads.Mirror, uploads.Resuming(n.Loader)
+	n.observe(describeRun(n.Job, n.cfg.Dir, n.log, n.page.describe), n.observer(), train.Observer{Line: n.out.Line})
 	var events *tensorboard.Writer
 	if n.TensorBoard {
-		events = writeEventFiles(&n.cfg, n.Job)
+		events = n.writeEventFiles()
 	}
 	if n.Mode == Solo {
 		n.narrate(ctx)
@@ -222,7 +227,8 @@ func (n *node) train(ctx context.Context) error {
 	n.rememberPeers()
 	n.takePartInScoring()
 	start := time.Now()
-	result, err := train.Run(ctx, n.cfg)
+	bridge.Of(&n.watch).Node = &n.cfg
+	result, err := train.Run(ctx, n.watch)
 	if n.Data.From == "" && errors.As(err, new(run.DataError)) && dataset.Missing(err) {
 		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
 	}
@@ -251,10 +257,6 @@ func (n *node) train(ctx context.Context) error {
 
 // finish draws the curves of a finished run, and reports the result.
 func (n *node) finish(ctx context.Context) {
-	n.result.Built = n.task != nil
-	if n.task != nil && !n.cfg.DataFromPeers {
-		n.result.Data = new(n.task.Train.Info())
-	}
 	if n.result.Finished {
 		if n.Group != nil {
 			n.helpLeader(ctx)
@@ -287,7 +289,10 @@ func (n *node) observer() train.Observer {
 	return train.Observer{
 		Task: func(t *train.Task) {
 			kernels()
-			n.task = t
+			n.result.Built = true
+			if !n.cfg.DataFromPeers {
+				n.result.Data = new(t.Train.Info())
+			}
 		},
 		Line: func(l train.Line) {
 			switch {

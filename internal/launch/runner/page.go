@@ -35,8 +35,8 @@ type livePage struct {
 // when ctx ends. The caller closes the page, which may be nil. Only an invalid flag is an error: a node trains without its page if
 // the port is taken.
 func (n *node) openPage(ctx context.Context) (*livePage, error) {
-	cfg, past := &n.cfg, n.hidden.Past
-	if n.Page.Addr == "" || n.Page.Addr == "off" {
+	cfg := &n.cfg
+	if n.Page.Off() {
 		chats := n.Job.Data.Kind() == "chats"
 		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers && !n.guest.Examples {
 			return nil, nil
@@ -49,13 +49,10 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Health == nil {
-		cfg.Health = train.NewHealth()
-	}
 	dir := cfg.Dir // the page outlives the node, and must not keep its memory alive
 	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log}
 	p.node = web.NewNode(web.NodeConfig{
-		Dir: dir, Open: func() (web.History, error) { return observe.Open(dir) }, Status: peers.NodeStatus, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
+		Dir: dir, Open: func() (web.History, error) { return observe.Open(dir) }, Status: peers.NodeStatus, Ask: cfg.Past.Ask, Samples: p.examples, Log: cfg.Log,
 	})
 	p.server, err = n.Access.ServePage(n.Page, web.Config{
 		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: access.HostOf(cmp.Or(n.Page.Advertise, n.AdvertiseGRPC)), Log: cfg.Log,
@@ -76,9 +73,9 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	p.stop = stop
 	p.running.Go(func() { p.node.Run(running) })
 	cfg.HTTP = p.server.URL(n.Page.Advertise)
-	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report})
+	n.observe(train.Observer{Status: p.node.Report})
 	n.recordExamples(ctx, p)
-	past.Tell(web.PastName, p.node.Past)
+	cfg.Past.Tell(web.PastName, p.node.Past)
 	return p, nil
 }
 

@@ -1,8 +1,9 @@
 // Package runner runs the node of a command, from plain options to a result. It adds to package train what a process needs around the
 // training: its name and run directory, credentials, the live page, health checks, uploads, and the files of the run as a whole.
 //
-//	Options ─► Enter ─► Run ─► Result        dlnode train and dlnode run; Enter is only for nodes that share their directory
-//	JoinOptions ─► Join                      dlnode join: one node after another, for the runs at an address
+//	Request ─► Run ─► Result         dlnode train and dlnode run; nodes that share their directory call Enter first
+//	Guest ─► RunGuest ─► Result      a node that has only an invitation, such as that of a host
+//	JoinOptions ─► Join              dlnode join: one guest after another, for the runs at an address
 //
 // It prints only through a [Reporter] and the Loader. An error in the options is a *run.ConfigError.
 package runner
@@ -30,13 +31,21 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Options describe a node. Their names are those of the flags of dlnode run, whose help has the details.
-type Options struct {
-	Mode    Mode
+// A Request says what a node trains, and how.
+type Request struct {
+	Options
 	Job     *job.Job
 	JobFile string      // "" for a joined node
 	Draft   *draft.File // the job file of dlnode train; may be nil
-	Fork    string
+	Group   *Group      // from Options.Enter; nil if the node has its own directory
+}
+
+// Options describe a node, whichever job it trains. Their names are those of the flags of dlnode run, whose help has
+// the details.
+type Options struct {
+	agent.Settings
+	Mode Mode
+	Fork string
 
 	Name        string
 	Named       bool   // the user chose Name, so no number is appended
@@ -50,20 +59,14 @@ type Options struct {
 	Health      string      // the address of health checks
 	Page        access.Page // an empty address, or "off", disables the page
 	TensorBoard bool
-
-	Threads, MinNodes, Expect int
-	ExpectFor, WaitForState   time.Duration
-	NoStandby, Stay           bool
-	Background                bool // the node goes on standby while the computer is busy
-	ReserveProc               bool // raise GOMAXPROCS by one above the compute threads, for the network
+	Background  bool // the node goes on standby while the computer is busy
 
 	Shared *bool // nil if Slurm decides
 	Slurm  slurm.Task
-	Group  *Group // set by Enter
 
 	Version  string // of the program
 	NoCurves bool   // for tests, whose runs take less time than drawing their curves
-	Faults   Faults
+	Faults   agent.Faults
 }
 
 // DefaultExpectFor is how long a node waits for the Expect nodes by default.
@@ -74,7 +77,7 @@ type Network struct {
 	Listen                   bool
 	Bind, GRPC               string
 	Advertise, AdvertiseGRPC string
-	Label, Zone              string
+	Label                    string
 	Join                     []string
 	EmptyJoin                bool // --join was given without an address
 
@@ -90,9 +93,6 @@ const (
 	Solo                   // the run of a person, who is shown estimates and how to add machines
 	Supervised             // started by another dlnode process, which writes the files of the run as a whole
 )
-
-// Faults are the faults that tests inject into a node.
-type Faults = startup.Faults
 
 // A DataSource says where a node reads its data. It doesn't change the result.
 type DataSource struct {
@@ -138,6 +138,7 @@ type Result struct {
 	Data  *dataset.Info // describes the training set; nil unless the node has read the data itself
 	Saved *run.Saved    // set for a Solo or joined node that has started or resumed the run
 
+	Started bool // a Solo node has started or resumed the run, or its client has handed it to other machines
 	Stopped bool // the whole run was stopped, even if this node has failed meanwhile
 
 	page    *livePage       // may be nil
@@ -159,8 +160,8 @@ func (r Result) Close(ctx context.Context) {
 var ErrLeft = errors.New("left before the end of the run")
 
 // Run trains as one node. It closes the reporter. The caller closes the result, also after an error.
-func Run(ctx context.Context, o Options, r Reporter) (Result, error) {
-	return newNode(o, r).run(ctx)
+func Run(ctx context.Context, request Request, r Reporter) (Result, error) {
+	return newNode(request, r).run(ctx)
 }
 
 // Kernels returns the name of the kernels in use, and why they are not the fastest if they aren't.

@@ -92,7 +92,7 @@ func TestOptionsDecideWhatANodeLogsAndWrites(t *testing.T) {
 				check(t, err)
 				defer lock.Release()
 			}
-			o, out := c.o, newRecorder()
+			o, out := Request{Options: c.o}, newRecorder()
 			o.Name, o.JobFile, o.Threads, o.NoCurves = "host", "job.yaml", 1, true
 			check(t, os.WriteFile(o.JobFile, []byte(smallJob), 0o644))
 			o.Job, err = job.Load(o.JobFile)
@@ -120,18 +120,21 @@ func TestAResultHoldsNoMemoryOfTraining(t *testing.T) {
 		dir := t.TempDir()
 		j, err := job.Parse("job.yaml", []byte(smallJob))
 		check(t, err)
-		o := Options{Mode: Solo, Job: j, Name: "host", Dir: dir, Threads: 1, NoCurves: true, Page: access.Page{Addr: "127.0.0.1:0"}}
+		o := Request{Job: j, Options: Options{Mode: Solo, Name: "host", Dir: dir, NoCurves: true}}
+		o.Threads, o.Page.Addr = 1, "127.0.0.1:0"
 		if shared {
 			o.Bind, o.Access.Insecure = "127.0.0.1:0", true
-			o, err = o.Enter(t.Context(), "", func(text string) { t.Log(text) })
+			o.Group, err = o.Enter(t.Context(), "", "", func(text string) { t.Log(text) })
 			check(t, err)
 			defer o.Group.Leave(nil, false)
 		}
 		n := newNode(o, newRecorder())
+		var task weak.Pointer[train.Task]
+		n.observe(train.Observer{Task: func(t *train.Task) { task = weak.Make(t) }})
 		r, err := n.run(t.Context())
 		t.Cleanup(func() { r.Close(t.Context()) })
 		check(t, err)
-		node, task := weak.Make(n), weak.Make(n.task)
+		node := weak.Make(n)
 		runtime.GC()
 		if node.Value() != nil || task.Value() != nil || *bridge.Of(&r.Result) != nil {
 			t.Errorf("shared %t: the result keeps the node %p, its task %p, or its state %p", shared, node.Value(), task.Value(), *bridge.Of(&r.Result))
@@ -175,9 +178,8 @@ func TestTheChoiceOfASharedDirectory(t *testing.T) {
 				check(t, errors.Join(os.MkdirAll(dir, 0o777), rundir.Dir(dir).RememberJob(file)))
 			}
 			o, usual, got := c.o, rundir.ForJob("a"), none
-			o.JobFile = "a.yaml"
 			if o.Shares(usual, func(string) {}) {
-				dir, err := o.openShared(usual)
+				dir, err := o.openShared("a.yaml", usual)
 				check(t, err)
 				got = filepath.ToSlash(dir.Path)
 			}

@@ -11,23 +11,23 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
 
 // endsWithScores reports whether the node belongs to dlnode train or join, which score the final model.
-func (n *node) endsWithScores() bool { return n.joined != nil || n.Mode == Solo }
+func (n *node) endsWithScores() bool { return n.cfg.Joined != nil || n.Mode == Solo }
 
 // takePartInScoring makes a node share the final scores with the others.
 func (n *node) takePartInScoring() {
-	if n.joined != nil {
-		n.hidden.Built = func(t *step.Task) { n.result.Saved = run.SavedBy(t, rundir.Dir(n.Dir), n.Checkpoints.Dir) }
+	if n.cfg.Joined != nil {
+		n.cfg.Built = func(t *step.Task) { n.result.Saved = run.SavedBy(t, rundir.Dir(n.Dir), n.Checkpoints.Dir) }
 	}
 	if n.endsWithScores() && (n.Group == nil || n.Job.Data.Kind() == "chats") { // in a shared directory, only generation is shared
-		n.hidden.Scoring = func(s *agent.Scoring) { n.result.scoring = s }
+		n.cfg.Scoring = func(s *agent.Scoring) { n.result.scoring = s }
 	}
-	n.result.threads = n.Threads
 }
 
 // helpLeader generates answers for the leader of a shared directory, until the leader has ended. It first releases the
@@ -37,7 +37,7 @@ func (n *node) helpLeader(ctx context.Context) {
 		return
 	}
 	n.page.closeExamples()
-	n.task, n.cfg = nil, train.Config{}
+	n.cfg, n.watch = startup.Config{}, train.Config{}
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -47,7 +47,8 @@ func (n *node) helpLeader(ctx context.Context) {
 			cancel()
 		}
 	})
-	o := ScoreOptions{Request: evaluate.Request{Loader: n.Loader}}
+	var o ScoreOptions
+	o.Loader = n.Loader
 	o.Loader.Notify = nil // the leader has the same remarks
 	var err error
 	if n.result.card, err = n.result.obtainScores(ctx, o); err != nil && ctx.Err() == nil {

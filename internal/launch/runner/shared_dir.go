@@ -45,15 +45,15 @@ func (o Options) inArray(usual rundir.Dir) rundir.Dir {
 
 // openShared opens the shared run directory. That is Dir if it is set, or the directory in which a single node has
 // begun this job, or else the first of usual, usual-2, ... that no other job has taken.
-func (o Options) openShared(usual rundir.Dir) (rendezvous.Dir, error) {
-	open := func(path string) (rendezvous.Dir, error) { return rendezvous.Open(path, o.JobFile, access.NewSecret()) }
+func (o Options) openShared(jobFile string, usual rundir.Dir) (rendezvous.Dir, error) {
+	open := func(path string) (rendezvous.Dir, error) { return rendezvous.Open(path, jobFile, access.NewSecret()) }
 	if o.Dir != "" {
 		return open(o.Dir)
 	}
 	first, number := o.inArray(usual), 1
 	mayHaveRunAlone := o.Mode != Solo && (first == usual || o.Slurm.Requeued)
 	if mayHaveRunAlone && !rendezvous.Exists(string(first)) {
-		own, others := runsOfHosts(usual, o.JobFile)
+		own, others := runsOfHosts(usual, jobFile)
 		if own != "" {
 			return open(string(own))
 		}
@@ -63,7 +63,7 @@ func (o Options) openShared(usual rundir.Dir) (rendezvous.Dir, error) {
 	}
 	for ; ; number++ {
 		d, err := open(rundir.Numbered(string(first), number))
-		if err != nil || sameJob(d.JobFile, o.JobFile) || !files.Exists(d.JobFile) { // a missing file was renamed
+		if err != nil || sameJob(d.JobFile, jobFile) || !files.Exists(d.JobFile) { // a missing file was renamed
 			return d, err
 		}
 	}

@@ -6,20 +6,25 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/launch/chart"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 )
 
 // writeEventFiles makes a node write event files for TensorBoard. The caller closes the writer after train.Run.
-func writeEventFiles(cfg *train.Config, j *job.Job) *tensorboard.Writer {
-	settings, err := hyperparameters(j.Canonical())
+func (n *node) writeEventFiles() *tensorboard.Writer {
+	settings, err := hyperparameters(n.Job.Canonical())
 	if err != nil {
-		cfg.Log.Warn("TensorBoard will not show the hyperparameters", "error", err)
+		n.cfg.Log.Warn("TensorBoard will not show the hyperparameters", "error", err)
 	}
-	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: epochImages, Log: cfg.Log})
-	w.Attach(cfg)
+	w := tensorboard.New(tensorboard.Config{
+		Dir:      n.cfg.Dir,
+		Name:     n.Job.Name,
+		Settings: settings,
+		Pictures: epochImages,
+		Log:      n.cfg.Log,
+	})
+	w.Attach(&n.watch)
 	return w
 }
 

@@ -52,15 +52,11 @@ func (d Dir) OpenTrial(ctx context.Context, l run.Loader, r tune.Result) (result
 	if result.Job, err = l.LoadJob(dir.TrialJob()); err != nil {
 		return result, err
 	}
-	existing, err := l.FindRun(ctx, result.Job, dir.Checkpoints())
+	origin, err := l.FindOrigin(ctx, result.Job, dir.Checkpoints(), "")
 	if err != nil {
 		return result, err
 	}
-	start, err := l.InitialState(existing, "")
-	if err != nil {
-		return result, err
-	}
-	t, err := l.TaskWithoutWeights(ctx, new(*result.Job), start)
+	t, err := l.TaskWithoutWeights(ctx, new(*result.Job), origin.From)
 	if err != nil {
 		return result, err
 	}

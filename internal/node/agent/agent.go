@@ -1,133 +1,27 @@
 package agent
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
+	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
-	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/cores"
-	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/train/report"
 )
-
-// Config configures one node of a cluster. train.Config documents the exported fields.
-type Config struct {
-	Task      *step.Task // nil if FromPeers is set
-	FromPeers *FromPeers
-	// Accepted is called when the checkpoint directory is known to hold no other run than that of the task. It is optional.
-	Accepted func(context.Context, *step.Task)
-	// Reopen builds Task again for the initial state of a fork that has a different preprocessing. It is optional.
-	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
-
-	Gossip                    cluster.Config // if Incarnation is 0, Run chooses a random one
-	GRPC, AdvertiseGRPC, Zone string
-	TLS                       *tls.Config
-
-	Dir, Checkpoints string
-	Locked           bool // the caller has locked Dir
-	Mirror           *mirror.Mirror
-	// Sweeps reports whether the unfinished checkpoints that the node finds at its start are those of dead processes. If it is nil, file
-	// locks decide that.
-	Sweeps func() bool
-
-	Threads, MinNodes, Expect int
-	ExpectFor, WaitForState   time.Duration
-	Stay, NoStandby           bool
-
-	// Earlier is the last value that the previous process of this node passed to Met. Met is called periodically, on
-	// its own goroutine, once there are other nodes. Both are optional.
-	Earlier Peers
-	Met     func(Peers)
-
-	// Scoring makes the node take part in scoring the final model. It is called when the run is finished. It is optional.
-	Scoring func(*Scoring)
-
-	// Busy reports whether other programs need this node's CPUs: see replica.Node.Busy. It is optional, and must not block.
-	Busy func() bool
-
-	Flip *fault.Flip // fault to inject, for tests; optional
-	Even bool        // split microbatches evenly regardless of speed, for benchmarks; must be the same on all nodes
-
-	Line            func(report.Line)     // called on a goroutine of its own
-	Epoch           func(step.EpochState) // likewise; see epochWatcher
-	Status          func(*report.Status)  // called by the loop
-	WithoutGradient bool
-	AllLosses       bool
-	HTTP            string
-	Health          *Health
-	Past            *Past // exchanges the history of the run with other nodes; nil means a new Past
-	Log             *slog.Logger
-
-	fs    checkpoint.FS // for tests; nil is the operating system's
-	brake brake.Wait    // for tests; nil is none
-	fork  *joinedFork   // set if this node was started for another run and now joins a fork
-
-	quickHashBytes int64 // for tests; 0 is the constant
-}
-
-// Brake lets a test slow down a node.
-func Brake(cfg *Config, f brake.File) (err error) {
-	cfg.brake, err = f.For(cfg.Dir)
-	return err
-}
-
-// withDefaults validates a Config and fills in the defaults.
-func (cfg Config) withDefaults() (Config, error) {
-	cfg.Threads = cmp.Or(cfg.Threads, cores.Threads())
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	cfg.quickHashBytes = cmp.Or(cfg.quickHashBytes, quickHashBytes)
-	cfg.Past = cmp.Or(cfg.Past, NewPast())
-	cfg.Health = cmp.Or(cfg.Health, NewHealth())
-	cfg.Gossip.Incarnation = cmp.Or(cfg.Gossip.Incarnation, cluster.NewIncarnation())
-	cfg.Gossip.Wait = true
-	cfg.Gossip.Log = cfg.Log
-	cfg.HTTP = cfg.pageOutside()
-	if n := len(cfg.Gossip.Name); n == 0 || n > 64 || strings.ContainsAny(cfg.Gossip.Name, "#/ ") {
-		return cfg, &run.ConfigError{Err: fmt.Errorf("node name %q: must have 1 to 64 characters, and no '#', '/' or spaces", cfg.Gossip.Name)}
-	}
-	if a := cluster.Bracket(cfg.GRPC); a != "" {
-		cfg.GRPC = a
-		if _, _, err := net.SplitHostPort(a); err != nil {
-			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid gRPC address %q: expected host:port", a)}
-		}
-	}
-	if a := cfg.AdvertiseGRPC; a != "" {
-		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
-			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid advertised gRPC address %q: expected host:port", a)}
-		}
-	}
-	if (cfg.Task == nil) == (cfg.FromPeers == nil) {
-		return cfg, &run.ConfigError{Err: errors.New("set exactly one of Job, Task and FromPeers")}
-	}
-	if cfg.Task != nil && cfg.Task.LacksWeights() {
-		return cfg, &run.ConfigError{Err: step.ErrNoWeights}
-	}
-	if err := cfg.Gossip.Validate(); err != nil {
-		return cfg, &run.ConfigError{Err: err}
-	}
-	return cfg.withTLS()
-}
 
 // Run trains until the run is finished, ctx is canceled (the node leaves after the current step), or this node fails, which is the error.
 // The other nodes continue without it.
@@ -138,8 +32,12 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
 		return report.Result{}, err
 	}
-	if _, err := cfg.withDefaults(); err != nil {
+	checked, err := cfg.withDefaults()
+	if err != nil {
 		return report.Result{}, err
+	}
+	if cfg.ReserveProc && checked.Threads >= runtime.GOMAXPROCS(0) {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(checked.Threads + 1))
 	}
 	if !cfg.Locked {
 		lock, err := rundir.Acquire(cfg.Dir, "node "+cfg.Gossip.Name)

@@ -70,7 +70,9 @@ func (f *testCluster) config(name, join string, expect int) Config {
 	c := Config{
 		Task:   f.task,
 		Gossip: cluster.Config{Name: name, Label: f.t.Name(), UpdateEvery: 20 * time.Millisecond, ProbeInterval: 100 * time.Millisecond},
-		Dir:    filepath.Join(f.dir, name), Checkpoints: filepath.Join(f.dir, name, "checkpoints"), Threads: 2, Expect: expect, NoStandby: true,
+		Dir:    filepath.Join(f.dir, name), Checkpoints: filepath.Join(f.dir, name, "checkpoints"),
+
+		Settings: Settings{Threads: 2, Expect: expect, NoStandby: true},
 	}
 	if join != "" {
 		c.Gossip.Join = []string{join}

@@ -18,7 +18,7 @@ func (a *agent) firstDataCopy() view.DataCopy {
 	switch from := a.cfg.FromPeers; {
 	case from == nil || from.OwnData:
 		return view.OwnData
-	case from.Joined != nil:
+	case a.cfg.Joined != nil:
 		return view.CopyingData
 	}
 	return view.RemoteData
@@ -26,7 +26,7 @@ func (a *agent) firstDataCopy() view.DataCopy {
 
 // replicateData takes this node's part in copying the data, until that is done or ctx ends.
 func (a *agent) replicateData(ctx context.Context) {
-	if a.joined() == nil && !notify.Wait(ctx, a.server.invited, 0) { // once it has invited a machine, it needs all blocks in order to serve them
+	if a.cfg.Joined == nil && !notify.Wait(ctx, a.server.invited, 0) { // once it has invited a machine, it needs all blocks in order to serve them
 		return
 	}
 	err := dataset.Fetch(ctx, a.task.AllData)

@@ -29,6 +29,8 @@
 // The server listens before gossip announces its address. On shutdown the node leaves gossip first, so the others don't have to wait for a
 // timeout. If the node was expelled for incorrect results, Run restarts it with a new incarnation.
 //
+// config.go declares the settings and hooks of a node.
+//
 // Other files: payloads.go serves what other nodes copy, peerdata.go reads the dataset from other nodes, saver.go writes checkpoints,
 // reporter.go writes log and journal, epochs.go calls Config.Epoch, status.go computes the status and the progress, health.go answers health
 // checks, waits.go reports waits, scoring.go shares the final scores, and past.go and losses.go backfill the history of a late node.

@@ -29,8 +29,6 @@ type FromPeers struct {
 	Forget func() error
 	// OwnData means that Open reads a local dataset, and only the initial state comes from other nodes.
 	OwnData bool
-	// Joined is set if Job comes from an Invitation.
-	Joined *Joined
 	// Fallback builds the task from local data, or returns nil. It is called once, if no node with the data is found within
 	// FallbackAfter. It may be nil.
 	Fallback      func(ctx context.Context) *step.Task
@@ -143,7 +141,7 @@ func (a *agent) findData(ctx context.Context) error {
 		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
 			text := fmt.Sprintf("still looking for a node that has the %s: %v", a.cfg.FromPeers.wanted(), reason)
-			if a.joined() == nil || a.cfg.Gossip.Discover == nil { // otherwise the client of --hosts or --kubernetes starts the nodes
+			if a.cfg.Joined == nil || a.cfg.Gossip.Discover == nil { // otherwise the client of --hosts or --kubernetes starts the nodes
 				text += ". To continue, start a node that has the " + a.cfg.FromPeers.wanted()
 			}
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})

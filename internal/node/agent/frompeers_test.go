@@ -68,7 +68,7 @@ func TestAJoinedNodeStopsCopyingWhenTheRunIsOver(t *testing.T) {
 	f := newCluster(t, smallTask(t))
 	first := f.startWaiting()
 	c := f.fromPeers("late", first, 0, f.task.Job)
-	c.FromPeers.Joined = &Joined{Invitation: Invitation{Run: f.task.Trajectory}}
+	c.Joined = &Joined{Invitation: Invitation{Run: f.task.Trajectory}}
 	c.FromPeers.Open = func(ctx context.Context, _ dataset.Source) (*step.Task, error) {
 		must(Run(t.Context(), f.config("b", first, 0)))(t) // the node that the first one waits for
 		<-ctx.Done()

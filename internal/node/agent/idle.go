@@ -14,13 +14,11 @@ import (
 )
 
 // ServeIdle answers "dlnode status" at cfg.GRPC until stop is called, for a process in which no node runs: it loads its data, or waits
-// for a run. It rejects all other calls. Of cfg it uses the name, the address, the credentials and the log.
-func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(), err error) {
-	return serveIdle(cfg, job, state, waiting, nil)
-}
-
-// serveIdle is like ServeIdle, but also serves payloads with answer, which may be nil.
-func serveIdle(cfg Config, job, state string, waiting func() string, answer func(rpc.PartRequest) ([]byte, error)) (stop func(), err error) {
+// for a run. Of cfg it uses the name, the address, the credentials and the log. answer serves payloads; if it is nil,
+// all other calls are rejected.
+func ServeIdle(
+	cfg Config, job, state string, waiting func() string, answer func(rpc.PartRequest) ([]byte, error),
+) (stop func(), err error) {
 	if cfg, err = cfg.withTLS(); err != nil {
 		return nil, err
 	}

@@ -99,17 +99,9 @@ type Joined struct {
 	Cache swarm.Cache
 }
 
-// joined returns nil unless the node was started from an Invitation.
-func (a *agent) joined() *Joined {
-	if a.cfg.FromPeers == nil {
-		return nil
-	}
-	return a.cfg.FromPeers.Joined
-}
-
 // expectation returns Expect and ExpectFor, which a joined node takes from its invitation unless it has its own limit, as after a restart.
 func (a *agent) expectation() (nodes int, limit time.Duration) {
-	if j := a.joined(); j != nil && a.cfg.ExpectFor == 0 {
+	if j := a.cfg.Joined; j != nil && a.cfg.ExpectFor == 0 {
 		return j.Expect, j.ExpectFor
 	}
 	return a.cfg.Expect, a.cfg.ExpectFor
@@ -118,7 +110,7 @@ func (a *agent) expectation() (nodes int, limit time.Duration) {
 // expectedNodes returns cluster.Config.Nodes. A joined node has no --expect, and takes the number from its invitation.
 func (a *agent) expectedNodes() int {
 	nodes := max(a.cfg.Expect, a.cfg.MinNodes)
-	if j := a.joined(); j != nil {
+	if j := a.cfg.Joined; j != nil {
 		nodes = max(nodes, j.Nodes)
 	}
 	return nodes

@@ -13,7 +13,7 @@ var ErrTooLate = errors.New("the run finished while this machine was still joini
 // endIfTooLate follows the exit of another node. It ends this one if that was the last node of the finished run, and this one has no step
 // of it. It runs on goroutines of gossip. The fact of the last node may be outdated, so any node can show that the run is finished.
 func (a *agent) endIfTooLate(gone view.Fact) {
-	j, s := a.joined(), a.server.status.Load()
+	j, s := a.cfg.Joined, a.server.status.Load()
 	if j == nil || gone.Trajectory != j.Run || s != nil && s.Progress.Transition > 0 {
 		return
 	}

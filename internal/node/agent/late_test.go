@@ -16,7 +16,7 @@ func TestALateNodeEndsAlthoughTheLastFactIsOutdated(t *testing.T) {
 	for _, exits := range [][]view.Fact{{finished, outdated}, {outdated, finished}} {
 		ctx, interrupt := context.WithCancelCause(t.Context())
 		a := &agent{interrupt: interrupt, peers: newPeerData(nil, nil), server: &server{}}
-		a.cfg.FromPeers = &FromPeers{Joined: &Joined{Invitation: Invitation{Run: run}}}
+		a.cfg.Joined = &Joined{Invitation: Invitation{Run: run}}
 		a.peers.up(outdated)
 		for i, gone := range exits {
 			a.peers.down(gone)

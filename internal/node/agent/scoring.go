@@ -74,7 +74,7 @@ func (a *agent) beginScoring() *Scoring {
 		return s
 	}
 	cfg := Config{Gossip: a.cfg.Gossip, GRPC: a.server.rpc.Addr(), TLS: a.cfg.TLS, Log: a.log} // the server must not keep the task in memory
-	stop, err := serveIdle(cfg, a.task.Job.Name, "finished", func() string { return "the scores of the final model" }, s.answer)
+	stop, err := ServeIdle(cfg, a.task.Job.Name, "finished", func() string { return "the scores of the final model" }, s.answer)
 	if err != nil {
 		a.log.Warn("cannot share the scores, so the other machines compute them too", "error", err)
 		s.after, s.team = 0, nil

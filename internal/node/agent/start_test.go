@@ -23,8 +23,8 @@ func TestOnlyARunThatHasNotStartedWaitsForOthersWithoutALimit(t *testing.T) {
 		{"a new run", Config{Gossip: join}, 0, true},
 		{"no other node is named", Config{}, 0, false},
 		{"a checkpoint", Config{Gossip: join}, 7, false},
-		{"a limit", Config{Gossip: join, ExpectFor: time.Second}, 0, false},
-		{"--min-nodes 1", Config{Gossip: join, MinNodes: 1}, 0, false},
+		{"a limit", Config{Gossip: join, Settings: Settings{ExpectFor: time.Second}}, 0, false},
+		{"--min-nodes 1", Config{Gossip: join, Settings: Settings{MinNodes: 1}}, 0, false},
 	} {
 		a, state := agent{cfg: c.cfg}, step.State{}
 		state.Transition = c.version

@@ -56,7 +56,7 @@ type peerSource struct {
 func CopyStart(ctx context.Context, others dataset.Source) (*checkpoint.Snapshot, error) {
 	a := others.(*peerSource).agent
 	var cache swarm.Cache
-	if j := a.joined(); j != nil {
+	if j := a.cfg.Joined; j != nil {
 		cache = j.Cache
 	}
 	return a.copyStart(ctx, swarm.Config{

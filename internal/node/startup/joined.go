@@ -56,14 +56,19 @@ func (n *node) setJoinedTask() error {
 	spec, kept := n.Job.Data.(dataset.Spec), n.Loader.Env.KeepDir
 	n.Joined.Cache.Limit = cmp.Or(n.Joined.Cache.Limit, n.Loader.Env.KeepBytes)
 	n.FromPeers = &agent.FromPeers{
-		Job: n.Job, Joined: n.Joined, Kept: dataset.KeptFromPeers(kept, spec) && (start != nil || !n.Joined.Forked),
+		Job: n.Job, Kept: dataset.KeptFromPeers(kept, spec) && (start != nil || !n.Joined.Forked),
 		Forget: func() error { return dataset.ForgetPeers(kept) },
 		Open: func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 			t, err := n.joinedTask(ctx, others, start)
 			if err != nil {
 				return nil, err
 			}
-			return t, n.announce(ctx, t)
+			notes, err := t.Notes()
+			if err != nil {
+				return nil, run.DataError{Err: err}
+			}
+			n.announce(ctx, t, notes)
+			return t, nil
 		},
 	}
 	return nil

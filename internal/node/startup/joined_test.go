@@ -91,7 +91,8 @@ func background(w *workspace, c Config) (stop func()) {
 func (w *workspace) joined(name string, inv agent.Invitation) Config {
 	j, err := JoinedJob(&inv)
 	w.must(err)
-	c := Config{Job: j, DataFromPeers: true, Joined: &agent.Joined{Invitation: inv}}
+	c := Config{Job: j, DataFromPeers: true}
+	c.Joined = &agent.Joined{Invitation: inv}
 	c.Gossip.Name, c.Gossip.Label, c.Gossip.Bind, c.Gossip.Join = name, inv.Label, "127.0.0.1:0", []string{inv.Gossip}
 	c.Dir, c.Threads, c.Expect, c.ExpectFor = w.at(name), 1, 3, time.Hour
 	return c

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/run"
@@ -14,8 +13,8 @@ import (
 )
 
 // openOwn builds the task of a node with DataFromPeers from the data that the job names. If it can't, it logs why and returns nil.
-func (n *node) openOwn(ctx context.Context, e run.Existing, from *checkpoint.Snapshot) *step.Task {
-	t, err := n.open(ctx, nil, e, from, n.Fork)
+func (n *node) openOwn(ctx context.Context, origin run.Origin) *step.Task {
+	t, err := n.open(ctx, nil, origin)
 	switch {
 	case ctx.Err() != nil:
 		return nil

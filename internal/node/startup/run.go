@@ -9,91 +9,43 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
-	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Config is the internal form of train.Config, which documents the fields.
+// Config describes a node whose task may still have to be built from a job. Every way of starting a node ends in a
+// Config. Fields without a comment are as in train.Config.
 type Config struct {
 	agent.Config
 	Loader        run.Loader
-	Job           *job.Job // modified by Run; nil if the caller provides Task or FromPeers
+	Job           *job.Job // nil if the caller provides Task or FromPeers; with Joined, its JoinedJob
 	Fork          string
 	DataFromPeers bool
-	OwnDataAfter  time.Duration // if no peer has the data after this time, the node tries the job's own; 0 is never
-	Joined        *agent.Joined // set if Job is the JoinedJob of an invitation
-	LabelByRun    bool          // the label of the cluster is the run fingerprint
-	ReserveProc   bool
+	OwnDataAfter  time.Duration    // if no peer has the data after this time, the node tries the job's own; 0 is never
+	LabelByRun    bool             // the label of the cluster is the run fingerprint
 	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
 	Built         func(*step.Task) // called with each task that is built from Job
 }
 
-// Options are the hidden part of a train.Config (see package bridge): the settings that only this module's packages
-// use. Fields without a comment are as in [Config].
-type Options struct {
-	Loader       *run.Loader // replaces the default loader
-	Joined       *agent.Joined
-	LabelByRun   bool
-	BaseName     string
-	Built        func(*step.Task)
-	OwnDataAfter time.Duration
-	Locked       bool
-	Sweeps       func() bool
-	Busy         func() bool
-	Earlier      agent.Peers
-	Met          func(agent.Peers)
-	Scoring      func(*agent.Scoring)
-	Past         *agent.Past         // replaces the default agent.Past
-	SharePast    []func(*agent.Past) // each registers a payload that nodes exchange
-	Faults       Faults
-}
-
-// Faults are the faults that tests inject into a node.
-type Faults struct {
-	Flip  *fault.Flip
-	Even  bool // slow nodes get as many microbatches as fast nodes
-	Brake brake.File
-}
-
-// With returns c with the options.
-func (c Config) With(o Options) (Config, error) {
-	if o.Loader != nil {
-		c.Loader = *o.Loader
-	}
-	c.Joined, c.LabelByRun, c.BaseName, c.Sweeps, c.Busy = o.Joined, o.LabelByRun, o.BaseName, o.Sweeps, o.Busy
-	c.Earlier, c.Met, c.Scoring = o.Earlier, o.Met, o.Scoring
-	c.Locked, c.Past, c.OwnDataAfter = c.Locked || o.Locked, cmp.Or(o.Past, c.Past), o.OwnDataAfter
-	for _, share := range o.SharePast {
-		share(c.Past)
-	}
-	if observe := c.Built; o.Built != nil {
-		c.Built = func(t *step.Task) {
-			if observe != nil {
-				observe(t)
-			}
-			o.Built(t)
-		}
-	}
-	c.Flip, c.Even = cmp.Or(o.Faults.Flip, c.Flip), c.Even || o.Faults.Even
-	err := agent.Brake(&c.Config, o.Faults.Brake)
-	return c, err
+// Private is the part of a train.Config that only this module can set: see package bridge.
+type Private struct {
+	// Node is the node of a dlnode command. If it is set, train.Run only adds the observers to it.
+	Node *Config
+	// SharePast has a function for each observer that exchanges its history with other nodes.
+	SharePast []func(*agent.Past)
 }
 
 // node is a call of Run.
@@ -110,8 +62,9 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	defer flush()
 	cfg.Log = log
 	if cfg.Job == nil {
-		return cfg.train(ctx)
+		return agent.Run(ctx, cfg.Config)
 	}
+	cfg.Job = new(*cfg.Job) // opening a job modifies it
 	n := &node{Config: cfg}
 	defer func() {
 		_ = dataset.Close(n.opened...) // they were only read
@@ -131,25 +84,22 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	if err := n.setFirstTask(ctx); err != nil {
 		return result, err
 	}
-	if n.Task != nil && ctx.Err() != nil { // building the model and loading weights ignore ctx
-		return result, run.DataError{Err: context.Cause(ctx)}
-	}
 	if err := n.setLabel(); err != nil {
 		return result, err
 	}
-	result, err = n.train(ctx)
+	result, err = agent.Run(ctx, n.Config.Config)
 	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Joined == nil && n.Job.CanResume(other.Numerics) {
 		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", other.Numerics)
 		n.Job.Resume(other.Numerics)
 		if err := n.setTask(ctx); err != nil {
 			return result, err
 		}
-		result, err = n.train(ctx)
+		result, err = agent.Run(ctx, n.Config.Config)
 	}
 	for i := 2; n.BaseName != "" && errors.As(err, new(*agent.NameTakenError)); i++ {
 		n.Gossip.Name = rundir.Numbered(n.BaseName, i)
 		n.Log.Info("another node has the same name; restarting with a numbered name", "name", n.Gossip.Name)
-		result, err = n.train(ctx)
+		result, err = agent.Run(ctx, n.Config.Config)
 	}
 	return result, err
 }
@@ -157,15 +107,6 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 // isFinal reports whether an error means that the node can't continue its run, even after a restart.
 func isFinal(err error) bool {
 	return errors.As(err, new(*step.FatalError)) || errors.As(err, new(*replica.ExpelledError)) || errors.Is(err, agent.ErrTooLate)
-}
-
-// train calls agent.Run, with GOMAXPROCS raised if ReserveProc is set.
-func (c Config) train(ctx context.Context) (report.Result, error) {
-	procs := runtime.GOMAXPROCS(0)
-	if c.Threads = cmp.Or(c.Threads, cores.Threads()); c.ReserveProc && c.Threads >= procs {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(c.Threads + 1))
-	}
-	return agent.Run(ctx, c.Config)
 }
 
 func (n *node) setDefaults() error {
@@ -217,7 +158,8 @@ func (n *node) setLabel() error {
 func (n *node) setFirstTask(ctx context.Context) error {
 	if n.GRPC != "" && n.Joined == nil {
 		// agent.Run reports a wrong address, after it has checked for the more likely cause: that the run directory is in use.
-		if stop, err := agent.ServeIdle(n.Config.Config, n.Job.Name, "starting", func() string { return "the data and the model to load" }); err == nil {
+		waiting := func() string { return "the data and the model to load" }
+		if stop, err := agent.ServeIdle(n.Config.Config, n.Job.Name, "starting", waiting, nil); err == nil {
 			defer stop()
 		}
 	}
@@ -229,39 +171,36 @@ func (n *node) setTask(ctx context.Context) error {
 	if n.Joined != nil {
 		return cmp.Or(n.setJoinedTask(), n.CheckJobMemory(n.Job))
 	}
-	existing, err := n.Loader.FindRun(ctx, n.Job, n.Checkpoints)
+	origin, err := n.Loader.FindOrigin(ctx, n.Job, n.Checkpoints, n.Fork)
 	if err != nil {
 		return err
 	}
-	from, err := n.Loader.InitialState(existing, n.Fork)
-	if err != nil {
-		return err
-	}
-	awaits := from == nil && len(n.Gossip.Join) > 0 && run.LacksWeightsFile(n.Job)
-	open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
-		if !awaits {
-			return n.open(ctx, others, existing, from, n.Fork)
-		}
-		start, err := agent.CopyStart(ctx, others)
-		if err != nil {
-			return nil, err
-		}
-		return n.open(ctx, others, existing, start, "")
-	}
+	existing := origin.Existing // Reopen lasts for the whole run, and must not keep origin.From in memory
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
-		return n.open(ctx, nil, existing, start, "")
+		return n.open(ctx, nil, run.Origin{Existing: existing, From: start})
+	}
+	mayJoinFork := origin.From == nil && len(n.Gossip.Join) > 0
+	awaits := mayJoinFork && run.LacksWeightsFile(n.Job)
+	open := func(ctx context.Context, others dataset.Source) (_ *step.Task, err error) {
+		origin := origin // a later call must copy the state again
+		if awaits {
+			if origin.From, err = agent.CopyStart(ctx, others); err != nil {
+				return nil, err
+			}
+		}
+		return n.open(ctx, others, origin)
 	}
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
 		n.Task, err = open(ctx, nil)
-		if errors.As(err, new(*run.ConfigError)) && len(n.Gossip.Join) > 0 && from == nil {
+		if errors.As(err, new(*run.ConfigError)) && mayJoinFork {
 			return fmt.Errorf("%w\nIf the other nodes train a fork, this node needs its preprocessing: add --fork with a copy of the checkpoint, or --data peers", err)
 		}
 		return err
 	}
 	var fallback func(context.Context) *step.Task
 	if n.OwnDataAfter > 0 && !awaits {
-		fallback = func(ctx context.Context) *step.Task { return n.openOwn(ctx, existing, from) }
+		fallback = func(ctx context.Context) *step.Task { return n.openOwn(ctx, origin) }
 		if files.Exists(n.ownDataMark()) {
 			if n.Task = fallback(ctx); n.Task != nil {
 				return nil
@@ -283,24 +222,23 @@ func (n *node) setTask(ctx context.Context) error {
 }
 
 // open builds and announces the task of the node. others serves the dataset if the node has none.
-func (n *node) open(ctx context.Context, others dataset.Source, e run.Existing, from *checkpoint.Snapshot, fork string) (t *step.Task, err error) {
+func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origin) (*step.Task, error) {
 	l := n.Loader
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
-	if t, n.ledger, err = l.Begin(ctx, n.Job, e, from, fork); err != nil {
+	p, err := l.Prepare(ctx, n.Job, origin)
+	if err != nil {
 		return nil, err
 	}
-	n.opened = append(n.opened, t.Train, t.Test)
-	return t, n.announce(ctx, t)
+	n.ledger = p.Ledger
+	n.opened = append(n.opened, p.Task.Train, p.Task.Test)
+	n.announce(ctx, p.Task, p.Notes)
+	return p.Task, nil
 }
 
-// announce passes a task to Built, and logs the summary of its dataset.
-func (n *node) announce(ctx context.Context, t *step.Task) error {
-	notes, err := t.Notes()
-	if err != nil {
-		return run.DataError{Err: err}
-	}
+// announce passes a task to Built, and logs the notes on it.
+func (n *node) announce(ctx context.Context, t *step.Task, notes []dataset.Note) {
 	if n.Built != nil {
 		n.Built(t)
 	}
@@ -315,5 +253,4 @@ func (n *node) announce(ctx context.Context, t *step.Task) error {
 	for _, note := range details {
 		n.Log.Info(note.Text, "event", diag.Detail) // a terminal omits it
 	}
-	return nil
 }

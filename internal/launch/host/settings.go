@@ -1,0 +1,38 @@
+package host
+
+import (
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/runner"
+)
+
+// Settings are the flags of dlnode train that apply to each node. A change restarts the node.
+type Settings struct {
+	Bind         string        `json:"Bind"` // not yet resolved; by default, a free port on all interfaces
+	GRPC         string        `json:"GRPC"` // likewise
+	Threads      int           `json:"Threads"`
+	WaitForState time.Duration `json:"WaitForState"`
+	TensorBoard  bool          `json:"TensorBoard,omitempty"`
+	Workers      int           `json:"Workers,omitempty"` // of a search
+}
+
+// SettingsOf returns the options that a client sends to its machines.
+func SettingsOf(o runner.Options) Settings {
+	return Settings{
+		Bind:         o.Bind,
+		GRPC:         o.GRPC,
+		Threads:      o.Threads,
+		WaitForState: o.WaitForState,
+		TensorBoard:  o.TensorBoard,
+	}
+}
+
+// applyTo returns the options of a machine's process with the settings of its client. It reverses SettingsOf.
+func (s Settings) applyTo(o runner.Options) runner.Options {
+	o.Bind = s.Bind
+	o.GRPC = s.GRPC
+	o.Threads = s.Threads
+	o.WaitForState = s.WaitForState
+	o.TensorBoard = s.TensorBoard
+	return o
+}

@@ -1,0 +1,144 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/checkpoint/mirror"
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/engine/fault"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/cores"
+	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Settings are the choices of a user that reach a node unchanged. Flags are bound to these fields, and train.Config and
+// host.Settings are converted to them. No setting affects the trained model, so the nodes of a run may differ in all.
+// The zero value has the defaults, which train.Config documents.
+type Settings struct {
+	Threads     int    // the number of compute threads
+	ReserveProc bool   // GOMAXPROCS is raised above Threads, so that the network is polled while all threads compute
+	Zone        string // the rack or region; nodes of one zone are neighbors in the all-reduce
+
+	MinNodes     int           // training pauses while there are fewer nodes
+	Expect       int           // the number of nodes that the first step waits for
+	ExpectFor    time.Duration // how long the first step waits for them
+	WaitForState time.Duration // how long to wait for an absent node that has a later state than all others
+	NoStandby    bool          // stragglers keep training
+	Stay         bool          // the node stays up after the end of the run
+}
+
+// Hooks are the functions through which a node informs and consults its caller. All are optional.
+type Hooks struct {
+	// Accepted is called when the checkpoint directory is known to hold no other run than that of the task.
+	Accepted func(context.Context, *step.Task)
+	// Reopen builds the task again for the initial state of a fork that has a different preprocessing.
+	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
+	// Sweeps reports whether the unfinished checkpoints that the node finds at its start are those of dead processes.
+	// If it is nil, file locks decide that.
+	Sweeps func() bool
+	// Busy reports whether other programs need this node's CPUs: see replica.Node.Busy. It must not block.
+	Busy func() bool
+	// Met is called periodically, on its own goroutine, once there are other nodes.
+	Met func(Peers)
+	// Scoring makes the node take part in scoring the final model. It is called when the run is finished.
+	Scoring func(*Scoring)
+
+	Line   func(report.Line)     // called on a goroutine of its own
+	Epoch  func(step.EpochState) // likewise; see epochWatcher
+	Status func(*report.Status)  // called by the loop
+}
+
+// Faults are the faults that tests and benchmarks inject into a node.
+type Faults struct {
+	Flip  *fault.Flip // a bit to flip; may be nil
+	Even  bool        // slow nodes get as many microbatches as fast ones; must be the same on all nodes
+	Brake brake.File  // slows down the last steps
+}
+
+// Config is all that a node needs to run. Fields without a comment are as in train.Config.
+type Config struct {
+	Settings
+	Hooks
+	Faults
+
+	Task      *step.Task // nil if FromPeers is set
+	FromPeers *FromPeers
+	Joined    *Joined // set if the node was started from an invitation; it then has FromPeers
+
+	Gossip              cluster.Config // if Incarnation is 0, Run chooses a random one
+	GRPC, AdvertiseGRPC string
+	TLS                 *tls.Config
+	Earlier             Peers // the last value that the previous process of this node passed to Met
+
+	Dir, Checkpoints string
+	Locked           bool // the caller has locked Dir
+	Mirror           *mirror.Mirror
+
+	WithoutGradient bool
+	AllLosses       bool
+	HTTP            string
+	Health          *Health
+	Past            *Past // exchanges the history of the run with other nodes; nil means a new Past
+	Log             *slog.Logger
+
+	fork *joinedFork // set if this node was started for another run and now joins a fork
+
+	// Only the tests of this package set these fields.
+	fs             checkpoint.FS // nil is the operating system's
+	brake          brake.Wait    // replaces Brake
+	quickHashBytes int64         // 0 is the constant
+}
+
+// withDefaults validates a Config and fills in the defaults.
+func (cfg Config) withDefaults() (Config, error) {
+	cfg.Threads = cmp.Or(cfg.Threads, cores.Threads())
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.quickHashBytes = cmp.Or(cfg.quickHashBytes, quickHashBytes)
+	cfg.Past = cmp.Or(cfg.Past, NewPast())
+	cfg.Health = cmp.Or(cfg.Health, NewHealth())
+	cfg.Gossip.Incarnation = cmp.Or(cfg.Gossip.Incarnation, cluster.NewIncarnation())
+	cfg.Gossip.Wait = true
+	cfg.Gossip.Log = cfg.Log
+	cfg.HTTP = cfg.pageOutside()
+	if n := len(cfg.Gossip.Name); n == 0 || n > 64 || strings.ContainsAny(cfg.Gossip.Name, "#/ ") {
+		return cfg, &run.ConfigError{Err: fmt.Errorf("node name %q: must have 1 to 64 characters, and no '#', '/' or spaces", cfg.Gossip.Name)}
+	}
+	if a := cluster.Bracket(cfg.GRPC); a != "" {
+		cfg.GRPC = a
+		if _, _, err := net.SplitHostPort(a); err != nil {
+			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid gRPC address %q: expected host:port", a)}
+		}
+	}
+	if a := cfg.AdvertiseGRPC; a != "" {
+		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
+			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid advertised gRPC address %q: expected host:port", a)}
+		}
+	}
+	if (cfg.Task == nil) == (cfg.FromPeers == nil) {
+		return cfg, &run.ConfigError{Err: errors.New("set exactly one of Job, Task and FromPeers")}
+	}
+	if cfg.Task != nil && cfg.Task.LacksWeights() {
+		return cfg, &run.ConfigError{Err: step.ErrNoWeights}
+	}
+	if err := cfg.Gossip.Validate(); err != nil {
+		return cfg, &run.ConfigError{Err: err}
+	}
+	if cfg.Brake != "" {
+		var err error
+		if cfg.brake, err = cfg.Brake.For(cfg.Dir); err != nil {
+			return cfg, err
+		}
+	}
+	return cfg.withTLS()
+}

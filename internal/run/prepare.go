@@ -1,0 +1,76 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
+)
+
+// An Origin says where the run of a job begins. Finding it reads no data, so a node can know it before its peers have
+// sent the data.
+type Origin struct {
+	Existing
+	From *checkpoint.Snapshot // the initial state; nil if the job determines it
+	Fork string               // the path that From was requested by; "" if there is none
+}
+
+// FindOrigin returns the origin of a job whose checkpoints are in dir. fork is the path of a checkpoint or a run to
+// start from, or "". If the run exists, j gets its numerics version.
+func (l Loader) FindOrigin(ctx context.Context, j *job.Job, dir, fork string) (Origin, error) {
+	existing, err := l.FindRun(ctx, j, dir)
+	if err != nil {
+		return Origin{}, err
+	}
+	from, err := l.InitialState(existing, fork)
+	return Origin{existing, from, fork}, err
+}
+
+// Prepared is a run that is ready to train.
+type Prepared struct {
+	Existing
+	Task   *step.Task
+	Ledger *ledger.Ledger // nil unless the run begins now, from the weights of another run
+	Notes  []dataset.Note // on the data and the weights
+}
+
+// Prepare opens a run for training: it reads the data and the initial weights, and builds the task. It writes nothing
+// to the run directory. The caller closes the result.
+func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (*Prepared, error) {
+	t, records, err := l.begin(ctx, j, o)
+	if err != nil {
+		return nil, err
+	}
+	notes, err := t.Notes()
+	// Building the model and loading its weights cannot be canceled, so ctx may have ended meanwhile.
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		closeData(t)
+		return nil, DataError{Err: err}
+	}
+	return &Prepared{o.Existing, t, records, notes}, nil
+}
+
+// Close closes the datasets.
+func (p *Prepared) Close() { closeData(p.Task) }
+
+// Keep stores the ledger and the initial state of a fork beside the checkpoints, so that nodes start without the run
+// that this one was forked from. It does nothing if the directory holds another run, which the nodes then report.
+func (p *Prepared) Keep(ctx context.Context) error {
+	if !p.Accepts(p.Task) {
+		return nil
+	}
+	if start := p.Task.ForkStart(); start != nil {
+		if err := p.store.KeepStart(start); err != nil {
+			return fmt.Errorf("the initial state of the fork: %w", err)
+		}
+	}
+	if err := KeepLedger(ctx, p.store.Dir(), p.Task, p.Ledger); err != nil {
+		return DataError{Err: err}
+	}
+	return nil
+}
