@@ -16,6 +16,28 @@
 //
 // Nodes can train together only if their datasets have the same fingerprint: a SHA-256 hash of the decoded values, shapes and IDs,
 // which does not depend on compression or paths.
+//
+// # Files
+//
+// A name with * stands for all files that begin with it.
+//
+//	dataset.go, spec.go, env.go           Dataset and Open; what to open; where the cache is
+//	info.go, labels.go, targets.go        the shapes of samples, and the meaning of their labels
+//	memory.go, subset.go, prefetch.go     datasets in memory; views of a dataset; reading ahead
+//	fingerprint.go, outline.go            the hash of a dataset; how two datasets differ
+//	notes.go, fields.go, class_counts.go  what a user is told about the data
+//	kind.go, kind_*                       the kinds of data, such as CSV and Chats, with a file for each
+//	table.go, folder.go                   the fields that several kinds share
+//	catalog.go                            the built-in datasets
+//	detect.go, probe*                     guessing the kind of a file or folder
+//	records*, record_keys.go              from records to packed samples; the keys that decide the splits
+//	table_samples.go, text_samples.go     the samples of tables and of labeled texts
+//	store_*                               packed data: its format, its cache, and its copies on other nodes
+//	preprocessing.go, fitted.go           what is fitted to the training set, and stored with a model
+//	columns.go, language.go               the preprocessing of tables and of language models
+//	rows.go, row_encoder.go, prompts.go   raw input for inference
+//	evaluation.go                         labeled data that a model was not trained on
+//	deprecated.go                         the names of earlier releases
 package dataset
 
 import (

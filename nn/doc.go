@@ -106,4 +106,40 @@
 // operation implements its forward and backward pass, which tests compare with finite differences of a float64 model and with
 // values recorded from Keras and PyTorch. Outputs are not broadcast against labels: Build rejects mismatched shapes, even where
 // Keras would accept them.
+//
+// # Files
+//
+// A name with * stands for all files that begin with it.
+//
+//	spec.go, registry.go, custom.go         a model as a job describes it; the names of layers; those of programs
+//	builder.go, graph.go, place.go          from a Spec to operations; the named inputs of layers
+//	chain.go, stage.go, merge*, split.go    operations and their order; branches; the frozen backbone
+//	model.go, init.go, summary.go           Model and its parameters; their initial values; its table
+//	head.go, outputs.go, output_range.go    several outputs; their sizes and ranges
+//	primitives.go, block.go, containers.go  the graph of primitive layers; layers that consist of others
+//	dense.go, projection.go, linear.go      fully connected layers, and the product that they share
+//	conv*, depthwise.go, causal_conv.go     convolutions
+//	pool*, upsampling.go, window.go         pooling and upsampling; the sizes of windows
+//	norm.go, batchnorm.go, rmsnorm.go       normalization
+//	activation.go, prelu.go, dropout.go     activations and dropout
+//	layer_scale.go, rescaling.go            learned and fixed factors
+//	reshape.go, permute.go, slice.go        changes of shape
+//	pad_crop.go, sample_map.go              padding, cropping and other linear maps of a sample
+//	embedding.go, tied_embedding.go         token embeddings, and outputs that are tied to them
+//	segments.go, token_pooling.go           segment embeddings; one vector for a sequence
+//	position.go, patch_position.go          learned positions
+//	rotary.go, relative_bias.go             positions within attention
+//	attention*, multi_head_attention.go     attention, also fused, with a KV cache and with shared prefixes
+//	transformer.go, delta_rule.go           transformer blocks; linear attention
+//	recurrent.go, lstm.go, gru.go           recurrent layers
+//	bidirectional.go, siamese*              layers that run both ways; models and losses for several texts
+//	lora*, held.go                          adapters; frozen weights in 16 bits or quantized
+//	loss*, blocked_loss.go                  losses; the loss over a large vocabulary, in blocks
+//	metric*, perplexity.go, decision.go     metrics; the threshold of a classifier
+//	workspace.go, parallel.go, progress.go  a forward and backward pass; its threads; how far it is
+//	capacity.go, output_memory.go           the memory of a pass
+//	gradient_buffers.go, recompute.go       reusing that memory; gradient checkpointing
+//	packing.go, prefix.go, unread.go        rows that are skipped: padding, shared prefixes, rows without a label
+//	fuse.go                                 several microbatches in one pass
+//	decoder.go, recurrent_state.go          generation, one token at a time
 package nn

@@ -42,6 +42,29 @@
 //
 // Round to nearest, subnormals kept: the state that the Go runtime sets up. A
 // program that links C may change it; [CheckMode] reports that.
+//
+// # Files
+//
+// A name with * stands for all files that begin with it.
+//
+//	kernel.go, native*, generic.go    the table of kernels; the variants of this processor; portable Go
+//	vec256.go, *_amd64.*, *_arm64.s   assembly and its declarations, most of which gen writes
+//	parallel.go, prefetch.go          loops on several threads; loading memory ahead of a product
+//	multiply.go, gemm*, gemv.go       matrix products: by the form of the weights, in tiles, of one row
+//	half.go, blocks*, int8*           products with 16-bit weights, with quantized blocks, and in 8 bits
+//	lowrank.go                        the products of adapters
+//	conv*, span.go, band.go           convolutions
+//	winograd*, depthwise*, pool.go    Winograd's and depthwise convolutions; pooling
+//	attention*, steps.go, rotary.go   attention; its vectors by timestep; rotary embeddings
+//	lstm.go, gru.go, gate.go          recurrent cells and their gates
+//	activation.go, explog.go, gelu*   activations, and the functions that they are made of
+//	swish32.go, softplus.go, hard.go  further activations
+//	prelu.go, drop.go                 PReLU and dropout
+//	norm.go, rows.go, squares.go      normalizations over columns and over rows; sums of squares
+//	vector.go, blend.go, maximum.go   element-wise arithmetic
+//	update.go                         the steps of optimizers
+//	sum.go, regrid.go, quantize.go    the fixed-point sum of gradients, and their quantization
+//	pack.go, crc.go                   lossless packing of sums; checksums
 package kernel
 
 import (
