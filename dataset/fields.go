@@ -6,7 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/tabular"
-	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // This file reports what the columns of a table are used as. The report is stored with the samples.
@@ -55,7 +55,7 @@ func (s *manifest) checkVerdicts() error {
 	return nil
 }
 
-func withFlag(filter string) string { return "add " + shell.Local().Join([]string{"--where", filter}) }
+func withFlag(filter string) string { return "add " + advice.Flag("where", filter).String() }
 
 // TargetFields returns the columns or keys from which the labels of a training set were read. It returns nil for data
 // that is not a table, and for data that an earlier release has decoded.

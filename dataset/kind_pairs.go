@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/pairs"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -177,7 +178,7 @@ func detectPairs(ctx context.Context, p *probe) (*Guess, error) {
 		if len(labeled.Texts) == 2 {
 			task = "cross-encoder"
 		}
-		g.Notes = append(g.Notes, fmt.Sprintf("To predict column %s instead, use --task %s", target, task))
+		g.Notes = append(g.Notes, fmt.Sprintf("To predict column %s instead, use %s", target, advice.Flag("task", task)))
 		return g, nil
 	case columns.HaveUsualNames() || survey.HasLongDocuments(columns):
 		p.note("To train embeddings with which each %s finds its %s, use --task retrieval", columns.Query, columns.Document)

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tagged"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -118,7 +119,8 @@ func detectTagged(ctx context.Context, p *probe) (*Guess, error) {
 	case found == nil && !asked:
 		return nil, nil
 	case !asked && found.Label != "" && p.Target == "":
-		p.note("Column %s marks entities; to learn those instead, use --task %s with a published encoder", found.Tags, entitiesTask)
+		p.note("Column %s marks entities; to learn those instead, use %s with a published encoder",
+			found.Tags, advice.Flag("task", entitiesTask))
 		return nil, nil
 	case p.Input == "":
 		return nil, fmt.Errorf("%s has texts with entities, which need a published encoder (add --from, with a model such as "+

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // languageInput is the [Hints.Input] of a language model.
@@ -103,7 +104,8 @@ func guessKeys(header []string, path string, known Hints) (*languageRecords, err
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if key := chat.ReasoningKey(chat.Others(header, keys.OfRecord()...)); key != "" && keys.Reasoning == "" {
-		g.notes = append(g.notes, fmt.Sprintf("The model has no format for reasoning; to train on it anyway, add reasoning: %s to the job's chats", key))
+		g.notes = append(g.notes, fmt.Sprintf("The model has no format for reasoning; to train on it anyway, add %s to the job's chats",
+			advice.Set("reasoning", key)))
 	}
 	g.keys = chatKeysOf(keys)
 	return g, nil

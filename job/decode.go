@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
 	texts "github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -326,7 +327,7 @@ func (d *decoder) section(path string, n *yaml.Node, v reflect.Value) {
 	if !ok {
 		hint := ""
 		if path == "data" && strings.ContainsAny(kind.Value, "./\\") {
-			hint = "; dlnode init " + kind.Value + " writes a job for a file or folder"
+			hint = "; " + advice.Dlnode("init", kind.Value).String() + " writes a job for a file or folder"
 		}
 		d.fail(kind.Line, path, "%q is not %s (want %s%s)", kind.Value, family.one(), field.Options(kind.Value, family.Kinds()), hint)
 		return

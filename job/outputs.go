@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -126,7 +127,8 @@ func (c *checker) columns(j *Job) {
 	}
 	for _, name := range columns {
 		if allKnown && len(columns) > 1 && !learned[name] {
-			c.add("data.csv.targets", fmt.Sprintf("no output predicts %s (add {layer: …, target: %s, loss: …} to outputs, or remove it from targets)", name, name), nil)
+			c.add("data.csv.targets", fmt.Sprintf("no output predicts %s (add {layer: …, %s, loss: …} to outputs, or remove it from targets)",
+				name, advice.Set("target", name)), nil)
 		}
 	}
 }
@@ -144,7 +146,8 @@ func unknownColumn(o *Output, columns []string) error {
 		return field.Check(false, "target", o.Target, "a target column: data.csv.targets has %s", all)
 	}
 	return field.Check(false, "layer", o.Layer,
-		"the name of a target column, or set target: data.csv.targets has %s; if the table has a column %s, write targets: [%s, %s]", all, o.Layer, all, o.Layer)
+		"the name of a target column, or set target: data.csv.targets has %s; if the table has a column %s, write %s",
+		all, o.Layer, advice.Set("targets", append(slices.Clone(columns), o.Layer)))
 }
 
 // Figures returns the names of the scalars reported after each epoch: the loss and the metrics. Their validation values

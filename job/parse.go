@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // Load reads and parses a job file.
@@ -92,7 +93,7 @@ func (r Registry) read(file string, root *yaml.Node, version int, exempt func(fi
 	j = r.Default()
 	j.Numerics = version
 	if search := d.search(root); search != nil {
-		d.fail(search.Line, SearchSection, "this is a search file, not a job; run it with dlnode tune %s", file)
+		d.fail(search.Line, SearchSection, "this is a search file, not a job; run it with %s", advice.Dlnode("tune", file))
 	} else {
 		d.fields("", root, reflect.ValueOf(j).Elem())
 		d.setRate(j)

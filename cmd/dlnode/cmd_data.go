@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -184,7 +185,8 @@ func (a specArg) env(env dataset.Env) dataset.Env {
 // pathError returns the error of a SPEC argument that is the path of data, nil if it is none.
 func pathError(arg string) error {
 	if _, err := os.Stat(arg); err == nil {
-		return fmt.Errorf("%s: a path alone does not specify how to read the data: pass a job file (dlnode init %[1]s creates one) or the value of its 'data' field", arg)
+		return fmt.Errorf("%s: a path alone does not specify how to read the data: pass a job file or the value of its 'data' field\n%s",
+			arg, advice.To("To create a job file", advice.Dlnode("init", arg)))
 	}
 	if strings.ContainsAny(arg, `./\`) && !strings.ContainsAny(arg, ": \n") {
 		return fmt.Errorf("%s is neither a file nor the name of a dataset", arg)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 )
 
@@ -47,7 +48,8 @@ func newEmbedCommand(m *Main) *cobra.Command {
 func (cmd *embedCommand) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
 	dir, err := run.Encoder(ctx, model, cmd.dataEnv())
 	if errors.Is(err, run.ErrRun) {
-		err = fmt.Errorf("%w\nIts job has no field pretrained. To run inference with its model: dlnode predict %s FILE", err, model)
+		err = fmt.Errorf("%w\nIts job has no field pretrained. To run inference with its model: %s",
+			err, advice.Dlnode("predict", model, "FILE"))
 	}
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
@@ -84,7 +85,8 @@ func importModel(out *printer, file, dir string, o onnx.ImportOptions) error {
 	}
 	tensors, text := filepath.Join(dir, importedWeights), filepath.Join(dir, importedJob)
 	name := rundir.Name(dir)
-	content := model.Job(name, filepath.ToSlash(tensors), fmt.Sprintf("dlnode launch -n 1 --dir runs/%s %s", name, text))
+	launch := advice.Dlnode("launch").With("-n", "1").Flag("dir", filepath.ToSlash(string(rundir.ForJob(name)))).Arg(text)
+	content := model.Job(name, filepath.ToSlash(tensors), launch.String())
 	if _, err := job.Parse("the new job", []byte(content)); err != nil {
 		return fmt.Errorf("%w\nThis is a bug in dlnode import, please report it", err)
 	}
@@ -102,7 +104,7 @@ func importModel(out *printer, file, dir string, o onnx.ImportOptions) error {
 	for _, note := range model.Notes {
 		out.printf("note: %s\n", note)
 	}
-	out.printf("Set the job's data field to your dataset, then start training:\n  dlnode launch -n 1 --dir runs/%s %s\n", name, text)
+	out.printf("Set the job's data field to your dataset, then start training:\n  %s\n", launch)
 	return nil
 }
 
@@ -125,9 +127,10 @@ func rejectWeights(file string) error {
 		return err
 	}
 	return exit(codeData, fmt.Errorf(`%s: the file (%s) contains weights, but no model architecture.
-To load it into your own model, add weights: {from: %s} to the job. To import the architecture too, export the model to ONNX in Python, and import that file:
+To load it into your own model, add %s to the job. To import the architecture too, export the model to ONNX in Python, and import that file:
   torch.onnx.export(model.eval(), torch.zeros(1, 3, 224, 224), "model.onnx", dynamo=False,
-                    training=torch.onnx.TrainingMode.PRESERVE, do_constant_folding=False)`, file, format, file))
+                    training=torch.onnx.TrainingMode.PRESERVE, do_constant_folding=False)`,
+		file, format, advice.Set("weights.from", file)))
 }
 
 // readModel reads an ONNX file.
@@ -171,7 +174,8 @@ func publishedModel(path string) (model, dir string, ok bool) {
 func importPublished(ctx context.Context, m *Main, model, dir string) error {
 	if !run.IsPublished(model) {
 		if _, findErr := locate.Find(model); findErr == nil {
-			return exit(codeData, fmt.Errorf("%s: this is a dlnode run (to start from its weights, add weights: {from: %[1]s} to a job)", model))
+			return exit(codeData, fmt.Errorf("%s: this is a dlnode run (to start from its weights, add %s to a job)",
+				model, advice.Set("weights.from", model)))
 		}
 		return exit(codeData, fmt.Errorf("%s: expected an ONNX file, or a directory with the %s of a Hugging Face model", model, family.ConfigFile))
 	}
@@ -186,6 +190,7 @@ func importPublished(ctx context.Context, m *Main, model, dir string) error {
 	if err := writeNew(r.File, []byte(text)); err != nil {
 		return err
 	}
-	m.stdout.printf("%s: %s\nSet the job's data field to your dataset, then start training:\n  dlnode train %s\n", r.File, summary, shellText([]string{r.File}))
+	m.stdout.printf("%s: %s\nSet the job's data field to your dataset, then start training:\n  %s\n",
+		r.File, summary, advice.Dlnode("train", r.File))
 	return nil
 }

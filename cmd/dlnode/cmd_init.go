@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
@@ -183,7 +184,7 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 	if err := writeNew(cmd.output, []byte(text)); err != nil {
 		return err
 	}
-	cmd.stdout.printf("wrote %s: check its comments, then train it:\n  %s\n", cmd.output, shellText([]string{"dlnode", "train", cmd.output}))
+	cmd.stdout.printf("wrote %s: check its comments, then train it:\n  %s\n", cmd.output, advice.Dlnode("train", cmd.output))
 	if cmd.machines > 1 {
 		cmd.stdout.printf("to train on %d machines, add --hosts with their names; or add --listen, and run the 'dlnode join' that it prints on the others\n", cmd.machines)
 	}
@@ -215,7 +216,7 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 	if wrong, ok := errors.AsType[draft.SettingError](err); ok {
 		return "", exit(codeUsage, wrong)
 	} else if errors.Is(err, draft.ErrNeedsBase) {
-		return "", fmt.Errorf("%w\nTo fine-tune a small one:\n  %s", err, shellText(slices.Concat([]string{"dlnode"}, cmd.args, []string{"--from", smallChatModel})))
+		return "", fmt.Errorf("%w\nTo fine-tune a small one:\n  %s", err, cmd.command().Flag("from", smallChatModel))
 	} else if err != nil {
 		return "", suggestEncoding(err)
 	}
@@ -256,7 +257,7 @@ func (cmd *initCommand) findSource(data string) (jobSource, error) {
 		return cmd.sourceNamed(data)
 	}
 	if err == nil && draft.IsJobFile(data) {
-		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode train %[1]s", data)
+		return nil, usage("init: %s looks like a job file, not a dataset; to train it: %s", data, advice.Dlnode("train", data))
 	}
 	return func(ctx context.Context) (string, error) {
 		text, err := cmd.request(rundir.Name(data)).ForFiles(ctx, data)

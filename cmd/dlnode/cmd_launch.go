@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/remote"
@@ -220,7 +220,7 @@ func (cmd *launchCommand) train(ctx context.Context, j *job.Job, path string, d 
 	o, err := fleet.Run(ctx, cfg)
 	if failed, ok := errors.AsType[*fleet.Failure](err); ok {
 		if failed.Status == codeForeign {
-			err = withForkCommand(err, append([]string{"launch", "-n", strconv.Itoa(cmd.nodes)}, cmd.others...), cmd.dir, cmd.dir, path)
+			err = withForkCommand(err, cmd.withNodes().With(cmd.others...), cmd.dir, cmd.dir, path)
 		}
 		return o, exit(failed.Status, fmt.Errorf("%w\nLogs: %s", err, cfg.Dir.Logs()))
 	}
@@ -288,9 +288,13 @@ func printPage(d *ui.Display) func(train.Ready) {
 }
 
 // resumeCommand returns the shell command that resumes a launch. It omits --fork, since the run has started.
-func (cmd *launchCommand) resumeCommand(path string) string {
-	words := []string{"dlnode", "launch", "-n", strconv.Itoa(cmd.nodes), "--dir", cmd.dir}
-	return shellText(slices.Concat(words, checkpointPlace(cmd.checkpoints).args(), cmd.others, []string{path}))
+func (cmd *launchCommand) resumeCommand(path string) advice.Command {
+	return cmd.withNodes().Flag("dir", cmd.dir).With(checkpointPlace(cmd.checkpoints).args()...).With(cmd.others...).Arg(path)
+}
+
+// withNodes returns the start of a command that launches as many nodes as this one.
+func (cmd *launchCommand) withNodes() advice.Command {
+	return advice.Dlnode("launch").With("-n", strconv.Itoa(cmd.nodes))
 }
 
 // preparedData is what launch reports about the data, before the first step and at the end.
@@ -339,8 +343,8 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 }
 
 // withForkCommand adds a command to the error about a directory that has another run: it trains the job from that run's last checkpoint,
-// which is in from, in a directory next to dir. words are the subcommand and its other flags.
-func withForkCommand(err error, words []string, from, dir, jobFile string) error {
-	fork := []string{"--fork", from, "--dir", rundir.Dir(dir).Beside("-fork"), jobFile}
-	return fmt.Errorf("%w\nTo fork the run:\n  %s", err, shellText(slices.Concat([]string{"dlnode"}, words, fork)))
+// which is in from, in a directory next to dir. command has the other flags.
+func withForkCommand(err error, command advice.Command, from, dir, jobFile string) error {
+	fork := command.Flag("fork", from).Flag("dir", rundir.Dir(dir).Beside("-fork")).Arg(jobFile)
+	return fmt.Errorf("%w\n%s", err, advice.To("To fork the run", fork))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
@@ -67,8 +68,8 @@ func newRunCommand(m *Main) *cobra.Command {
 			cmd.resolve(c.Flags())
 			err := runNode(c.Context(), cmd, args[0])
 			if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok && !cmd.supervised {
-				words := append([]string{"run"}, givenFlags(c, "dir", "checkpoints", "fork")...)
-				err = withForkCommand(err, words, other.Dir, cmp.Or(cmd.node.Dir, filepath.Dir(other.Dir)), args[0])
+				command := advice.Dlnode("run").With(givenFlags(c, "dir", "checkpoints", "fork")...)
+				err = withForkCommand(err, command, other.Dir, cmp.Or(cmd.node.Dir, filepath.Dir(other.Dir)), args[0])
 			}
 			return cmd.end.exit(err)
 		},
@@ -239,12 +240,11 @@ func (f *nodeFlags) enter(ctx context.Context, jobFile string, usual rundir.Dir)
 func (f *nodeFlags) leave(err error) { f.group.Leave(err, codeOf(err) > codeFailed) }
 
 // resumeCommand returns the command that resumes the run.
-func (f *nodeFlags) resumeCommand() string {
-	words := append([]string{"dlnode"}, f.args...)
+func (f *nodeFlags) resumeCommand() advice.Command {
 	if tasks := f.node.Slurm.Tasks; f.group != nil && tasks > 0 {
-		words = append([]string{"srun", "-n", strconv.Itoa(tasks)}, words...)
+		return advice.Program("srun", "-n", strconv.Itoa(tasks)).With(f.command().Words()...)
 	}
-	return shellText(words)
+	return f.command()
 }
 
 // endFlags control how a node exits.

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -109,12 +110,12 @@ func installService(ctx context.Context, m *Main, name string, flags *pflag.Flag
 	}
 	m.stdout.printf("%s is running and enabled at boot\n", unit)
 	var t table
-	hint := func(command, shows string) { t.add("  "+command+" ", shows) }
-	hint("dlnode status --addr "+calls, "progress and the other nodes")
-	hint("journalctl -fu "+unit, "the log")
-	hint("systemctl disable --now "+unit, "stop and disable it")
+	hint := func(command advice.Command, shows string) { t.add("  "+command.String()+" ", shows) }
+	hint(advice.Dlnode("status").Flag("addr", calls), "progress and the other nodes")
+	hint(advice.Program("journalctl", "-fu", unit), "the log")
+	hint(advice.Program("systemctl", "disable", "--now", unit), "stop and disable it")
 	if flags.Changed("listen") {
-		hint("cat "+serviceDir+"/"+name+".secret", "the secret that 'dlnode join' asks for")
+		hint(advice.Program("cat", serviceDir+"/"+name+".secret"), "the secret that 'dlnode join' asks for")
 	}
 	m.stdout.table(t)
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
@@ -38,7 +39,7 @@ type tuneCommand struct {
 	join                                   []string
 	insecure, networked                    bool // networked: --join or --bind is there
 	tensorboard                            bool
-	command                                string
+	command                                advice.Command // resumes the search
 }
 
 func newTuneCommand(m *Main) *cobra.Command {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/sys/shell"
@@ -101,10 +102,13 @@ func checkCount(flag string, n int, zero string) error {
 	return field.Check(n >= 0, flag, n, "at least 1, or 0 for %s", zero)
 }
 
-// commandLine returns the command with the flags that were given, except those named in but, for a shell.
-func commandLine(c *cobra.Command, arg string, but ...string) string {
-	return shellText(slices.Concat(strings.Fields(c.CommandPath()), givenFlags(c, but...), []string{arg}))
+// commandLine returns the command with the flags that were given, except those named in but.
+func commandLine(c *cobra.Command, arg string, but ...string) advice.Command {
+	return advice.Dlnode(pathOf(c)).With(givenFlags(c, but...)...).Arg(arg)
 }
+
+// command returns the command line of this process.
+func (m *Main) command() advice.Command { return advice.Program("dlnode", m.args...) }
 
 // givenFlags returns the flags that the command was given, as arguments, without those whose names are in but.
 func givenFlags(c *cobra.Command, but ...string) (args []string) {

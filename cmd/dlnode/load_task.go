@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
@@ -24,7 +25,7 @@ func loadJob(path string) (*job.Job, error) {
 	}
 	if err != nil && !draft.IsJobFile(path) {
 		if _, statErr := os.Stat(path); statErr == nil {
-			err = fmt.Errorf("%w\nIf this is a dataset, create a job file for it with: dlnode init %s", err, path)
+			err = fmt.Errorf("%w\nIf this is a dataset, create a job file for it with: %s", err, advice.Dlnode("init", path))
 		}
 	}
 	return j, exit(codeUsage, err)

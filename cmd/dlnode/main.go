@@ -42,6 +42,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/sys/cores"
@@ -108,7 +109,9 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
 	}
 	if i := slices.IndexFunc(args, dispatch.IsDispatched); i >= 0 && codeOf(err) == codeData {
-		err = fmt.Errorf("%w\nThe run in %s is on other machines. 'dlnode status %[2]s' shows it, and 'dlnode fetch %[2]s' copies what it has saved", err, args[i])
+		err = fmt.Errorf("%w\nThe run in %s is on other machines.\n%s\n%s", err, args[i],
+			advice.To("To see how far it is", advice.Dlnode("status", args[i])),
+			advice.To("To copy what it has saved", advice.Dlnode("fetch", args[i])))
 	}
 	return m.fail(err)
 }

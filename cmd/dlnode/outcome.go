@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -26,7 +27,8 @@ type outcome struct {
 	model  string        // run directory or checkpoint with the final model
 	dir    string        // the run directory
 	bucket string        // URL to which checkpoints are uploaded, if any
-	resume string        // shell command that resumes the run
+
+	resume advice.Command // resumes the run
 
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
 	solo       bool              // the command is dlnode train or join
@@ -104,8 +106,7 @@ func (o outcome) printUses(w *printer) {
 	if o.data != nil {
 		use = recipe.Of(maths, *o.data).Usage()
 	}
-	model := shellText([]string{o.model})
-	w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+use.Command+"\n", o.model, use.Purpose, model)
+	w.messagef("\nThe model is saved in %s. %s\n", o.model, advice.To("To "+use.Purpose, use.Command(o.model)))
 	if !o.solo {
 		return
 	}
@@ -113,7 +114,8 @@ func (o outcome) printUses(w *printer) {
 	if o.job.Pretrained != nil {
 		export = draft.ExportSuffix(o.job.Pretrained.From)
 	}
-	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, rundir.Name(o.dir)+export)
+	w.messagef("%s\n", advice.To("To evaluate it", advice.Dlnode("eval", o.model)))
+	w.messagef("%s\n", advice.To("To export it", advice.Dlnode("export", o.model, rundir.Name(o.dir)+export)))
 }
 
 // supersedes reports whether the measurement a is more recent than b, or as recent and longer.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -73,14 +74,14 @@ func printEarlier(out *printer, card *scorecard.Card) {
 }
 
 // scoreCommand returns the command with which the user can compute the scores after scoring has failed with err.
-func scoreCommand(saved *run.Saved, err error) string {
+func scoreCommand(saved *run.Saved, err error) advice.Command {
 	records := recipe.SampledRecords
 	if e, ok := errors.AsType[*evaluate.ScoreError](err); ok {
 		records = cmp.Or(e.Records, records)
 	}
-	args := []string{"dlnode", "eval", saved.Checkpoints, "--records", strconv.Itoa(records)}
+	command := advice.Dlnode("eval", saved.Checkpoints).Flag("records", strconv.Itoa(records))
 	if saved.Base != nil {
-		args = append(args, "--against", saved.InitialState())
+		return command.Flag("against", saved.InitialState())
 	}
-	return shellText(args)
+	return command
 }

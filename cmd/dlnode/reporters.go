@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -82,7 +83,7 @@ type personReporter struct {
 	nonfinite atomic.Int64 // counts the events about results that are not finite
 
 	solo   bool
-	resume string // as in outcome
+	resume advice.Command // as in outcome
 }
 
 func (r *personReporter) Log() *slog.Logger { return r.log }

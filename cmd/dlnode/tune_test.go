@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 )
 
@@ -132,8 +133,8 @@ func TestTheCommandToContinueHasEachFlagThatWasGiven(t *testing.T) {
 	c := newTuneCommand(quietMain())
 	args := []string{"--join", "10.0.0.1:7946,10.0.0.2", "-n", "2", "--dir", "it's here"}
 	check(t, c.ParseFlags(args))
-	want := `tune '--dir=it'\''s here' --join=10.0.0.1:7946,10.0.0.2 --workers=2 'my search.yaml'`
-	if got := commandLine(c, "my search.yaml"); got != want {
+	want := `dlnode tune '--dir=it'\''s here' --join=10.0.0.1:7946,10.0.0.2 --workers=2 'my search.yaml'`
+	if got := commandLine(c, "my search.yaml").For(shell.POSIX); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

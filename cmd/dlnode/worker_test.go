@@ -77,7 +77,8 @@ func work() int {
 // ok dlnode ARGUMENT... runs a command in the worker, and checks that it succeeds.
 func succeeds(ts *testscript.TestScript, args []string) { fails(ts, append([]string{"0"}, args...)) }
 
-// fails CODE dlnode [ARGUMENT]... runs a command in the worker, and checks its exit code.
+// fails CODE dlnode [ARGUMENT]... runs a command in the worker, and checks its exit code and the commands
+// that it suggests.
 func fails(ts *testscript.TestScript, args []string) {
 	w, err := ts.Value(workerKey{}).(func() (*worker, error))()
 	ts.Check(err)
@@ -93,4 +94,5 @@ func fails(ts *testscript.TestScript, args []string) {
 	if want := number(ts, args[0]); reply.Code != want {
 		ts.Fatalf("exit code %d, want %d", reply.Code, want)
 	}
+	checkSuggestions(ts, string(reply.Stdout)+string(reply.Stderr))
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // Reading specifies how the fields of a column are converted to numbers. It is stored with the model, so that inference parses
@@ -83,7 +85,8 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 		return 0, false, fmt.Errorf("%q is out of range for float32", Short(b))
 	}
 	if !ok && MayBeMissing(b) {
-		return 0, false, fmt.Errorf("%q is not a number (na_values: [%[1]s] treats it as missing)", Short(b))
+		return 0, false, fmt.Errorf("%q is not a number (to skip such rows, set %s and missing: drop)",
+			Short(b), advice.Set("na_values", []string{string(b)}))
 	}
 	if !ok {
 		return 0, false, fmt.Errorf("%q is not a number", Short(b))

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -42,9 +42,12 @@ type ChangedError struct {
 }
 
 // A Remedy is a command that continues after a change.
-type Remedy struct{ Purpose, Command string }
+type Remedy struct {
+	Purpose string
+	Command advice.Command
+}
 
-func (r Remedy) String() string { return r.Purpose + ":\n  " + r.Command }
+func (r Remedy) String() string { return advice.To(r.Purpose, r.Command) }
 
 func (e *ChangedError) Error() string {
 	text := e.Text
@@ -61,7 +64,7 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	}
 	dir, _ := run.CheckpointDir(f.Job, f.Dir)
 	successor := f.Successor()
-	if newest, _ := run.NewestRun(dir); newest == nil && why.Elsewhere == nil && (successor == "" || !why.Invalid) {
+	if newest, _ := run.NewestRun(dir); newest == nil && why.Elsewhere == nil && (successor.IsZero() || !why.Invalid) {
 		return why.Err
 	}
 	c := f.Loader.Changes(ctx, f.Job, dir, why.Elsewhere)
@@ -74,7 +77,7 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 		lines = []string{"data: its records, their labels or their order"}
 	case why.Rejected && lines == nil:
 		lines = why.Differences
-	case c.Misfits && c.Classes == nil && successor != "":
+	case c.Misfits && c.Classes == nil && !successor.IsZero():
 		return fmt.Errorf("%w\nIf the data has changed since %s was written, write and train a new job:\n  %s", why.Err, f.JobFile, successor)
 	case !why.Rejected && c.Classes == nil && noWayOn:
 		return why.Err
@@ -88,7 +91,7 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	}
 	remedies := f.remedies(c, why.BaseReplaced && len(lines) == 1)
 	if why.Elsewhere != nil {
-		remedies = append(remedies, Remedy{"The earlier run is still on its machines. To stop and fetch it", shellText([]string{"dlnode", "stop", f.Dir})})
+		remedies = append(remedies, Remedy{"The earlier run is still on its machines. To stop and fetch it", advice.Dlnode("stop", f.Dir)})
 	}
 	return &ChangedError{text, remedies}
 }
@@ -99,7 +102,7 @@ func (f *File) remedies(c run.Changes, onlyBase bool) (all []Remedy) {
 	if outgrown {
 		suffix = "-again" // the new job takes the next number
 	}
-	if outgrown || c.Misfits && f.Successor() != "" {
+	if outgrown || c.Misfits && !f.Successor().IsZero() {
 		all = append(all, f.newJob())
 	}
 	if c.Restarts {
@@ -109,7 +112,7 @@ func (f *File) remedies(c run.Changes, onlyBase bool) (all []Remedy) {
 		all = append(all, Remedy{"To train the run's weights further, for all epochs of the job", f.againIn("-fork", "--fork", f.Dir)})
 	}
 	if onlyBase {
-		all = append(all, Remedy{"To finish the run on its earlier base", shellText([]string{"dlnode", "run", "--dir", f.Dir, f.JobFile})})
+		all = append(all, Remedy{"To finish the run on its earlier base", advice.Dlnode("run").Flag("dir", f.Dir).Arg(f.JobFile)})
 	}
 	return all
 }
@@ -131,27 +134,27 @@ func (c Command) nodeFlags() []string {
 }
 
 // againIn returns the command that trains the same job with more flags, in an unused directory that is named like Dir with a suffix.
-func (f *File) againIn(suffix string, flags ...string) string {
+func (f *File) againIn(suffix string, flags ...string) advice.Command {
 	flags = slices.Concat(f.nodeFlags(), flags, []string{"--dir", rundir.Dir(f.Dir).Beside(suffix)})
 	if f.before != "" { // the file is restored, so the command has to change it again
-		return shellText(shell.Split(f.author()), f.Settings.Args(), []string{"--output", f.JobFile}, flags)
+		return stored(f.author()).With(f.Settings.Args()...).Flag("output", f.JobFile).With(flags...)
 	}
-	return shellText([]string{"dlnode", "train"}, flags, []string{f.JobFile})
+	return advice.Dlnode("train").With(flags...).Arg(f.JobFile)
 }
 
-// Successor returns the command that writes and trains a new job for the same data, or "" unless dlnode train has
-// written the current job. f may be nil.
-func (f *File) Successor() string {
+// Successor returns the command that writes and trains a new job for the same data. It is zero unless dlnode train
+// has written the current job. f may be nil.
+func (f *File) Successor() advice.Command {
 	if f == nil || comment(f.text, writtenBy) == "" {
-		return ""
+		return advice.Command{}
 	}
 	return f.newJobCommand(comment(f.text, writtenBy))
 }
 
 // newJobCommand returns the command that writes and trains a successor to the job file. by is the command that names
 // the data.
-func (f *File) newJobCommand(by string) string {
-	return shellText(shell.Split(by), f.fieldFlags(), f.nodeFlags(), []string{"--output", rundir.NextJobFile(f.JobFile)})
+func (f *File) newJobCommand(by string) advice.Command {
+	return stored(by).With(f.fieldFlags()...).With(f.nodeFlags()...).Flag("output", rundir.NextJobFile(f.JobFile))
 }
 
 // Outgrown returns a remark and a command if dlnode train wrote the job for far fewer samples, and otherwise "". f may be nil.
@@ -164,7 +167,7 @@ func (f *File) Outgrown(samples int) string {
 
 // growth returns the remark of Outgrown, without the command.
 func (f *File) growth(samples int) string {
-	if f.Successor() == "" {
+	if f.Successor().IsZero() {
 		return ""
 	}
 	writtenFor, grown := outgrown(f.text, samples)

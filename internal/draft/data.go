@@ -1,12 +1,11 @@
 package draft
 
 import (
-	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // data writes the data section with the fields that differ from the defaults.
@@ -66,29 +65,7 @@ func entry(f trait.Field) string {
 const maxColumns = 40 // listed in the comments
 
 // list formats strings as a YAML sequence.
-func list(names []string) string {
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = quote(name)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
-}
-
-// plain matches strings that need no quotes in YAML.
-var plain = regexp.MustCompile(`^[\pL_./][\pL\pN_./-]*( [\pL\pN_./-]+)*$`)
+func list(names []string) string { return advice.YAML(names) }
 
 // quote formats a string as a YAML scalar, with quotes if necessary.
-func quote(text string) string {
-	switch strings.ToLower(text) {
-	case "true", "false", "yes", "no", "on", "off", "null", "none", "y", "n", ".nan", ".inf":
-	default:
-		if plain.MatchString(text) {
-			return text
-		}
-	}
-	quoted, err := json.Marshal(text)
-	if err != nil {
-		panic("draft: " + err.Error()) // strings can always be encoded
-	}
-	return string(quoted)
-}
+func quote(text string) string { return advice.YAML(text) }

@@ -6,11 +6,14 @@ package draft
 import (
 	"fmt"
 	"math"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -87,7 +90,7 @@ func (b *writer) batch(f firstJob) {
 // networkJob writes the job for a standard network.
 func (b *writer) networkJob(f firstJob) {
 	d := f.subject
-	b.header(d, summary(d), fmt.Sprintf("To test:     dlnode eval runs/%s", d.Name))
+	b.header(d, summary(d), "To test:     "+advice.Dlnode("eval", d.runDir()).String())
 	b.data(d)
 	b.line("")
 	kind := kindOf(d)
@@ -216,10 +219,13 @@ func (b *writer) line(format string, args ...any) { fmt.Fprintf(b, format+"\n", 
 
 // header writes the opening comments and the name. use is the command that uses the trained model.
 func (b *writer) header(d subject, summary, use string) {
-	b.line("# %s: %s\n# To train:    dlnode train %s", d.Name, summary, d.File)
+	b.line("# %s: %s\n# To train:    %s", d.Name, summary, advice.Dlnode("train", d.File))
 	if d.Takes != "" {
 		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)
 	}
 	b.line("# %s\n#              after training with --dir, name that directory instead of runs/%s", use, d.Name)
-	b.line("# All fields:  dlnode job show %s\nname: %s\n", d.File, d.Name)
+	b.line("# All fields:  %s\nname: %s\n", advice.Dlnode("job show", d.File), d.Name)
 }
+
+// runDir returns the default run directory of the job, with slashes on every system.
+func (d subject) runDir() string { return path.Join(rundir.Parent, d.Name) }

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -76,11 +77,15 @@ func IsJobFile(path string) bool {
 	return ext == ".yaml" || ext == ".yml"
 }
 
-func shellText(words ...[]string) string { return shell.Local().Join(slices.Concat(words...)) }
+// portableData returns the path of the data in the same form on every system.
+func (c Command) portableData() string { return filepath.ToSlash(filepath.Clean(c.Data)) }
+
+// stored returns a command that a job file holds as text, as author writes it.
+func stored(command string) advice.Command { return advice.Command{}.With(shell.Split(command)...) }
 
 // author returns the command line that writes the job for the data. Its text is the same on every system.
 func (c Command) author() string {
-	return shell.POSIX.Join(slices.Concat([]string{"dlnode", "train", filepath.ToSlash(filepath.Clean(c.Data))}, c.Flags))
+	return advice.Dlnode("train", c.portableData()).With(c.Flags...).For(shell.POSIX)
 }
 
 // fieldFlags returns the flags that only set a field of the job, and that a later command may omit.
@@ -154,8 +159,8 @@ func (c Command) checkOutput() error {
 
 // override returns Request.Override for a job file.
 func (c Command) override(file string) string {
-	return shellText([]string{"dlnode", "init", c.Data}, c.Flags, c.fieldFlags(), []string{"--output", file}) +
-		"\n  " + shellText([]string{"dlnode", "train", file})
+	write := advice.Dlnode("init", c.Data).With(c.Flags...).With(c.fieldFlags()...).Flag("output", file)
+	return advice.To("To train on the rest", write, advice.Dlnode("train", file))
 }
 
 func (f *File) writeJob(ctx context.Context, write Writer, mayEdit func() bool) error {
@@ -228,7 +233,7 @@ func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) e
 	if !mayEdit() {
 		return f.otherJob("is the job of another node, with different settings; give each job its own --output")
 	}
-	f.Say(fmt.Sprintf("using %s, changed to %s", f.JobFile, shellText(changed.Args())))
+	f.Say(fmt.Sprintf("using %s, changed to %s", f.JobFile, advice.Command{}.With(changed.Args()...)))
 	if changed[Base] == "" { // the job needs the new place of its base in any case
 		f.before = text
 	}
@@ -311,7 +316,7 @@ func (f *File) warnf(format string, args ...any) {
 // otherJob returns the error for an existing job file that the command may not change.
 func (f *File) otherJob(problem string) error {
 	return run.Invalid("%s %s\nTo train that job:\n  %s\nTo write and train a new job:\n  %s", f.JobFile, problem,
-		shellText([]string{"dlnode", "train"}, f.RunFlags, []string{f.JobFile}), f.newJobCommand(f.author()))
+		advice.Dlnode("train").With(f.RunFlags...).Arg(f.JobFile), f.newJobCommand(f.author()))
 }
 
 // matchBase compares a model with the base of the run that a job would resume.

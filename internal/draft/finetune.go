@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
@@ -32,7 +33,8 @@ func (b *writer) tuningJob(f firstJob) {
 	} else if d.Samples > 0 {
 		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Samples)
 	}
-	b.header(d, summary, fmt.Sprintf("To use:      dlnode "+m.Command+"\n# To export:   dlnode export %[1]s %[2]s", "runs/"+d.Name, d.Name+ExportSuffix(from)))
+	export := advice.Dlnode("export", d.runDir(), d.Name+ExportSuffix(from))
+	b.header(d, summary, fmt.Sprintf("To use:      %s\n# To export:   %s", m.Command(d.runDir()), export))
 	if m.Pretrained == "" {
 		b.line("pretrained: %s", quote(from))
 	} else {

@@ -1,11 +1,11 @@
 package draft
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -13,7 +13,8 @@ import (
 func (b *writer) languageJob(f firstJob) {
 	const width, steps = 64, 100
 	d, p := f.subject, planOf(f.Data)
-	b.header(d, p.Summary, fmt.Sprintf("To generate: dlnode generate runs/%s%s --temperature 0.8", d.Name, promptFor(d.Info)))
+	generate := advice.Dlnode("generate", d.runDir()).With(promptFor(d.Info).Words()...).Flag("temperature", "0.8")
+	b.header(d, p.Summary, "To generate: "+generate.String())
 	b.line("data: # for text classification with one folder per class, use text_folder instead")
 	var entries []string
 	for _, field := range b.fieldsOf(d) {
@@ -44,10 +45,10 @@ func (b *writer) languageJob(f firstJob) {
 }
 
 // promptFor returns a --prompt flag, or "" if the prompt's characters are not in the vocabulary.
-func promptFor(info dataset.Info) string {
+func promptFor(info dataset.Info) advice.Command {
 	const prompt = "The "
 	if p := info.Preprocess; p != nil && p.Windows != nil && p.Windows.Read(prompt) != prompt {
-		return ""
+		return advice.Command{}
 	}
-	return ` --prompt "` + prompt + `"`
+	return advice.Flag("prompt", prompt)
 }

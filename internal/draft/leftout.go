@@ -13,7 +13,7 @@ func (r Request) checkLeftOut(guess *dataset.Guess, train, test dataset.Dataset)
 	if r.Override == "" || n <= max(1, total/5) {
 		return nil
 	}
-	return fmt.Errorf("the job would leave out %d of %d records, for the reasons above\nTo train on the rest:\n  %s", n, total, r.Override)
+	return fmt.Errorf("the job would leave out %d of %d records, for the reasons above\n%s", n, total, r.Override)
 }
 
 // withAdvice adds a line to an error, unless it is empty.

@@ -172,7 +172,7 @@ func TestEachMachineGetsTwoMicrobatchesOfAdapters(t *testing.T) {
 func TestRoundsLowerTheRateAndNameTheMachinesThatSuit(t *testing.T) {
 	t.Parallel()
 	for link, want := range map[Link]string{Gigabit: "0.0004", 100 * megabit: "0.0001"} {
-		method := recipe.Method{Rate: "0.0004", RateInRounds: "0.0001", Batch: 8, Micro: 2, Command: "generate %s"}
+		method := recipe.Method{Rate: "0.0004", RateInRounds: "0.0001", Batch: 8, Micro: 2, Command: recipe.Chat.Usage().Command}
 		f := fineTuning(subject{Name: "a", Data: recipe.Data{Spec: &dataset.Chats{Path: "c.jsonl"}}}, "a/b", recipe.Plan{Method: method})
 		check(t, Request{Machines: 8, Link: link}.layOut(&f, forMachines(t, chatJob, Work{}, 1), Work{Samples: 16_000}))
 		text := f.String()

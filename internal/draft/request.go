@@ -27,7 +27,7 @@ type Request struct {
 	Timer    Timer
 	Tested   bool // the job needs a test set, because its validation set will choose among trials
 
-	// Override, if set, rejects a job that would leave out much of the data. It is the command that trains such a job anyway.
+	// Override, if set, rejects a job that would leave out much of the data. It is the advice on how to train such a job anyway.
 	Override string
 	// Notify receives the assumptions that the user should check.
 	Notify func(text string)

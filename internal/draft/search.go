@@ -2,10 +2,13 @@ package draft
 
 import (
 	"fmt"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -43,7 +46,8 @@ func searchAround(text, file string) (string, error) {
 	}
 	b := &writer{}
 	b.line("# A hyperparameter search. Its first trial has the default of each range, which is the value that dlnode train chooses.")
-	b.line("# To search:       dlnode tune %s\n# To list trials:  dlnode tune show runs/%s-tune\n", file, j.Name)
+	b.line("# To search:       %s", advice.Dlnode("tune", file))
+	b.line("# To list trials:  %s\n", advice.Dlnode("tune show", path.Join(rundir.Parent, j.Name+"-tune")))
 	b.line("%s\ntune:\n  %s", s.text, strings.Join(s.settings, "\n  "))
 	return b.String(), nil
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -59,8 +59,8 @@ func (c Command) SearchFile(write Writer) (string, error) {
 		name = strings.TrimSuffix(name, "-tune") // the run directory gets that suffix anyway
 	}
 	file := cmp.Or(c.JobFile, name+"-tune.yaml")
-	words := slices.Concat([]string{"dlnode", "tune", filepath.ToSlash(filepath.Clean(c.Data))}, c.Flags, c.fieldFlags())
-	author := shell.POSIX.Join(words)
+	command := advice.Dlnode("tune", c.portableData()).With(c.Flags...).With(c.fieldFlags()...)
+	author := command.For(shell.POSIX)
 	switch existing, err := os.ReadFile(file); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
@@ -69,8 +69,9 @@ func (c Command) SearchFile(write Writer) (string, error) {
 		c.Say(fmt.Sprintf("using %s, which this command wrote earlier", file))
 		return file, nil
 	default:
-		return "", run.Invalid("%s already exists, and was not written for this data with these flags\nTo run that search:\n  %s\nTo write and run a new search:\n  %s",
-			file, shellText([]string{"dlnode", "tune"}, c.RunFlags, []string{file}), shellText(words, c.nodeFlags(), []string{"--output", nextSearchFile(name)}))
+		return "", run.Invalid("%s already exists, and was not written for this data with these flags\n%s\n%s", file,
+			advice.To("To run that search", advice.Dlnode("tune").With(c.RunFlags...).Arg(file)),
+			advice.To("To write and run a new search", command.With(c.nodeFlags()...).Flag("output", nextSearchFile(name))))
 	}
 	text, err := write(name, file, c.override(name+".yaml"))
 	if err != nil {

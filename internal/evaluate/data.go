@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
@@ -90,7 +91,11 @@ func (e *evaluation) chooseSplit(t *step.Task) (string, error) {
 		e.notef("the run that this one started from was trained on all %d validation samples", t.LeftOut())
 	}
 	if e.Data.Split != "" {
-		return "", run.Invalid("the job has no %s data (use --split %s)", e.Data.Split, strings.Join(have, " or --split "))
+		var flags []string
+		for _, split := range have {
+			flags = append(flags, advice.Flag("split", split).String())
+		}
+		return "", run.Invalid("the job has no %s data (use %s)", e.Data.Split, strings.Join(flags, " or "))
 	}
 	split := have[len(have)-1]
 	if split == "train" && e.Data.heldOut {

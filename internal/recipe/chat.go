@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // chat is language modeling on conversations, of which only the answers have labels.
@@ -15,7 +16,11 @@ type chat struct{ corpus }
 
 func (chat) String() string { return "a chat model" }
 
-func (chat) Usage() Usage { return Usage{"chat with it", `generate %s --chat "Hello"`} }
+func (chat) Usage() Usage {
+	return Usage{"chat with it", func(model string) advice.Command {
+		return advice.Dlnode("generate", model).Flag("chat", "Hello")
+	}}
+}
 
 func (chat) ShowsScores() bool { return true }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // corpus is language modeling on unlabeled text: the class of each time step is the next token.
@@ -16,7 +17,9 @@ func (corpus) String() string { return "a language model" }
 
 func (corpus) Objective() (string, []string) { return classLoss, []string{"accuracy", "perplexity"} }
 
-func (corpus) Usage() Usage { return Usage{"generate text", "generate %s"} }
+func (corpus) Usage() Usage {
+	return Usage{"generate text", func(model string) advice.Command { return advice.Dlnode("generate", model) }}
+}
 
 func (k corpus) is(o Output) bool { return k.steps.is(o) && o.language }
 
@@ -36,7 +39,9 @@ func (corpus) suits(d Data, _ *Base) bool { return reads(d.Spec, trait.Corpus) }
 
 func (k corpus) plan(d Data, b *Base) (Plan, error) {
 	if b != nil {
-		return languageTuning(k, d, b, `generate %s --prompt "The"`), nil
+		return languageTuning(k, d, b, func(model string) advice.Command {
+			return advice.Dlnode("generate", model).Flag("prompt", "The")
+		}), nil
 	}
 	p := Plan{Kind: k, Summary: fmt.Sprintf("a character-level language model with a vocabulary of %d characters.", d.Info.Classes)}
 	p.Loss, p.Metrics = k.Objective()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // embedding holds what retrieval and similarity share: a text encoder without a head, which embeds each text of a sample on its own.
@@ -27,7 +28,11 @@ func OfPairs(info dataset.Info) Kind {
 
 func (embedding) String() string { return "an embedding model" }
 
-func (embedding) Usage() Usage { return Usage{"compute embeddings", "embed %s FILE..."} }
+func (embedding) Usage() Usage {
+	return Usage{"compute embeddings", func(model string) advice.Command {
+		return advice.Dlnode("embed", model, "FILE...")
+	}}
+}
 
 func (embedding) ShowsScores() bool { return true }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // The defaults of LoRA for a published language model. bench/pretrained/chats.py measures the epochs.
@@ -61,7 +63,7 @@ func heldFraction(samples int) float64 {
 }
 
 // languageTuning returns the plan that fine-tunes a language model with LoRA.
-func languageTuning(k Kind, d Data, b *Base, command string) Plan {
+func languageTuning(k Kind, d Data, b *Base, command func(model string) advice.Command) Plan {
 	layers := append([]string{"query", "key", "value", "attention_output", "feedforward_*"}, b.Projections...)
 	m := Method{
 		Name: "LoRA", Command: command, Batch: 8, Micro: 2, Epochs: minLoraEpochs, Frozen: true, Int8: true,

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // A planner is a task, as far as it concerns the first job for some data.
@@ -120,10 +121,11 @@ type Method struct {
 	Frozen        bool    // most of the published weights are not trained
 	Int8          bool    // bench/pretrained/precision.py shows a gain without a loss
 	Quantized     bool    // nodes exchange the gradient of each microbatch in 4 bits
-	Command       string  // that uses the result, as in Usage
 
 	// RateInRounds, if set, replaces Rate in a job with local steps, in which high rates are unstable.
 	RateInRounds string
+
+	Command func(model string) advice.Command // that uses the result, as in Usage
 }
 
 // samples returns the approximate number of samples that remain for training.

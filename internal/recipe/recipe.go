@@ -9,7 +9,11 @@
 // checkpoint and for custom losses. Other packages ask this one, and don't compare the names of losses.
 package recipe
 
-import "context"
+import (
+	"context"
+
+	"github.com/dlnode/dlnode/internal/format/advice"
+)
 
 // The tasks that other packages refer to.
 var (
@@ -81,8 +85,13 @@ type Head struct {
 // Usage is a command of dlnode that uses a model.
 type Usage struct {
 	Purpose string // as in "generate text"
-	Command string // its arguments, with %s for the model
+	Command func(model string) advice.Command
 }
 
 // predictUsage is the Usage of the tasks that have one answer for each sample.
-var predictUsage = Usage{"run inference", "predict %s FILE..."}
+var predictUsage = Usage{"run inference", predict("FILE...")}
+
+// predict returns the Command of a Usage that predicts for some inputs.
+func predict(inputs string) func(model string) advice.Command {
+	return func(model string) advice.Command { return advice.Dlnode("predict", model, inputs) }
+}

@@ -101,7 +101,7 @@ func methodFor(d Data, b *Base) Method {
 	}
 	switch {
 	case b.Input == Image:
-		m.Command = "predict %s IMAGE..."
+		m.Command = predict("IMAGE...")
 		m.linearProbe(d, b)
 		m.Fields += " # to train all layers, remove this line and use a learning rate of 0.0001"
 	case b.Embeds && perClass < enoughToAdapt:

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -51,7 +52,8 @@ func (l Loader) withPlaces(run *Run, jobFile string, open func(Loader, []place) 
 	l.Env.Offline = l.Env.Offline || ambiguous
 	if err = open(l, places); ambiguous && errors.Is(err, dataset.ErrOffline) {
 		return Invalid("%s does not store whether it was trained on the published %s or on local files: "+
-			"specify the job file with --job, or download the dataset with: dlnode data get %[2]s", run.Path, j.Data.Kind())
+			"specify the job file with --job, or download the dataset with: %s",
+			run.Path, j.Data.Kind(), advice.Dlnode("data get", j.Data.Kind()))
 	}
 	return err
 }

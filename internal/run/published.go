@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -59,7 +60,7 @@ func (l Loader) published(ctx context.Context, name string, embeddings bool) (*R
 		}
 	default:
 		return nil, fmt.Errorf("%s is a text encoder without a head that classifies whole texts: compute embeddings with dlnode embed or "+
-			"infer.LoadEncoder, or train a classifier with dlnode init DATA --from %[1]s", name)
+			"infer.LoadEncoder, or train a classifier with %s", name, advice.Dlnode("init", "DATA").Flag("from", name))
 	}
 	weights, err := source.Weights(ctx)
 	if err != nil {

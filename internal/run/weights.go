@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -47,7 +47,7 @@ func LoadWeights(t *step.Task) (*step.Task, error) {
 func WeightsFile(path string) (string, error) {
 	info, err := os.Stat(path)
 	if err != nil && (strings.HasPrefix(path, "https://") || strings.HasPrefix(path, "http://")) {
-		return "", fmt.Errorf("expected a file, not a URL: download it first\n  curl -LO '%s'", path)
+		return "", fmt.Errorf("expected a file, not a URL: download it first\n  %s", advice.Program("curl", "-LO", path))
 	}
 	if err != nil || !info.IsDir() {
 		return path, err
@@ -67,7 +67,8 @@ func WeightsFile(path string) (string, error) {
 		}
 		if _, err := os.Stat(filepath.Join(e.Path, trainedFile)); err == nil {
 			return "", fmt.Errorf("the checkpoint %s shares its frozen tensors with the start of its run; use a complete copy, "+
-				"which this command makes in the current directory:\n  dlnode checkpoint tar %s | tar xf -", e.Path, shell.Local().Join([]string{e.Path}))
+				"which this command makes in the current directory:\n  %s",
+				e.Path, advice.Dlnode("checkpoint tar", e.Path).PipedTo(advice.Program("tar", "xf", "-")))
 		}
 		return filepath.Join(e.Path, modelFile), nil
 	}

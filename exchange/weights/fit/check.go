@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -44,7 +45,7 @@ func (p *Plan) checkFrozen(file []weights.Tensor) error {
 	}
 	learn := "see trainable_from and trainable"
 	if p.hasAdapters() { // all layers are frozen except those in lora.trainable
-		learn = fmt.Sprintf("lora: {trainable: [%s]}", strings.Join(random[:min(len(random), limit)], ", "))
+		learn = advice.Set("lora.trainable", random[:min(len(random), limit)]).String()
 	}
 	return fmt.Errorf("%w\nUse %s, or make the layers trainable: %s", errors.Join(errs...), want, learn)
 }
@@ -89,7 +90,7 @@ func (p *Plan) missingRule(file []weights.Tensor) string {
 				}
 			}
 			if 2*having > len(theirs) {
-				return fmt.Sprintf("weights: {rename: {%q: \"*\"}}", prefix+"*")
+				return advice.Set("weights.rename", map[string]string{prefix + "*": "*"}).String()
 			}
 		}
 	}

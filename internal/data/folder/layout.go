@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // layout assigns folders to classes and splits. It recognizes these layouts:
@@ -207,7 +208,7 @@ func (l *layout) emptyClass(train *dir, name string) error {
 	others := slices.DeleteFunc(slices.Clone(l.classes), func(c string) bool { return train.byName[c] == nil || train.byName[c].all == 0 })
 	hint := "add files"
 	if len(others) >= 2 {
-		hint = fmt.Sprintf("to exclude this class, set classes: [%s]", diag.List(others))
+		hint = fmt.Sprintf("to exclude this class, set %s", advice.Set("classes", others))
 	}
 	if what, n := l.others.below(train.path + name + "/"); n > 0 {
 		return l.fail("class folder %s has no readable %s, only %s (%d; %s)", train.path+name, l.noun, what, n, hint)

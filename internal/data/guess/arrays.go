@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -75,8 +76,8 @@ func Arrays(ctx context.Context, file, path, target string) (*NPZ, error) {
 		for _, name := range names {
 			have = append(have, fmt.Sprintf("%s %v", name, shapes[name]))
 		}
-		return nil, errors.Join(fmt.Errorf("%s: cannot identify the input and target arrays among %s (name them x and y, or write a job with data: {npz: {path: %s, x: NAME, y: NAME}})",
-			path, diag.List(have), path), err)
+		return nil, errors.Join(fmt.Errorf("%s: cannot identify the input and target arrays among %s (name them x and y, or write a job with %s)",
+			path, diag.List(have), advice.Set("data.npz", map[string]string{"path": path, "x": "NAME", "y": "NAME"})), err)
 	}
 	labels, err := arrays.Open(file, spec.Y)
 	if err != nil {

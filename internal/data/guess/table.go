@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -438,7 +439,7 @@ func (l *evidence) describe(i int) string {
 	case column.Text:
 		text = "text"
 		if imagefile.IsPath(s.Others.Field) {
-			text = fmt.Sprintf("image paths (set pictures: [%s] to load the images)", l.Header[i])
+			text = fmt.Sprintf("image paths (set %s to load the images)", advice.Set("pictures", l.Header[i:i+1]))
 		}
 	}
 	if s.Missing.N > 0 {

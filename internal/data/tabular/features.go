@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // featurePlan describes how a column becomes a feature.
@@ -75,14 +76,16 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 		case p.kind == column.Name:
 			errs = append(errs, r.mergedCells(p.at))
 			if !r.listed() && imagefile.IsPath(s.Others.Field) {
-				r.log.Warn("column %s is one-hot encoded, but seems to contain image paths, such as %s (set pictures: [%s] to load the images)", r.Header[p.at], r.example(s.Others), r.Header[p.at])
+				r.log.Warn("column %s is one-hot encoded, but seems to contain image paths, such as %s (set %s to load the images)",
+					r.Header[p.at], r.example(s.Others), advice.Set("pictures", []string{r.Header[p.at]}))
 			}
 			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.listed() && !slices.Contains(r.Names, r.Header[p.at]) {
 				r.log.Warn("column %s: %d categories in %d rows are one-hot encoded; if they do not help to predict %s, add the column to ignore",
 					r.Header[p.at], n, s.Rows, diag.List(r.TargetNames()))
 			}
 		case p.kind == column.Number && codes.N > 0 && !r.listed() && s.Parts(p.read.Comma).N == 0:
-			r.log.Warn("column %s is read as numeric, but some values have leading zeros, such as %s; if they are categorical codes, set names: [%s]", r.Header[p.at], r.example(codes), r.Header[p.at])
+			r.log.Warn("column %s is read as numeric, but some values have leading zeros, such as %s; if they are categorical codes, set %s",
+				r.Header[p.at], r.example(codes), advice.Set("names", []string{r.Header[p.at]}))
 		}
 	}
 	for k, p := range plans {
@@ -209,9 +212,11 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 		}
 		return fmt.Sprintf("it contains dates, such as %s (set dates: days or parts to encode them)", r.example(date)), nil
 	case kind == column.Text && imagefile.IsPath(s.Others.Field):
-		return fmt.Sprintf("it contains image paths, such as %s (set pictures: [%s] to load the images)", r.example(s.Others), name), nil
+		return fmt.Sprintf("it contains image paths, such as %s (set %s to load the images)",
+			r.example(s.Others), advice.Set("pictures", []string{name})), nil
 	case kind == column.Text:
-		return fmt.Sprintf("it contains free text, such as %s (set texts: [%s] to tokenize it, or names: [%[2]s] to treat it as categorical)", r.example(s.Others), name), nil
+		return fmt.Sprintf("it contains free text, such as %s (set %s to tokenize it, or %s to treat it as categorical)",
+			r.example(s.Others), advice.Set("texts", []string{name}), advice.Set("names", []string{name})), nil
 	case kind == column.Name && len(s.Names()) == 1 && s.Numbers()+s.Missing.N == 0:
 		return fmt.Sprintf("it is always %q", s.Others.Field), nil
 	case kind == column.Number && stats.N > 1 && stats.Low == stats.High && s.Others.N+s.Missing.N == 0:

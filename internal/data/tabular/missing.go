@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // marksOf returns the missing-value markers of a column.
@@ -73,28 +74,32 @@ func (r *Fitted) warnAboutMarkers(ctx context.Context, plans []featurePlan) erro
 	if err != nil {
 		return err
 	}
-	var found, settings []string
+	var found []string
+	markers := map[string][]float64{}
 	for k, p := range columns {
 		name := r.Header[p.at]
-		var markers []string
 		for _, m := range marksIn(values[k]) {
 			often := "once"
 			if m.n > 1 {
 				often = fmt.Sprintf("%d times", m.n)
 			}
 			found = append(found, fmt.Sprintf("column %s: %v occurs %s in %d rows, far from the other values (%v to %v)", name, m.value, often, len(values[k]), m.low, m.high))
-			markers = append(markers, fmt.Sprint(m.value))
-		}
-		if markers != nil {
-			settings = append(settings, fmt.Sprintf("%s: [%s]", name, strings.Join(markers, ", ")))
+			markers[name] = append(markers[name], m.value)
 		}
 	}
 	if found != nil {
-		r.log.Warn("%s; if it marks a missing value, set na_values: {%s}", strings.Join(found, "; "), strings.Join(settings, ", "))
+		remedy := advice.Set("na_values", markers).String()
+		if r.Missing == "error" { // the rows with a marker would be rejected
+			remedy += " and missing: median"
+		}
+		r.log.Warn("%s; if it marks a missing value, set %s", strings.Join(found, "; "), remedy)
 	}
 	for _, l := range r.target.columns {
 		if l.number == nil && l.seen != nil {
-			warnAboutUnknown(r.log, r.Table, l.name, l.seen, r.labelRemedy(fmt.Sprintf("set na_values: {%s: [unknown]} and missing: drop", l.name)))
+			warnAboutUnknown(r.log, r.Table, l.name, l.seen, func(class string) string {
+				markers := advice.Set("na_values", map[string][]string{l.name: {class}})
+				return r.labelRemedy(fmt.Sprintf("set %s and missing: drop", markers))
+			})
 		}
 	}
 	return nil
@@ -109,10 +114,10 @@ func (r *Fitted) labelRemedy(setting string) string {
 }
 
 // warnAboutUnknown warns about classes with names such as "unknown".
-func warnAboutUnknown(log *diag.Log, g Table, name string, labels *column.Survey, remedy string) {
+func warnAboutUnknown(log *diag.Log, g Table, name string, labels *column.Survey, remedy func(class string) string) {
 	for _, class := range slices.Sorted(maps.Keys(labels.Names())) {
 		if column.MayBeMissing([]byte(class)) {
-			log.Warn("column %s: %s is treated as a class; if it marks a missing label, %s", name, g.example(*labels.Names()[class]), strings.Replace(remedy, "[unknown]", "["+class+"]", 1))
+			log.Warn("column %s: %s is treated as a class; if it marks a missing label, %s", name, g.example(*labels.Names()[class]), remedy(class))
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (g Table) LabelClasses(ctx context.Context, log *diag.Log, at int) (names [
 		return nil, nil, err
 	}
 	names, place, err = g.classes(log, at, labels, remedy)
-	warnAboutUnknown(log, g, g.Header[at], labels, remedy)
+	warnAboutUnknown(log, g, g.Header[at], labels, func(string) string { return remedy })
 	return names, place, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -65,8 +66,10 @@ func leak(t *task.Task, o output, c report.Comparison, train *sample) string {
 	for _, f := range found {
 		names = append(names, f.Name)
 	}
+	names = slices.Compact(names)
 	return fmt.Sprintf("%s is nearly perfect, and %s %s: is that known at the time of the prediction? If not, it leaks the target "+
-		"(add it to the data's field ignore, as in ignore: [%[3]s], and train from scratch)", c.Metric, rule, diag.List(slices.Compact(names)))
+		"(add it to the data's field ignore, as in %s, and train from scratch)",
+		c.Metric, rule, diag.List(names), advice.Set("ignore", names))
 }
 
 // givesClass reports whether the class follows from a feature. Each category must have one class, and all rare ones count as one category.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -70,7 +71,7 @@ func (s Subject) rareClassWarning(ctx context.Context, o output, metric string, 
 	}
 	remedy := "judge it by precision and recall"
 	if lo < hi && o.HasThreshold() {
-		remedy += ", and try dlnode eval --threshold " + shortestBetween(lo, hi)
+		remedy += ", and try " + advice.Dlnode("eval", "RUN").Flag("threshold", shortestBetween(lo, hi)).String()
 	}
 	return fmt.Sprintf("the model separates the classes (auc %.3g), but its %s is close to or below the baseline because one class is rare (%s)",
 		auc, metric, remedy), err

@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -135,12 +136,14 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 		}
 		tuned, err := family.Restore(snap)
 		if err != nil {
-			return fmt.Errorf("%s: %w (to start from its weights, add weights: {from: %[1]s} to a job with the same layers)", name, err)
+			return fmt.Errorf("%s: %w (to start from its weights, add %s to a job with the same layers)",
+				name, err, advice.Set("weights.from", name))
 		}
 		if tuned.Quantized() {
 			return fmt.Errorf("%s has a quantized base, so a new round cannot start from it. Put the data of both rounds into one folder, and train "+
-				"on that from the same base. Or run 'dlnode export %[1]s FILE.gguf', and start from that file; dlnode then cannot check whether the "+
-				"model forgets the earlier data, or whether it was trained on the new validation samples", name)
+				"on that from the same base. Or export it, and start from that file; dlnode then cannot check whether the "+
+				"model forgets the earlier data, or whether it was trained on the new validation samples\n%s",
+				name, advice.To("To export it", advice.Dlnode("export", name, "FILE.gguf")))
 		}
 		if err := s.readBase(ctx, tuned, path); err != nil {
 			s.env.Log.Warn("an export will lack files of the base model", "error", err)

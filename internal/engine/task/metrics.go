@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -55,8 +56,8 @@ func (t *Task) metricNotes(counts []int) []dataset.Note {
 	}
 	notes := []dataset.Note{{Topic: diag.Detail, Text: "positive class: " + t.PositiveText()}} // the result of the run names it
 	if class := positives[0].Class; class != "" && t.Job.PositiveClass == "" && len(counts) == 2 && counts[1] >= majority*counts[0] {
-		notes = append(notes, dataset.Note{Warning: true, Text: fmt.Sprintf("the positive class is %s by default, but it is the more frequent class (to measure the rare class, set positive_class: %q)",
-			class, t.Train.Info().ClassName(0))})
+		notes = append(notes, dataset.Note{Warning: true, Text: fmt.Sprintf("the positive class is %s by default, but it is the more frequent class (to measure the rare class, set %s)",
+			class, advice.Set("positive_class", t.Train.Info().ClassName(0)))})
 	}
 	return notes
 }

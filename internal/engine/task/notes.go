@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -146,7 +147,8 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		warn("lora requires pretrained weights: without them, the frozen layers keep their random initialization (set weights: FILE)")
 	}
 	for _, name := range t.unusedInputs() {
-		warn("input %s of the dataset is not used by any layer (set inputs: %[1]s in the layer that should read it)", name)
+		warn("input %s of the dataset is not used by any layer (set %s in the layer that should read it)",
+			name, advice.Set("inputs", name))
 	}
 	if t.Job.Augment != nil {
 		if _, warning := Augmentation(t.Job, info); warning != "" {

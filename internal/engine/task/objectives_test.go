@@ -33,7 +33,7 @@ func TestThePositiveClassIsNamed(t *testing.T) {
 		"metrics: [recall]\nnumerics: 3":            {"positive class: each class in turn, micro-averaged (recall)"},
 		"metrics: [recall]": {
 			"positive class: ok (recall)",
-			`the positive class is ok by default, but it is the more frequent class (to measure the rare class, set positive_class: "fraud")`,
+			`the positive class is ok by default, but it is the more frequent class (to measure the rare class, set positive_class: fraud)`,
 		},
 	} {
 		task, err := paymentsTask(t, fields)

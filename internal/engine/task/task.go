@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -130,8 +131,8 @@ func (t *Task) checkMonitors() error {
 		if !strings.HasPrefix(monitor, "val_") {
 			return nil
 		}
-		return t.Job.Blame(section+".monitor", fmt.Errorf("%s requires a validation set, and the dataset has none (add validation: {split: 0.1}, or use monitor: %s)",
-			monitor, strings.TrimPrefix(monitor, "val_")))
+		return t.Job.Blame(section+".monitor", fmt.Errorf("%s requires a validation set, and the dataset has none (add validation: {split: 0.1}, or use %s)",
+			monitor, advice.Set("monitor", strings.TrimPrefix(monitor, "val_"))))
 	}
 	if es := t.Job.EarlyStopping; es != nil {
 		if err := check("early_stopping", es.Monitor); err != nil {

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -93,7 +94,8 @@ func (c Credentials) Warn(log *slog.Logger, secrets [][]byte) {
 		}
 	}
 	if info, err := os.Stat(c.SecretFile); err == nil && files.WorldReadable(info) {
-		log.Warn("every user of this machine can read the secret: chmod 600 "+c.SecretFile, "mode", info.Mode().Perm())
+		log.Warn("every user of this machine can read the secret: "+advice.Program("chmod", "600").Arg(c.SecretFile).String(),
+			"mode", info.Mode().Perm())
 	}
 }
 

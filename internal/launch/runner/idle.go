@@ -3,8 +3,10 @@ package runner
 import (
 	"fmt"
 	"log/slog"
-	"strings"
+	"slices"
+	"strconv"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
@@ -28,9 +30,10 @@ func (r Request) ReportIdleMachines(log *slog.Logger) {
 		log.Info(fmt.Sprintf("the job has work for up to %d machines, because %s; --machines writes one for more", units, reason))
 		return
 	}
-	remedy := fmt.Sprintf("; edit it, or write one with 'dlnode init --machines %d'", machines)
-	if successor := r.Draft.Successor(); successor != "" && !strings.Contains(successor, " --machines ") {
-		remedy = fmt.Sprintf(".\nTo train on %d machines, with a new job:\n  %s --machines %[1]d", machines, successor)
+	count := strconv.Itoa(machines)
+	remedy := "; edit it, or write one with " + advice.Dlnode("init", "DATA").Flag("machines", count).String()
+	if successor := r.Draft.Successor(); !successor.IsZero() && !slices.Contains(successor.Words(), "--machines") {
+		remedy = ".\n" + advice.To("To train on "+count+" machines, with a new job", successor.Flag("machines", count))
 	}
 	have := "one machine"
 	if units > 1 {

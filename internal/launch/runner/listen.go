@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/net/iface"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // ResolveInterfaces replaces an interface or a subnet in Bind and GRPC by this machine's address there. Call it before any other use.
@@ -48,13 +48,13 @@ func (n *node) logHowToJoin(grpc string) {
 	if host, port, err := net.SplitHostPort(grpc); err == nil && port == access.GRPCPort {
 		grpc = host
 	}
-	command := shell.Local().Join([]string{"dlnode", "join", grpc})
+	command := advice.Dlnode("join", grpc).String()
 	if other := n.cfg.Earlier.Memory.Ahead; other.ID != "" && n.invites() {
 		n.log.Info(other.ID + " may have continued this run. If it has finished, this machine gets the result when you repeat there: " + command)
 	}
 	n.log.Info("to add a machine to this run, run there: " + command)
 	if n.Access.SecretFile != "" {
-		n.log.Info("that command asks for the secret in " + n.Access.SecretFile)
+		n.log.Info("that command asks for the secret in " + advice.Command{}.Arg(n.Access.SecretFile).String())
 	}
 }
 

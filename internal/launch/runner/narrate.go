@@ -12,13 +12,13 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -105,24 +105,26 @@ func (a *narrator) logStart(p *train.Progress) {
 	switch p.Step {
 	case 0:
 	case p.Steps:
-		other := shell.Local().Join([]string{rundir.Dir(a.Dir).Beside("")})
+		other := rundir.Dir(a.Dir).Beside("")
 		further := "increase epochs in " + a.JobFile
 		if p.Steps < a.built.TotalSteps() {
 			further = "increase early_stopping.patience in " + a.JobFile
-		} else if !extensible(a.built.Job) {
-			further = fmt.Sprintf("add --fork %s --dir %s, since its learning rate schedule has ended", shell.Local().Join([]string{a.Dir}), other)
+		} else if !extensible(a.built) {
+			further = fmt.Sprintf("add %s, since its learning rate schedule has ended", advice.Flag("fork", a.Dir).Flag("dir", other))
 		}
-		a.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, %s; to train again, use --dir %s", p.Steps, further, other))
+		a.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, %s; to train again, use %s",
+			p.Steps, further, advice.Flag("dir", other)))
 	default:
 		a.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))
 	}
 }
 
-// extensible reports whether the run of a job can resume with more epochs.
-func extensible(j *job.Job) bool {
-	longer := *j
+// extensible reports whether a run can resume with more epochs, and would learn something in them.
+func extensible(t *step.Task) bool {
+	longer := *t.Job
 	longer.Epochs++
-	return job.DiffersInEnd(j.Canonical(), longer.Canonical())
+	learns := t.Optimizer.LR(t.TotalSteps(), t.StepsPerEpoch()) > 0
+	return learns && job.DiffersInEnd(t.Job.Canonical(), longer.Canonical())
 }
 
 // logTime logs the time that is left for training and scoring, unless the run is long and has only just begun.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/remote"
@@ -23,7 +24,6 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -154,7 +154,7 @@ func (n *node) claimDir() (release func() error, err error) {
 	}
 	n.Dir = cmp.Or(n.Dir, string(parent.Node(n.cfg.Gossip.Name)))
 	if files.Exists(rundir.Dir(n.Dir).Machines()) {
-		stop := shell.Local().Join([]string{"dlnode", "stop", n.Dir})
+		stop := advice.Dlnode("stop", n.Dir)
 		return nil, errors.Join(release(), run.Invalid("the run in %s is on other machines. To attach to it, repeat its command with --hosts or --kubernetes. "+
 			"To continue it here, first stop and fetch it:\n  %s", n.Dir, stop))
 	}

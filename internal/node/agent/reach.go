@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -165,7 +166,7 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 func likelyCause(c callback, grpc, gossip string, system socket.Firewall) string {
 	if at, err := netip.ParseAddrPort(c.Failed); err == nil && c.Seen.IsValid() && c.Seen != at.Addr() {
 		if samehost.IsLocal(c.Seen) {
-			return fmt.Sprintf("That address is probably on another network: add --advertise %s", c.Seen)
+			return fmt.Sprintf("That address is probably on another network: add %s", advice.Flag("advertise", c.Seen.String()))
 		}
 		return fmt.Sprintf("This machine is behind NAT: its calls arrive from %s. Connect the machines with a VPN such as WireGuard or Tailscale; "+
 			"in a container or virtual machine, use the network of the host", c.Seen)

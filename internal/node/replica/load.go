@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -165,7 +166,8 @@ func (e *OtherRunError) Error() string {
 	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have a different optimizer state
 		kept = "these weights"
 	}
-	choices := "To train from scratch, choose another directory with --dir; for a new run with " + kept + ", add --fork " + e.Dir + " and a different --dir"
+	choices := "To train from scratch, choose another directory with --dir; for a new run with " + kept +
+		", add " + advice.Flag("fork", e.Dir).String() + " and a different --dir"
 	switch {
 	case e.Reason != "":
 		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\n%s", e.Dir, differences, e.Reason, choices)
