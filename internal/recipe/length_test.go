@@ -37,7 +37,7 @@ func TestTheLengthOfChatsFollowsTheDataAndTheModel(t *testing.T) {
 func TestAbout200SequencesAreHeldOut(t *testing.T) {
 	t.Parallel()
 	for samples, want := range map[int]float64{100: 0.1, 2000: 0.1, 3000: 0.066, 300_000: 0.00066, 20_000_000: 0.00001} {
-		if got := languageTuning(Chat, Data{Samples: samples}, &Base{}, "").Method.Validation; got != want {
+		if got := languageTuning(Chat, Data{Samples: samples}, &Base{}, nil).Method.Validation; got != want {
 			t.Errorf("%d samples: the split is %v, want %v", samples, got, want)
 		}
 	}
