@@ -54,8 +54,7 @@ type Mirror struct {
 	probed      bool
 	conditional bool      // the service supports the conditional write of PutNew
 	unpruned    bool      // a pruning error has been logged
-	failing     time.Time // when uploads started to fail; zero if they succeed
-	reported    bool      // the failure has been logged
+	failing     time.Time // when the first upload began that has not succeeded; zero if there is none
 	left        *LeftError
 }
 
@@ -117,13 +116,14 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	switch {
 	case err == nil:
 	case cfg.MayBeAway && ctx.Err() == nil && transient(err):
-		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried", "to", m.objects, "error", err)
-		m.failing, m.reported, m.trouble = time.Now(), true, err
+		m.failing = time.Now()
+		m.setTrouble(err)
 	default:
 		return nil, fmt.Errorf("checkpoints can't be written: %w", err)
 	}
 	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	m.hurry, m.stopRetrying = context.WithCancel(context.Background())
+	m.objects = watchedObjects{cfg.Objects, m} // the probe above has its own limit
 	go m.run()
 	return m, nil
 }
@@ -247,10 +247,15 @@ func (m *Mirror) Trouble() error {
 	return m.trouble
 }
 
+// setTrouble sets the result of Trouble. It logs the first error after a success.
 func (m *Mirror) setTrouble(err error) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	isNew := err != nil && m.trouble == nil
 	m.trouble = err
+	m.mu.Unlock()
+	if isNew {
+		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried", "to", m.objects, "error", err)
+	}
 }
 
 // awaitProgress waits for the goroutine, and cancels the upload once it stalls.
@@ -302,6 +307,7 @@ func (m *Mirror) take() *offer {
 // deliver uploads a checkpoint, or a newer one that arrives in the meantime. It retries until that succeeds.
 func (m *Mirror) deliver(o *offer) {
 	defer func() { o.release() }()
+	m.failing = cmp.Or(m.failing, time.Now())
 	for n := 0; ; n++ {
 		last := m.hurry.Err() != nil
 		err := m.upload(m.ctx, o)
@@ -312,7 +318,9 @@ func (m *Mirror) deliver(o *offer) {
 		if m.settled(o, err) {
 			return
 		}
-		m.noteFailure(err)
+		if lasts := n > 0 && time.Since(m.failing) >= reportAfter; lasts || permanent(err) || m.Trouble() != nil {
+			m.setTrouble(err)
+		}
 		if last || m.ctx.Err() != nil {
 			return
 		}
@@ -339,24 +347,10 @@ func (m *Mirror) settled(o *offer, err error) bool {
 	case err != nil:
 		return false
 	}
-	if m.reported {
+	if m.Trouble() != nil {
 		m.log.Info("checkpoint uploads have resumed", "to", m.objects, "after", time.Since(m.failing).Round(time.Second))
 	}
-	m.failing, m.reported = time.Time{}, false
+	m.failing = time.Time{}
 	m.setTrouble(nil)
 	return true
-}
-
-// noteFailure logs once that uploads are failing.
-func (m *Mirror) noteFailure(err error) {
-	if m.failing.IsZero() {
-		m.failing = time.Now()
-	}
-	if !m.reported && (permanent(err) || time.Since(m.failing) >= reportAfter) {
-		m.reported = true
-		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried", "to", m.objects, "error", err)
-	}
-	if m.reported {
-		m.setTrouble(err)
-	}
 }

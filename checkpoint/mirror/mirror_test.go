@@ -360,6 +360,32 @@ func TestASilentServiceIsANamedWaitWithALimit(t *testing.T) {
 	})
 }
 
+func TestAServiceThatFallsSilentIsNamedWithinAMinute(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, local := newService().client(), disk(t)
+		m, log := open(t, c)
+		save(t, local, 1, 2)
+
+		c.delay = 15 * time.Second
+		m.Offer(local, run, 1)
+		time.Sleep(time.Hour)
+		if strings.Contains(log.String(), "failing") {
+			t.Errorf("a slow service counts as silent:\n%s", log)
+		}
+
+		c.silent = true
+		m.Offer(local, run, 2)
+		time.Sleep(time.Minute)
+		if m.Trouble() == nil || strings.Count(log.String(), "mem://service has not answered") != 1 {
+			t.Errorf("the trouble is %v, and the log is:\n%s", m.Trouble(), log)
+		}
+		if err := m.Close(closed()); err == nil {
+			t.Error("the last checkpoint counts as uploaded")
+		}
+	})
+}
+
 func TestTheLimitAllowsASlowServiceAndHidesNoCause(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

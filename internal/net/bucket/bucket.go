@@ -19,6 +19,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -49,6 +50,8 @@ type Bucket struct {
 	service string // for messages
 	name    string
 	prefix  string // "" or ends with a slash
+
+	traffic *atomic.Int64 // see Traffic
 }
 
 var _ mirror.Objects = (*Bucket)(nil)
@@ -88,13 +91,20 @@ func Open(address string) (*Bucket, error) {
 	if err != nil || !isOrigin(endpoint) {
 		return nil, fmt.Errorf("%s: invalid endpoint %q (expected a URL such as https://HOST:PORT): %w", address, s.endpoint, fs.ErrInvalid)
 	}
-	opts := &minio.Options{Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region, Transport: transport(s.tls), MaxRetries: tries}
+	traffic := new(atomic.Int64)
+	opts := &minio.Options{
+		Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region,
+		Transport: transport(s.tls, traffic), MaxRetries: tries,
+	}
 	core, err := minio.NewCore(endpoint.Host, opts)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", address, err, fs.ErrInvalid)
 	}
-	return &Bucket{core: *core, service: s.endpoint, name: name, prefix: prefix}, nil
+	return &Bucket{core: *core, service: s.endpoint, name: name, prefix: prefix, traffic: traffic}, nil
 }
+
+// Traffic returns the number of bytes that were sent and received so far. It tells a slow link from a silent service.
+func (b *Bucket) Traffic() int64 { return b.traffic.Load() }
 
 // tries is the number of attempts for a request that fails with a transient error. Callers that need more retry the call.
 const tries = 3
@@ -102,7 +112,7 @@ const tries = 3
 // stall is how long a connection may go without progress.
 const stall = time.Minute
 
-func transport(roots *tls.Config) http.RoundTripper {
+func transport(roots *tls.Config, traffic *atomic.Int64) http.RoundTripper {
 	dial := net.Dialer{Timeout: 10 * time.Second, KeepAlive: 30 * time.Second}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
@@ -111,7 +121,7 @@ func transport(roots *tls.Config) http.RoundTripper {
 			if err != nil {
 				return nil, err
 			}
-			return &idleTimeoutConn{c}, nil
+			return &idleTimeoutConn{c, traffic}, nil
 		},
 		TLSClientConfig: roots, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: stall, IdleConnTimeout: stall / 2,
 		MaxIdleConnsPerHost: 8, DisableCompression: true, // sizes and ranges are those of the stored bytes
@@ -119,20 +129,27 @@ func transport(roots *tls.Config) http.RoundTripper {
 }
 
 // idleTimeoutConn times out when nothing is sent or received for too long. The deadline also applies to a pending read.
-type idleTimeoutConn struct{ net.Conn }
+type idleTimeoutConn struct {
+	net.Conn
+	traffic *atomic.Int64
+}
 
 func (c *idleTimeoutConn) Read(b []byte) (int, error) {
 	if err := c.SetDeadline(time.Now().Add(stall)); err != nil {
 		return 0, err
 	}
-	return c.Conn.Read(b)
+	n, err := c.Conn.Read(b)
+	c.traffic.Add(int64(n))
+	return n, err
 }
 
 func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	if err := c.SetDeadline(time.Now().Add(stall)); err != nil {
 		return 0, err
 	}
-	return c.Conn.Write(b)
+	n, err := c.Conn.Write(b)
+	c.traffic.Add(int64(n))
+	return n, err
 }
 
 // String returns the address.

@@ -54,6 +54,15 @@ func (s Source) Part(ctx context.Context, name string, off int64, dst []byte, ch
 	})
 }
 
+// mentionLongRead logs the wait for the rest of an answer, unless the timer is stopped in time.
+func (s Source) mentionLongRead(name string) *time.Timer {
+	return time.AfterFunc(wholeTimeout, func() {
+		if s.Log != nil {
+			s.Log.Info(fmt.Sprintf("waiting for %s to send the rest of %s", s.Bucket, name))
+		}
+	})
+}
+
 // read requests an object and passes it to use, until that succeeds or retrying would not help. Each request retries on its own if the
 // service is busy.
 func (s Source) read(ctx context.Context, name string, opts minio.GetObjectOptions, timeout time.Duration, use func(r io.Reader, size int64) error) error {
@@ -68,6 +77,7 @@ func (s Source) read(ctx context.Context, name string, opts minio.GetObjectOptio
 		})
 		if err == nil {
 			defer body.Close() // only read from
+			defer s.mentionLongRead(name).Stop()
 			err = use(body, size)
 		}
 		for _, kind := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported} {
