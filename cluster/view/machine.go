@@ -165,6 +165,9 @@ func (m *Machine) Status(time.Time) (coordinator Node, waitingFor string) {
 	return m.peers.coordinator(), m.waitingFor
 }
 
+// AwaitsOthers reports whether the next view waits for [ForOthers].
+func (m *Machine) AwaitsOthers() bool { return m.waitingFor == ForOthers }
+
 // Generation returns the newest generation that this node has heard of.
 func (m *Machine) Generation() uint64 { return m.generation }
 

@@ -268,7 +268,7 @@ func (a *agent) tick(now time.Time) {
 	a.reportEnd(now)
 	if a.statusDue(now) {
 		a.updateStatus(now)
-		if a.report.remind(now, a.server.status.Load().Progress) {
+		if a.report.remind(now, a.remindableProgress()) {
 			a.diagnoseNetwork()
 		}
 	}

@@ -60,7 +60,7 @@ func TestALongWaitIsReportedWithItsRemedy(t *testing.T) {
 	for _, w := range []struct {
 		text    string
 		seconds int
-	}{{"work, on standby", 60}, {"b to copy the state", 11}, {"2 nodes (min_nodes), 1 so far (a)", 25}, {"data: no node has it", 5}, {"", 1}, {"data: no node has it", 11}} {
+	}{{"", 60}, {"b to copy the state", 11}, {"2 nodes (min_nodes), 1 so far (a)", 25}, {"data: no node has it", 5}, {"", 1}, {"data: no node has it", 11}} {
 		for range w.seconds {
 			now = now.Add(time.Second)
 			r.remind(now, report.Progress{Waiting: w.text})

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/train/report"
@@ -49,12 +48,19 @@ func (w *wait) reminder(now time.Time, waiting string) (text string, due bool) {
 	return text, due
 }
 
-// remind logs what a running node is waiting for, if a reminder is due. Standby does not count as waiting, and the
-// waits for --join and for the model's SHA-256 are reported elsewhere.
-func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
-	if strings.HasSuffix(p.Waiting, "on standby") || strings.HasPrefix(p.Waiting, view.ForOthers) || p.Waiting == forModelHash {
+// remindableProgress returns the progress without a wait that needs no reminder. Standby does not count as waiting, and
+// the waits for --join and for the model's SHA-256 are reported elsewhere.
+func (a *agent) remindableProgress() report.Progress {
+	p, n := a.server.status.Load().Progress, a.host.Node()
+	idles := n.OnStandby() && n.Stopping() == nil
+	if idles || n.Views().AwaitsOthers() || a.hashing {
 		p.Waiting = ""
 	}
+	return p
+}
+
+// remind logs what a running node is waiting for, if a reminder is due.
+func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
 	text, due := r.wait.reminder(now, p.Waiting)
 	if due {
 		r.event(report.Event{Time: now, Kind: string(report.EventWaiting), Node: r.node, Generation: p.Generation, Step: p.Step, Text: text})
