@@ -124,7 +124,7 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	cfg.Ended = func(e tuner.Ended) { d.Event(endedLine(s, e)) }
 	if cmd.stdout.interactive() {
 		cfg.Progress = func(ended int, running string) {
-			d.Progress(ui.Progress{Title: "trials", Step: uint64(ended), Steps: uint64(s.Trials), Note: running})
+			d.Progress(ui.Progress{Title: "trials", Step: uint64(ended), Steps: uint64(s.Trials), Note: running, Periodic: true})
 		}
 	}
 	search := cmd.searchHere

@@ -1,14 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
+	"os"
 	"strings"
+	"time"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/observe"
 )
 
@@ -61,7 +66,7 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 			return nil, nil, err
 		}
 		if dispatch.IsDispatched(dir) {
-			m.notef("%s is on other machines; unless its command is attached, 'dlnode fetch' updates this copy", dir)
+			m.noteCopy(dir)
 		}
 		m.reportLines(dir, h.Flaws(), h.Torn())
 		runs, histories = append(runs, new(h.Run())), append(histories, h)
@@ -81,4 +86,18 @@ func makeNamesUnique(runs []*observe.Run, dirs []string) {
 			r.Name = dirs[i]
 		}
 	}
+}
+
+// noteCopy says that the journals of a run on other machines are only a copy, and how old a stale one is.
+func (m *Main) noteCopy(dir string) {
+	var copied time.Time
+	nodes, _ := rundir.Dir(dir).WithNodes() // the journals have just been read
+	for _, node := range nodes {
+		if info, err := os.Stat(node.Journal()); err == nil && info.ModTime().After(copied) {
+			copied = info.ModTime()
+		}
+	}
+	age := cmp.Or(ui.AgeText(time.Since(copied)), "current")
+	m.notef("%s is on other machines, and this copy is %s. Unless its command is attached, this one updates the copy:\n  %s",
+		dir, age, advice.Dlnode("fetch", dir))
 }

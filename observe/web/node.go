@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ type Node struct {
 	journal *historyReader
 	peers   *peers
 	status  atomic.Pointer[train.Status]
+	heardAt atomic.Pointer[time.Time] // of the last call of Report
 	past    atomic.Pointer[past]
 	joined  notify.Signal // there may be a node to backfill from
 	read    notify.Signal // the page was read while the node is on standby
@@ -64,6 +66,7 @@ func (n *Node) Describe(about observe.Run) { n.about.Store(&about) }
 
 // Report receives the latest Status of this node, and never blocks. Use it as train.Observer.Status.
 func (n *Node) Report(s *train.Status) {
+	n.heardAt.Store(new(time.Now()))
 	if last := n.status.Swap(s); last == nil || !sameNodes(last, s) {
 		n.peers.changed(s, time.Now())
 		n.joined.Send()
@@ -109,6 +112,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	about := cmp.Or(n.about.Load(), &observe.Run{})
 	r.Job, r.Layers, r.Settings, r.Given, r.Tokens = about.Job, about.Layers, about.Settings, about.Given, about.Tokens
 	describe(&r, s)
+	markStale(&r, time.Since(*n.heardAt.Load())+s.Progress.AgeDuration())
 	n.addSamples(&r)
 	if err := addScores(&r, n.cfg.Dir); err != nil {
 		n.cfg.Log.Debug("the live page cannot show the scores", "error", err)
@@ -148,6 +152,18 @@ func describe(r *observe.Run, s *train.Status) {
 	if s.State == "finished" && result.ModelSHA256 != "" {
 		r.Result = &result
 	}
+}
+
+// staleAfter is the age at which the page no longer shows a status as current.
+const staleAfter = 15 * time.Second
+
+// markStale shows the age of an old status in place of its state, its rate and its ETA, unless the run has ended.
+func markStale(r *observe.Run, age time.Duration) {
+	if age < staleAfter || r.State == "finished" || r.State == "stopped" {
+		return
+	}
+	r.State, r.Waiting = "waiting", fmt.Sprintf("a node to answer; the progress is as of %s ago", age.Round(time.Second))
+	r.Progress.Rate, r.Progress.Left = 0, 0
 }
 
 // allEpochs adds the epochs that are missing from the journal. This node missed them, so their time is unknown.

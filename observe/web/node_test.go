@@ -329,3 +329,20 @@ func TestTheReportingNodeMayChange(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOldStatusIsShownWithItsAge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, &cluster{}, observe.Run{})
+		s := statusOf(map[int]uint64{1: 1})
+		s.Rate = 100
+		n.Report(s)
+		if r := n.Read(t.Context()).Runs[0]; r.Waiting != "" || r.Progress.Rate != 100 {
+			t.Errorf("a current status waits for %q, at the rate %v", r.Waiting, r.Progress.Rate)
+		}
+		time.Sleep(time.Minute)
+		const want = "a node to answer; the progress is as of 1m0s ago"
+		if r := n.Read(t.Context()).Runs[0]; r.State != "waiting" || r.Waiting != want || r.Progress.Rate != 0 {
+			t.Errorf("an old status is %s for %q, at the rate %v", r.State, r.Waiting, r.Progress.Rate)
+		}
+	})
+}

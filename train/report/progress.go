@@ -1,5 +1,7 @@
 package report
 
+import "time"
+
 // Ready reports that a node has started, and the addresses on which it listens.
 type Ready struct {
 	Node        string `json:"node"`           // name of the node
@@ -27,7 +29,23 @@ type Progress struct {
 	Waiting     string  `json:"waiting,omitempty"` // what the node is waiting for; absent if it is not waiting
 	Tokens      bool    `json:"tokens,omitempty"`  // Values are means over the tokens of a language model
 	Activity
+
+	Age float64 `json:"age_seconds,omitempty"` // how long ago the node has measured this progress; absent if it is current
 }
+
+// currentFor is how long a Progress counts as current. Nodes report it about five times a second.
+const currentFor = 2 * time.Second
+
+// Aged returns the progress as it is passed on some time after the node has measured it.
+func (p Progress) Aged(age time.Duration) Progress {
+	if age >= currentFor {
+		p.Age = age.Round(time.Second).Seconds()
+	}
+	return p
+}
+
+// AgeDuration returns p.Age as a duration.
+func (p Progress) AgeDuration() time.Duration { return time.Duration(p.Age * float64(time.Second)) }
 
 // Activity describes the work between two steps, and estimates how long the run will take.
 type Activity struct {

@@ -6,7 +6,7 @@ import "time"
 type Status struct {
 	Ready
 	Job        string         `json:"job"`                      // name of the job
-	State      string         `json:"state"`                    // starting, waiting, copying, training, evaluating, standby, finished, stopping, stopped, or idle (no run)
+	State      string         `json:"state"`                    // starting, waiting, copying, training, evaluating, standby, finished, stopping, stopped, idle (no run or no node), or unknown (no answer)
 	Progress   Progress       `json:"progress"`                 // progress of the run
 	View       string         `json:"view"`                     // name of the current view, in hex; "" between views
 	Members    []MemberStatus `json:"members"`                  // nodes in the current view

@@ -58,6 +58,8 @@ type Config struct {
 	Machine string
 	// Ready is called when a node listens. It must not block.
 	Ready func(train.Ready)
+	// Silent is called with the warning about a node that has fallen silent. If it is nil, Display shows the warning.
+	Silent func(warning string)
 	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool
 	// Watch is called with each progress that is shown. It may call the methods of Fleet, but must
@@ -306,6 +308,7 @@ func (f *Fleet) loop() {
 			work(time.Now())
 		case now := <-ticker.C:
 			f.out.Tick(now)
+			f.nameSilent(now)
 			f.stopLate(now)
 		case <-f.sup.Done():
 			if len(f.mail) == 0 { // the processes have posted all their output
@@ -315,6 +318,16 @@ func (f *Fleet) loop() {
 			}
 		}
 		f.show()
+	}
+}
+
+func (f *Fleet) nameSilent(now time.Time) {
+	for _, warning := range f.out.Unheard(now) {
+		if f.cfg.Silent != nil {
+			f.cfg.Silent(warning)
+		} else {
+			f.out.Print("warning: %s", warning)
+		}
 	}
 }
 

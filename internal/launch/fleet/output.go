@@ -58,6 +58,9 @@ type nodeOutput struct {
 	heard  time.Time // of its last line
 	world  int       // nodes in its view
 	result *train.Result
+
+	reports bool // its last progress is before the last step, so more is due
+	named   bool // Unheard has returned it since its last line
 }
 
 // eventKey is equal for the reports that several nodes make of one event.
@@ -124,13 +127,29 @@ func (o *Output) Line(now time.Time, id string, line []byte) (l train.Line) {
 // Silent notes that a node's lines no longer arrive, although it may be running.
 func (o *Output) Silent(id string) { o.node(id).alive = false }
 
+// silenceLimit is how long a node may report nothing before it is named. Nodes also report during a long step.
+const silenceLimit = 30 * time.Second
+
+// Unheard returns a warning for each running node that has fallen silent since the last call.
+func (o *Output) Unheard(now time.Time) (warnings []string) {
+	for _, id := range slices.Sorted(maps.Keys(o.nodes)) {
+		n := o.nodes[id]
+		if due := n.alive && n.reports && n.result == nil; due && !n.named && now.Sub(n.heard) >= silenceLimit {
+			n.named = true
+			warnings = append(warnings, fmt.Sprintf("%s has not reported for %s", id, silenceLimit))
+		}
+	}
+	return warnings
+}
+
 // Report handles a decoded line.
 func (o *Output) Report(now time.Time, id string, l train.Line) {
 	n := o.node(id)
-	n.heard = now
+	n.heard, n.named = now, false
 	switch {
 	case l.Progress != nil:
 		n.world = l.Progress.World
+		n.reports = l.Progress.Step < l.Progress.Steps
 		o.progress(now, id, l.Progress)
 	case l.Epoch != nil: // from each node
 		if l.Epoch.Epoch > o.epoch {

@@ -269,3 +269,20 @@ func TestOtherOutputIsShownWithTheNodesName(t *testing.T) {
 		t.Errorf("shown twice: %v", all)
 	}
 }
+
+func TestASilentNodeIsNamedOnce(t *testing.T) {
+	o, now := NewOutput(), time.Unix(0, 0)
+	for id, step := range map[string]uint64{"frozen": 5, "slow": 5, "ending": 10} {
+		o.Process(now, supervise.Event{Kind: supervise.Started, ID: id})
+		o.Report(now, id, train.Line{Progress: &train.Progress{Step: step, Steps: 10}})
+	}
+	var got []string
+	for range 60 {
+		now = now.Add(time.Second)
+		o.Report(now, "slow", train.Line{Progress: &train.Progress{Step: 5, Steps: 10}})
+		got = append(got, o.Unheard(now)...)
+	}
+	if len(got) != 1 || got[0] != "frozen has not reported for 30s" {
+		t.Errorf("got %q", got)
+	}
+}

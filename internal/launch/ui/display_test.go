@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestAPausedDisplayLeavesTheTerminalAlone(t *testing.T) {
@@ -18,5 +20,26 @@ func TestAPausedDisplayLeavesTheTerminalAlone(t *testing.T) {
 	resume()
 	if want := lineStart + eraseLine + "Password?\na has joined\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
+
+func TestStaleProgressIsShownWithItsAge(t *testing.T) {
+	for _, live := range []bool{false, true} {
+		s, began := NewScreen(Config{Live: live}), time.Unix(0, 0)
+		reported := report.Progress{Node: "a", Epoch: 1, Epochs: 2, Step: 5, Steps: 10}
+		reported.Rate, reported.Left = 100, 60
+		var inLongStep, inSilence []byte
+		for second := range 60 {
+			inLongStep = append(inLongStep, s.Progress(began.Add(time.Duration(second)*time.Second), ProgressOf(&reported), 120)...)
+		}
+		for second := 59 + StaleAfter/time.Second; second < 120; second++ {
+			inSilence = append(inSilence, s.Tick(began.Add(second*time.Second), 120)...)
+		}
+		if text := string(inLongStep); strings.Contains(text, "ago") {
+			t.Errorf("a long step is shown as %q", text)
+		}
+		if text := string(inSilence); !strings.Contains(text, "5/10  as of 30s ago") || strings.Contains(text, "ETA") {
+			t.Errorf("a silent node is shown as %q", text)
+		}
 	}
 }

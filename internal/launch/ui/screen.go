@@ -29,6 +29,7 @@ type Config struct {
 type Screen struct {
 	cfg      Config
 	progress Progress
+	measured time.Time        // when that progress was current
 	began    time.Time        // when the first progress came
 	from     uint64           // its step
 	ended    *report.EpochEnd // the last epoch, if it has no plain line yet
@@ -69,6 +70,7 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 		}
 	}
 	s.progress, s.started, s.stale = p, true, true
+	s.measured = now.Add(-p.Age)
 	return s.Tick(now, width)
 }
 
@@ -92,6 +94,7 @@ func (s *Screen) EndEpoch(now time.Time, e report.EpochEnd, width int) []byte {
 
 // Tick is to be called regularly. It shows what was not shown yet.
 func (s *Screen) Tick(now time.Time, width int) []byte {
+	s.age(now)
 	switch {
 	case s.closed:
 		return nil
@@ -101,6 +104,17 @@ func (s *Screen) Tick(now time.Time, width int) []byte {
 		return s.line(now)
 	}
 	return nil
+}
+
+// age updates the age of periodic progress. A plain line shows the age when the progress turns stale, and whenever the
+// age has doubled.
+func (s *Screen) age(now time.Time) {
+	if !s.progress.Periodic || s.complete {
+		return
+	}
+	if age := now.Sub(s.measured); s.cfg.Live || age >= max(StaleAfter, 2*s.progress.Age) {
+		s.progress.Age, s.stale = age, true
+	}
 }
 
 // lineInterval returns the time between two plain lines. It grows to a minute, or the log of a run of days would be too long to read.
@@ -183,7 +197,7 @@ func (s *Screen) line(now time.Time) []byte {
 
 // repeatsEpoch reports whether the progress adds nothing to the line of the last epoch.
 func (s *Screen) repeatsEpoch() bool {
-	return s.endStep > 0 && s.progress.Step == s.endStep && s.progress.Note == ""
+	return s.endStep > 0 && s.progress.Step == s.endStep && s.progress.Note == "" && s.progress.Age < StaleAfter
 }
 
 // Clean replaces control characters, since events contain names and texts from other machines.

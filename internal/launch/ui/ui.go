@@ -42,12 +42,27 @@ type Progress struct {
 	Left          time.Duration  // the ETA; with a Title, a Screen derives it from the steps
 	World         int            // nodes that train together
 	Note          string         // such as "waiting for 2 more nodes"
+
+	Periodic bool          // a new one is due every few seconds, so a Screen lets this one age
+	Age      time.Duration // since it was measured; a stale progress is shown with its age, and without rate and ETA
+}
+
+// StaleAfter is the age at which progress is stale. Nodes also report during a long step.
+const StaleAfter = 15 * time.Second
+
+// AgeText returns the age of progress, such as "as of 20s ago", or "" unless the progress is stale.
+func AgeText(age time.Duration) string {
+	if age < StaleAfter {
+		return ""
+	}
+	return "as of " + Span(age) + " ago"
 }
 
 // ProgressOf returns the progress that a node reports.
 func ProgressOf(p *report.Progress) Progress {
 	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: journal.Labeled(p.Values, p.Tokens), World: p.World}
 	shown.Rate, shown.Left, shown.Note = p.Rate, time.Duration(p.Left*float64(time.Second)), doingText(p.Activity)
+	shown.Periodic, shown.Age = p.Node != "", p.AgeDuration()
 	if p.Waiting != "" && (p.Part == 0 || p.World > 0) { // a node that copies the state also waits to be admitted
 		shown.Note = "waiting for " + p.Waiting
 	}
@@ -121,6 +136,10 @@ func partsOf(p Progress) []part {
 		}
 	}
 	add(2, stepText(p))
+	if age := AgeText(p.Age); age != "" {
+		add(2, age)
+		p.Rate, p.Left = 0, 0
+	}
 	add(3, p.Note)
 	for i, v := range p.Values {
 		rank := 4

@@ -62,9 +62,14 @@ func (h *Health) Close() {
 }
 
 // Live reports whether the node's event loop is running or has not started yet: loading data can take long.
-func (h *Health) Live() bool {
-	turned := h.turned.Load()
-	return turned == 0 || time.Since(h.began)-time.Duration(turned) < StuckLimit
+func (h *Health) Live() bool { return h.blockedFor() < StuckLimit }
+
+// blockedFor returns the time since the last iteration of the event loop, or 0 while there is no loop.
+func (h *Health) blockedFor() time.Duration {
+	if turned := h.turned.Load(); turned != 0 {
+		return time.Since(h.began) - time.Duration(turned)
+	}
+	return 0
 }
 
 // Ready reports whether the node has completed its copies, and trains with the others, is on standby, or has the final state.

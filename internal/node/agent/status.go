@@ -86,6 +86,7 @@ func (s *server) onStatus(ctx context.Context) ([]byte, error) {
 	if own.State == "starting" { // the loop, which updates the status, is not running yet
 		own.Progress.Waiting = cmp.Or(s.agent.peers.waiting(), own.Progress.Waiting)
 	}
+	own.Progress = own.Progress.Aged(s.agent.cfg.Health.blockedFor())
 	return json.Marshal(s.completeStatus(ctx, own))
 }
 
