@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
@@ -19,7 +20,7 @@ func newFetchCommand(m *Main) *cobra.Command {
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			fetched, err := dispatch.Fetch(ctx, rundir.Dir(args[0]), dispatch.Options{Release: release()}, m.quietReporter())
 			if fetched.Vanished {
-				return errors.New(vanishedText(args[0], fetched) + ". To use the directory again:\n  " + shellText([]string{"dlnode", "stop", args[0]}))
+				return errors.New(vanishedText(args[0], fetched) + ". To use the directory again:\n  " + advice.Dlnode("stop", args[0]).String())
 			}
 			if err == nil {
 				m.stdout.printf("%s has %s; the run stays on its machines\n", args[0], fetched.Text)

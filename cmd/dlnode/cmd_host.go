@@ -27,20 +27,31 @@ func newHostCommand(m *Main) *cobra.Command {
 			return do(ctx)
 		})
 	}
-	serve := &cobra.Command{Use: "serve DIR", Short: "Answer a client on standard input and output", RunE: run(func(ctx context.Context) error {
+	// setChild names the subcommand that this process starts, after the words of a prefix.
+	setChild := func(prefix []string, name string) error {
 		program, err := os.Executable()
-		if err != nil {
+		cfg.Child = func(dir host.Dir) *exec.Cmd {
+			words := slices.Concat(prefix, []string{program, "host", name, "--bases", cfg.Bases, "--", string(dir)})
+			return exec.Command(words[0], words[1:]...)
+		}
+		return err
+	}
+	guard := &cobra.Command{Use: "guard DIR", Short: "Run keep, and restart it if it dies"}
+	guard.RunE = run(func(ctx context.Context) error {
+		if err := setChild(nil, "keep"); err != nil {
 			return err
 		}
+		return host.Guard(ctx, cfg)
+	})
+	serve := &cobra.Command{Use: "serve DIR", Short: "Answer a client on standard input and output", RunE: run(func(ctx context.Context) error {
 		if connection := strings.Fields(m.getenv("SSH_CONNECTION")); len(connection) == 4 {
 			cfg.Reached = connection[2]
 		}
 		if cfg.Bases != "" { // a pod has a keeper already
 			prefix, survives := proc.OutliveLogin(ctx)
 			cfg.Mortal = !survives
-			cfg.Keeper = func(dir host.Dir) *exec.Cmd {
-				words := slices.Concat(prefix, []string{program, "host", "keep", "--bases", cfg.Bases, "--", string(dir)})
-				return exec.Command(words[0], words[1:]...)
+			if err := setChild(prefix, "guard"); err != nil {
+				return err
 			}
 		}
 		interrupt.SurviveBrokenPipes() // Serve has work to complete after its client has died
@@ -54,7 +65,7 @@ func newHostCommand(m *Main) *cobra.Command {
 	keep.Flags().BoolVar(&cfg.Stay, "stay", false, "wait for orders until SIGTERM")
 	keep.Flags().StringVar(&cfg.Node.Health, "health", "", "`host:port` for health checks")
 	keep.Flags().StringVar(&cfg.Node.Zone, "zone", "", "`name` of this node's rack or region")
-	c := group("host", "The part of train --hosts and --kubernetes that runs on each machine", serve, keep)
+	c := group("host", "The part of train --hosts and --kubernetes that runs on each machine", serve, guard, keep)
 	c.PersistentFlags().StringVar(&cfg.Bases, "bases", "", "`directory` that keeps published models for later runs")
 	c.Hidden = true
 	return c

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -32,7 +33,7 @@ func newRunsCommand(m *Main) *cobra.Command {
 		Use:   "remove RUN|ID",
 		Short: "Delete a run from its machines without fetching it",
 		Long: "Show what each machine has of a run, and delete it there. RUN is a run directory, which keeps its own\n" +
-			"checkpoints. An ID needs --hosts or --kubernetes.",
+			"checkpoints; --hosts then gives new addresses of its hosts. An ID needs --hosts or --kubernetes.",
 		RunE: untilCtrlC(cmd.remove),
 	}
 	remove.Flags().BoolVar(&cmd.discard, "discard", false, "also give up the steps that are not fetched")
@@ -108,17 +109,21 @@ func (cmd *runsCommand) adopt(ctx context.Context, args []string) error {
 	dir, err := dispatch.Adopt(ctx, args[0], cmd.owner, rundir.Dir(cmd.dir), o, cmd.quietReporter())
 	if err == nil {
 		cmd.stdout.printf("%s is now the directory of the run %s. Its command attaches to it, and this one stops and fetches it:\n  %s\n",
-			dir, args[0], shellText([]string{"dlnode", "stop", string(dir)}))
+			dir, args[0], advice.Dlnode("stop", string(dir)))
 	}
 	return err
 }
 
 func (cmd *runsCommand) remove(ctx context.Context, args []string) (err error) {
 	o := dispatch.Options{Release: release(), Programs: cmd.programs}
-	if !dispatch.IsDispatched(args[0]) {
-		if o, err = cmd.options(); err != nil {
-			return fmt.Errorf("%s is not the directory of a run on other machines; for an ID: %w", args[0], err)
-		}
+	isDir := dispatch.IsDispatched(args[0])
+	if namesMachines := cmd.hosts != nil || cmd.hostfile != "" || cmd.kubernetes; namesMachines || !isDir {
+		o, err = cmd.options()
+	}
+	if err != nil && !isDir {
+		return fmt.Errorf("%s is not the directory of a run on other machines; for an ID: %w", args[0], err)
+	} else if err != nil {
+		return err
 	}
 	show := func(all []report.MachineStatus) { printMachines(cmd.stdout, all) }
 	request := dispatch.Removal{Run: args[0], Owner: cmd.owner, Discard: cmd.discard, Show: show}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
@@ -85,15 +86,13 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 	}
 	defer client.Close()
 	s, err := cmd.findStatus(ctx, run, cmd.addr, client)
-	if err != nil {
-		return err
-	}
-	if cmd.json {
+	switch {
+	case cmd.json && s != nil: // the hosts of a run have a status also if no node answers
 		cmd.stdout.json(s)
-	} else {
+	case err == nil:
 		printStatus(cmd.stdout, s, cmd.events, time.Now())
 	}
-	return nil
+	return err
 }
 
 // asNodeAddress returns the host:port that an argument stands for, unless it is a path or an unknown host name.
@@ -146,9 +145,10 @@ func notRunning(run string) error {
 		return usage("no node is training there: %w", err)
 	}
 	if files.Exists(rundir.Search(run).File()) {
-		return usage("%s is a search: 'dlnode tune show %[1]s' lists its trials", run)
+		return usage("%s is a search. %s", run, advice.To("To list its trials", advice.Dlnode("tune show", run)))
 	}
-	return usage("no node is training in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
+	return usage("no node is training in the directory %s: %s. %s",
+		run, byAddress, advice.To("To see what happened", advice.Dlnode("explain", run)))
 }
 
 // printStatus prints a status as text.
@@ -166,7 +166,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	}
 	if len(s.Members)+len(s.Others) == 0 { // it is in no cluster
 		if isSearch := s.GRPC == "" && s.State == "training"; isSearch && p.Steps > 0 {
-			w.printf("progress  %d of %d trials have ended%s\n", p.Step, p.Steps, ui.ActivityText(p.Activity))
+			w.printf("progress  %d of %d trials have ended%s\n", p.Step, p.Steps, paceText(s))
 		} else {
 			w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
 		}
@@ -180,10 +180,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 		w.printf("view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
 	values := joinFunc(journal.Labeled(p.Values, p.Tokens), "", func(v train.Value) string { return ", " + valueText(v) })
-	if s.Rate > 0 {
-		values += ", " + ui.SI(s.Rate) + " samples/s"
-	}
-	w.printf("progress  epoch %d/%d, step %d/%d%s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, ui.ActivityText(p.Activity))
+	w.printf("progress  epoch %d/%d, step %d/%d%s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, paceText(s))
 	if s.PositiveClass != "" {
 		w.printf("metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
 	}
@@ -209,6 +206,17 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	printCosts(w, s)
 	printEvents(w, s.Events, events)
 	printConfusions(w, s.History, s.ClassNames)
+}
+
+// paceText returns the rate, the activity and the ETA, each after a comma. For stale progress it returns the age.
+func paceText(s *train.Status) (text string) {
+	if age := ui.AgeText(s.Progress.AgeDuration()); age != "" {
+		return ", " + age
+	}
+	if s.Rate > 0 {
+		text = ", " + ui.SI(s.Rate) + " samples/s"
+	}
+	return text + ui.ActivityText(s.Progress.Activity)
 }
 
 // short returns the first digits of a hash.

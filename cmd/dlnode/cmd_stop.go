@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -55,7 +56,7 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		return usage("the run in %s is not on other machines, or is already fetched; stop a run on this one with Ctrl-C, or specify the address of a node", args[0])
 	}
 	if dir := string(rundir.ForJob(args[0])); dispatch.IsDispatched(dir) {
-		cmd.notef("%s is taken as a host; to stop the run of that name: %s", args[0], shellText([]string{"dlnode", "stop", dir}))
+		cmd.notef("%s is taken as a host; to stop the run of that name: %s", args[0], advice.Dlnode("stop", dir))
 	}
 	addr, err := access.NodeAddress(args[0])
 	if err != nil {

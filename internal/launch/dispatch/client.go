@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -43,6 +44,8 @@ type client struct {
 	began   time.Time
 	updates chan func() // from other goroutines
 	helpers sync.WaitGroup
+
+	mirrorFailed atomic.Bool // the user was warned that the journals can't be stored
 }
 
 // A machine is the client's current knowledge of a host or pod.
@@ -94,7 +97,7 @@ func (s *site) client(dir rundir.Dir, rec *record) (c *client, err error) {
 	}
 	c = s.observer(dir, rec)
 	c.save = func() error { return rec.write(dir) }
-	c.results, err = kinds[rec.Kind].open(dir, rec)
+	c.results, err = kinds[rec.Kind].open(dir, rec, s.log)
 	return c, err
 }
 
@@ -200,7 +203,8 @@ func (c *client) view(m *machine) steer.View {
 	r := m.report
 	v := steer.View{
 		Instance: m.conn.Instance, Mortal: m.conn.Mortal, Absent: r.Absent, Own: dir(m.Node, r.Active, r.Saved),
-		Former: r.Former, Phase: r.Phase, Error: r.Error, Fatal: r.Fatal, Seeded: r.Seeded, Holds: r.Holds,
+		Former: r.Former, Phase: r.Phase, Error: r.Error, Fatal: r.Fatal, Stuck: r.Stuck,
+		Seeded: r.Seeded, Independent: r.Holds,
 		Seeking: r.Phase == host.Running && !r.Found && r.Ready == nil,
 	}
 	for _, s := range r.Siblings {
@@ -229,7 +233,7 @@ func (c *client) begin(now time.Time, goal steer.Goal) {
 	}
 	if c.rec.Pods == nil {
 		cfg.Vanished = ". If the name has led to another computer or account before, the run may continue there; see:\n  " +
-			runsCommand("list", "", nil, []string{"HOST"})
+			advice.Dlnode("runs list").Flag("hosts", "HOST").String()
 	}
 	c.steering = steer.New(now, cfg)
 }
@@ -270,9 +274,12 @@ func (c *client) apply(a steer.Action) (complete bool) {
 		c.log.Info(a.Text)
 	case steer.Warn:
 		c.log.Warn(a.Text)
-	case steer.Run, steer.Hold:
+	case steer.Run:
 		c.use(m)
 		m.conn.verb = a.Verb
+	case steer.Hold: // a machine that is settled stays so
+		m.conn.verb = a.Verb
+		m.Used, c.unsaved = true, true
 	case steer.Stop:
 		c.sayStopping()
 		m.conn.verb, m.Used, c.rec.Stopping, c.unsaved = a.Verb, true, true, true
@@ -314,6 +321,15 @@ func (c *client) use(m *machine) {
 		m.newLogs(c.dir)
 	}
 	m.Used, m.Settled, c.unsaved = true, false, true
+}
+
+// logsOf returns the directory for the logs in a node's directory on a machine.
+func (c *client) logsOf(m *machine, node string) rundir.Dir {
+	if node == m.Node {
+		return m.logs(c.dir)
+	}
+	// The sibling may be an old copy, on a cloned disk, so it must not replace the journal that its own machine has sent.
+	return c.dir.Node(rundir.NodePrefix + node + "_via_" + m.Node)
 }
 
 // takeOver records that a machine is about to get the directory of another node.
@@ -365,11 +381,12 @@ func (c *client) giveOrders() {
 
 // firewallAdvice names the ports that the machines need.
 func (c *client) firewallAdvice() string {
-	const advice = "open the ports %s (TCP and UDP) and %s (TCP) between them"
+	const open = "open the ports %s (TCP and UDP) and %s (TCP) between them"
 	_, gossip, _ := net.SplitHostPort(c.settings.Bind) // "" without a port
 	_, grpc, _ := net.SplitHostPort(c.settings.GRPC)
 	if free := []string{"", "0"}; slices.Contains(free, gossip) || slices.Contains(free, grpc) {
-		return fmt.Sprintf(advice+", and repeat the command with --bind :%[1]s --grpc :%[2]s", access.GossipPort, access.GRPCPort)
+		flags := advice.Flag("bind", ":"+access.GossipPort).Flag("grpc", ":"+access.GRPCPort)
+		return fmt.Sprintf(open+", and repeat the command with %s", access.GossipPort, access.GRPCPort, flags)
 	}
-	return fmt.Sprintf(advice, gossip, grpc)
+	return fmt.Sprintf(open, gossip, grpc)
 }

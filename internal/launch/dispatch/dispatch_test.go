@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
 
@@ -80,6 +81,19 @@ func TestNodesHaveSafeAndDistinctNames(t *testing.T) {
 		if _, err := readRecord(dir); (err == nil) != (node == "a") {
 			t.Errorf("a record with the node %q: got the error %v", node, err)
 		}
+	}
+}
+
+func TestAnAdoptedRunRemembersWhichHostsWereReleased(t *testing.T) {
+	rec := &record{Machines: []*Machine{{Node: "a", Used: true, Unlisted: true}, {Node: "b", Used: true, Settled: true}}}
+	before := host.Entry{Orders: *rec.orders(rec.Machines[1])}
+	rec.Machines[0].Settled = true
+	after := host.Entry{Orders: *rec.orders(rec.Machines[1])}
+	if !wasReleased("a", []host.Entry{after}) {
+		t.Error("a host that may be turned off is needed again")
+	}
+	if wasReleased("a", []host.Entry{after, before}) || wasReleased("b", []host.Entry{after}) {
+		t.Error("a host that may have trained counts as released")
 	}
 }
 

@@ -72,7 +72,9 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 			d.merged.Print("%s: %s", m.Node, e.Text)
 		}
 	}
-	if r.Progress != nil && (r.Phase == host.Running || m.report.Phase == host.Running) {
+	// A repetition of old progress would keep the other nodes from being shown. The screen lets it age by itself.
+	isNews := r.Progress != nil && (r.Progress.Age == 0 || first)
+	if isNews && (r.Phase == host.Running || m.report.Phase == host.Running) {
 		d.merged.Report(now, m.Node, report.Line{Progress: r.Progress})
 	}
 }

@@ -25,16 +25,15 @@ func (c *client) drive(ctx context.Context, goal steer.Goal, tick func(context.C
 	if text := c.steering.Failure(); text != "" {
 		failure = errors.New(text)
 	}
-	switch {
-	case goal == steer.Copy && last.Text != "":
+	switch observes := goal == steer.Copy || goal == steer.Signal; {
+	case observes && last.Text != "":
 		return errors.New(last.Text)
-	case goal == steer.Copy || goal == steer.Signal:
+	case observes:
 		return err
 	case err != nil:
 		return c.abandon(ctx, err)
 	case last.Verb == steer.Remove:
-		c.warnOfUnsavedSteps()
-		return errors.Join(failure, c.cleanUp(ctx))
+		return errors.Join(failure, c.losses(), c.cleanUp(ctx))
 	case last.Text == "":
 		return c.abandon(ctx, failure)
 	}
@@ -104,6 +103,7 @@ func (c *client) start(ctx context.Context, a steer.Action) {
 // task returns the function that performs a task. Any goroutine may call that function.
 func (c *client) task(ctx context.Context, a steer.Action, m *machine, show func(host.Transfer)) func() error {
 	own := m.conn.peer(c.rec.dirOf(m.Node))
+	from := m.conn.peer(c.rec.dirOf(a.Dir.Node)) // for a copy
 	switch a.Verb {
 	case steer.Seed:
 		request := host.Seed{Orders: m.conn.orders.Load()}
@@ -118,18 +118,16 @@ func (c *client) task(ctx context.Context, a steer.Action, m *machine, show func
 			return own.JSON(ctx, host.CallTakeOver, host.TakeOver{ID: c.rec.ID, From: a.Dir.Node}, nil)
 		}
 	case steer.Fetch:
-		from, saved := m.conn.peer(c.rec.dirOf(a.Dir.Node)), m.dirs()[a.Dir.Node]
-		return c.exclusive(ctx, func() error {
-			err := c.results.fetch(ctx, from, saved, show)
-			if errors.Is(err, errNotPruned) {
-				c.log.Warn(err.Error())
-				return nil
-			}
-			return err
-		})
+		saved := m.dirs()[a.Dir.Node]
+		return c.exclusive(ctx, func() error { return c.results.fetch(ctx, from, saved, show) })
 	}
-	logs := m.logs(c.dir)
-	return c.exclusive(ctx, func() error { return c.results.fetchLogs(ctx, own, logs, true, show) })
+	logs := c.logsOf(m, a.Dir.Node)
+	return c.exclusive(ctx, func() error {
+		if err := c.results.fetchLogs(ctx, from, logs, true, show); err != nil || a.Verb == steer.FetchLogs {
+			return err
+		}
+		return c.results.fetchKept(ctx, from, show)
+	})
 }
 
 // dirs returns the results in the run's directories on a connected machine, by node.
@@ -160,8 +158,20 @@ func (c *client) exclusive(ctx context.Context, fetch func() error) func() error
 	}
 }
 
-func (c *client) warnOfUnsavedSteps() {
-	if r := c.ended; r != nil && c.fatal == nil && !c.vanished && r.Step > c.results.local().Step {
-		c.log.Warn(fmt.Sprintf("%s had reached step %d, but could not write its checkpoint", r.Node, r.Step))
+// losses returns an error if a node has ended with steps that no machine has any more.
+func (c *client) losses() (all error) {
+	local := c.results.local()
+	if local.Final || c.fatal != nil || c.vanished {
+		return nil
 	}
+	for _, m := range c.filter(func(m *machine) bool { return m.report.Lost != "" }) {
+		all = errors.Join(all, fmt.Errorf("%s has lost work: %s", m.Name, m.report.Lost))
+	}
+	if r := c.ended; all == nil && r != nil && r.Step > local.Step {
+		c.log.Warn(fmt.Sprintf("%s had reached step %d, but has no checkpoint of it", r.Node, r.Step))
+	}
+	if all != nil {
+		return fmt.Errorf("%w\n%s has %s, from which the run resumes", all, c.dir, c.fetched().Text)
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
@@ -16,7 +17,7 @@ var kinds = map[string]kind{
 }
 
 type kind struct {
-	open   func(rundir.Dir, *record) (results, error)
+	open   func(rundir.Dir, *record, *slog.Logger) (results, error)
 	text   func(step uint64) string // names the results up to a step, for messages
 	spread bool                     // as in steer.Config
 }
@@ -32,6 +33,8 @@ type results interface {
 	fetch(ctx context.Context, from host.Peer, saved host.Saved, show func(host.Transfer)) error
 	// fetchLogs updates the copies of the files that describe a node's progress. last is true for a command's last call.
 	fetchLogs(ctx context.Context, from host.Peer, nodeDir rundir.Dir, last bool, show func(host.Transfer)) error
+	// fetchKept copies the older checkpoints that the work would have kept on this computer.
+	fetchKept(ctx context.Context, from host.Peer, show func(host.Transfer)) error
 }
 
 // A source has what the machines need to begin some work.

@@ -2,11 +2,14 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/steer"
 	"github.com/dlnode/dlnode/internal/run"
@@ -69,8 +72,8 @@ func (c *client) launch(ctx context.Context, p plan) error {
 // provide takes the hosts or creates the pods that the options name, and saves them in the record.
 func (c *client) provide(ctx context.Context) (err error) {
 	if elsewhere := (c.rec.Pods != nil) != (c.Kubernetes != nil); elsewhere && len(c.machines) > 0 {
-		return run.Invalid("the run in %s is on %s: repeat its command, or first stop it with 'dlnode stop %[1]s'",
-			c.dir, diag.List(namesOf(c.machines)))
+		return run.Invalid("the run in %s is on %s: repeat its command, or first stop it:\n  %s",
+			c.dir, diag.List(namesOf(c.machines)), stopCommand(c.dir))
 	}
 	if c.Kubernetes != nil {
 		err = c.providePods(ctx, *c.Kubernetes)
@@ -146,7 +149,10 @@ func (c *client) contacts(ctx context.Context) []contact {
 func (c *client) mirrorLogs(ctx context.Context) {
 	for _, m := range slices.DeleteFunc(c.contacts(ctx), func(m contact) bool { return m.Absent }) {
 		fetch := func() error { return c.results.fetchLogs(ctx, m.peer, m.logs, false, func(host.Transfer) {}) }
-		if err := c.exclusive(ctx, fetch)(); err != nil { // the last copy reports a lasting error
+		switch err := c.exclusive(ctx, fetch)(); {
+		case errors.As(err, new(*fs.PathError)) && !c.mirrorFailed.Swap(true): // the cause is on this computer
+			c.log.Warn("cannot store the journal of "+m.name+"; training continues, and the copy is retried", "error", err)
+		case err != nil: // the last copy reports a lasting error
 			c.log.Debug("cannot copy the journal of "+m.name, "error", err)
 		}
 	}
@@ -183,5 +189,5 @@ func (c *client) warnOfOtherRun(id string, l host.Label, does string) {
 		about = fmt.Sprintf("%s (%s of %s)", id, l.Name, l.Owner)
 	}
 	c.log.Warn("the earlier run " + about + " still " + does + "; to see it, and how to adopt or end it:\n  " +
-		runsCommand("list", "", c.rec.Pods, c.Hosts))
+		on(advice.Dlnode("runs list"), c.rec.Pods, c.Hosts).String())
 }

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/run"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // The annotations of a run's objects.
@@ -196,7 +196,7 @@ func (c *client) locatePods(ctx context.Context) (*statefulSet, error) {
 		return nil, fmt.Errorf("%s: %w; the run's command continues from them", what, errOnlyVolumes)
 	}
 	return nil, fmt.Errorf("%s: %w. If that is the right cluster, this command makes the directory usable again:\n  %s",
-		what, errNoObjects, shell.Local().Join([]string{"dlnode", "runs", "remove", string(c.dir)}))
+		what, errNoObjects, advice.Dlnode("runs remove", string(c.dir)))
 }
 
 // providePods creates the objects of the run unless they exist, and adds pods if there are too few.
@@ -220,7 +220,7 @@ func (c *client) providePods(ctx context.Context, k Kubernetes) (err error) {
 	p := c.rec.Pods
 	if flag := c.unchangeable(k); flag != "" && set != nil {
 		return run.Invalid("%s cannot change while the run has its pods: repeat the earlier command, or first stop the run:\n  %s",
-			flag, shell.Local().Join([]string{"dlnode", "stop", string(c.dir)}))
+			flag, stopCommand(c.dir))
 	}
 	if c.rec.hasEarlyPods() && c.settings.Threads != 0 {
 		c.log.Warn("the pods have an earlier release, which ignores a change of --threads; to change it, first stop the run")

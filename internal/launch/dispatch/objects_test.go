@@ -157,7 +157,7 @@ func TestAFetchedRunSucceedsAlthoughItsObjectsStay(t *testing.T) {
 		rec.Label.Owner = owner // early releases have none, and let runs share a StatefulSet
 		var log strings.Builder
 		c := podsClient(rec, &log)
-		c.ctx, c.results = t.Context(), &simUser{safe: simSteps}
+		c.ctx, c.results = t.Context(), &simUser{safe: simGoal("")}
 		if err := c.cleanUp(t.Context()); err != nil || !strings.Contains(log.String(), want) {
 			t.Errorf("got the error %v, and no %q in:\n%s", err, want, &log)
 		}

@@ -64,7 +64,9 @@ func openPage(o runner.Options, log *slog.Logger) (*livePage, error) {
 
 // update shows the status of the node that knows the run best. It costs nothing while no browser has the page open.
 func (p *livePage) update(ctx context.Context, all []contact) {
-	all = slices.DeleteFunc(all, func(m contact) bool { return m.Phase != host.Running || m.Ready == nil || m.Progress == nil })
+	all = slices.DeleteFunc(all, func(m contact) bool {
+		return m.Phase != host.Running || m.Silent || m.Ready == nil || m.Progress == nil
+	})
 	p.running.Store(&all)
 	if len(all) == 0 || !p.node.Watched() {
 		return

@@ -117,6 +117,9 @@ func (r *record) orders(to *Machine) *host.Orders {
 		if m.Used {
 			o.Machines[m.Node] = m.Name
 		}
+		if m.Unlisted && m.Settled {
+			o.Released = append(o.Released, m.Node)
+		}
 	}
 	return o
 }

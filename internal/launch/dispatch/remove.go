@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // removals returns the requests that remove the run from a connected machine, by node. Unless discard is true, the
@@ -21,7 +20,7 @@ func (c *client) removals(m *machine, discard bool) map[string]host.Removal {
 	all := map[string]host.Removal{}
 	for node, saved := range m.dirs() {
 		if discard {
-			saved.Newest = math.MaxUint64
+			saved.Newest = host.Everything
 		}
 		all[node] = host.Removal{ID: c.rec.ID, UpTo: saved.Newest}
 	}
@@ -100,7 +99,7 @@ func (c *client) removeAll(ctx context.Context, discard bool) (left []string, er
 // leftoverText says how to remove the run from some machines later. Each of the reasons begins with a line break.
 func (c *client) leftoverText(reasons string, machines []string) string {
 	return "a node and a copy of the data may be left:" + reasons + "\nTo remove them:\n  " +
-		runsCommand("remove", c.rec.ID, c.rec.Pods, machines) + " --discard"
+		on(advice.Dlnode("runs remove", c.rec.ID), c.rec.Pods, machines).Switch("discard").String()
 }
 
 // removeObjects deletes the Kubernetes objects of the run, and then the record.
@@ -150,10 +149,10 @@ func (c *client) abandon(ctx context.Context, err error) error {
 // staysError adds to an error what can be done with the run that stays on its machines.
 func (c *client) staysError(ctx context.Context, err error) error {
 	remains := "The run stays on its machines. The same command attaches to it again, and this one stops and fetches it:\n  " +
-		shell.Local().Join([]string{"dlnode", "stop", string(c.dir)})
+		stopCommand(c.dir).String()
 	if !IsDispatched(string(c.dir)) {
 		remains = "The run stays on its machines. 'dlnode stop' takes its directory at any place, and this command gives it a new one:\n  " +
-			runsCommand("adopt", c.rec.ID, c.rec.Pods, namesOf(c.machines))
+			on(advice.Dlnode("runs adopt", c.rec.ID), c.rec.Pods, namesOf(c.machines)).String()
 	}
 	if ctx.Err() != nil {
 		return &DetachedError{remains}
@@ -175,11 +174,10 @@ func (c *client) incomplete(risks string) error {
 }
 
 func (e *IncompleteError) Error() string {
-	advice := "'dlnode stop' tries again"
-	if e.resumable {
-		advice = "With an unchanged job, the run's command resumes it, also with a host's new address. " + advice
+	next := "For a machine that will never return, see 'dlnode runs --help'. "
+	if e.resumable && !e.Has.Final {
+		next = "With an unchanged job, the run's command resumes it, also with a host's new address. " + next
 	}
-	return fmt.Sprintf("%s has %s, but the run stays on its machines:\n  %s\n"+
-		"%s. For a machine that will never return, see 'dlnode runs --help'",
-		e.Dir, e.Has.Text, strings.ReplaceAll(e.Risks, "\n", "\n  "), advice)
+	return fmt.Sprintf("%s has %s, but the run stays on its machines:\n  %s\n%s",
+		e.Dir, e.Has.Text, strings.ReplaceAll(e.Risks, "\n", "\n  "), next+advice.To("To try again", stopCommand(e.Dir)))
 }

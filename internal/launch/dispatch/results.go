@@ -3,11 +3,11 @@ package dispatch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/observe/tensorboard"
 )
 
 // runResults implements results for a run: its checkpoints, its scores, and the journals of its nodes.
@@ -25,6 +26,7 @@ type runResults struct {
 	dir    rundir.Dir
 	store  *checkpoint.Store
 	run    agent.Invitation
+	log    *slog.Logger
 	newest atomic.Pointer[intact]
 }
 
@@ -34,7 +36,7 @@ type intact struct {
 	path string
 }
 
-func openRunResults(dir rundir.Dir, rec *record) (results, error) {
+func openRunResults(dir rundir.Dir, rec *record, log *slog.Logger) (results, error) {
 	path := rec.Checkpoints
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(string(dir), path)
@@ -43,7 +45,7 @@ func openRunResults(dir rundir.Dir, rec *record) (results, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runResults{dir: dir, store: store, run: rec.Invitation}
+	r := &runResults{dir: dir, store: store, run: rec.Invitation, log: log}
 	newest, err := newestIntact(store, r.run.Run, 0)
 	r.newest.Store(&newest)
 	return r, err
@@ -69,63 +71,31 @@ func describe(path string) (intact, error) {
 func (r *runResults) has(s host.Saved) bool { return s.Newest <= r.newest.Load().Version }
 func (r *runResults) local() steer.Local    { return r.newest.Load().Local }
 
-// fetch copies the newest intact checkpoint. It also returns an error if that is older than a corrupt checkpoint.
-func (r *runResults) fetch(ctx context.Context, from host.Peer, saved host.Saved, show func(host.Transfer)) error {
-	if err := r.fetchStart(ctx, from, show); err != nil {
-		return err
-	}
-	var corrupt error
-	for tried := map[uint64]bool{}; ; { // a running node replaces its checkpoints, so each attempt lists them
-		versions, err := host.Versions(ctx, from, r.run.Run)
-		if err != nil {
-			return err
-		}
-		versions = slices.DeleteFunc(versions, func(v uint64) bool { return tried[v] || r.has(host.Saved{Newest: v}) })
-		if len(versions) == 0 || len(tried) == maxCheckpointsTried {
-			return cmp.Or(corrupt, fmt.Errorf("the checkpoint of step %d no longer exists", saved.Step))
-		}
-		tried[versions[0]] = true
-		switch err := r.fetchVersion(ctx, from, versions[0], show); {
-		case err == nil && r.has(saved):
-			return nil
-		case errors.As(err, new(*checkpoint.Damage)) || errors.Is(err, fs.ErrNotExist):
-			corrupt = cmp.Or(corrupt, err)
-		case err != nil:
-			return err
-		}
-	}
+func (r *runResults) checkpoints(from host.Peer, show func(host.Transfer)) host.CheckpointCopy {
+	return host.CheckpointCopy{From: from, To: r.store, Run: r.run.Run, Keep: r.run.Keep, Show: show, Log: r.log}
 }
 
-const maxCheckpointsTried = 10
-
-// errNotPruned is the error of a fetch that has succeeded otherwise.
-var errNotPruned = errors.New("cannot remove older checkpoints")
-
-func (r *runResults) fetchVersion(ctx context.Context, from host.Peer, version uint64, show func(host.Transfer)) error {
-	path, err := host.CopyCheckpoint(ctx, from, r.store.Dir(), r.run.Run, version, show)
-	if err != nil {
-		return err
+// fetch copies the newest intact checkpoint. It also returns an error if that is older than a corrupt checkpoint.
+func (r *runResults) fetch(ctx context.Context, from host.Peer, saved host.Saved, show func(host.Transfer)) error {
+	if path := filepath.Join(r.store.Dir(), ledger.Name); !files.Exists(path) { // the run was adopted
+		if err := files.IgnoreMissing(host.CopyLedger(ctx, from, path)); err != nil {
+			return err
+		}
+	}
+	path, copyErr := r.checkpoints(from, show).Newest(ctx, r.local().Version+1, saved.Newest)
+	if path == "" {
+		return copyErr
 	}
 	fetched, err := describe(path)
 	if err != nil {
 		return err
 	}
 	r.newest.Store(&fetched)
-	if _, err := r.store.Prune(r.run.Run, version, r.run.Keep); err != nil {
-		return fmt.Errorf("%w: %w", errNotPruned, err)
-	}
-	return nil
+	return copyErr
 }
 
-// fetchStart copies the ledger and the initial state, which only the directory of an adopted run lacks.
-func (r *runResults) fetchStart(ctx context.Context, from host.Peer, show func(host.Transfer)) (err error) {
-	if path := filepath.Join(r.store.Dir(), ledger.Name); !files.Exists(path) {
-		err = files.IgnoreMissing(host.CopyLedger(ctx, from, path))
-	}
-	if err == nil && r.run.Forked && !files.Exists(r.store.Path(r.run.Run, 0)) {
-		_, err = host.CopyCheckpoint(ctx, from, r.store.Dir(), r.run.Run, 0, show)
-	}
-	return files.IgnoreMissing(err)
+func (r *runResults) fetchKept(ctx context.Context, from host.Peer, show func(host.Transfer)) error {
+	return r.checkpoints(from, show).Kept(ctx, r.local().Version)
 }
 
 func (r *runResults) fetchLogs(ctx context.Context, from host.Peer, node rundir.Dir, last bool, show func(host.Transfer)) error {
@@ -133,16 +103,11 @@ func (r *runResults) fetchLogs(ctx context.Context, from host.Peer, node rundir.
 	if r.local().Final {
 		replaced = append(replaced, r.dir.Scores())
 	}
-	appended := []string{rundir.JournalName}
-	for _, events := range []string{rundir.TrainEventsName + "/", rundir.ValidationEventsName + "/"} {
-		names, err := host.List(ctx, from, host.CallFile+events)
-		if files.IgnoreMissing(err) != nil {
-			return err
-		}
-		for _, name := range names {
-			appended = append(appended, events+name)
-		}
+	appended, err := eventFiles(ctx, from, "./")
+	if err != nil {
+		return err
 	}
+	appended = append(appended, rundir.JournalName)
 	var errs []error // a file that fails does not keep the others from being copied
 	for _, path := range replaced {
 		errs = append(errs, files.IgnoreMissing(host.CopyFile(ctx, from, host.CallFile+filepath.Base(path), path, show)))
@@ -153,6 +118,26 @@ func (r *runResults) fetchLogs(ctx context.Context, from host.Peer, node rundir.
 	}
 	slices.Reverse(errs) // the last error is the lost connection, if there is one
 	return cmp.Or(errs...)
+}
+
+// eventFiles lists the files for TensorBoard in and below a directory of a node, whose name ends in a slash.
+func eventFiles(ctx context.Context, from host.Peer, dir string) (all []string, err error) {
+	names, err := host.List(ctx, from, host.CallFile+dir)
+	for _, name := range names {
+		base, isDir := strings.CutSuffix(name, "/")
+		switch {
+		case !tensorboard.Wrote(base):
+		case isDir:
+			below, err := eventFiles(ctx, from, dir+name)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, below...)
+		default:
+			all = append(all, dir+name)
+		}
+	}
+	return all, files.IgnoreMissing(err)
 }
 
 // checkpointText names the checkpoint of a step. Step 0 stands for no checkpoint.

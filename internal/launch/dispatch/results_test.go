@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -16,6 +17,8 @@ import (
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
+
+var quiet = slog.New(slog.DiscardHandler)
 
 func TestTheNewestIntactCheckpointIsFetched(t *testing.T) {
 	t.Parallel()
@@ -32,7 +35,7 @@ func TestTheNewestIntactCheckpointIsFetched(t *testing.T) {
 		_, name := pull.Of(r.Name)
 		return pull.Answer(remote.Dir(), name, r.Offset, r.Length)
 	}
-	r, err := openRunResults(rundir.Dir(t.TempDir()), &record{Checkpoints: rundir.CheckpointsName})
+	r, err := openRunResults(rundir.Dir(t.TempDir()), &record{Checkpoints: rundir.CheckpointsName}, quiet)
 	must(t, err)
 	newest := host.Saved{Newest: 30}
 	err = r.fetch(t.Context(), peer, newest, func(host.Transfer) {})

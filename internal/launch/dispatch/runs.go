@@ -9,12 +9,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -144,11 +145,14 @@ func (s *site) rebuildRecord(ctx context.Context, id, owner string) (*record, er
 	}
 	if r.Owner != "" && r.Owner != cmp.Or(owner, me) {
 		return nil, run.Invalid("the run %s belongs to %s, and you are %s; if it is yours nevertheless, add %s",
-			id, r.Owner, me, shell.Local().Join([]string{"--owner", r.Owner}))
+			id, r.Owner, me, advice.Flag("owner", r.Owner))
 	}
 	rec := &record{ID: id, Label: host.Label{Owner: r.Owner, Name: r.Name, Started: r.Started}, Pods: r.pods, Seeded: true}
 	for _, e := range r.entries {
 		rec.restore(e.Orders)
+	}
+	for _, m := range rec.Machines {
+		m.Settled = wasReleased(m.Node, r.entries)
 	}
 	for _, name := range r.Machines {
 		if m := rec.add(name); m != nil {
@@ -164,6 +168,15 @@ func (s *site) rebuildRecord(ctx context.Context, id, owner string) (*record, er
 		m.Unlisted = !slices.Contains(r.Machines, m.Name) && !slices.Contains(s.Hosts, m.Name)
 	}
 	return rec, rec.check()
+}
+
+// wasReleased reports whether the run no longer needs the machine of a node. Machines that have missed some orders may
+// differ in that, so all that know the node must agree.
+func wasReleased(node string, entries []host.Entry) bool {
+	return !slices.ContainsFunc(entries, func(e host.Entry) bool {
+		_, known := e.Orders.Machines[node]
+		return known && !slices.Contains(e.Orders.Released, node)
+	})
 }
 
 // Adopt gives a run on other machines a new run directory, and returns that directory. dir is "" for the default.
@@ -211,13 +224,16 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
 	defer s.close()
-	if o.Hosts != nil || o.Kubernetes != nil {
+	if !IsDispatched(request.Run) {
 		rec, err := s.rebuildRecord(ctx, request.Run, request.Owner)
 		if err != nil {
 			return nil, err
 		}
-		adopt := runsCommand("adopt", rec.ID, rec.Pods, o.Hosts)
-		return s.observer("", rec).remove(ctx, request, "To fetch it, adopt it and then use 'dlnode stop':\n  "+adopt)
+		adopt := on(advice.Dlnode("runs adopt", rec.ID), rec.Pods, o.Hosts)
+		if request.Owner != "" {
+			adopt = adopt.Flag("owner", request.Owner)
+		}
+		return s.observer("", rec).remove(ctx, request, advice.To("To fetch it, adopt it and then use 'dlnode stop'", adopt))
 	}
 	dir := rundir.Dir(request.Run)
 	lock, err := rundir.Acquire(request.Run, "dlnode runs remove")
@@ -233,6 +249,10 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 	if err != nil {
 		return nil, err
 	}
+	if onPods := rec.Pods != nil; (onPods && o.Hosts != nil) || (!onPods && o.Kubernetes != nil) {
+		s.log.Warn(fmt.Sprintf("the run in %s is on %s, so the machines of the command line are ignored",
+			dir, diag.List(namesOf(c.machines))))
+	}
 	if err := c.locate(ctx); err != nil && !errors.Is(err, errNoObjects) && !errors.Is(err, errOnlyVolumes) {
 		if lost, ok := errors.AsType[noClusterError](err); ok {
 			err = lost.error // its advice leads to this command
@@ -244,7 +264,7 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 		return []string{"its cluster"}, c.removeRecord()
 	}
 	return c.remove(ctx, request, fmt.Sprintf("%s has %s. To fetch the newest one:\n  %s",
-		dir, c.fetched().Text, shell.Local().Join([]string{"dlnode", "stop", request.Run})))
+		dir, c.fetched().Text, stopCommand(dir)))
 }
 
 // remove shows what the machines have, and deletes it if nothing is lost or the user has agreed to the loss.
@@ -273,11 +293,13 @@ func (c *client) remove(ctx context.Context, request Removal, offer string) (lef
 	return c.removeAll(ctx, request.Discard)
 }
 
-// runsCommand returns a subcommand of dlnode runs for some pods or hosts. id may be "".
-func runsCommand(verb, id string, pods *Pods, hosts []string) string {
-	words := strings.Fields("dlnode runs " + verb + " " + id)
+// on completes a subcommand of dlnode runs for some pods or hosts. pods is nil for hosts.
+func on(command advice.Command, pods *Pods, hosts []string) advice.Command {
 	if pods != nil {
-		return shell.Local().Join(append(words, "--kubernetes"))
+		return command.Switch("kubernetes")
 	}
-	return shell.Local().Join(append(words, "--hosts", strings.Join(hosts, ",")))
+	return command.Flag("hosts", strings.Join(hosts, ","))
 }
+
+// stopCommand returns the command that stops and fetches the run of a directory.
+func stopCommand(dir rundir.Dir) advice.Command { return advice.Dlnode("stop", string(dir)) }

@@ -13,11 +13,11 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -86,7 +86,7 @@ func (s *site) reconcileSearch(ctx context.Context, source *searchSource) (*reco
 	switch {
 	case rec.Kind != host.SearchKind || json.Unmarshal(rec.Spec, &spec) != nil || rec.Invitation.Run != source.task.Trajectory:
 		return nil, run.Invalid("the machines of %s have other work, or other initial weights; choose another directory with --dir. "+
-			"To stop and fetch their work:\n  %s", dir, shell.Local().Join([]string{"dlnode", "stop", string(dir)}))
+			"To stop and fetch their work:\n  %s", dir, stopCommand(dir))
 	case !spec.Equal(source.spec):
 		s.log.Info("the search file has changed; the search is stopped and fetched first, and then continues")
 		return nil, s.collect(ctx, dir, rec)
@@ -144,6 +144,9 @@ func (d *searchDisplay) report(node string, r *host.Report, _ bool) {
 	}
 	if p.Doing != "" {
 		d.running[node] = p.Doing
+		if age := ui.AgeText(p.AgeDuration()); age != "" {
+			d.running[node] += " (" + age + ")"
+		}
 	}
 	d.progress(int(d.results.local().Step), strings.Join(slices.Sorted(maps.Values(d.running)), ", "))
 }

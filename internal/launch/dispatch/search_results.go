@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ type searchResults struct {
 	dir    tuner.Dir
 	search *tune.Search
 	ended  func(tuner.Ended) // receives each trial whose result arrives
+	log    *slog.Logger
 
 	mu     sync.Mutex // held by refresh
 	newest atomic.Pointer[searchState]
@@ -33,8 +35,8 @@ type searchState struct {
 	steer.Local
 }
 
-func openSearchResults(dir rundir.Dir, rec *record) (_ results, err error) {
-	r := &searchResults{dir: tuner.Dir(dir), ended: func(tuner.Ended) {}}
+func openSearchResults(dir rundir.Dir, rec *record, log *slog.Logger) (_ results, err error) {
+	r := &searchResults{dir: tuner.Dir(dir), ended: func(tuner.Ended) {}, log: log}
 	if r.search, err = host.RestoreSearch(r.dir, rec.Spec); err != nil {
 		return nil, err
 	}
@@ -67,7 +69,8 @@ func (r *searchResults) has(s host.Saved) bool {
 }
 
 func (r *searchResults) copyFrom(from host.Peer, show func(host.Transfer)) host.TrialCopy {
-	return host.TrialCopy{From: from, To: r.dir, Search: r.search, Inputs: rundir.Search(r.dir).Inputs(), Show: show}
+	inputs := rundir.Search(r.dir).Inputs()
+	return host.TrialCopy{From: from, To: r.dir, Search: r.search, Inputs: inputs, Show: show, Log: r.log}
 }
 
 // fetch copies what a machine has reported. A running search may replace that faster than it is copied, which is no error: the machine's
@@ -95,7 +98,14 @@ func (r *searchResults) fetchLogs(ctx context.Context, from host.Peer, _ rundir.
 	if err := trials.Logs(ctx); err != nil || !r.local().Final { // until then, a former best trial may be the only model here
 		return err
 	}
-	return r.dir.Prune(r.search, r.newest.Load().Results)
+	if err := r.dir.Prune(r.search, r.newest.Load().Results); err != nil { // it only costs space
+		r.log.Warn("cannot remove the checkpoints of the other trials", "error", err)
+	}
+	return nil
+}
+
+func (r *searchResults) fetchKept(ctx context.Context, from host.Peer, show func(host.Transfer)) error {
+	return r.copyFrom(from, show).Kept(ctx)
 }
 
 // trialsText implements kind.text.

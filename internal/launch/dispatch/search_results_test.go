@@ -29,7 +29,7 @@ func newRemoteTrial(t *testing.T) *remoteTrial {
 	r := &remoteTrial{T: t, dir: tuner.Dir(t.TempDir())}
 	spec, err := json.Marshal(tuner.Spec{Text: []byte("data: mnist\nmodel: [{dense: {units: {min: 1, max: 9}}}]\nloss: mean_squared_error\n")})
 	must(t, err)
-	fetched, err := openSearchResults(rundir.Dir(t.TempDir()), &record{Spec: spec})
+	fetched, err := openSearchResults(rundir.Dir(t.TempDir()), &record{Spec: spec}, quiet)
 	must(t, err)
 	r.fetched = fetched.(*searchResults)
 	r.store, err = checkpoint.Open(checkpoint.OS(), r.dir.Trial(0).Checkpoints())

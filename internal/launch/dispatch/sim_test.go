@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,21 +81,27 @@ type simulation struct {
 type simUser struct {
 	results
 	name   string
-	kind   string // of its work
-	record []byte // machines.json, or nil
-	safe   uint64 // the step of its checkpoint
+	kind   string  // of its work
+	record []byte  // machines.json, or nil
+	safe   simWork // what it has fetched
 
 	owner, other *simCommand // with and without the lock of the run directory; nil if there is no such command
 }
 
-func (u *simUser) has(s host.Saved) bool { return s.Newest <= u.safe }
-func (u *simUser) local() steer.Local {
-	if u.kind != "" {
-		return steer.Local{Step: u.safe, Final: u.safe == simSteps}
-	}
-	return steer.Local{Version: u.safe, Step: u.safe, Final: u.safe == simSteps}
+func (u *simUser) has(s host.Saved) bool {
+	var theirs simWork
+	return s.Newest == 0 || json.Unmarshal(s.Detail, &theirs) == nil && u.safe.covers(theirs)
 }
-func (u *simUser) done() bool { return u.safe == simSteps && u.record == nil }
+
+func (u *simUser) local() steer.Local {
+	local := steer.Local{Step: u.safe.sum(), Final: u.safe == simGoal(u.kind)}
+	if u.kind == "" {
+		local.Version = local.Step
+	}
+	return local
+}
+
+func (u *simUser) done() bool { return u.local().Final && u.record == nil }
 
 // A simCommand takes the place of drive.go and watch.go.
 type simCommand struct {
@@ -102,7 +109,8 @@ type simCommand struct {
 	user    *simUser
 	resumes bool // it is the completeStop of dlnode train
 	ends    map[*connection]simEnd
-	tasks   []*doneTask // in progress
+	tasks   []*doneTask     // in progress
+	leftOut map[string]bool // the machines that it has dropped, by name
 }
 
 // A simEnd is the remote end of a connection.
@@ -124,7 +132,7 @@ func simulate(t *testing.T, seed int, bug simBug) *simulation {
 		w.computers = append(w.computers, &simComputer{name: w.unique("host"), addr: w.unique("addr"), disk: home})
 	}
 	ann, bob := &simUser{name: "ann"}, &simUser{name: "bob"}
-	if seed%3 == 0 {
+	if seed%3 != 1 {
 		bob.kind = host.SearchKind
 	}
 	for ; w.violation == "" && (!ann.done() || !bob.done()); w.second++ {
@@ -259,7 +267,13 @@ func (w *simulation) computer(name string) *simComputer {
 
 func (w *simulation) command(u *simUser, rec *record, goal steer.Goal) *simCommand {
 	w.note("%s: a command for %s with the goal %d", u.name, rec.ID, goal)
-	log := slog.New(ui.Handler{Func: func(r slog.Record) { w.note("%s: %q", u.name, r.Message) }})
+	leftOut := map[string]bool{}
+	log := slog.New(ui.Handler{Func: func(r slog.Record) {
+		w.note("%s: %q", u.name, r.Message)
+		if match := simLeftOut.FindStringSubmatch(r.Message); match != nil {
+			leftOut[match[1]] = true
+		}
+	}})
 	c := (&site{display: &display{log: log}, hosts: new(hosts)}).observer(w.dir, rec)
 	c.results, c.steps = u, simSteps
 	if goal == steer.Train || goal == steer.Collect {
@@ -269,8 +283,10 @@ func (w *simulation) command(u *simUser, rec *record, goal steer.Goal) *simComma
 		}
 	}
 	c.begin(w.now(), goal)
-	return &simCommand{client: c, user: u, ends: map[*connection]simEnd{}}
+	return &simCommand{client: c, user: u, ends: map[*connection]simEnd{}, leftOut: leftOut}
 }
+
+var simLeftOut = regexp.MustCompile(`^(\S+) (is left out|takes part under its earlier name)`)
 
 // advance lets some tasks end and some machines report. It returns the verb of the command's last action, or 0.
 func (w *simulation) advance(c *simCommand) steer.Verb {
@@ -286,8 +302,12 @@ func (w *simulation) advance(c *simCommand) steer.Verb {
 		if !w.chance(4) {
 			w.poll(c, m)
 		}
+		released, unsettled := c.steering.Released(), c.filter(func(m *machine) bool { return !m.Settled })
 		actions, err := c.decide(w.now())
 		w.check(err == nil, "%v", err)
+		if c.rec.Kind != "" && c.steering.Training() {
+			w.checkSearch(c, !released && c.steering.Released(), unsettled)
+		}
 		for _, a := range actions {
 			if w.note("%s: %+v", c.user.name, a); a.Verb == steer.Remove || a.Verb == steer.Leave {
 				return a.Verb
@@ -344,38 +364,54 @@ func (w *simulation) perform(c *simCommand, m *machine, t *doneTask) steer.Outco
 			return steer.Outcome{Error: "cannot store the data"}
 		}
 		d.leave("")
-		d.seeded, d.hasData, d.saved = true, true, max(d.saved, c.user.safe)
+		d.seeded, d.hasData, d.saved = true, true, d.saved.merged(c.user.safe)
 	case t.Verb == steer.TakeOver && from != nil && end.disk.dir(name) == nil:
 		from.leave("")
 		from.name, from.former = name, append(from.former, t.Dir.Node)
 	case t.Verb == steer.Fetch && from == nil:
 		return steer.Outcome{Error: "no such directory"}
 	case t.Verb == steer.Fetch:
-		c.user.safe = max(c.user.safe, from.saved)
+		c.user.safe = c.user.safe.merged(from.saved)
 	}
 	return steer.Outcome{}
 }
 
 // checkSeed checks that a machine is not sent an earlier state than its disk has. Its report may lag by a checkpoint.
 func (w *simulation) checkSeed(c *simCommand, m *machine) {
-	from := max(c.user.safe, m.report.Step)
+	from := max(c.user.safe[0], m.report.Step)
 	for _, d := range c.ends[m.conn].disk.dirs {
-		later := d.orders.ID == c.rec.ID && d.on == nil && d.saved > from+20
-		w.check(!later, "%s begins at step %d, beside the checkpoint of step %d", m.Name, from, d.saved)
+		later := d.orders.ID == c.rec.ID && d.on == nil && d.saved[0] > from+20
+		w.check(!later, "%s begins at step %d, beside the checkpoint of step %d", m.Name, from, d.saved[0])
 	}
 }
 
-// remove checks that no state is lost, and then is like client.removeAll. The command may die halfway.
+// checkSearch checks the promises that a decision has made. If it has released the client, each machine that takes part
+// has work. If it has released one of the unsettled machines, each of them can continue that machine's trials.
+func (w *simulation) checkSearch(c *simCommand, releasesClient bool, unsettled []*machine) {
+	dirOf := func(m *machine) *simDir { return c.ends[m.conn].disk.dir(c.rec.dirOf(m.Node)) }
+	for _, m := range c.filter(func(m *machine) bool { return m.conn != nil && !m.Unlisted && !c.leftOut[m.Name] }) {
+		w.check(!releasesClient || m.report.Phase == host.Running, "the client may leave, but %s has no work", m.Name)
+		for _, old := range unsettled {
+			if !old.Settled || dirOf(old) == nil || dirOf(m) == nil {
+				continue
+			}
+			w.check(dirOf(m).saved.covers(dirOf(old).saved),
+				"%s may be turned off with the trials %v, but %s has %v", old.Name, dirOf(old).saved, m.Name, dirOf(m).saved)
+		}
+	}
+}
+
+// remove checks that no step and no trial is lost, and then is like client.removeAll. The command may die halfway.
 func (w *simulation) remove(c *simCommand) {
 	u := c.user
 	for _, d := range w.dirs(c.rec.ID) {
-		later := d.saved > u.safe || (d.on != nil && d.hasData && !d.orders.Stop)
-		w.check(u.local().Final || !later, "%s removes the run at step %d, but a machine has %+v", u.name, u.safe, *d)
+		later := !u.safe.covers(d.saved) || (d.on != nil && d.hasData && !d.orders.Stop)
+		w.check(u.local().Final || !later, "%s removes the run at %v, but a machine has %+v", u.name, u.safe, *d)
 	}
 	for _, m := range c.filter(func(m *machine) bool { return m.conn != nil && c.ends[m.conn].alive() }) {
 		disk := c.ends[m.conn].disk
 		for node, request := range c.removals(m, u.local().Final) {
-			if d := disk.dir(c.rec.dirOf(node)); d != nil && d.saved > request.UpTo {
+			if d := disk.dir(c.rec.dirOf(node)); d != nil && d.saved.sum() > request.UpTo {
 				return
 			}
 			disk.dirs = slices.DeleteFunc(disk.dirs, func(d *simDir) bool { return d.name == c.rec.dirOf(node) })

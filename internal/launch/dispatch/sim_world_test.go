@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -13,6 +14,55 @@ import (
 // This file models the machines of the simulation in sim_test.go: what package host and a node do with their orders.
 
 const simSteps = 200 // of a run; a node computes one step in each second, and saves every tenth
+
+// A simWork says how far some work is. A run has only its first element, the step. A search has the step of each trial,
+// and then 1 if it has the model of the best trial. Only the machine that has trained that trial gets the model.
+type simWork [simTrials + 1]uint64
+
+const (
+	simTrials     = 5
+	simTrialSteps = 40
+	simBestTrial  = 1
+	simModel      = simTrials // its index in a simWork
+)
+
+// simGoal returns the finished work of a kind.
+func simGoal(kind string) (goal simWork) {
+	if kind == "" {
+		return simWork{simSteps}
+	}
+	for trial := range simTrials {
+		goal[trial] = simTrialSteps
+	}
+	goal[simModel] = 1
+	return goal
+}
+
+func (w simWork) merged(other simWork) simWork {
+	for i := range w {
+		w[i] = max(w[i], other[i])
+	}
+	return w
+}
+
+func (w simWork) covers(other simWork) bool { return w.merged(other) == w }
+
+// results returns the trials that have ended, which the machines of a search tell each other.
+func (w simWork) results() (ended simWork) {
+	for trial, step := range w[:simTrials] {
+		if step == simTrialSteps {
+			ended[trial] = step
+		}
+	}
+	return ended
+}
+
+func (w simWork) sum() (steps uint64) {
+	for _, step := range w {
+		steps += step
+	}
+	return steps
+}
 
 // A simComputer is a host or a pod.
 type simComputer struct {
@@ -39,7 +89,8 @@ type simDir struct {
 	on              *simComputer // runs its node; nil without a node
 	phase           host.Phase
 	seeded, hasData bool
-	step, saved     uint64
+	step, saved     simWork
+	trial           int // that its node trains, from 1; 0 if there is none
 }
 
 func (d *simDisk) dir(name string) *simDir {
@@ -49,12 +100,19 @@ func (d *simDisk) dir(name string) *simDir {
 	return nil
 }
 
-func (d *simDir) describe() host.Saved { return host.Saved{Newest: d.saved, Step: d.saved} }
+func (d *simDir) describe() host.Saved {
+	detail, err := json.Marshal(d.saved)
+	if err != nil {
+		panic(err)
+	}
+	return host.Saved{Newest: d.saved.sum(), Step: d.saved.sum(), Detail: detail}
+}
 
 // start starts a node if the orders require it.
 func (d *simDir) start(on *simComputer) {
 	if d.on == nil && !d.orders.Hold && !d.phase.Ended() {
-		d.on, d.phase, d.step = on, host.Running, d.saved
+		d.on, d.phase = on, host.Running
+		d.step, d.trial = d.saved, 0
 	}
 }
 
@@ -120,7 +178,7 @@ func (c *simComputer) report(id, name string) (r host.Report) {
 		r.Error = errSimFull.Error()
 	}
 	if d.on != nil && d.hasData {
-		r.Holds, r.Ready, r.Progress, r.Addrs = true, &report.Ready{}, &report.Progress{Step: d.step}, []string{d.on.addr}
+		r.Holds, r.Ready, r.Progress, r.Addrs = true, &report.Ready{}, &report.Progress{Step: d.step.sum()}, []string{d.on.addr}
 	}
 	return r
 }
@@ -158,17 +216,18 @@ func (w *simulation) runNodes() {
 }
 
 func (w *simulation) runNode(d *simDir) {
+	var searchers []*simDir // the other nodes of a search that this one reaches
 	for _, peer := range w.dirs(d.orders.ID) {
 		switch {
 		case peer == d || peer.on == nil || !peer.hasData || peer.on.cut || d.on.cut:
 		case !w.finds(d, peer) && !w.finds(peer, d):
 			w.check(d.on.set == "" || !d.hasData, "the pods %s and %s each train alone", d.on.name, peer.on.name)
 		case d.orders.Kind != "":
-			d.shareResults(peer)
+			searchers = append(searchers, peer)
 		case d.orders.Stop:
 			peer.leave(host.Stopped)
 		default:
-			d.hasData, d.step = true, max(d.step, peer.step)
+			d.hasData, d.step = true, d.step.merged(peer.step)
 		}
 	}
 	switch {
@@ -178,20 +237,56 @@ func (w *simulation) runNode(d *simDir) {
 		d.leave(host.Stopped)
 	case d.on.disk.full:
 		d.leave(host.Failed)
-	case d.step == simSteps:
+	case !d.hasData:
+	case d.orders.Kind != "":
+		d.search(searchers)
+	case d.step[0] == simSteps:
 		d.leave(host.Finished)
-	case d.hasData:
-		if d.step++; d.step%10 == 0 {
-			d.saved = d.step
-		}
+	default:
+		d.advance(0)
 	}
 }
 
-// shareResults models a search. Its last step stands for the best model, which only one machine gets.
-func (d *simDir) shareResults(peer *simDir) {
-	peer.step = max(peer.step, min(d.step, simSteps-1))
-	if d.step == simSteps {
-		peer.leave(host.Finished)
+// advance computes a step of a run or a trial.
+func (d *simDir) advance(i int) {
+	if d.step[i]++; d.step[i]%10 == 0 {
+		d.saved[i] = d.step[i]
+	}
+}
+
+// search computes a step of the lowest trial that no peer trains. Checkpoints stay on the machine that has written them.
+func (d *simDir) search(peers []*simDir) {
+	for _, peer := range peers {
+		d.step = d.step.merged(peer.step.results())
+	}
+	d.saved = d.saved.merged(d.step.results())
+	if d.step.results() == simGoal(d.orders.Kind).results() {
+		d.endSearch(peers)
+		return
+	}
+	for trial := 1; trial <= simTrials && (d.trial == 0 || d.step[d.trial-1] == simTrialSteps); trial++ {
+		d.trial = 0
+		if !slices.ContainsFunc(peers, func(peer *simDir) bool { return peer.trial == trial }) {
+			d.trial = trial
+		}
+	}
+	if d.trial == 0 || d.step[d.trial-1] == simTrialSteps {
+		return
+	}
+	d.advance(d.trial - 1)
+	if d.trial-1 == simBestTrial && d.step[simBestTrial] == simTrialSteps {
+		d.step[simModel], d.saved[simModel] = 1, 1
+	}
+}
+
+// endSearch trains the best trial again unless a node has its model, and ends the nodes.
+func (d *simDir) endSearch(peers []*simDir) {
+	if !slices.ContainsFunc(peers, func(peer *simDir) bool { return peer.step[simModel] > 0 }) {
+		d.step[simModel] = 1
+	}
+	for _, node := range append(peers, d) {
+		node.step = node.step.merged(d.step.results())
+		node.leave(host.Finished)
 	}
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Status returns the status of the run in a directory that [IsDispatched], with a line for each of its machines.
+// Status returns the status of the run in a directory that [IsDispatched], with a line for each of its machines. If no
+// node answers, it returns both a status and an error.
 func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (*report.Status, error) {
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
@@ -30,12 +31,12 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 	c.look(ctx)
 	statuses := make([]*report.Status, len(c.machines))
 	errs := each(len(c.machines), func(i int) (err error) {
-		if m := c.machines[i]; m.report.Phase != "" && m.report.Phase != host.Failed {
+		if m := c.machines[i]; m.report.Phase != "" && m.report.Phase != host.Failed && !m.report.Silent {
 			statuses[i], err = nodeStatus(ctx, m.conn.peer(rec.dirOf(m.Node)))
 		}
 		return err
 	})
-	best := &report.Status{}
+	best := c.lastKnownStatus()
 	answers := slices.DeleteFunc(slices.Clone(statuses), func(s *report.Status) bool { return s == nil })
 	if len(answers) > 0 {
 		best = slices.MaxFunc(answers, func(a, b *report.Status) int { return compareKnowledge(a.Progress, b.Progress) })
@@ -47,7 +48,7 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 		apart := best.View != "" && !slices.ContainsFunc(slices.Concat(best.Members, best.Others), isNode)
 		if errs[i] != nil {
 			line.Reason = "its node does not answer: " + errs[i].Error()
-		} else if m.report.Phase == host.Running && apart {
+		} else if m.report.Phase == host.Running && !m.report.Silent && apart {
 			line.Reason = "its node has not joined " + best.Node
 		}
 		best.Machines = append(best.Machines, line)
@@ -56,12 +57,27 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 			lines += "; it has " + line.Has
 		}
 	}
+	best.Job = cmp.Or(best.Job, rundir.Name(string(dir)))
 	if len(answers) == 0 {
-		return nil, fmt.Errorf("no node of the run in %s answers:%s", dir, lines)
+		return best, fmt.Errorf("no node of the run in %s answers:%s", dir, lines)
 	}
 	best.Events = slices.DeleteFunc(best.Events, func(e report.Event) bool { return slices.Contains(ownEvents, e.EventKind()) })
-	best.Job = cmp.Or(best.Job, rundir.Name(string(dir)))
 	return best, nil
+}
+
+// lastKnownStatus returns the status of a run none of whose nodes answers, with the furthest progress that a silent node
+// has reported.
+func (c *client) lastKnownStatus() *report.Status {
+	s := &report.Status{State: "idle"}
+	for _, m := range c.machines {
+		if m.conn == nil || m.report.Phase == host.Running {
+			s.State = "unknown"
+		}
+		if p := m.report.Progress; p != nil && m.report.Silent && p.Step >= s.Progress.Step {
+			s.Progress = *p
+		}
+	}
+	return s
 }
 
 // compareKnowledge orders nodes by how well they know the run. A node that has just joined has no good estimate of the
@@ -116,6 +132,10 @@ func (c *client) status(m *machine, saved host.Saved) report.MachineStatus {
 	switch {
 	case m.conn == nil:
 		s.State, s.Reason = "unknown", m.trouble.Error()
+	case m.report.Silent:
+		s.Reason = m.report.Stuck
+	case m.report.Unsaved != nil:
+		s.Reason = "its disk has rejected that checkpoint, which is only in its node's memory"
 	case m.report.Phase != "":
 		s.Reason = m.report.Error
 	case m.Unlisted:

@@ -93,7 +93,7 @@ func (s *site) lockAfterStop(ctx context.Context, dir rundir.Dir, rec *record) (
 // reader returns a client for a run whose record another command may be writing.
 func (s *site) reader(ctx context.Context, dir rundir.Dir, rec *record) (c *client, err error) {
 	c = s.observer(dir, rec)
-	if c.results, err = kinds[rec.Kind].open(dir, rec); err != nil {
+	if c.results, err = kinds[rec.Kind].open(dir, rec, s.log); err != nil {
 		return nil, err
 	}
 	return c, c.locate(ctx)

@@ -101,6 +101,12 @@ func (c *client) received(m *machine, conn *connection, r reply, past bool) {
 		c.log.Info(m.Name + " answers now")
 		m.named = ""
 	}
+	switch before := m.report; {
+	case r.Stuck != "" && (before.Stuck == "" || r.Silent && !before.Silent):
+		c.log.Warn(m.Name + ": " + r.Stuck)
+	case before.Silent && !r.Silent && r.Phase != "":
+		c.log.Info("the node of " + m.Name + " answers again")
+	}
 	if c.plan.report != nil {
 		c.plan.report(m.Node, &r.Report, past)
 	}

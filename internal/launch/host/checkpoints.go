@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -70,17 +69,6 @@ func removeOtherPartials(path string) error {
 	return files.IgnoreMissing(err)
 }
 
-// Versions returns the state versions of a peer's checkpoints of a run, newest first.
-func Versions(ctx context.Context, from Peer, run [32]byte) (all []uint64, err error) {
-	names, err := List(ctx, from, pull.Checkpoints.Join(filepath.Dir(checkpoint.Name(run, 0))+"/").Name)
-	for _, name := range slices.Backward(names) { // the names are sorted, and have the same length
-		if version, err := strconv.ParseUint(name, 10, 64); err == nil { // otherwise it is being written
-			all = append(all, version)
-		}
-	}
-	return all, err
-}
-
 // copyDir replaces target by a copy of a directory in the remote checkpoint store. The incomplete copy has a name that
 // stores ignore.
 func copyDir(ctx context.Context, from Peer, dir, target string, show func(Transfer)) error {
@@ -121,7 +109,7 @@ func (c *openCheckpoint) answer(store, name string, r pipe.Request) ([]byte, err
 		return pull.ReadPartOf(f, r.Offset, r.Length)
 	}
 	text, err := pull.Answer(store, name, r.Offset, r.Length)
-	if lists := name == "" || strings.HasSuffix(name, "/"); !lists || err != nil {
+	if !isListing(name) || err != nil {
 		return text, err
 	}
 	c.closeFiles()

@@ -143,6 +143,18 @@ func CopyLog(ctx context.Context, from Peer, name, path string, verify bool, sho
 	return fmt.Errorf("%s has changed while it was copied", name)
 }
 
+// CopyIfLonger is like CopyLog, for a file of which several directories have a version. It keeps the longest.
+func CopyIfLonger(ctx context.Context, from Peer, name, path string, show func(Transfer)) error {
+	size, err := sizeOf(ctx, from, name)
+	if err != nil {
+		return err
+	}
+	if info, err := os.Stat(path); err == nil && info.Size() > size {
+		return nil
+	}
+	return CopyLog(ctx, from, name, path, true, show)
+}
+
 // isPrefix reports whether a peer's file begins with the content of a local file.
 func isPrefix(ctx context.Context, from Peer, name, path string) (bool, error) {
 	f, err := os.Open(path)

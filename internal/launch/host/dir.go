@@ -29,6 +29,7 @@ func (d Dir) ordersFile() string { return d.path("orders.json") }
 func (d Dir) stateFile() string  { return d.path("state.json") }
 func (d Dir) linesFile() string  { return d.path("lines.jsonl") }
 func (d Dir) logFile() string    { return d.path("log") }
+func (d Dir) socket() string     { return d.path("socket") }
 func (d Dir) seededMark() string { return d.path("seeded") }
 func (d Dir) formerFile() string { return d.path("former.json") }
 func (d Dir) pieces() string     { return d.path("pieces") } // temporary pieces of weights that are not cached
@@ -89,35 +90,44 @@ func (d Dir) pause(ctx context.Context, o *Orders) (io.Closer, error) {
 func (d Dir) awaitNode(ctx context.Context) (io.Closer, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaveLimit)
 	defer cancel()
-	lock, err := d.lock(ctx)
+	lock, err := d.lockUnlessLingering(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("its node has not ended: %w", err)
 	}
 	return lock, nil
 }
 
-// liveState returns the node's state, and whether a process uses the directory. The state is zero if the node has not
-// ended and is not running, as after a crash.
-func (d Dir) liveState(o *Orders) (_ State, active bool, err error) {
-	if active, err = d.isKept(); err != nil { // first, since a keeper writes its state before it unlocks
-		return State{}, false, err
+// A lingerError reports that a keeper holds the directory's lock until the disk takes its results.
+type lingerError struct{ why string }
+
+func (e lingerError) Error() string { return e.why }
+
+// lockUnlessLingering is like lock, but does not wait for a keeper that lingers.
+func (d Dir) lockUnlessLingering(ctx context.Context) (io.Closer, error) {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, 2*followInterval)
+		lock, err := d.lock(attempt)
+		cancel()
+		if !errors.Is(err, files.ErrLocked) || ctx.Err() != nil {
+			return lock, err
+		}
+		var v keeperView
+		if d.askKeeper(ctx, keeperReport, noLines, &v) == nil && v.Lingers != "" {
+			return nil, lingerError{v.Lingers}
+		}
 	}
-	state, err := d.state(o)
-	if running := active && !o.Hold; !running && !state.Phase.Ended() {
-		state = State{}
-	}
-	return state, active, err
 }
 
-// state reads the node's state. It returns the zero State if there is no state, or if the node failed in an earlier
-// attempt.
+// state reads the node's state. It has no phase if there is no state, if the node failed in an earlier attempt, or if
+// its last checkpoint has not reached the disk.
 func (d Dir) state(o *Orders) (State, error) {
 	s, err := files.ReadOptionalJSON[State](d.stateFile())
 	if errors.As(err, new(*json.SyntaxError)) { // a power failure has truncated the file
 		return State{}, nil
 	}
-	if o != nil && s.Phase == Failed && !s.Fatal && s.Attempt != o.Attempt {
-		return State{Memory: s.Memory}, err
+	failedEarlier := o != nil && s.Phase == Failed && !s.Fatal && s.Attempt != o.Attempt
+	if failedEarlier || s.Unsaved != nil {
+		return State{Memory: s.Memory, Unsaved: s.Unsaved}, err
 	}
 	return s, err
 }

@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os/exec"
@@ -27,8 +28,9 @@ type Config struct {
 
 	// Stay makes Keep wait for orders, also after it has carried them out. It is for a process that a supervisor would restart.
 	Stay bool
-	// Keeper returns the command that calls Keep. It is nil if a supervisor starts that command.
-	Keeper func(Dir) *exec.Cmd
+	// Child returns the next command in the chain from Serve through Guard to Keep. It is nil in a pod, whose supervisor
+	// starts the command that calls Keep.
+	Child func(Dir) *exec.Cmd
 	// Mortal is true if the end of the client's login may end that command.
 	Mortal bool
 	// Reached is the IP address at which the client has reached this machine, if that is known.
@@ -49,7 +51,11 @@ func Keep(ctx context.Context, cfg Config) (err error) {
 		if err := k.carryOut(ctx); err != nil || !cfg.Stay {
 			return err
 		}
-		if !notify.Wait(ctx, nil, 2*pollInterval) {
+		pause := 2 * pollInterval
+		if k.releasedUpTo.Swap(nil) != nil { // the orders may still require a node, but Serve is about to delete them
+			pause = 2 * keeperPatience
+		}
+		if !notify.Wait(ctx, nil, pause) {
 			return nil
 		}
 	}
@@ -58,22 +64,64 @@ func Keep(ctx context.Context, cfg Config) (err error) {
 // keeper holds the state of one call of Keep. It is the runner.Reporter of the nodes that it starts.
 type keeper struct {
 	Config
-	probes *agent.Health
-	orders atomic.Pointer[Orders] // as last read
+	probes  *agent.Health
+	orders  atomic.Pointer[Orders]       // as last read
+	failed  atomic.Pointer[train.Result] // of a node that has just ended with an error
+	unsaved atomic.Pointer[unsavedState] // nil unless the disk has rejected the node's last checkpoint
 
-	mu    sync.Mutex
-	state State
+	// These come from the socket, and apply to the current node.
+	toldToStop, toldToHold atomic.Bool
+	releasedUpTo           atomic.Pointer[uint64]
+
+	mu        sync.Mutex
+	state     State
+	lingers   string // as in keeperView
+	unwritten []byte // what lines.jsonl lacks
 }
 
 // carryOut runs a node if the orders require it.
 func (k *keeper) carryOut(ctx context.Context) error {
+	return k.whilePending(ctx, func(o *Orders, last State) error {
+		k.orders.Store(o)
+		k.toldToStop.Store(false)
+		k.toldToHold.Store(false)
+		first := State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory, Lost: k.lostBy(o, last)}
+		saveErr := k.commit(func(s *State) { *s = first })
+		switch stop, err := k.listen(); {
+		case err == nil:
+			defer stop()
+		case saveErr != nil: // no client would learn of the node
+			return saveErr
+		default:
+			k.Config.Log.Warn("cannot listen on a socket, so the node cannot be stopped on a full disk", "error", err)
+		}
+		k.runNode(ctx, o, last)
+		k.linger(ctx)
+		return nil
+	})
+}
+
+// lostBy returns State.Lost for a run that stops, and whose last keeper has died with a checkpoint in its memory. A run
+// that continues computes these steps again.
+func (k *keeper) lostBy(o *Orders, last State) string {
+	if !o.Stop || last.Unsaved == nil {
+		return ""
+	}
+	if saved, err := o.work().saved(k.Dir.run(), o); err == nil && saved.Newest >= last.Unsaved.Newest {
+		return ""
+	}
+	return fmt.Sprintf("step %d was only in the memory of a process that has died", last.Unsaved.Step)
+}
+
+// whilePending calls do with the directory's lock, if the orders require a node and no other process runs one.
+func (k *keeper) whilePending(ctx context.Context, do func(o *Orders, last State) error) error {
 	if o, _, err := k.pending(); o == nil {
 		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, time.Second) // Serve takes the lock for a moment, to test it
 	defer cancel()
 	lock, err := k.Dir.lock(waiting)
-	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // another process holds the directory's lock, or has removed the directory
+	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // the directory is in use, or was removed
 		return nil
 	} else if err != nil {
 		return err
@@ -83,30 +131,89 @@ func (k *keeper) carryOut(ctx context.Context) error {
 	if o == nil {
 		return err
 	}
-	k.orders.Store(o)
-	if err := k.commit(func(s *State) { *s = State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory} }); err != nil {
-		return err
-	}
+	return do(o, last)
+}
 
+// runNode does the work of the orders, and enters its end into the state.
+func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 	var following sync.WaitGroup
 	training, leave := context.WithCancel(ctx)
+	working, done := context.WithCancel(context.Background())
 	following.Go(func() { k.follow(training, leave) })
+	following.Go(func() { k.saveProgress(working) })
+	var err error
 	phase := Stopped
 	if !o.Stop {
 		phase, err = o.work().run(training, k, o, last)
 	}
 	leave()
+	done()
 	following.Wait()
 	if phase == "" && k.orders.Load().Stop {
 		phase = Stopped
 	}
-	return files.IgnoreMissing(k.commit(func(s *State) { // a user may have removed the directory
-		s.Phase, s.Holds, s.Fatal = phase, false, errors.As(err, new(*train.FatalError))
+	k.update(func(s *State) {
+		s.Phase, s.Holds = phase, false
+		s.Fatal = errors.As(err, new(*train.FatalError))
 		if err != nil {
 			s.Error = err.Error()
 			k.Config.Log.Error(s.Error)
 		}
-	}))
+	})
+}
+
+// linger returns once the disk has all that the ended node has left, or nobody needs that any more.
+func (k *keeper) linger(ctx context.Context) {
+	defer k.unsaved.Store(nil)
+	defer k.setLingers("")
+	for {
+		err := k.saveRest()
+		if removed := !files.Exists(k.Dir.ordersFile()); err == nil || removed || k.isReleased() {
+			return
+		}
+		if ctx.Err() != nil {
+			k.Config.Log.Error("the process ends before the disk has taken its results", "error", err)
+			return
+		}
+		k.setLingers(err.Error())
+		notify.Wait(ctx, nil, followInterval)
+	}
+}
+
+// saveRest writes the checkpoint and the state that are only in memory.
+func (k *keeper) saveRest() error {
+	if unsaved := k.unsaved.Load(); unsaved != nil {
+		if err := unsaved.save(); err != nil {
+			return fmt.Errorf("step %d is only in its node's memory: %w", unsaved.snapshot.Step, err)
+		}
+		k.unsaved.Store(nil)
+	}
+	return k.commit(func(*State) {})
+}
+
+func (k *keeper) setLingers(why string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.lingers = why
+}
+
+// isReleased reports whether a client that removes the run has all results that are only in the keeper's memory.
+func (k *keeper) isReleased() bool {
+	upTo, unsaved := k.releasedUpTo.Load(), k.unsaved.Load()
+	return upTo != nil && (unsaved == nil || unsaved.snapshot.Transition <= *upTo)
+}
+
+// tellToLeave answers keeperLeave.
+func (k *keeper) tellToLeave(stop bool) error {
+	switch {
+	case !k.orders.Load().work().keepsUnsaved():
+		return errors.New("the work continues, since it could not be saved")
+	case stop:
+		k.toldToStop.Store(true)
+	default:
+		k.toldToHold.Store(true)
+	}
+	return nil
 }
 
 // pending returns the orders, or nil if they require no node, and the state of the last node.
@@ -128,27 +235,33 @@ func (o *Orders) needNode(last State) bool { return !o.Hold && !last.Phase.Ended
 // followInterval is the time between two reads of the orders, and between two writes of the progress.
 const followInterval = 250 * time.Millisecond
 
-// follow applies changes of the orders and saves the progress, until ctx ends. It calls leave to end the node.
+// follow applies changes of the orders until ctx ends. It calls leave to end the node.
 func (k *keeper) follow(ctx context.Context, leave func()) {
 	for notify.Wait(ctx, nil, followInterval) {
 		o, err := k.Dir.orders()
 		if err != nil { // the previous orders stay in effect
 			k.Config.Log.Debug("cannot read the orders", "error", err)
-			continue
+			o = new(*k.orders.Load())
 		}
-		if o == nil || o.Hold {
+		if o == nil || o.Hold || k.toldToHold.Load() || k.releasedUpTo.Load() != nil {
 			leave()
 			return
 		}
+		o.Stop = o.Stop || k.toldToStop.Load()
 		k.orders.Store(o)
-		var s State
-		holds := o.work().holds(k)
-		k.update(func(state *State) {
-			state.Holds = holds
-			s = *state
-		})
+		k.mu.Lock()
+		s := k.state
+		k.mu.Unlock()
 		if o.Stop && !o.work().stop(ctx, o, s, k.warn) {
 			leave()
 		}
+	}
+}
+
+// saveProgress saves the state regularly, until ctx ends.
+func (k *keeper) saveProgress(ctx context.Context) {
+	for notify.Wait(ctx, nil, followInterval) {
+		independent := k.orders.Load().work().independent(k)
+		k.update(func(s *State) { s.Holds = independent })
 	}
 }

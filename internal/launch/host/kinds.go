@@ -19,8 +19,11 @@ type work interface {
 	seed(ctx context.Context, s *session, seed Seed) error
 	// run does the work. The phase is empty if ctx has ended before the work.
 	run(ctx context.Context, k *keeper, o *Orders, last State) (Phase, error)
-	// holds reports whether the machine could continue the running work alone.
-	holds(k *keeper) bool
+	// independent reports whether the machine could continue the running work alone.
+	independent(k *keeper) bool
+	// keepsUnsaved reports whether run passes a state that the disk rejects to the keeper. If not, the work must not be
+	// ended on a disk that is known to be full.
+	keepsUnsaved() bool
 	// stop stops the work on all machines that this machine reaches. If it returns false, the context of run is ended.
 	stop(ctx context.Context, o *Orders, s State, warn func(string)) bool
 	// saved describes the results in a directory. It is called for each poll.

@@ -1,18 +1,23 @@
-// Package host is the part of "dlnode train --hosts" and "--kubernetes" that runs on each machine. It consists of two processes, which
-// share only a [Dir]:
+// Package host is the part of "dlnode train --hosts" and "--kubernetes" that runs on each machine. Its processes share
+// only a [Dir]:
 //
-//	client ◄─ pipe ─► Serve ─► orders.json ─► Keep: runs a node
+//	client ◄─ pipe ─► Serve ─► orders.json ─► Keep: runs a node ◄─ Guard: restarts it on a host
 //	                    ▲                       │
-//	                    └── state.json, lines.jsonl
+//	                    └── state.json, lines.jsonl, socket
 //
 // [Serve] lives as long as the client's connection. [Keep] outlives it, and so does the run. Every node is a joined
 // node: it has only an invitation, and copies the rest from other nodes. The client *seeds* the first machine: it sends
 // the files that a node would have after such a copy.
+//
+// The disk may fill at any time. The socket then takes the place of the files. If the disk rejects the node's last
+// checkpoint or its report, the keeper *lingers*: it offers them from its memory until the disk takes them, or until
+// the client removes the run.
 package host
 
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -31,7 +36,7 @@ const Greeting = "dlnode-host "
 // ends when a run begins. Pods keep their program, so later clients must understand all versions of the messages.
 var Protocol = fmt.Sprint("2.", train.Numerics)
 
-// Silence is the time after which a connection counts as lost.
+// Silence is the time after which a connection counts as lost, and a node as silent.
 const Silence = 15 * time.Second
 
 // Hello describes the program on a machine.
@@ -91,6 +96,7 @@ type Orders struct {
 	// With these fields, a client that has lost its record can adopt the run.
 	Label       Label             `json:"Label,omitzero"`
 	Machines    map[string]string `json:"Machines,omitempty"`    // the name of each machine that may have files, by node
+	Released    []string          `json:"Released,omitempty"`    // the nodes of those that the run no longer needs
 	Checkpoints string            `json:"Checkpoints,omitempty"` // where the client stores them
 
 	Hold    bool `json:"Hold"`              // no node runs, for example because the machine is being seeded
@@ -123,6 +129,11 @@ type State struct {
 	Error    string           `json:"Error"`
 	Fatal    bool             `json:"Fatal"`  // the whole run has failed, not only this machine
 	Memory   view.Memory      `json:"Memory"` // passed to the node's next process
+
+	Heard      time.Time `json:"Heard,omitzero"`      // the node's latest sign of life; zero for earlier releases
+	Progressed time.Time `json:"Progressed,omitzero"` // when it reported Progress
+	Unsaved    *Saved    `json:"Unsaved,omitempty"`   // the checkpoint that is only in the keeper's memory
+	Lost       string    `json:"Lost,omitempty"`      // which work the node could neither save nor keep, and why
 }
 
 // Resumable reports whether a greater Orders.Resumes starts the node again. A finished node may have to compute results
@@ -141,7 +152,9 @@ type Report struct {
 	State
 	Saved
 	Absent   bool     // the directory has no orders; only Siblings and a failure are reported
-	Active   bool     // a process uses the directory
+	Active   bool     // a process uses the directory, and may change its results
+	Silent   bool     // its running node has given no sign of life for a while
+	Stuck    string   // as in steer.View
 	Resumes  int      // as in its orders
 	Former   []string // as in steer.View
 	Siblings []Sibling
@@ -151,7 +164,7 @@ type Report struct {
 	Lines    []byte   // events and ends of epochs: a report.Line on each line
 }
 
-// Saved describes the results on a machine's disk.
+// Saved describes the results that can be fetched from a machine.
 type Saved struct {
 	Newest uint64          // grows with the results, as the state version of the newest checkpoint does; 0 without results
 	Step   uint64          // of that checkpoint
@@ -181,6 +194,9 @@ type Removal struct {
 	ID   string
 	UpTo uint64 // the directory stays if its Saved.Newest is greater
 }
+
+// Everything is the Removal.UpTo that discards all results.
+const Everything uint64 = math.MaxUint64
 
 // Seed is the request to copy a run from the client.
 type Seed struct {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -47,10 +48,12 @@ func (searching) seed(ctx context.Context, s *session, seed Seed) error {
 	if err != nil {
 		return err
 	}
-	return TrialCopy{From: s.client, To: dir, Search: search, Inputs: s.Dir.run(), Show: s.show}.All(ctx)
+	return TrialCopy{From: s.client, To: dir, Search: search, Inputs: s.Dir.run(), Show: s.show, Log: s.Log}.All(ctx)
 }
 
-func (searching) holds(*keeper) bool { return true } // only a seeded machine is ordered to run
+func (searching) independent(*keeper) bool { return true } // only a seeded machine is ordered to run
+
+func (searching) keepsUnsaved() bool { return false } // the trials are other processes
 
 func (searching) stop(context.Context, *Orders, State, func(string)) bool { return false }
 
@@ -73,6 +76,10 @@ func (searching) run(ctx context.Context, k *keeper, o *Orders, last State) (Pha
 	cfg, err := k.tunerConfig(o, last)
 	if err == nil {
 		_, err = tuner.Run(ctx, cfg)
+	}
+	if lost, ok := errors.AsType[*tuner.UnsavedError](err); ok {
+		k.warn(lost.Error())
+		k.update(func(s *State) { s.Lost = lost.Error() })
 	}
 	switch {
 	case ctx.Err() != nil:

@@ -1,12 +1,11 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -55,6 +55,7 @@ type TrialCopy struct {
 	Search *tune.Search
 	Inputs rundir.Dir // as for tuner.Dir.Inherit
 	Show   func(Transfer)
+	Log    *slog.Logger // receives warnings
 }
 
 // Results copies the results of the trials.
@@ -80,18 +81,71 @@ func (c TrialCopy) All(ctx context.Context) error {
 	})
 }
 
-// Logs copies the job files and the logs of the trials that the peer has trained, unless a checkpoint has come with its own.
+// Logs copies the job files and the logs of the trials, and the journals of those whose checkpoint is here.
 func (c TrialCopy) Logs(ctx context.Context) error {
-	return c.each(ctx, func(own *tuner.Inventory, trial int, h tuner.Holding) error {
-		dir, node := c.To.Trial(trial), rundir.NodeName(1)
-		switch {
-		case own.Holdings[trial].Version == 0:
-			return c.files(ctx, trial, dir.TrialJob(), dir.Log(node))
-		case h.Final: // the final checkpoint may have come before its model was assessed
-			return c.files(ctx, trial, dir.Log(node), dir.Node(node).Journal())
+	return c.each(ctx, func(own *tuner.Inventory, trial int, theirs tuner.Holding) error {
+		dir, here := c.To.Trial(trial), own.Holdings[trial]
+		if !files.Exists(dir.TrialJob()) {
+			if err := c.files(ctx, trial, dir.TrialJob()); err != nil {
+				return err
+			}
 		}
-		return nil
+		if err := c.logs(ctx, trial, dir.Logs()); err != nil || here.Version == 0 || theirs.Version == 0 {
+			return err
+		}
+		return c.journals(ctx, trial)
 	})
+}
+
+// Kept copies the older checkpoints of the trials whose newest is here.
+func (c TrialCopy) Kept(ctx context.Context) error {
+	return c.each(ctx, func(own *tuner.Inventory, trial int, _ tuner.Holding) error {
+		here := own.Holdings[trial]
+		if here.Version == 0 {
+			return nil
+		}
+		checkpoints, err := c.checkpoints(trial, here.Run)
+		if err != nil {
+			return err
+		}
+		return checkpoints.Kept(ctx, here.Version)
+	})
+}
+
+// journals copies the directories of a trial's nodes.
+func (c TrialCopy) journals(ctx context.Context, trial int) error {
+	names, err := List(ctx, c.peer(trial), CallFile+"./")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if strings.HasPrefix(name, rundir.NodePrefix) {
+			if err := c.logs(ctx, trial, string(c.To.Trial(trial).Node(name))); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// logs copies the files in a directory of a trial, given by its local path. Several machines may have worked on the
+// trial, so the longest version of each file stays.
+func (c TrialCopy) logs(ctx context.Context, trial int, dir string) error {
+	remote := CallFile + filepath.Base(dir) + "/"
+	names, err := List(ctx, c.peer(trial), remote)
+	if err != nil {
+		return files.IgnoreMissing(err)
+	}
+	for _, name := range names {
+		if isDir, isTemporary := strings.HasSuffix(name, "/"), strings.HasPrefix(name, partialPrefix); isDir || isTemporary {
+			continue
+		}
+		err := CopyIfLonger(ctx, c.peer(trial), remote+name, filepath.Join(dir, name), c.Show)
+		if files.IgnoreMissing(err) != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Holdings returns what the peer has now.
@@ -149,48 +203,26 @@ func (c TrialCopy) run(ctx context.Context, trial int, theirs, own tuner.Holding
 	if err := c.To.Inherit(trial, c.Inputs); err != nil {
 		return err
 	}
-	dir, node, from := c.To.Trial(trial), rundir.NodeName(1), c.peer(trial)
+	dir, node := c.To.Trial(trial), rundir.NodeName(1)
 	err := c.files(ctx, trial, dir.TrialJob(), dir.Log(node), dir.Node(node).Journal(), dir.Node(node).About(), filepath.Join(dir.Checkpoints(), ledger.Name))
 	if err != nil {
 		return err
 	}
-	store, err := checkpoint.Open(checkpoint.OS(), dir.Checkpoints())
+	checkpoints, err := c.checkpoints(trial, theirs.Run)
 	if err != nil {
 		return err
 	}
-	versions, err := Versions(ctx, from, theirs.Run) // a running trial replaces its checkpoints
-	if err != nil {
-		return err
-	}
-	if slices.Contains(versions, 0) { // the initial state of a fork
-		if _, err := CopyCheckpoint(ctx, from, store.Dir(), theirs.Run, 0, c.Show); err != nil {
-			return err
-		}
-	}
-	var corrupt error
-	for _, version := range slices.DeleteFunc(versions, func(v uint64) bool { return v < max(own.Version, 1) }) {
-		switch err := c.checkpoint(ctx, trial, store, theirs.Run, version); {
-		case errors.As(err, new(*checkpoint.Damage)) || errors.Is(err, fs.ErrNotExist):
-			corrupt = cmp.Or(corrupt, err)
-		case err != nil || version >= theirs.Version:
-			return err
-		default:
-			return corrupt
-		}
-	}
-	return corrupt
+	_, err = checkpoints.Newest(ctx, own.Version, theirs.Version)
+	return err
 }
 
-// checkpoint copies one checkpoint of a trial, and then removes the earlier ones.
-func (c TrialCopy) checkpoint(ctx context.Context, trial int, store *checkpoint.Store, run checkpoint.Hash, version uint64) error {
-	path, err := CopyCheckpoint(ctx, c.peer(trial), store.Dir(), run, version, c.Show)
-	if err != nil {
-		return err
+// checkpoints returns the copy of a trial's checkpoints. Its job file says how many it keeps.
+func (c TrialCopy) checkpoints(trial int, run checkpoint.Hash) (CheckpointCopy, error) {
+	dir := c.To.Trial(trial)
+	store, err := checkpoint.Open(checkpoint.OS(), dir.Checkpoints())
+	checkpoints := CheckpointCopy{From: c.peer(trial), To: store, Run: run, Show: c.Show, Log: c.Log}
+	if j, err := job.Load(dir.TrialJob()); err == nil { // otherwise none is removed
+		checkpoints.Keep = j.Checkpoint.Keep
 	}
-	// checkpoint.Store.Complete adds this file later, so an earlier copy may lack it.
-	if err := c.files(ctx, trial, filepath.Join(path, "whole.json")); err != nil {
-		return err
-	}
-	_, err = store.Prune(run, version, 1)
-	return err
+	return checkpoints, err
 }

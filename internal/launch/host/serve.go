@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -56,7 +57,7 @@ type server struct {
 
 func (s *server) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	if r.Name == CallList {
-		return answerJSON(r, func(any) (any, error) { return s.Dir.list("") })
+		return answerJSON(r, func(any) (any, error) { return s.Dir.list(ctx, "") })
 	}
 	if r.Dir != "" && !filepath.IsLocal(r.Dir) {
 		return nil, fmt.Errorf("%q is not the directory of a run", r.Dir)
@@ -82,7 +83,7 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		return AnswerFile(string(s.Dir.run()), r)
 	}
 	if p, name := pull.Of(r.Name); p == pull.Checkpoints {
-		return s.copied.answer(s.Dir.run().Checkpoints(), name, r)
+		return s.answerCheckpoints(ctx, name, r)
 	}
 	switch r.Name {
 	case CallPoll:
@@ -101,6 +102,22 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		return nil, err
 	}
 	return cmp.Or(o, &Orders{}).work().answer(ctx, s.Dir.run(), r)
+}
+
+// answerCheckpoints serves the node's checkpoints, with the one that a lingering keeper has in memory.
+func (s *session) answerCheckpoints(ctx context.Context, name string, r pipe.Request) ([]byte, error) {
+	if isListing(name) { // each copy begins with a listing
+		var v keeperView
+		err := s.Dir.askKeeper(ctx, keeperReport, noLines, &v)
+		s.inMemory.Store(err == nil && v.State.Unsaved != nil)
+	}
+	if s.inMemory.Load() {
+		text, err := s.Dir.callKeeper(ctx, r)
+		if saved := errors.Is(err, pipe.ErrLost); !saved { // a keeper ends once the disk has taken the checkpoint
+			return text, err
+		}
+	}
+	return s.copied.answer(s.Dir.run().Checkpoints(), name, r)
 }
 
 // answerJSON answers Peer.JSON.

@@ -4,6 +4,8 @@ package host
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"math"
 	"os"
 	"os/exec"
@@ -13,12 +15,15 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func newSession(t *testing.T, keeper string) *session {
 	s := &server{sessions: map[string]*session{}, Config: Config{
-		Dir: Dir(t.TempDir()), Keeper: func(Dir) *exec.Cmd { return exec.Command("sh", "-c", keeper) },
+		Dir: Dir(t.TempDir()), Child: func(Dir) *exec.Cmd { return exec.Command("sh", "-c", keeper) },
+		Log: slog.New(slog.DiscardHandler),
 	}}
 	return s.session(DirName("1", "a"))
 }
@@ -44,7 +49,7 @@ func saveCheckpoint(t *testing.T, d Dir, version uint64) string {
 func TestAKeeperThatKeepsDyingFailsTheAttempt(t *testing.T) {
 	s := newSession(t, "echo out of memory >&2; kill -9 $$")
 	poll := Poll{ID: "1", Orders: &Orders{ID: "1", Attempt: "now"}}
-	for range maxCrashes {
+	for range maxGuards {
 		if _, err := s.poll(t.Context(), poll); err != nil {
 			t.Fatal(err)
 		}
@@ -53,6 +58,54 @@ func TestAKeeperThatKeepsDyingFailsTheAttempt(t *testing.T) {
 	got, err := s.poll(t.Context(), poll)
 	if err != nil || got.Phase != Failed || !strings.HasSuffix(got.Error, ": out of memory") {
 		t.Errorf("got %+v and the error %v", got, err)
+	}
+}
+
+func TestAGuardRestartsItsNodeABoundedNumberOfTimes(t *testing.T) {
+	t.Parallel()
+	s := newSession(t, "echo out of memory >&2; kill -9 $$")
+	must(t, os.Mkdir(string(s.Dir), 0o700))
+	must(t, s.Dir.writeOrders(&Orders{ID: "1", Attempt: "now"}))
+	must(t, Guard(t.Context(), s.Config))
+	r, err := s.poll(t.Context(), Poll{ID: "1"})
+	must(t, err)
+	restarts := strings.Count(string(r.Lines), "restarts from its last checkpoint")
+	if r.Phase != Failed || !strings.HasSuffix(r.Error, ": out of memory") || restarts != maxRestarts {
+		t.Errorf("after %d restarts, got %+v", restarts, r.State)
+	}
+}
+
+// The checkpoint has a shared base, which stays on the disk, and a state of several pages.
+func TestACheckpointIsFetchedFromMemory(t *testing.T) {
+	t.Parallel()
+	snapshot := &checkpoint.Snapshot{
+		Meta: []byte("{}"), Job: []byte("{}"), Frozen: map[string]bool{"w": true}, SharedBase: true,
+		Model: []checkpoint.Tensor{{Name: "w", Shape: []int{1}, Data: []float32{1}}},
+		State: []checkpoint.Tensor{{Name: "m", Shape: []int{pageBytes}, Data: make([]float32, pageBytes)}},
+	}
+	store, err := checkpoint.Open(checkpoint.OS(), t.TempDir())
+	must(t, err)
+	must(t, store.KeepStart(snapshot))
+	snapshot.Transition = 20
+	for i := range pageBytes {
+		snapshot.State[0].Data[i] = float32(i)
+	}
+	unsaved := newUnsavedState(snapshot, store.Dir(), 1, errors.New("the disk is full"))
+	peer := func(_ context.Context, r pipe.Request) ([]byte, error) {
+		_, name := pull.Of(r.Name)
+		return unsaved.answer(name, r)
+	}
+	fetched, err := checkpoint.Open(checkpoint.OS(), t.TempDir())
+	must(t, err)
+	_, err = CheckpointCopy{From: peer, To: fetched, Show: func(Transfer) {}}.Newest(t.Context(), 1, 20)
+	must(t, err)
+	got, err := fetched.LoadVersion([32]byte{}, 20)
+	must(t, err)
+	if checkpoint.Digest(got) != checkpoint.Digest(snapshot) || files.Exists(store.Path([32]byte{}, 20)) {
+		t.Error("the state differs, or was written to the disk")
+	}
+	if err := unsaved.write(newMemoryFS(checkpoint.OS(), pageBytes), 0); !errors.Is(err, errNoMemory) {
+		t.Errorf("without memory: got the error %v", err)
 	}
 }
 

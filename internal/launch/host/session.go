@@ -6,8 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
-	"github.com/dlnode/dlnode/internal/sys/proc"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -33,20 +33,22 @@ type session struct {
 	client   Peer
 	transfer atomic.Pointer[Transfer]
 	copied   openCheckpoint
-	crashes  atomic.Int32 // how many of this session's keepers have died
+	inMemory atomic.Bool // the keeper serves the checkpoints, since it has one that the disk lacks
 
 	mu        sync.Mutex // held by the calls that change the directory
 	abortSeed func()
 	served    string        // the ID of the run that has had the directory; the session does not undo its removal
 	ordered   bool          // the client has given orders; a client that only looks starts no keeper
 	unstored  *Orders       // orders that could not be stored, as on a full disk; each poll tries again
-	exited    chan struct{} // closed when this session's latest keeper exits; nil if it has started no keeper
+	exited    chan struct{} // closed when this session's latest guard exits; nil if it has started no guard
+	deaths    []error       // of those guards; read only while none runs
+	heard     time.Time     // the latest State.Heard, which a full disk does not record
 	siblings  []Sibling
 	listedAt  time.Time // when siblings was read
 }
 
 // poll stores new orders, starts the keeper if they require a node, and returns a Report.
-func (s *session) poll(ctx context.Context, p Poll) (r Report, err error) {
+func (s *session) poll(ctx context.Context, p Poll) (Report, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var failure error
@@ -59,19 +61,28 @@ func (s *session) poll(ctx context.Context, p Poll) (r Report, err error) {
 	}
 	o, err := s.Dir.ordersOf(p.ID)
 	if err != nil {
-		return r, err
+		return Report{}, err
 	}
-	if r, err = s.report(p, o); err != nil {
+	r, lingers, err := s.report(ctx, p, o)
+	if err != nil {
 		return r, err
 	}
 	switch {
 	case o == nil && s.served == p.ID:
 		failure = errors.New("the run was removed from it")
 	case o == nil:
-	case failure != nil && given.Stop && r.Active: // the keeper cannot see the order
-		o.work().stop(ctx, o, r.State, func(text string) { s.Log.Warn(text) })
-	case failure == nil && !r.Active && o.needNode(r.State) && s.Keeper != nil && s.ordered:
-		failure = s.startKeeper()
+	case failure != nil && r.Active:
+		leaves := given.Stop || given.Hold
+		if !leaves || s.Dir.askKeeper(ctx, keeperLeave, given.Stop, nil) != nil {
+			r.Stuck = cmp.Or(r.Stuck, failure.Error())
+		}
+	case failure != nil && r.Resumable() && r.Resumes < given.Resumes && !given.Stop:
+		r.Phase = "" // the node should run again, but can't
+	case failure != nil || r.Active || !o.needNode(r.State):
+	case lingers != "":
+		failure = errors.New(lingers)
+	case s.Child != nil && s.ordered:
+		failure = s.startGuard()
 	}
 	if failure != nil && !r.Active && !r.Phase.Ended() {
 		r.Phase, r.Error = Failed, failure.Error()
@@ -79,27 +90,52 @@ func (s *session) poll(ctx context.Context, p Poll) (r Report, err error) {
 	return r, nil
 }
 
-// report describes the directory. o is its orders, or nil.
-func (s *session) report(p Poll, o *Orders) (r Report, err error) {
-	if r.Siblings, err = s.findSiblings(p.ID, o); o == nil || err != nil {
+// report describes the directory. o is its orders, or nil. lingers is as in keeperView.
+func (s *session) report(ctx context.Context, p Poll, o *Orders) (r Report, lingers string, err error) {
+	if r.Siblings, err = s.findSiblings(ctx, p.ID, o); o == nil || err != nil {
 		r.Absent = true
-		return r, err
+		return r, "", err
 	}
-	r.Resumes, r.Seeded, r.Transfer = o.Resumes, files.Exists(s.Dir.seededMark()), *cmp.Or(s.transfer.Load(), &Transfer{})
-	if r.State, r.Active, err = s.Dir.liveState(o); err != nil {
-		return r, err
+	r.Resumes = o.Resumes
+	r.Seeded = files.Exists(s.Dir.seededMark())
+	r.Transfer = *cmp.Or(s.transfer.Load(), &Transfer{})
+	seen, err := s.Dir.observe(ctx, o, p.Offset)
+	if err != nil {
+		return r, "", err
+	}
+	r.State, r.Lines = seen.State, seen.Lines
+	r.Active = seen.active
+	r.Progress = r.agedProgress()
+	if silence := s.silence(r.State); silence >= Silence {
+		r.Silent, r.Stuck = true, "its node has not answered for "+ui.Span(silence)
 	}
 	if r.Ready != nil && r.Phase == Running {
 		r.Addrs = s.addresses(o, r.Ready.Gossip)
 	}
-	if r.Saved, err = o.work().saved(s.Dir.run(), o); err != nil { // after the state, so that an ended node has saved
-		return r, err
+	if r.Saved, err = s.Dir.results(o, r.State); err != nil {
+		return r, "", err
 	}
-	if r.Former, err = files.ReadOptionalJSON[[]string](s.Dir.formerFile()); err != nil {
-		return r, err
+	r.Former, err = files.ReadOptionalJSON[[]string](s.Dir.formerFile())
+	return r, seen.Lingers, err
+}
+
+// silence returns for how long a node that has not ended has given no sign of life.
+func (s *session) silence(state State) time.Duration {
+	if state.Heard.IsZero() || state.Phase.Ended() {
+		return 0
 	}
-	r.Lines, err = wholeLines(s.Dir.linesFile(), p.Offset)
-	return r, err
+	if state.Heard.After(s.heard) {
+		s.heard = state.Heard
+	}
+	return time.Since(s.heard)
+}
+
+// agedProgress returns the progress, with its age unless it is current.
+func (s State) agedProgress() *report.Progress {
+	if s.Progress == nil || s.Progressed.IsZero() {
+		return s.Progress
+	}
+	return new(s.Progress.Aged(time.Since(s.Progressed)))
 }
 
 // store merges new orders into the directory's orders. Several clients may give orders, so a stop changes nothing else,
@@ -162,7 +198,8 @@ func (s *session) seed(ctx context.Context, seed Seed) error {
 	if err != nil {
 		return fmt.Errorf("cannot store its orders: %w", err)
 	}
-	lock, err := s.Dir.lock(ctx) // waits for the node to leave and for other clients, and keeps a new node from starting
+	// This waits for the node to leave and for other clients, and keeps a new node from starting.
+	lock, err := s.Dir.lockUnlessLingering(ctx)
 	if err != nil {
 		return err
 	}
@@ -191,16 +228,14 @@ func (s *session) remove(ctx context.Context, r Removal) (gone bool, err error) 
 		s.served = r.ID // orders may still be on their way
 	}
 	ctx = context.WithoutCancel(ctx)
-	lock, err := s.Dir.pause(ctx, o)
-	discard := r.UpTo == math.MaxUint64
-	if errors.Is(err, errNotOrdered) && discard && files.Remove(s.Dir.ordersFile()) == nil { // a node also leaves without orders
-		lock, err = s.Dir.awaitNode(ctx)
-	}
-	if err != nil {
+	lock, err := s.endNode(ctx, o, r.UpTo)
+	if errors.As(err, new(lingerError)) { // the keeper has a later state in memory
+		return false, nil
+	} else if err != nil {
 		return errors.Is(err, fs.ErrNotExist), files.IgnoreMissing(err)
 	}
 	defer lock.Close()
-	if o != nil && !discard {
+	if o != nil && r.UpTo != Everything {
 		if saved, err := o.work().saved(s.Dir.run(), o); err != nil || saved.Newest > r.UpTo {
 			return false, err
 		}
@@ -218,33 +253,43 @@ func (s *session) remove(ctx context.Context, r Removal) (gone bool, err error) 
 	return true, errors.Join(lock.Close(), files.RemoveAll(string(s.Dir)))
 }
 
-// maxCrashes is how often a session restarts a keeper that dies.
-const maxCrashes = 3
+// endNode makes the node leave for a Removal, and returns the directory's lock. o is the current orders, or nil.
+func (s *session) endNode(ctx context.Context, o *Orders, upTo uint64) (io.Closer, error) {
+	released := s.Dir.askKeeper(ctx, keeperRelease, upTo, nil) == nil
+	lock, err := s.Dir.pause(ctx, o)
+	if !errors.Is(err, errNotOrdered) {
+		return lock, err
+	}
+	if !released && upTo == Everything { // a node also leaves without orders
+		released = files.Remove(s.Dir.ordersFile()) == nil
+	}
+	if !released {
+		return nil, err
+	}
+	return s.Dir.awaitNode(ctx)
+}
 
-// startKeeper starts the Keep process, which outlives this process, unless it is already starting.
-func (s *session) startKeeper() error {
+// maxGuards is how many guards of a session may die, or fail to record the end of their node.
+const maxGuards = 3
+
+// startGuard starts the Guard process, which outlives this process, unless that is still running.
+func (s *session) startGuard() error {
 	if s.exited != nil && !notify.Closed(s.exited) {
 		return nil
 	}
-	if s.crashes.Load() >= maxCrashes {
-		return fmt.Errorf("its node has died %d times, perhaps for lack of memory or disk space; its log ends with: %s", maxCrashes, lastLine(s.Dir.logFile()))
+	if n := len(s.deaths); n >= maxGuards {
+		return errors.New(s.Dir.deathText(n, s.deaths[n-1]))
 	}
-	log, err := os.OpenFile(s.Dir.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	guard, err := s.startChild()
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the keeper has its own descriptor
-	keeper, exited := s.Keeper(s.Dir), make(chan struct{})
-	keeper.Stderr = log
-	proc.Detach(keeper)
-	if err := keeper.Start(); err != nil {
-		return err
-	}
+	exited := make(chan struct{})
 	s.exited = exited
 	go func() {
 		defer close(exited)
-		if keeper.Wait() != nil {
-			s.crashes.Add(1)
+		if err := guard.Wait(); err != nil {
+			s.deaths = append(s.deaths, err)
 		}
 	}()
 	return nil
@@ -267,7 +312,8 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 	if o == nil {
 		return nil, err
 	}
-	state, _, err := s.Dir.liveState(o)
+	seen, err := s.Dir.observe(ctx, o, noLines)
+	state := seen.State
 	if err != nil || state.Phase == "" {
 		return nil, err
 	}
@@ -282,7 +328,8 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 	if state.Phase == Failed {
 		return nil, errors.New(state.Error)
 	}
-	status := &train.Status{Ready: report.Ready{Node: o.Node}, Progress: *cmp.Or(state.Progress, &report.Progress{})}
+	status := &train.Status{Ready: report.Ready{Node: o.Node}}
+	status.Progress = *cmp.Or(state.agedProgress(), &report.Progress{})
 	switch state.Phase {
 	case Running:
 		status.State = "starting"
@@ -300,13 +347,20 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 // maxLines limits Report.Lines, in bytes.
 const maxLines = 4 << 20
 
-// wholeLines returns the complete lines of a file, starting at a byte offset.
-func wholeLines(path string, offset int64) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil || info.Size() <= offset {
-		return nil, files.IgnoreMissing(err)
+// wholeLines returns the complete lines of a file and of the text that it still lacks, starting at a byte offset.
+func wholeLines(path string, unwritten []byte, offset int64) (text []byte, err error) {
+	var size int64
+	if info, err := os.Stat(path); err == nil {
+		size = info.Size()
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	text, err := pull.ReadPart(path, offset, int(min(info.Size()-offset, maxLines)))
+	if offset < size {
+		text, err = pull.ReadPart(path, offset, int(min(size-offset, maxLines)))
+	}
+	if skipped := offset + int64(len(text)) - size; skipped >= 0 && skipped < int64(len(unwritten)) {
+		text = append(text, unwritten[skipped:]...)
+	}
 	return text[:bytes.LastIndexByte(text, '\n')+1], err
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 // list describes d if it has orders, and otherwise the directories in d whose names have a prefix.
-func (d Dir) list(prefix string) (all []Entry, err error) {
-	if e, ok := d.describe(); ok {
+func (d Dir) list(ctx context.Context, prefix string) (all []Entry, err error) {
+	if e, ok := d.describe(ctx); ok {
 		return []Entry{e}, nil
 	}
 	children, err := os.ReadDir(string(d))
@@ -20,7 +20,7 @@ func (d Dir) list(prefix string) (all []Entry, err error) {
 		if !strings.HasPrefix(child.Name(), prefix) {
 			continue
 		}
-		if e, ok := Dir(d.path(child.Name())).describe(); ok {
+		if e, ok := Dir(d.path(child.Name())).describe(ctx); ok {
 			e.Orders.Node = strings.TrimPrefix(child.Name(), DirName(e.Orders.ID, "")) // the orders may precede a TakeOver
 			all = append(all, e)
 		}
@@ -29,26 +29,26 @@ func (d Dir) list(prefix string) (all []Entry, err error) {
 }
 
 // describe returns false for a directory that cannot be read. Its own client reports why, or is removing it.
-func (d Dir) describe() (e Entry, ok bool) {
+func (d Dir) describe(ctx context.Context) (e Entry, ok bool) {
 	o, err := d.orders()
 	if o == nil || err != nil {
 		return e, false
 	}
-	state, active, stateErr := d.liveState(o)
-	saved, err := o.work().saved(d.run(), o)
-	return Entry{Orders: *o, Phase: state.Phase, Active: active, Saved: saved}, stateErr == nil && err == nil
+	seen, stateErr := d.observe(ctx, o, noLines)
+	saved, err := d.results(o, seen.State)
+	return Entry{Orders: *o, Phase: seen.State.Phase, Active: seen.active, Saved: saved}, stateErr == nil && err == nil
 }
 
 // siblingsInterval is the time between two listings while a node trains. All hosts may share one file server.
 const siblingsInterval = 5 * time.Second
 
 // findSiblings returns the other directories of a run. o is the session's orders, or nil.
-func (s *session) findSiblings(id string, o *Orders) ([]Sibling, error) {
+func (s *session) findSiblings(ctx context.Context, id string, o *Orders) ([]Sibling, error) {
 	trains := o != nil && !o.Stop && !o.Hold
 	if s.parent == "" || (trains && time.Since(s.listedAt) < siblingsInterval) {
 		return s.siblings, nil
 	}
-	entries, err := s.parent.list(DirName(id, ""))
+	entries, err := s.parent.list(ctx, DirName(id, ""))
 	s.siblings, s.listedAt = nil, time.Now()
 	for _, e := range entries {
 		if DirName(id, e.Orders.Node) != filepath.Base(string(s.Dir)) {

@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -15,15 +16,20 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // training is the work of dlnode train: one node of a run.
 type training struct{}
 
-func (training) holds(k *keeper) bool { return k.probes.Ready() }
+func (training) independent(k *keeper) bool { return k.probes.Ready() }
+
+func (training) keepsUnsaved() bool { return true }
 
 func (training) answer(_ context.Context, _ rundir.Dir, r pipe.Request) ([]byte, error) {
 	return nil, fmt.Errorf("unknown call %q", r.Name)
@@ -46,12 +52,14 @@ func (training) stop(ctx context.Context, o *Orders, s State, warn func(string))
 	if s.Ready == nil || s.Phase == Scoring {
 		return false
 	}
+	var reply agent.StopReply
 	client, err := access.Credentials{Secret: o.Secret}.Client()
 	if err == nil {
 		defer client.Close()
-		_, err = agent.RequestStop(ctx, client.Client, s.Ready.GRPC, o.Invitation.Run, func(text string) { warn("the stop is " + text) })
+		remind := func(text string) { warn("the stop is " + text) }
+		reply, err = agent.RequestStop(ctx, client.Client, s.Ready.GRPC, o.Invitation.Run, remind)
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil && !reply.Done && ctx.Err() == nil { // run reports why a node that has stopped has failed
 		warn("the node has not confirmed the stop: " + wire.Reason(err))
 	}
 	return err == nil
@@ -80,7 +88,11 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
 	}, k)
 	defer result.Close(ctx) // also after an error
-	switch {
+	switch unsaved := k.keepUnsaved(o, err); {
+	case unsaved != nil && unsaved.Finished: // the client computes the scores
+		return Finished, nil
+	case unsaved != nil && !result.Stopped: // it has left on the order Hold
+		return "", nil
 	case ctx.Err() != nil && result.Finished && result.ModelSHA256 == "": // the other machines are still hashing and scoring
 		return "", nil
 	case err == nil && result.Finished:
@@ -93,6 +105,23 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 		return "", nil
 	}
 	return Failed, err
+}
+
+// keepUnsaved keeps the last state of a node that has ended with an error, if the disk has rejected that state. It then
+// returns the node's result, and otherwise nil.
+func (k *keeper) keepUnsaved(o *Orders, err error) *train.Result {
+	failed := k.failed.Swap(nil)
+	rejected, ok := errors.AsType[*replica.UnsavedError](err)
+	if !ok || failed == nil || failed.Transition != rejected.Version {
+		return nil
+	}
+	k.unsaved.Store(newUnsavedState(*bridge.Of(failed), k.Dir.run().Checkpoints(), o.Invitation.Keep, rejected))
+	k.warn(fmt.Sprintf("step %d stays in memory until it is fetched, or until the disk takes it", failed.Step))
+	result := *failed
+	*bridge.Of(&result) = nil
+	result.Error = ""
+	k.update(func(s *State) { s.Result = &result })
+	return &result
 }
 
 // score computes and stores the scores of a finished run. If that fails, the client computes them.

@@ -41,7 +41,7 @@ func (m *machine) mayAdvance() bool {
 	return m.involved() && (!ended || m.Own.Active)
 }
 
-// collect stops the run unless it is finished, fetches the latest state and then the logs, and ends the command.
+// collect stops the run unless it is finished, fetches the latest state and then the rest, and ends the command.
 func (s *State) collect() {
 	if s.any(func(m *machine) bool { return m.task.Verb == Fetch }) {
 		return
@@ -63,7 +63,7 @@ func (s *State) collect() {
 		s.start(Fetch, from, d)
 		return
 	}
-	if s.mayResume && !s.local.Final && s.any((*machine).holds) {
+	if s.mayResume && !s.local.Final && s.any((*machine).hasRun) {
 		if !s.awaitMissing() {
 			s.resume()
 		}
@@ -74,7 +74,7 @@ func (s *State) collect() {
 			s.do(Action{Verb: Settle, Machine: m.Name})
 		}
 	}
-	if s.fetchLogs() || s.awaitMissing() {
+	if s.fetchLogs(FetchRest) || s.awaitMissing() {
 		return
 	}
 	if risks := s.risks(); risks != nil {
@@ -89,7 +89,8 @@ func (s *State) collect() {
 
 // awaitNodes reports whether the command should wait for a node to stop.
 func (s *State) awaitNodes() bool {
-	awaited, waited := s.filter((*machine).mayAdvance), s.now.Sub(s.stoppedAt)
+	awaited := s.filter(func(m *machine) bool { return m.mayAdvance() && !m.isStuckWith(Stop) })
+	waited := s.now.Sub(s.stoppedAt)
 	if len(awaited) > 0 && waited >= noticeAfter {
 		s.once(Say, "waiting for "+names(awaited)+" to stop")
 	}
@@ -100,7 +101,8 @@ func (s *State) awaitNodes() bool {
 func (s *State) resume() {
 	s.cfg.Goal, s.usableAt, s.collection = Train, s.now, collection{resumed: true}
 	for _, m := range s.machines {
-		m.order, m.logsDone = 0, false
+		m.order = 0
+		clear(m.logs)
 		clear(m.unfetchable)
 	}
 	s.once(Say, "a result can't be fetched, so the machines that answer compute it again")
@@ -109,7 +111,8 @@ func (s *State) resume() {
 
 // lacksLogs reports whether a machine that does not answer may have logs that are not fetched.
 func (s *State) lacksLogs(m *machine) bool {
-	return !m.up() && m.Link != Gone && m.Used && s.cfg.Seeded && !m.logsDone
+	_, ended := m.logs[m.Node]
+	return !m.up() && m.Link != Gone && m.Used && s.cfg.Seeded && !ended
 }
 
 // seedIsObsolete reports whether a machine is still being seeded although the result is fetched. Remove ends the task.
@@ -121,12 +124,12 @@ func (s *State) copy() {
 		return
 	}
 	from, d := s.latest()
-	hasReplica := !s.cfg.Spread && s.any(func(m *machine) bool { return m.copied }) // one has the whole state
-	if from != nil && !hasReplica && s.failed < len(s.machines) {                   // the states keep changing, so failures are counted
+	hasReplica := s.oneCopySuffices() && s.any(func(m *machine) bool { return m.copied })
+	if from != nil && !hasReplica && s.failed < len(s.machines) { // the states keep changing, so failures are counted
 		s.start(Fetch, from, d)
 		return
 	}
-	if s.fetchLogs() || s.awaitMissing() {
+	if s.fetchLogs(FetchLogs) || s.awaitMissing() {
 		return
 	}
 	leave := Action{Verb: Leave}
@@ -138,6 +141,14 @@ func (s *State) copy() {
 	s.do(leave)
 }
 
+// signal orders the stop. It ends the command only if a node does not follow, since the other command may then never end.
+func (s *State) signal() {
+	s.orderStop()
+	if m := s.find(func(m *machine) bool { return m.isStuckWith(Stop) }); m != nil {
+		s.do(Action{Verb: Leave, Text: m.Name + " has not stopped: " + m.Stuck})
+	}
+}
+
 func (s *State) orderStop() {
 	for _, m := range s.filter(func(m *machine) bool { return m.involved() && !m.unidentified && m.order != Stop }) {
 		s.stoppedAt = s.now
@@ -147,7 +158,10 @@ func (s *State) orderStop() {
 
 // latest returns the latest state that the client lacks and can fetch, and the machine that has it. The machine is nil
 // if there is no such state.
-func (s *State) latest() (from *machine, latest Dir) {
+func (s *State) latest() (*machine, Dir) { return s.latestOf(func(Dir) bool { return true }) }
+
+// latestOf is like latest, for the directories that satisfy a condition.
+func (s *State) latestOf(is func(Dir) bool) (from *machine, latest Dir) {
 	if s.local.Final {
 		return nil, Dir{}
 	}
@@ -158,7 +172,8 @@ func (s *State) latest() (from *machine, latest Dir) {
 		for _, d := range m.dirs() {
 			// Among equal states, that of a finished node is preferred, since collect can fetch it without a stop.
 			finished := d.Newest == latest.Newest && d == m.Own && m.Phase == Finished
-			if better := from == nil || d.Newest > latest.Newest || finished; better && d.Ahead && !m.unfetchable[d] {
+			better := from == nil || d.Newest > latest.Newest || finished
+			if better && d.Ahead && !m.unfetchable[d] && is(d) {
 				from, latest = m, d
 			}
 		}
@@ -166,13 +181,29 @@ func (s *State) latest() (from *machine, latest Dir) {
 	return from, latest
 }
 
-// fetchLogs starts to copy the logs of the next machine, and reports whether there was such a machine.
-func (s *State) fetchLogs() bool {
-	m := s.find(func(m *machine) bool { return m.up() && !m.Absent && !m.logsDone && !m.busy() })
-	if m != nil {
-		s.start(FetchLogs, m, m.Own)
+// fetchLogs starts FetchLogs or FetchRest for the next directory, and reports whether there was such a directory.
+func (s *State) fetchLogs(verb Verb) bool {
+	for _, m := range s.filter(func(m *machine) bool { return m.up() && !m.busy() }) {
+		for _, d := range s.dirsReachedThrough(m) {
+			if _, ended := m.logs[d.Node]; !ended {
+				s.start(verb, m, d)
+				return true
+			}
+		}
 	}
-	return m != nil
+	return false
+}
+
+// dirsReachedThrough returns the directory of a machine, and the other directories on its disk whose own machine does
+// not offer them.
+func (s *State) dirsReachedThrough(m *machine) []Dir {
+	all := slices.DeleteFunc(slices.Clone(m.Siblings), func(d Dir) bool {
+		return s.any(func(owner *machine) bool { return owner.Node == d.Node && owner.up() && !owner.Absent })
+	})
+	if m.Absent {
+		return all
+	}
+	return append([]Dir{m.Own}, all...)
 }
 
 // fetched handles the end of a copy. An interrupted copy is repeated for as long as it makes progress. That
@@ -190,10 +221,10 @@ func (s *State) fetched(m *machine, task Action, o Outcome) {
 	switch {
 	case o.Lost && m.losses < maxLosses && !outrun:
 		s.once(Say, "the copy from "+m.Name+" is interrupted, and resumes when it answers")
-	case task.Verb == FetchLogs:
-		m.logsDone = true
+	case task.Verb != Fetch:
+		m.logs[task.Dir.Node] = o.Error
 		if o.Error != "" {
-			s.once(Warn, "cannot fetch the journal of "+m.Name+": "+o.Error)
+			s.once(Warn, "cannot fetch all files of "+m.Name+": "+o.Error)
 		}
 	case o.Error != "":
 		m.unfetchable[task.Dir] = true
@@ -223,20 +254,38 @@ func (s *State) awaitMissing() bool {
 	return len(awaited) > 0
 }
 
-// risks lists the reasons why removing the run could lose steps.
+// risks lists the reasons why removing the run could lose something.
 func (s *State) risks() (all []string) {
-	if s.local.Final {
-		return nil
-	}
 	for _, m := range s.machines {
-		switch dirs := m.dirs(); {
-		case s.unknown(m):
-			all = append(all, fmt.Sprintf("%s does not answer, and may have a later checkpoint (%s)", m.Name, m.Trouble))
-		case m.mayAdvance():
-			all = append(all, fmt.Sprintf("%s has not stopped within %s", m.Name, stopLimit))
-		case slices.ContainsFunc(dirs, func(d Dir) bool { return d.Ahead }):
-			all = append(all, m.Name+" has a later checkpoint, which can't be fetched")
+		if risk := cmp.Or(s.riskOfSteps(m), s.riskOfFiles(m)); risk != "" {
+			all = append(all, m.Name+" "+risk)
 		}
 	}
 	return all
+}
+
+// riskOfSteps says why a machine may have a later state than the client, or returns "".
+func (s *State) riskOfSteps(m *machine) string {
+	switch {
+	case s.local.Final:
+	case s.unknown(m):
+		return fmt.Sprintf("does not answer, and may have a later checkpoint (%s)", m.Trouble)
+	case m.mayAdvance() && m.Stuck != "":
+		return "has not stopped: " + m.Stuck
+	case m.mayAdvance():
+		return fmt.Sprint("has not stopped within ", stopLimit)
+	case slices.ContainsFunc(m.dirs(), func(d Dir) bool { return d.Ahead }):
+		return "has a later checkpoint, which can't be fetched"
+	}
+	return ""
+}
+
+// riskOfFiles says why the logs or the older checkpoints of a connected machine have not arrived, or returns "".
+func (s *State) riskOfFiles(m *machine) string {
+	for _, d := range m.dirs() {
+		if failure := m.logs[d.Node]; failure != "" && m.up() {
+			return "has files that can't be fetched: " + failure
+		}
+	}
+	return ""
 }

@@ -81,7 +81,7 @@ func (s *State) findDir(m *machine) {
 // twinOf returns the machine that stands for the same computer as m and has precedence over m, or nil.
 func (s *State) twinOf(m *machine) *machine {
 	return s.find(func(other *machine) bool {
-		leftOut := other.dropped != "" && other.dropped != notListed
+		leftOut := other.dropped != "" && !other.retired
 		if other == m || m.Instance == "" || other.Instance != m.Instance || leftOut {
 			return false
 		}

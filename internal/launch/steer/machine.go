@@ -53,20 +53,21 @@ type View struct {
 	Former   []string // the nodes that had the directory before a TakeOver
 	Siblings []Dir    // the run's other directories on the machine's disk
 
-	Phase   Phase
-	Error   string // why the phase is Failed
-	Fatal   bool   // the whole run has failed, not only this machine
-	Seeded  bool   // it has the data and the initial state from a client
-	Holds   bool   // its running node could continue the run alone
-	Seeking bool   // its node is looking for a node that holds the run
-	Step    uint64 // that its node has reached in memory
+	Phase       Phase
+	Error       string // why the phase is Failed
+	Fatal       bool   // the whole run has failed, not only this machine
+	Stuck       string // why its running node does not follow orders, such as silence; "" if it does
+	Seeded      bool   // it has the data and the initial state from a client
+	Independent bool   // its running node could continue the run alone
+	Seeking     bool   // its node is looking for a node that has the run
+	Step        uint64 // that its node has reached in memory
 }
 
 // A Dir describes the directory of a node.
 type Dir struct {
 	Node   string
 	Active bool   // a process uses the directory, so its state may advance
-	Newest uint64 // the version of its newest saved state; 0 if it has none
+	Newest uint64 // the version of its newest state that can be fetched; 0 if it has none
 	Step   uint64 // of that state
 	Ahead  bool   // the client lacks that state
 }

@@ -4,12 +4,15 @@
 //	identify   which directory belongs to which machine, under any name or address
 //	train      which machine gets the run, and which machines take part
 //	collect    what is fetched, and whether the run may be removed from its machines
+//	spread     what differs for a search, whose machines are no replicas
 //
 // Two rules hold whenever the client dies and whatever the machines do. A run is never sent to a machine while a later
-// state can be fetched. A run is never removed while a machine may have a later state than the client.
+// state can be fetched. A run is never removed while a machine may have a later state than the client, or answers and
+// has files that have not arrived.
 package steer
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -51,7 +54,8 @@ const (
 	Seed      // send the run to the machine; this includes the order Hold
 	TakeOver  // make the sibling directory Dir the machine's own
 	Fetch     // copy the state in Dir to the client
-	FetchLogs // copy the machine's journal to the client
+	FetchLogs // copy the journal in Dir to the client
+	FetchRest // like FetchLogs, but also copy the older checkpoints that the run keeps
 
 	Settle // save that the machine is Settled
 	Forget // delete the machine from the record
@@ -103,14 +107,20 @@ type memory struct {
 	upAt    time.Time // when the machine was last connected
 	seeking time.Time // since when its node has been Seeking; zero if it is not
 	aliased bool      // the user lists the machine under another name
-	held    bool      // its running node has reported Holds, which lapses while a node returns from standby
+	retired bool      // it is dropped because the user no longer lists it
+
+	wasIndependent bool // its running node has been Independent, which lapses while a node returns from standby
+	passesTrials   bool // a handover has begun for its trials
+	outdated       bool // it must not run until the handover has seeded it
 
 	unfetchable map[Dir]bool    // the states whose copy has failed
 	copied      bool            // a Fetch from the machine has succeeded
 	source      bool            // a copy from the machine was attempted
 	losses      int             // consecutive copies that lost their connection without progress
 	cutVersions map[uint64]bool // the Dir.Newest of each Fetch that lost its connection
-	logsDone    bool            // its logs are fetched, or given up
+
+	// logs has the error of each FetchLogs or FetchRest that has ended, by Dir.Node. It is "" after a success.
+	logs map[string]string
 }
 
 type machine struct {
@@ -122,6 +132,9 @@ type machine struct {
 
 func (m *machine) up() bool   { return m.Link == Up }
 func (m *machine) busy() bool { return m.task.Verb != 0 }
+
+// isStuckWith reports whether a machine has received an order, but its node does not follow it.
+func (m *machine) isStuckWith(order Verb) bool { return m.Obeys == order && m.Stuck != "" }
 
 // New returns the state of a command that begins to connect to its machines.
 func New(now time.Time, cfg Config) *State {
@@ -137,8 +150,12 @@ func (s *State) Training() bool { return s.cfg.Goal == Train }
 // Interrupt changes the goal from Train to Collect.
 func (s *State) Interrupt() {
 	s.mayResume = false
-	if s.Training() {
-		s.cfg.Goal = Collect
+	if !s.Training() {
+		return
+	}
+	s.cfg.Goal = Collect
+	for _, m := range s.memory { // a copy from a retired machine gets a second attempt
+		maps.DeleteFunc(m.logs, func(_, failure string) bool { return failure != "" })
 	}
 }
 
@@ -148,7 +165,7 @@ func (s *State) Next(now time.Time, local Local, machines []Machine) []Action {
 	s.observe(now, local, machines)
 	switch s.cfg.Goal {
 	case Signal:
-		s.orderStop()
+		s.signal()
 	case Copy:
 		s.copy()
 	default:
@@ -169,11 +186,15 @@ func (s *State) observe(now time.Time, local Local, machines []Machine) {
 	s.now, s.local, s.machines = now, local, nil
 	for _, seen := range machines {
 		if s.memory[seen.Name] == nil {
-			s.memory[seen.Name] = &memory{unfetchable: map[Dir]bool{}, cutVersions: map[uint64]bool{}}
+			s.memory[seen.Name] = &memory{
+				unfetchable: map[Dir]bool{},
+				cutVersions: map[uint64]bool{},
+				logs:        map[string]string{},
+			}
 		}
 		m := &machine{Machine: seen, memory: s.memory[seen.Name]}
 		m.Unlisted = m.Unlisted && !m.aliased
-		m.held = m.Holds || (m.held && m.Phase == Running)
+		m.wasIndependent = m.Independent || (m.wasIndependent && m.Phase == Running)
 		m.stale = m.Own.Newest < local.Version && m.Step < local.Step
 		if m.up() {
 			m.upAt = now
@@ -185,7 +206,7 @@ func (s *State) observe(now time.Time, local Local, machines []Machine) {
 		} else if m.seeking.IsZero() {
 			m.seeking = now
 		}
-		s.cfg.Seeded = s.cfg.Seeded || m.Seeded || m.Holds || m.Own.Newest > 0
+		s.cfg.Seeded = s.cfg.Seeded || m.Seeded || m.Independent || m.Own.Newest > 0
 		s.machines = append(s.machines, m)
 	}
 }
@@ -196,8 +217,10 @@ func (s *State) Done(task Action, o Outcome) {
 	m.task = Action{}
 	abortedByStop := task.Verb == Seed && !s.Training()
 	switch {
-	case task.Verb == Fetch || task.Verb == FetchLogs:
+	case task.Verb == Fetch || task.Verb == FetchLogs || task.Verb == FetchRest:
 		s.fetched(m, task, o)
+	case task.Verb == Seed && o.Error == "":
+		m.outdated = false
 	case o.Error != "" && !o.Lost && !abortedByStop:
 		s.drop(m, o.Error)
 	}
@@ -216,6 +239,9 @@ func (s *State) give(order Verb, m *machine) {
 	if m.order != order {
 		m.order = order
 		s.do(Action{Verb: order, Machine: m.Name})
+		if order == Run {
+			clear(m.logs) // they grow again
+		}
 	}
 }
 

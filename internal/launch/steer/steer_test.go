@@ -11,7 +11,7 @@ import (
 
 // Random schedules are in package dispatch, where they include the client's record.
 
-var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs Settle Forget Resume Say Warn Remove Leave")
+var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs FetchRest Settle Forget Resume Say Warn Remove Leave")
 
 func up(name string, v View) Machine {
 	v.Own.Node = name
@@ -29,10 +29,13 @@ func unlisted(m Machine) Machine {
 
 func saved(node string, step uint64) Dir { return Dir{Node: node, Newest: step, Step: step} }
 
+// outcomes says how copies end.
+type outcomes struct{ ofState, ofLogs Outcome }
+
 // play returns the actions of 20 minutes, each after its second. The machines receive their orders and end a node on Hold.
 // change, which may be nil, is called in each second.
-// Copies end at once, with the given outcome for a Fetch; other tasks never end.
-func play(cfg Config, local Local, fetch Outcome, machines []Machine, change func(int64, []Machine)) (transcript string) {
+// Copies end at once, with the given outcomes; other tasks never end.
+func play(cfg Config, local Local, fetch outcomes, machines []Machine, change func(int64, []Machine)) (transcript string) {
 	s := New(time.Unix(0, 0), cfg)
 	for second := range int64(1200) {
 		if change != nil {
@@ -50,17 +53,17 @@ func play(cfg Config, local Local, fetch Outcome, machines []Machine, change fun
 			case Run, Stop:
 				machines[i].Obeys = a.Verb
 			case Hold:
-				machines[i].Holds, machines[i].Own.Active, machines[i].Phase, machines[i].Obeys = false, false, "", Hold
+				machines[i].Independent, machines[i].Own.Active, machines[i].Phase, machines[i].Obeys = false, false, "", Hold
 			case Settle:
 				machines[i].Settled = true
 			case Forget:
 				machines = slices.Delete(machines, i, i+1)
 			case Fetch:
-				if s.Done(a, fetch); fetch.Error == "" {
+				if s.Done(a, fetch.ofState); fetch.ofState.Error == "" {
 					local = Local{Version: a.Dir.Newest, Step: a.Dir.Step, Final: a.Dir.Step == cfg.Steps}
 				}
-			case FetchLogs:
-				s.Done(a, Outcome{})
+			case FetchLogs, FetchRest:
+				s.Done(a, fetch.ofLogs)
 			case Remove, Leave:
 				return transcript
 			}
@@ -76,12 +79,13 @@ func TestDecisions(t *testing.T) {
 		stop     = Config{Steps: 100, Seeded: true, Goal: Collect}
 		empty    = View{Absent: true}
 		seeking  = View{Phase: Running, Seeking: true}
-		trains   = View{Phase: Running, Holds: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
+		trains   = View{Phase: Running, Independent: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
 		stopped  = func(step uint64) View { return View{Phase: Stopped, Own: saved("", step)} }
 		sees     = func(d Dir) View { return View{Absent: true, Siblings: []Dir{d}} }
 		all      = func(machines ...Machine) []Machine { return machines }
 		search   = Config{Seeded: true, Spread: true}
 		finished = View{Phase: Finished, Seeded: true, Own: saved("", 100)}
+		sharing  = View{Phase: Finished, Own: saved("", 100), Siblings: []Dir{saved("a", 30)}}
 		alias    = up("a.lan", View{Absent: true, Instance: "1"})
 		aliased  = unlisted(up("a", trains))
 		// at replaces the last machine.
@@ -98,7 +102,7 @@ func TestDecisions(t *testing.T) {
 		cfg         Config
 		machines    []Machine
 		want, never string // regular expressions
-		fetch       Outcome
+		fetch, logs Outcome
 		local       Local
 		change      func(second int64, all []Machine)
 	}{
@@ -124,7 +128,7 @@ func TestDecisions(t *testing.T) {
 			cfg: fresh, machines: all(up("a", View{Absent: true, Instance: "1"}), up("b", View{Absent: true, Instance: "1"})),
 			want: `same machine as a.*Forget b.*Seed a`},
 		"a host is no longer listed": {
-			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)), want: `^0 Hold a.*^1 Fetch a.*^2 Settle a`},
+			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)), want: `^0 Hold a.*^1 Fetch a.*^2 FetchRest a.*^3 Settle a`},
 		"a host is respelled": {
 			cfg: attach, machines: all(aliased, up("b", trains), alias), want: `Forget a.lan.*Run a$`, never: "Hold"},
 		"its new name answers late": {
@@ -143,7 +147,7 @@ func TestDecisions(t *testing.T) {
 		"the journal is awaited after the final checkpoint": {
 			cfg: attach, machines: all(up("a", finished)), change: at(1, away("a", Down)), want: `^30 Warn .*journal.*^30 Remove`},
 		"also by the next command": {
-			cfg: stop, local: Local{Step: 100, Final: true}, machines: all(away("a", Pending)), change: at(9, up("a", finished)), want: `FetchLogs a`},
+			cfg: stop, local: Local{Step: 100, Final: true}, machines: all(away("a", Pending)), change: at(9, up("a", finished)), want: `FetchRest a`},
 		"a lost result of a search is computed again, once": {
 			cfg: search, machines: all(away("a", Down), up("b", finished)), want: `Fetch b.*Resume.*Leave a does not`},
 		"but not after a stop": {
@@ -157,9 +161,9 @@ func TestDecisions(t *testing.T) {
 			cfg: attach, machines: all(up("a", trains), up("b", seeking), up("c", seeking)),
 			want: `^15 Hold a.*^16 Fetch a.*from step 30.*Seed b`, never: "computed again"},
 		"a logout ends the node": {
-			cfg: attach, machines: all(up("a", View{Holds: true, Mortal: true})), want: "enable-linger", never: "continues without"},
+			cfg: attach, machines: all(up("a", View{Independent: true, Mortal: true})), want: "enable-linger", never: "continues without"},
 		"the newest checkpoint comes first": {
-			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))), want: `^1 Fetch b.*FetchLogs a.*Remove`, never: "Fetch a"},
+			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))), want: `^1 Fetch b.*FetchRest a.*Remove`, never: "Fetch a"},
 		"a host that does not answer may be ahead": {
 			cfg: stop, machines: all(away("a", Down), up("b", stopped(40))), want: `Fetch b.*Leave a does not answer`},
 		"nothing is later than the end": {
@@ -177,10 +181,24 @@ func TestDecisions(t *testing.T) {
 			cfg: stop, machines: all(up("a", stopped(30))), fetch: Outcome{Error: "cut", Lost: true}, want: `^5 Fetch a.*^7 Leave`},
 		"a copy with progress is not": {
 			cfg: stop, machines: all(up("a", stopped(30))), fetch: Outcome{Error: "cut", Lost: true, Advanced: true}, want: `^1199 Fetch a`},
+		"files that have not arrived stay": {
+			cfg: attach, machines: all(up("a", finished)), logs: Outcome{Error: "full"},
+			want: `Leave a has files that can't be fetched: full`},
+		"the journal of a missing host comes from a shared home": {
+			cfg: attach, machines: all(away("a", Down), up("b", sharing)), want: `FetchRest b b.*FetchRest b a.*Remove`},
+		"a node that can't stop is not awaited": {
+			cfg: stop, machines: all(up("a", View{Phase: Running, Stuck: "silence", Own: Dir{Active: true}})),
+			want: `^2 Leave a has not stopped: silence`},
+		"a search needs the client until each host has it": {
+			cfg: search, machines: all(up("a", trains), up("b", trains), up("c", empty)),
+			want: `needed until all machines`, never: "continues without"},
+		"a search moves with its trials": {
+			cfg: search, machines: all(unlisted(up("a", trains)), up("b", empty)),
+			want: `^0 Hold a.*^1 Fetch a.*Seed b`, never: "Settle"},
 		"a fetch changes nothing": {
 			cfg: Config{Goal: Copy}, machines: all(up("a", trains)), want: `\A0 Fetch a a\n1 FetchLogs a a\n2 Leave\n`},
 	} {
-		got := play(c.cfg, c.local, c.fetch, c.machines, c.change)
+		got := play(c.cfg, c.local, outcomes{c.fetch, c.logs}, c.machines, c.change)
 		if !regexp.MustCompile("(?ms)"+c.want).MatchString(got) || (c.never != "" && strings.Contains(got, c.never)) {
 			t.Errorf("%s: want %q without %q, got:\n%s", name, c.want, c.never, got)
 		}

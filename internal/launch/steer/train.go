@@ -2,20 +2,21 @@ package steer
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 )
 
 // training is the part of State for the goal Train.
 type training struct {
-	heldAt   time.Time // when a machine was last seen to hold the run
+	heldAt   time.Time // when a machine was last seen to have the run
 	usableAt time.Time // when a machine was last usable; zero if none has been
 	lastStep uint64    // the highest step that a node has reported
 	needed   *bool     // whether the last message said that the client is needed; nil before the first message
-	outdated time.Time // since when that message has been false; zero while it is true
+	untrueAt time.Time // since when that message has been false; zero while it is true
 	moved    bool      // the run was moved away from a machine that no other machine could reach
 	failure  string
+
+	handoverAt time.Time // when the last handover began
 }
 
 const (
@@ -29,14 +30,26 @@ const (
 // Failure says why no machine could train. It is "" if training has ended for another reason.
 func (s *State) Failure() string { return s.failure }
 
+// Released reports whether the last message has said that the run continues without the client.
+func (s *State) Released() bool { return s.needed != nil && !*s.needed }
+
 // usable reports whether a machine can take part in the run now.
 func (m *machine) usable() bool {
 	unwanted := m.Unlisted && m.Absent
 	return m.up() && m.dropped == "" && !m.unidentified && !unwanted
 }
 
-// holds reports whether a machine could continue the run alone, without repeating steps that the client has.
-func (m *machine) holds() bool { return m.usable() && !m.stale && (m.Holds || m.Seeded) }
+// hasRun reports whether a machine could continue the run alone, without repeating steps that the client has. Its node
+// need not be running.
+func (m *machine) hasRun() bool { return m.usable() && !m.stale && (m.Independent || m.Seeded) }
+
+// worksAlone reports whether the node of a machine would keep working without the client and the other machines.
+func (m *machine) worksAlone() bool {
+	return m.usable() && m.wasIndependent && m.Obeys == Run && !m.Mortal
+}
+
+// isHeld reports whether a machine has ended its node on the order Hold.
+func (m *machine) isHeld() bool { return m.order == Hold && m.Obeys == Hold && !m.Own.Active }
 
 // mayJoin reports whether a machine takes part in the run, or is expected to.
 func (m *machine) mayJoin() bool { return m.dropped == "" && m.Link != Down && m.Link != Gone }
@@ -49,7 +62,7 @@ func (s *State) train() {
 	aborted := s.any(func(m *machine) bool { return m.Phase == Stopped || m.Fatal })
 	if aborted || s.any(func(m *machine) bool { return m.Phase == Finished }) {
 		s.Interrupt()
-		s.mayResume = s.cfg.Spread && !aborted && !s.resumed
+		s.mayResume = s.mayLackResults() && !aborted && !s.resumed
 		return
 	}
 	for _, m := range s.filter((*machine).usable) {
@@ -63,9 +76,10 @@ func (s *State) train() {
 		s.once(Say, "scoring the saved model; Ctrl-C skips this")
 	case s.worthWaiting():
 		s.retireUnlisted()
+		s.beginHandover()
 		s.settleRetired()
 		s.handleCutOff()
-		s.spread()
+		s.distribute()
 		s.sayIfNeeded()
 		s.giveOrders()
 	default:
@@ -75,7 +89,7 @@ func (s *State) train() {
 
 // drop lets the run continue without a machine. Its files stay, since they may include the newest checkpoint.
 func (s *State) drop(m *machine, why string) {
-	m.dropped = why
+	m.dropped, m.retired = why, false
 	s.do(Action{Verb: Warn, Text: m.Name + " is left out: " + why})
 }
 
@@ -99,50 +113,53 @@ func (s *State) giveUp() {
 	}
 }
 
-// notListed is the memory.dropped of a retired machine.
-const notListed = "it is no longer listed"
-
-// retireUnlisted ends the nodes of the machines that the user no longer lists, once a listed machine has their steps.
+// retireUnlisted ends the nodes of the machines that the user no longer lists, once the run can do without them.
 func (s *State) retireUnlisted() {
-	for _, m := range s.filter(func(m *machine) bool { return !m.Unlisted && m.dropped == notListed }) {
-		m.dropped = "" // a StatefulSet was scaled up again, or the machine has answered to a listed name
+	for _, m := range s.filter(func(m *machine) bool { return !m.Unlisted && m.retired }) {
+		// A StatefulSet was scaled up again, or the machine has answered to a listed name.
+		m.dropped, m.retired = "", false
+		m.passesTrials = false
 	}
 	if s.any(func(m *machine) bool { return !m.Used && m.Link == Untried }) { // a new name may be an alias
 		return
 	}
 	for _, old := range s.filter(func(m *machine) bool { return m.Unlisted && m.usable() }) {
-		if s.any(func(m *machine) bool { return !m.Unlisted && m.usable() && m.Holds && m.Step >= old.Own.Step }) {
-			old.dropped = notListed
+		if s.isReplaced(old) {
+			old.dropped, old.retired = "it is no longer listed", true
 			s.once(Say, old.Name+" leaves the run, since "+old.dropped)
 		}
 	}
 }
 
-// settleRetired fetches the last state of each retired machine, so that no later command needs that machine.
+// settleRetired fetches all that each retired machine has, so that no later command needs that machine.
 func (s *State) settleRetired() {
-	for _, m := range s.filter(func(m *machine) bool { return m.dropped == notListed && !m.Settled && !m.busy() }) {
-		switch ended := m.order == Hold && m.Obeys == Hold && m.Phase == "" && !m.Own.Active; {
-		case !ended || m.unfetchable[m.Own]:
-		case !m.Own.Ahead:
+	for _, m := range s.filter(func(m *machine) bool { return m.retired && !m.Settled && m.isHeld() }) {
+		switch failure, ended := m.logs[m.Node]; {
+		case s.any((*machine).busy) || m.unfetchable[m.Own] || failure != "":
+		case m.Own.Ahead:
+			s.start(Fetch, m, m.Own)
+		case !ended:
+			s.start(FetchRest, m, m.Own)
+		case s.outdatedMachine() == nil:
 			s.do(Action{Verb: Settle, Machine: m.Name})
 			s.once(Say, m.Name+" may now be turned off")
-		case !s.any((*machine).busy):
-			s.start(Fetch, m, m.Own)
 		}
 	}
 }
 
-// spread sends the run to a machine that cannot get it from the others.
-func (s *State) spread() {
+// distribute sends the run to a machine that cannot get it from the others.
+func (s *State) distribute() {
 	usable := s.filter((*machine).usable)
-	held := s.any((*machine).holds)
+	held := s.any((*machine).hasRun)
 	if held || len(usable) == 0 || s.any(func(m *machine) bool { return m.task.Verb == Seed }) {
 		s.heldAt = s.now // without a usable machine, the client itself may have lost its network
 	}
 	if len(usable) == 0 || s.any((*machine).busy) {
 		return
 	}
-	switch {
+	switch outdated := s.outdatedMachine(); {
+	case outdated != nil:
+		s.continueHandover(outdated)
 	case !s.cfg.Seeded:
 		earlier := s.machines[:slices.Index(s.machines, usable[0])]
 		awaited := slices.ContainsFunc(earlier, func(m *machine) bool { return m.Link == Untried })
@@ -151,8 +168,8 @@ func (s *State) spread() {
 		}
 	case !held:
 		s.reseed(slices.MaxFunc(usable, func(a, b *machine) int { return cmp.Compare(a.Own.Newest, b.Own.Newest) }))
-	case s.cfg.Spread:
-		if m := s.find(func(m *machine) bool { return m.usable() && !m.holds() }); m != nil {
+	case !s.copiesFromPeers():
+		if m := s.find(func(m *machine) bool { return m.usable() && !m.hasRun() }); m != nil {
 			s.seed(m)
 		}
 	}
@@ -174,12 +191,11 @@ func (s *State) reseed(to *machine) {
 	if waited < reseedAfter || s.any(mayHaveMore) {
 		return
 	}
-	if from, d := s.latest(); from != nil && d.Newest > to.Own.Newest {
+	if from, d := s.latest(); from != nil && s.addsTo(d, to) {
 		s.start(Fetch, from, d)
 		return
 	}
-	step := max(s.local.Step, to.Own.Step)
-	text := fmt.Sprintf("no machine that takes part has all of the run, so it continues from step %d", step)
+	text := "no machine that takes part has all of the run, so it continues from " + s.localText(to)
 	if unknown := s.filter(s.unknown); len(unknown) > 0 {
 		s.once(Warn, text+". Any later steps of "+names(unknown)+" are computed again, unless the run reaches them")
 	} else {
@@ -193,10 +209,10 @@ func (s *State) reseed(to *machine) {
 func (s *State) handleCutOff() {
 	seekingFor := func(limit time.Duration) []*machine {
 		return s.filter(func(m *machine) bool {
-			return m.usable() && !m.holds() && m.Seeking && s.now.Sub(m.seeking) >= limit
+			return m.usable() && !m.hasRun() && m.Seeking && s.now.Sub(m.seeking) >= limit
 		})
 	}
-	holders := s.filter(func(m *machine) bool { return m.usable() && m.Holds })
+	holders := s.filter(func(m *machine) bool { return m.usable() && m.Independent })
 	if len(holders) == 0 { // there is no node to find yet
 		for _, m := range s.machines {
 			m.seeking = time.Time{}
@@ -219,11 +235,11 @@ func (s *State) handleCutOff() {
 func (s *State) giveOrders() {
 	joinable := s.any(func(m *machine) bool { return m.Phase == Running && !m.Seeking })
 	for _, m := range s.filter(func(m *machine) bool { return m.up() && !m.busy() }) {
-		lacksSeed := !s.cfg.Seeded || (s.cfg.Spread && !m.holds())
+		lacksSeed := !s.cfg.Seeded || (!s.copiesFromPeers() && !m.hasRun())
 		switch {
-		case m.dropped != "" && !m.Absent:
+		case (m.dropped != "" || m.outdated) && !m.Absent:
 			s.give(Hold, m)
-		case !m.usable() || lacksSeed:
+		case !m.usable() || m.outdated || lacksSeed:
 		case !m.Absent || joinable:
 			s.give(Run, m)
 		}
@@ -236,18 +252,19 @@ func (s *State) sayIfNeeded() {
 		s.once(Warn, "systemd may end the node of "+m.Name+" when this command logs out; "+
 			"run 'loginctl enable-linger' there, and repeat the command")
 	}
-	holders := s.filter(func(m *machine) bool { return m.usable() && m.held && m.Obeys == Run && !m.Mortal })
+	holders := s.filter((*machine).worksAlone)
 	listed := s.filter(func(m *machine) bool { return !m.Unlisted })
-	needed := len(holders) < min(2, len(listed)) || !slices.ContainsFunc(holders, func(m *machine) bool { return !m.stale })
+	upToDate := slices.ContainsFunc(holders, func(m *machine) bool { return !m.stale })
+	needed := len(holders) < min(2, len(listed)) || !upToDate || s.any(s.awaitsSeed)
 	if said := s.needed != nil && *s.needed == needed; said || s.usableAt.IsZero() {
-		s.outdated = time.Time{}
+		s.untrueAt = time.Time{}
 		return
 	}
-	s.outdated = cmp.Or(s.outdated, s.now)
-	if needed && s.cfg.Seeded && s.now.Sub(s.outdated) < retractAfter { // connections may just be reopening
+	s.untrueAt = cmp.Or(s.untrueAt, s.now)
+	if needed && s.cfg.Seeded && s.now.Sub(s.untrueAt) < retractAfter { // connections may just be reopening
 		return
 	}
-	s.needed, s.outdated = &needed, time.Time{}
+	s.needed, s.untrueAt = &needed, time.Time{}
 	text := "this computer is needed until two machines have the run"
 	switch {
 	case !needed:
@@ -257,6 +274,8 @@ func (s *State) sayIfNeeded() {
 		text = "this computer is needed to keep its logins open"
 	case len(listed) == 1:
 		text = "this computer is needed until " + listed[0].Name + " has the run"
+	case !s.copiesFromPeers():
+		text = "this computer is needed until all machines have the run"
 	}
 	s.do(Action{Verb: Say, Text: text})
 }

@@ -122,6 +122,9 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		if err == nil && (hashed || paused) {
 			return r.result(o), nil
 		}
+		if ctx.Err() != nil && o.Result.Reason == "left" && o.Result.Error != "" {
+			return nil, &UnsavedError{r.number, o.Result.Step, o.Result.Error}
+		}
 		if err == nil || ctx.Err() != nil || yielded {
 			return nil, nil // it has saved its state
 		}
@@ -145,6 +148,17 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		}
 		return nil, fmt.Errorf("trial %d: %w", r.number, err)
 	}
+}
+
+// UnsavedError reports that an interrupted trial could not write its last checkpoint, and resumes from an earlier one.
+type UnsavedError struct {
+	trial  int
+	step   uint64
+	reason string
+}
+
+func (e *UnsavedError) Error() string {
+	return fmt.Sprintf("trial %d could not save step %d: %s", e.trial, e.step, e.reason)
 }
 
 // reserve waits until the memory for the trial is free. It returns false if the trial is interrupted or yields first.
@@ -302,6 +316,7 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: b.Threads,
 		Args: append([]string{"--log-level", "warn"}, cfg.Args...), Display: r, Attended: true,
 		Policy: supervise.Policy{MaxRestarts: maxRestarts, Permanent: []int{3, 4, 5, 6}}, Watch: r.watch,
+		Silent: func(warning string) { cfg.Warn(fmt.Errorf("trial %d: %s", r.number, warning)) },
 	}
 	if cfg.Guest != nil {
 		c.Args = append(c.Args, "--inputs", rundir.Search(cfg.Dir).InputsFile())

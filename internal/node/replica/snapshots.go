@@ -140,6 +140,15 @@ func (n *Node) restoreSound() bool {
 	return true
 }
 
+// UnsavedError reports that a node has exited although its last checkpoint could not be written.
+type UnsavedError struct {
+	Version uint64 // of that checkpoint
+	Err     error
+}
+
+func (e *UnsavedError) Error() string { return e.Err.Error() }
+func (e *UnsavedError) Unwrap() error { return e.Err }
+
 // Saved reports that a snapshot was written, or why not.
 func (n *Node) Saved(now time.Time, took time.Duration, err error) {
 	world, audit := 1, time.Duration(0)
@@ -152,8 +161,8 @@ func (n *Node) Saved(now time.Time, took time.Duration, err error) {
 		return
 	}
 	n.snapshots.err = nil
-	if n.exiting != nil || n.snapshots.source.Next == step.Done {
-		n.snapshots.err = err
+	if last := n.exiting != nil || n.snapshots.source.Next == step.Done; last && err != nil {
+		n.snapshots.err = &UnsavedError{Version: n.snapshots.source.Transition, Err: err}
 	}
 	n.snapshots.source = nil
 	n.trySave()

@@ -1,0 +1,191 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	diskError = `file too large`
+	modelSum  = `model SHA-256 +([0-9a-f]{64})`
+)
+
+// A fullDisk is the fault of a scenario.
+type fullDisk struct {
+	*desk
+	machine string
+	space   uint64
+}
+
+func (f fullDisk) fill() { f.leaveSpace(f.machine, f.space) }
+
+// succeeds returns a command that has succeeded. If the given one fails, it must name the reason, and succeed once the
+// disk has space again.
+func (f fullDisk) succeeds(c *deskCommand, again func() *deskCommand) *deskCommand {
+	f.t.Helper()
+	if c.code() == 0 {
+		return c
+	}
+	c.says(diskError)
+	f.leaveSpace(f.machine, anySpace)
+	return again().exits(0)
+}
+
+// stopsAfter stops the run, and checks that the laptop gets a step that the node was seen to reach.
+func (f fullDisk) stopsAfter(step int) {
+	f.t.Helper()
+	stop := func() *deskCommand { return f.start("stop runs/job") }
+	c := stop()
+	if f.machine != laptop {
+		c.exits(0) // the state comes from the node's memory
+	}
+	if got := f.succeeds(c, stop).number(`at step (\d+), and fetched`); got < step {
+		f.t.Errorf("step %d is fetched, but the node had reached step %d:\n%s", got, step, c)
+	}
+}
+
+// diskPhases has a scenario for each phase of a run at which a disk may fill. The run need not be finished afterwards.
+var diskPhases = map[string]func(fullDisk){
+	"before the start": func(f fullDisk) {
+		f.fill()
+		f.succeeds(f.train("a"), func() *deskCommand { return f.train("a") })
+	},
+	"before a stop": func(f fullDisk) {
+		f.slow()
+		f.train("a").detach()
+		step := f.reachesBrake()
+		f.fill()
+		f.stopsAfter(step)
+	},
+	"before Ctrl-C": func(f fullDisk) {
+		f.slow()
+		c := f.train("a")
+		c.says("continues without this computer")
+		step := f.reachesBrake()
+		f.fill()
+		check(f.t, c.cmd.Process.Signal(syscall.SIGINT))
+		if c.code() != 0 {
+			c.says(diskError)
+			f.stopsAfter(step)
+		} else if got := c.number(`left at step (\d+)`); got < step {
+			f.t.Errorf("step %d is fetched, but the node had reached step %d:\n%s", got, step, c)
+		}
+	},
+	"before the end": func(f fullDisk) {
+		f.slow()
+		c := f.train("a")
+		c.says("continues without this computer")
+		f.fill()
+		f.release()
+		if f.machine != laptop {
+			c.exits(0, "finished at step 120")
+		}
+		f.succeeds(c, func() *deskCommand { return f.train("a") })
+	},
+	"before an end without a command": func(f fullDisk) {
+		f.slow()
+		f.train("a").detach()
+		f.fill()
+		f.release()
+		f.await("the end", func() bool {
+			time.Sleep(300 * time.Millisecond) // each query starts several processes
+			status := f.start("status runs/job")
+			return status.code() == 0 && strings.Contains(status.String(), "a        finished")
+		})
+		f.stopsAfter(120)
+	},
+	"before the stop of a search": func(f fullDisk) {
+		f.slow()
+		f.tune("a").detach()
+		f.awaitTrial()
+		f.fill()
+		stop := func() *deskCommand { return f.start("stop runs/job-tune") }
+		c := stop().exits(1, diskError)
+		f.leaveSpace(f.machine, anySpace)
+		if !strings.Contains(c.String(), "has lost") {
+			stop().exits(0)
+		}
+		if f.find("laptop/runs/job-tune/trials/000/checkpoints/*/0*") == nil {
+			f.t.Errorf("the trial has not arrived:\n%s", c)
+		}
+	},
+}
+
+// Whichever disk fills at whichever phase, no step is lost in silence, and the run ends with the model of one process.
+func TestAnyDiskCanFillAtAnyTime(t *testing.T) {
+	var reference sync.Once
+	var want string
+	both := []uint64{noSpace, littleSpace}
+	disks := map[string][]uint64{"a": both, laptop: ifFull([]uint64{littleSpace}, both)}
+	scenarios := map[string]func(*desk){}
+	for phase, play := range diskPhases {
+		for machine, spaces := range disks {
+			for _, space := range spaces {
+				scenarios[fmt.Sprintf("%s/%s has %d bytes", phase, machine, space)] = func(d *desk) {
+					play(fullDisk{d, machine, space})
+					d.isClean()
+					d.leaveSpace(machine, anySpace)
+					d.release()
+					if strings.Contains(phase, "search") {
+						return
+					}
+					reference.Do(func() { want = d.start("train job.yaml --dir here").exits(0).says(modelSum) })
+					if got := d.start("train job.yaml").exits(0).says(modelSum); got != want {
+						d.t.Errorf("the model is %s, but that of one process is %s", got, want)
+					}
+				}
+			}
+		}
+	}
+	onDesks(t, scenarios)
+}
+
+func TestAnyNodeCanFallSilentOrDie(t *testing.T) {
+	const namedWithin = time.Minute
+	onDesks(t, map[string]func(*desk){
+		"a frozen node is named, and a long step is not": func(d *desk) {
+			patient := newDesk(d.t, "a")
+			check(d.t, patient.brake.Slow(patient.dir, time.Hour))
+			inLongStep := patient.train("a")
+			inLongStep.says("continues without this computer")
+
+			d.slow()
+			c := d.train("a")
+			c.says("continues without this computer")
+			step := d.reachesBrake()
+			node, frozen := d.signalNode("a", syscall.SIGSTOP), time.Now()
+			c.says(`warning: a: its node has not answered for`)
+			if took := time.Since(frozen); took > namedWithin {
+				d.t.Errorf("the node is named after %s", took)
+			}
+			c.says(`\d+/120 +as of \d+s ago`)
+			status, stop := d.start("status runs/job --json"), d.start("stop runs/job")
+			status.exits(1, `"reason": "its node has not answered for`, `"age_seconds": \d+`)
+			stop.exits(1, "a has not stopped: its node has not answered")
+			if text := inLongStep.String(); strings.Contains(text, "not answered") || strings.Contains(text, " ago") {
+				d.t.Errorf("a long step counts as silence:\n%s", text)
+			}
+
+			check(d.t, syscall.Kill(node, syscall.SIGCONT))
+			if got := c.exits(0).number(`left at step (\d+)`); got < step {
+				d.t.Errorf("step %d is fetched, but the node had reached step %d", got, step)
+			}
+		},
+		"a dead node is restarted without a command, but not forever": func(d *desk) {
+			d.slow()
+			d.train("a").detach()
+			killed := []int{d.signalNode("a", syscall.SIGKILL)}
+			for range 5 {
+				killed = append(killed, d.signalNode("a", syscall.SIGKILL, killed...))
+			}
+			d.await("the host to give up", func() bool { return d.processes("a", "") == nil })
+			d.start("status runs/job").exits(1, "a: its node has died 6 times")
+			d.release()
+			d.train("a").exits(0, "finished at step 120")
+		},
+	})
+}

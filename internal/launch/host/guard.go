@@ -1,0 +1,69 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/proc"
+)
+
+const (
+	maxRestarts  = 5                      // of the node, by one call of Guard
+	restartPause = 200 * time.Millisecond // between a node's death and its restart
+)
+
+// Guard runs the process that calls [Keep], and restarts it if it dies. It is for a host, which has no supervisor.
+// After maxRestarts, it records that the node has failed. The next command of a client then tries again.
+func Guard(ctx context.Context, cfg Config) error {
+	k := &keeper{Config: cfg, probes: agent.NewHealth()}
+	for deaths := 1; ; deaths++ {
+		process, err := cfg.startChild()
+		if err != nil {
+			return files.IgnoreMissing(err) // the run was removed
+		}
+		death := process.Wait()
+		if death == nil {
+			return nil
+		}
+		if deaths > maxRestarts {
+			return k.giveUp(ctx, cfg.Dir.deathText(deaths, death))
+		}
+		k.warn(fmt.Sprintf("its node has died (%v), and restarts from its last checkpoint (%d of %d)",
+			death, deaths, maxRestarts))
+		if !notify.Wait(ctx, nil, restartPause) {
+			return nil
+		}
+	}
+}
+
+// giveUp records that the node has failed, unless another keeper has taken its place.
+func (k *keeper) giveUp(ctx context.Context, why string) error {
+	return k.whilePending(ctx, func(o *Orders, last State) error {
+		return k.commit(func(s *State) { *s = State{Phase: Failed, Attempt: o.Attempt, Error: why, Memory: last.Memory} })
+	})
+}
+
+// startChild starts Config.Child, which outlives this process, with the directory's log as its standard error.
+func (cfg Config) startChild() (*exec.Cmd, error) {
+	log, err := os.OpenFile(cfg.Dir.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close() // the child has its own descriptor
+	child := cfg.Child(cfg.Dir)
+	child.Stderr = log
+	proc.Detach(child)
+	return child, child.Start()
+}
+
+// deathText describes a node that keeps dying. last is the error of its last process.
+func (d Dir) deathText(deaths int, last error) string {
+	return fmt.Sprintf("its node has died %d times (%v), perhaps for lack of memory or disk space; its log ends with: %s",
+		deaths, last, lastLine(d.logFile()))
+}
