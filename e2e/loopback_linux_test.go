@@ -15,11 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // A desk is a laptop and its hosts, as directories of this machine. It runs the real client and the real hosts, but
@@ -39,7 +38,7 @@ const (
 	// Limits on the size of files, in bytes.
 	noSpace     = 0
 	littleSpace = 32 << 10 // suffices for orders and reports, but not for a checkpoint of deskJob
-	anySpace    = unix.RLIM_INFINITY
+	anySpace    = rig.AnyFileSize
 )
 
 // deskJob has 10 steps in each of its 12 epochs.
@@ -163,7 +162,7 @@ func (d *desk) leaveSpace(machine string, bytes uint64) {
 	writeFile(d.t, d.dir, machine+".blocks", blocks)
 	for range 2 { // a process may have started another meanwhile
 		for _, id := range d.processes(machine, "") {
-			_ = unix.Prlimit(id, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: bytes, Max: anySpace}, nil) // it may have exited
+			_ = rig.LimitFileSize(id, bytes) // it may have exited
 		}
 	}
 }

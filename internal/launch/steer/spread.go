@@ -66,7 +66,7 @@ func (s *State) beginHandover() {
 		old.passesTrials = true
 		s.handoverAt = s.now
 		for _, m := range s.machines {
-			m.outdated = m != old
+			m.outdated, m.getsTrials = m != old, false
 		}
 		s.once(Say, "the machines pause, so that the others can continue the trials of "+old.Name)
 	}
@@ -98,6 +98,7 @@ func (s *State) continueHandover(to *machine) {
 	if from, d := s.latestOf(func(d Dir) bool { return !d.Active }); from != nil {
 		s.start(Fetch, from, d)
 	} else {
+		to.getsTrials = true
 		s.seed(to)
 	}
 }

@@ -112,6 +112,7 @@ type memory struct {
 	wasIndependent bool // its running node has been Independent, which lapses while a node returns from standby
 	passesTrials   bool // a handover has begun for its trials
 	outdated       bool // it must not run until the handover has seeded it
+	getsTrials     bool // its latest Seed is that of the latest handover
 
 	unfetchable map[Dir]bool    // the states whose copy has failed
 	copied      bool            // a Fetch from the machine has succeeded
@@ -220,7 +221,7 @@ func (s *State) Done(task Action, o Outcome) {
 	case task.Verb == Fetch || task.Verb == FetchLogs || task.Verb == FetchRest:
 		s.fetched(m, task, o)
 	case task.Verb == Seed && o.Error == "":
-		m.outdated = false
+		m.outdated = m.outdated && !m.getsTrials
 	case o.Error != "" && !o.Lost && !abortedByStop:
 		s.drop(m, o.Error)
 	}
