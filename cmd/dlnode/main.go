@@ -123,7 +123,7 @@ func (m *Main) prepare() error {
 		debug.SetMemoryLimit(memlimit.Bytes() / 10 * 9)
 	}
 	if m.getenv("GOMAXPROCS") == "" {
-		cores.UseAllGroups()
+		cores.FitRuntime()
 	}
 	if m.getenv("GOGC") == "" {
 		memlimit.LimitGarbage()

@@ -2,27 +2,22 @@ package supervise
 
 import (
 	"net"
-	"runtime"
 	"slices"
 	"strconv"
 	"sync"
 
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 // Processors returns how many CPUs this process may use: those of the machine, fewer if it is restricted
-// to some, or if its container has a quota (cgroup v1 or v2). That is the default of GOMAXPROCS, which
-// the user may have changed for other reasons.
-var Processors = sync.OnceValue(func() int {
-	was := runtime.GOMAXPROCS(0)
-	runtime.SetDefaultGOMAXPROCS()
-	n := runtime.GOMAXPROCS(0)
-	if n != was {
-		runtime.GOMAXPROCS(was)
-	}
-	return n
-})
+// to some, or if its container has a quota. It ignores GOMAXPROCS, which the user may have changed for other reasons.
+func Processors() int { return cores.CPUs() }
+
+// sharedMemory returns the memory for all processes. It is measured before the first one starts, since they would
+// count as other programs later.
+var sharedMemory = sync.OnceValue(memlimit.Soft)
 
 // Loopback returns the address at which the processes of this machine reach each other: 127.0.0.1, or
 // ::1 if the machine has IPv6 alone.
@@ -45,7 +40,7 @@ func Share(processes, threads int) []string {
 	processes = max(1, processes)
 	return []string{
 		"GOMAXPROCS=" + strconv.Itoa(max(1, threads, Processors()/processes)),
-		"GOMEMLIMIT=" + strconv.FormatInt(memlimit.Soft()/int64(processes), 10),
+		"GOMEMLIMIT=" + strconv.FormatInt(sharedMemory()/int64(processes), 10),
 	}
 }
 

@@ -20,15 +20,16 @@ func (l limit) orLower(other limit) limit {
 	return l
 }
 
-// Bytes returns how many bytes the process may use: the minimum of physical memory, its cgroup limits and its resource limits (ulimit).
+// Bytes returns how many bytes the process may use: the minimum of physical memory, its resource limits (ulimit), and
+// what other programs now leave of the limits of its cgroups.
 func Bytes() int64 { return min(residentLimit().bytes, addressLimit().bytes) }
 
 // Soft returns the bytes that the heap should stay within: nine tenths of Bytes, or the garbage collector's limit (GOMEMLIMIT) if that is
 // lower.
 func Soft() int64 { return min(Bytes()/10*9, debug.SetMemoryLimit(-1)) }
 
-// Spare returns how many more bytes the process should allocate for what it can do without. Unlike Bytes, it leaves other processes the
-// memory that they are using.
+// Spare returns how many more bytes the process should allocate for what it can do without. Unlike Bytes, it
+// leaves all programs of the machine the memory that they are using.
 func Spare() int64 { return SpareBeside(0) }
 
 // SpareBeside is Spare for a process that will also need some bytes for other work. That work may use the memory above Soft.

@@ -4,27 +4,33 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"path"
 	"runtime"
-	"slices"
-	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/dlnode/dlnode/internal/sys/cgroup"
 )
 
-// residentLimit returns the minimum of physical memory and the cgroup limits of the process.
+// residentLimit returns the minimum of physical memory and of what the cgroups of the process leave to it.
 func residentLimit() limit {
 	l := limit{bytes: math.MaxInt64}
 	var machine syscall.Sysinfo_t
 	if syscall.Sysinfo(&machine) == nil {
 		l = limit{int64(machine.Totalram) * int64(machine.Unit), "the memory of this machine"}
 	}
-	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, the container's root cgroup is used
-	for _, file := range groupLimits(string(groups)) {
-		text, err := os.ReadFile(file) // which groups have the file depends on the system
-		if n, bad := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && bad == nil {
-			l = l.orLower(limit{n, "set by the cgroup in " + file})
-		}
+	for _, group := range cgroup.Own().MemoryLimits() {
+		l = l.orLower(leftBy(group))
+	}
+	return l
+}
+
+// leftBy returns the part of a cgroup's limit that other programs do not use.
+func leftBy(group cgroup.MemoryLimit) limit {
+	const worthNaming = 10e6 // bytes
+	l := limit{max(1, group.Bytes-group.Others), "set by " + group.Source}
+	if group.Others >= worthNaming {
+		l.of = fmt.Sprintf("since other programs use %.2f of the %.2f GB %s",
+			float64(group.Others)/1e9, float64(group.Bytes)/1e9, l.of)
 	}
 	return l
 }
@@ -75,27 +81,4 @@ func addressSpace() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return all*int64(os.Getpagesize()) - int64(m.HeapIdle)
-}
-
-// groupLimits returns the files that may have the memory limits of the control groups in /proc/self/cgroup and of those
-// above them. In a container, the path of its own group may be visible only on the host.
-func groupLimits(groups string) (files []string) {
-	const root = "/sys/fs/cgroup"
-	files = []string{root + "/memory.max", root + "/memory/memory.limit_in_bytes"}
-	for line := range strings.Lines(groups) {
-		part := strings.SplitN(strings.TrimSpace(line), ":", 3) // hierarchy, controllers, path; version 2 names no controllers
-		if len(part) < 3 {
-			continue
-		}
-		top, file := root, "memory.max"
-		if slices.Contains(strings.Split(part[1], ","), "memory") {
-			top, file = root+"/memory", "memory.limit_in_bytes"
-		} else if part[1] != "" {
-			continue
-		}
-		for dir := path.Clean("/" + part[2]); dir != "/"; dir = path.Dir(dir) {
-			files = append(files, path.Join(top, dir, file))
-		}
-	}
-	return files
 }

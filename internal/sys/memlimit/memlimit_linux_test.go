@@ -1,22 +1,19 @@
 package memlimit
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/cgroup"
 )
 
-func TestLimitsOfAllGroupsAboveCount(t *testing.T) {
-	const one, two = "/sys/fs/cgroup/memory", "/sys/fs/cgroup"
-	always := []string{two + "/memory.max", one + "/memory.limit_in_bytes"}
-	for groups, want := range map[string][]string{
-		"":                  nil,
-		"0::/\n":            nil,
-		"0::/slurm/job_7\n": {two + "/slurm/job_7/memory.max", two + "/slurm/memory.max"},
-		"5:cpu,cpuacct:/a\n4:hugetlb,memory:/b/c\n0::/\n": {one + "/b/c/memory.limit_in_bytes", one + "/b/memory.limit_in_bytes"},
-		"4:memory:/../x\ngarbage\n":                       {one + "/x/memory.limit_in_bytes"},
+func TestALimitNamesTheProgramsThatShareIt(t *testing.T) {
+	for others, want := range map[int64]limit{
+		1e6:   {7999e6, "set by a cgroup"},
+		7.4e9: {0.6e9, "since other programs use 7.40 of the 8.00 GB set by a cgroup"},
+		9e9:   {1, "since other programs use 9.00 of the 8.00 GB set by a cgroup"},
 	} {
-		if got := groupLimits(groups); !slices.Equal(got, append(slices.Clone(always), want...)) {
-			t.Errorf("%q: %q", groups, got)
+		if got := leftBy(cgroup.MemoryLimit{Bytes: 8e9, Others: others, Source: "a cgroup"}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }
@@ -25,7 +22,7 @@ func TestCheckNamesNeedAndLimit(t *testing.T) {
 	if err := Check(1<<20, 1<<20); err != nil {
 		t.Error(err)
 	}
-	if err := Check(1<<60, 0); err == nil || err.Need != 1<<60 || err.Limit != residentLimit().bytes || err.Of == "" {
+	if err := Check(1<<60, 0); err == nil || err.Need != 1<<60 || err.Limit <= 0 || err.Limit > 1<<50 || err.Of == "" {
 		t.Errorf("an exabyte: %+v", err)
 	}
 }
