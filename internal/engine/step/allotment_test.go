@@ -86,3 +86,22 @@ func TestAnEvaluationFitsWhereTrainingDoesAndKeepsItsBits(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAnnouncedMemoryIsThatOfTheAllotment(t *testing.T) {
+	t.Parallel()
+	task := shortChats(t)
+	m, cache := task.Memory(), int64(task.Trained.QuantizedBytes())
+	announced := func(room int64) int64 {
+		return task.planMemory(2, 1, programBytes+m.State+m.Copy+m.Sum+m.Mean+room).Resident(1)
+	}
+	if got, want := announced(1<<40), task.Resident(2, 1); got != want {
+		t.Errorf("with ample memory: got %d bytes, want %d", got, want)
+	}
+	if got, want := announced(0), task.LeastResident(1); got != want {
+		t.Errorf("without spare memory: got %d bytes, want %d", got, want)
+	}
+	// With this room, there is one worker, and half of the quantized weights are cached.
+	if got, want := announced(m.Worker+cache), task.resident(1, m.Worker+cache/2); got != want {
+		t.Errorf("with room for one worker: got %d bytes, want %d", got, want)
+	}
+}

@@ -132,6 +132,28 @@ func (t *Task) Resident(threads, nodes int) int64 {
 // LeastResident is Resident for a process that has no memory to spare, with any number of threads: see allotment.
 func (t *Task) LeastResident(nodes int) int64 { return t.resident(nodes, t.leastWorker()) }
 
+// A MemoryPlan is how a node will divide the memory that is spare now.
+type MemoryPlan struct {
+	task    *Task
+	workers int64 // the bytes of all workers, and of the quantized weights that they share
+}
+
+// PlanMemory returns the plan that [NewNodeEngine] makes with the same arguments, for a process that has no state yet.
+func (t *Task) PlanMemory(threads, nodes int, observers int64) MemoryPlan {
+	return t.planMemory(threads, nodes, memlimit.SpareBeside(observers))
+}
+
+func (t *Task) planMemory(threads, nodes int, spare int64) MemoryPlan {
+	a := t.allot(threads, nodes, func() int64 { return spare - t.StateBytes() })
+	least, most := t.workspaceBytes(a.fusion)
+	worker := t.workerBytes(a.fusion) - most + max(least, min(most, int64(a.workspace)))
+	workers := int64(min(a.workers, t.usefulWorkers(threads)))
+	return MemoryPlan{t, workers*worker + int64(min(a.quantized, t.Trained.QuantizedBytes()))}
+}
+
+// Resident is [Task.Resident] for a process that follows the plan.
+func (p MemoryPlan) Resident(nodes int) int64 { return p.task.resident(nodes, p.workers) }
+
 // resident is Resident for workers that take the given bytes together.
 func (t *Task) resident(nodes int, workers int64) int64 {
 	loading, training := t.besideWorkers(nodes)

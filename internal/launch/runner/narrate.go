@@ -57,14 +57,20 @@ type narrator struct {
 
 // logMemory logs the peak of the whole command: that of decoding the data, which is over, of training, or of assessing the final model.
 func (a *narrator) logMemory(t *step.Task) {
-	beside := agent.DataBytes(t)
+	data := agent.DataBytes(t)
+	var copies, predictor int64 // for the observers of epochs; the predictor can do with less
 	if slices.ContainsFunc(a.watch.Observers, func(o train.Observer) bool { return o.Epoch != nil }) {
 		gradients := slices.ContainsFunc(a.watch.Observers, func(o train.Observer) bool { return o.Gradients })
-		beside += t.EpochCopyBytes(gradients) + t.EpochPredictorBytes(a.threads)
+		copies, predictor = t.EpochCopyBytes(gradients), t.EpochPredictorBytes(a.threads)
 	}
+	world := 1
+	if a.Listen {
+		world = max(2, a.Expect)
+	}
+	plan := t.PlanMemory(a.threads, world, copies+predictor)
 	gigabytes := func(nodes int) float64 {
-		wanted := max(memlimit.Peak(), PeakBytes(t, a.threads, nodes, beside))
-		return peakGigabytes(wanted, beside+t.LeastResident(nodes), memlimit.Bytes())
+		wanted := data + copies + predictor + max(plan.Resident(nodes), assessingBytes(t, nodes))
+		return peakGigabytes(max(memlimit.Peak(), wanted), data+copies+plan.Resident(nodes), memlimit.Attainable())
 	}
 	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
 	if a.Listen {
@@ -76,10 +82,10 @@ func (a *narrator) logMemory(t *step.Task) {
 // peakGigabytes returns the peak memory of a node, in steps of 0.1 GB. A node that wants more bytes than its limit fits its work to the
 // limit, but it cannot use fewer than least.
 func peakGigabytes(wanted, least, limit int64) float64 {
-	if least <= limit && limit < wanted {
-		return math.Round(float64(limit)/1e8) / 10
+	if least <= limit {
+		return min(math.Ceil(float64(wanted)/1e8), max(1, math.Round(float64(limit)/1e8))) / 10
 	}
-	return math.Ceil(float64(min(wanted, max(least, limit)))/1e8) / 10
+	return math.Ceil(float64(least)/1e8) / 10
 }
 
 func (a *narrator) progress(ctx context.Context, p *train.Progress) {
@@ -150,6 +156,10 @@ func (a *narrator) logTime(ctx context.Context, p *train.Progress) {
 
 // PeakBytes returns the memory that a node needs to train a task and to assess its model. beside is that of the data and the observers.
 func PeakBytes(t *step.Task, threads, nodes int, beside int64) int64 {
-	assessing := t.Resident(0, nodes) + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
-	return beside + max(t.Resident(threads, nodes), assessing)
+	return beside + max(t.Resident(threads, nodes), assessingBytes(t, nodes))
+}
+
+// assessingBytes returns the memory that a node needs to assess the final model.
+func assessingBytes(t *step.Task, nodes int) int64 {
+	return t.Resident(0, nodes) + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
 }

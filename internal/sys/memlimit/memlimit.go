@@ -24,6 +24,12 @@ func (l limit) orLower(other limit) limit {
 // what other programs now leave of the limits of its cgroups.
 func Bytes() int64 { return min(residentLimit().bytes, addressLimit().bytes) }
 
+// Attainable returns how many bytes the process can have without taking memory from other programs of the machine.
+func Attainable() int64 {
+	heap := heapBytes()
+	return heap + min(Bytes()-heap, available())
+}
+
 // Soft returns the bytes that the heap should stay within: nine tenths of Bytes, or the garbage collector's limit (GOMEMLIMIT) if that is
 // lower.
 func Soft() int64 { return min(Bytes()/10*9, debug.SetMemoryLimit(-1)) }
