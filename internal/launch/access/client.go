@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -78,7 +79,13 @@ func (c Client) NodeStatus(ctx context.Context, addr string) (*train.Status, err
 		return nil, run.Invalid("%q is not a node address: expected host:port, such as %s (a node logs it as grpc=)", addr, net.JoinHostPort(strings.Trim(addr, "[]"), GRPCPort))
 	}
 	b, err := c.Status(ctx, addr)
+	var network string // advice
+	if kind := wire.KindOf(err); kind == wire.Unreachable || kind == wire.Timeout {
+		network = socket.Local.ConnectAdvice(wire.Reason(err))
+	}
 	switch {
+	case network != "":
+		return nil, fmt.Errorf("%w. %s", err, network)
 	case wire.KindOf(err) == rpc.Refused:
 		return nil, RejectedError{fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err)}
 	case wire.KindOf(err) == wire.Unreachable:

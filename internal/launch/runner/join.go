@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -145,7 +146,11 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 			err = errors.New("the run there is finished")
 		}
 		if text := fmt.Sprintf("a run at %s (%s)", j.Addr, wire.Reason(err)); waiting.Swap(text) != text {
-			j.log.Info("waiting for " + text + "; start one there with: dlnode train --listen JOB" + j.stoppedHint(last))
+			remedy := "; start one there with: dlnode train --listen JOB"
+			if network := socket.Local.ConnectAdvice(wire.Reason(err)); network != "" {
+				remedy = ". " + network
+			}
+			j.log.Info("waiting for " + text + remedy + j.stoppedHint(last))
 		}
 	}
 	if j.Persists {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"net/netip"
 	"strings"
 
 	"github.com/dlnode/dlnode/cluster"
@@ -43,19 +44,48 @@ func (n *node) setListening() (err error) {
 	return err
 }
 
-// logHowToJoin logs the command for other machines. grpc is the address of this node.
+// logHowToJoin logs the commands for other machines, one for each network. grpc is the address that this node announces.
 func (n *node) logHowToJoin(grpc string) {
-	if host, port, err := net.SplitHostPort(grpc); err == nil && port == access.GRPCPort {
-		grpc = host
+	host, port, err := net.SplitHostPort(grpc)
+	if err != nil {
+		host, port = grpc, access.GRPCPort
 	}
-	command := advice.Dlnode("join", grpc).String()
+	join := func(host string) string {
+		if port != access.GRPCPort {
+			host = net.JoinHostPort(host, port)
+		}
+		return advice.Dlnode("join", host).String()
+	}
+	var further []iface.Offer
+	if offers := n.offers(host); len(offers) > 0 {
+		host, further = offers[0].Addr.String(), offers[1:]
+	}
 	if other := n.cfg.Earlier.Memory.Ahead; other.ID != "" && n.invites() {
-		n.log.Info(other.ID + " may have continued this run. If it has finished, this machine gets the result when you repeat there: " + command)
+		n.log.Info(other.ID + " may have continued this run. If it has finished, this machine gets the result when you repeat there: " + join(host))
 	}
-	n.log.Info("to add a machine to this run, run there: " + command)
+	n.log.Info("to add a machine to this run, run there: " + join(host))
+	for _, o := range further {
+		n.log.Info(fmt.Sprintf("or, %v (%s): %s", o.Reach, o.Interface, join(o.Addr.String())))
+	}
 	if n.Access.SecretFile != "" {
 		n.log.Info("that command asks for the secret in " + advice.Command{}.Arg(n.Access.SecretFile).String())
 	}
+}
+
+// offers returns the addresses at which this node may be reached, or nil if the user has chosen one. The announced
+// address is only a guess until the first contact, which decides it.
+func (n *node) offers(announced string) []iface.Offer {
+	isAny := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+	onAll := isAny(n.bindHost()) && isAny(access.HostOf(cluster.Bracket(n.GRPC)))
+	preferred, err := netip.ParseAddr(announced)
+	if err != nil || !onAll || n.Advertise != "" || n.AdvertiseGRPC != "" {
+		return nil
+	}
+	offers, err := iface.Offers(preferred)
+	if err != nil {
+		n.log.Warn("this machine may have further addresses", "error", err)
+	}
+	return offers
 }
 
 // findPorts sets the addresses that the flags of join leave open. The usual ports come first: firewalls allow them, and other nodes

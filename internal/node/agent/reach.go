@@ -30,11 +30,12 @@ import (
 
 // callback is the answer to such a request.
 type callback struct {
-	Seen    netip.Addr // source address of the request; invalid within a machine
-	Failed  string     // the address that did not answer; "" if both did
-	Reason  string     // why
-	Small   bool       // small packets arrive from the node, but large packets don't
-	Members []string   // gRPC addresses of the other members, at most allreduce.MaxMesh
+	Seen    netip.Addr    // source address of the request; invalid within a machine
+	Failed  string        // the address that did not answer; "" if both did
+	Reason  string        // why
+	System  socket.System `json:",omitempty"` // of the node that has called back
+	Small   bool          // small packets arrive from the node, but large packets don't
+	Members []string      // gRPC addresses of the other members, at most allreduce.MaxMesh
 }
 
 // callbackTimeout is the time in which a node must answer a callback.
@@ -47,7 +48,7 @@ func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
 	if _, err := fmt.Sscan(request, &grpc, &gossip, &incarnation); err != nil {
 		return nil, fmt.Errorf("malformed callback request: %w", err)
 	}
-	c := callback{Seen: rpc.CallerIP(ctx)}
+	c := callback{Seen: rpc.CallerIP(ctx), System: socket.Local}
 	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
 	defer cancel()
 	if _, err := s.agent.client.Ping(ctx, grpc, incarnation); err != nil && wire.Reason(err) != errStarting.Error() {
@@ -150,12 +151,14 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 	}
 	switch kind := wire.KindOf(err); {
 	case kind == wire.Timeout, kind == wire.Unreachable:
-		return nil, fmt.Sprintf("this machine cannot reach the node that is announced at %s (%s). That address is probably on another network, or a firewall "+
-			"blocks it. Open the port there, route between the networks, or start that node with --advertise and an address that all machines reach", addr, wire.Reason(err))
+		cause := cmp.Or(socket.Local.OutgoingAdvice(wire.Reason(err)),
+			"That address is probably on another network, or a firewall blocks it. Open the port there, or route between the networks")
+		return nil, fmt.Sprintf("this machine cannot reach the node that is announced at %s (%s). %s. "+
+			"You can also start that node with --advertise and an address that all machines reach", addr, wire.Reason(err), cause)
 	case err != nil: // it is starting or exiting, so the network is not the cause
 		a.log.Debug("a node did not call back", "addr", addr, "error", err)
 	case c.Failed != "":
-		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, socket.LocalFirewall))
+		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, socket.Local))
 	case c.Small || a.dropsLargePackets(ctx, addr):
 		return nil, fmt.Sprintf("large packets do not get through between this machine and %s, although small ones do: %s", addr, MTUAdvice)
 	}
@@ -163,7 +166,7 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 }
 
 // likelyCause returns the likely cause of a failed callback, and its remedy on an operating system.
-func likelyCause(c callback, grpc, gossip string, system socket.Firewall) string {
+func likelyCause(c callback, grpc, gossip string, system socket.System) string {
 	if at, err := netip.ParseAddrPort(c.Failed); err == nil && c.Seen.IsValid() && c.Seen != at.Addr() {
 		if samehost.IsLocal(c.Seen) {
 			return fmt.Sprintf("That address is probably on another network: add %s", advice.Flag("advertise", c.Seen.String()))
@@ -171,6 +174,9 @@ func likelyCause(c callback, grpc, gossip string, system socket.Firewall) string
 		return fmt.Sprintf("This machine is behind NAT: its calls arrive from %s. Connect the machines with a VPN such as WireGuard or Tailscale; "+
 			"in a container or virtual machine, use the network of the host", c.Seen)
 	}
+	if cause := c.System.OutgoingAdvice(c.Reason); cause != "" {
+		return cause
+	}
 	port := func(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
-	return "A firewall probably blocks incoming connections. " + system.Advice(port(gossip), port(grpc))
+	return "A firewall probably blocks incoming connections. " + system.FirewallAdvice(port(gossip), port(grpc))
 }

@@ -18,8 +18,17 @@ func TestAFailedCallbackNamesTheCauseAndTheRemedy(t *testing.T) {
 		{"127.0.0.1", "linux", "another network: add --advertise 127.0.0.1"},
 	} {
 		failed := callback{Seen: netip.MustParseAddr(c.seen), Failed: "192.0.2.3:7001"}
-		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", socket.Firewall(c.system)); !strings.Contains(got, c.want) {
+		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", socket.System(c.system)); !strings.Contains(got, c.want) {
 			t.Errorf("seen at %s on %s: %q, want %q", c.seen, c.system, got, c.want)
+		}
+	}
+}
+
+func TestAMacThatCannotCallBackIsNotBlamedOnThisFirewall(t *testing.T) {
+	for caller, want := range map[socket.System]string{"darwin": "Local Network", "linux": "sudo ufw", "": "sudo ufw"} {
+		failed := callback{Failed: "192.0.2.3:7001", Reason: "no route to host", System: caller}
+		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", "linux"); !strings.Contains(got, want) {
+			t.Errorf("called by %q: %q, want %q", caller, got, want)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -359,8 +360,19 @@ func (a *agent) reportUnanswered(err error) {
 			}
 			text = "no other node answers at its published address: " + a.unanswered + ". If this lasts, allow connections between the hosts, or choose a network with --bind"
 		}
+		text += adviceOn(failed.Tries)
 	}
 	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
+}
+
+// adviceOn returns a sentence to append about the first attempt to join that the network has kept from its node, or "".
+func adviceOn(tries []cluster.Try) string {
+	for _, try := range tries {
+		if advice := socket.Local.ConnectAdvice(try.Err.Error()); advice != "" {
+			return fmt.Sprintf(". As for %v: %s", try, advice)
+		}
+	}
+	return ""
 }
 
 // unansweredText lists the addresses that were tried and says what happens next: the node is already training, waits indefinitely, or waits

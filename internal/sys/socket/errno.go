@@ -1,5 +1,5 @@
 // Package socket holds what differs between systems for sockets and pipes: their errors, the TCP options that only Linux has, and advice on
-// firewalls. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns them:
+// failed connections. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns them:
 // Winsock has its own numbers and messages.
 package socket
 
@@ -12,5 +12,9 @@ func Reword(message string) string {
 		ConnRefused.Error(), "connection refused",
 		connReset.Error(), "connection reset by peer",
 		brokenPipe.Error(), "broken pipe",
+		hostUnreachable.Error(), "no route to host",
+		netUnreachable.Error(), "network is unreachable",
+		timedOut.Error(), "connection timed out",
+		AddrReserved.Error(), "permission denied",
 	).Replace(message)
 }

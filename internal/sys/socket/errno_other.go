@@ -15,6 +15,9 @@ const (
 	ConnRefused      = syscall.ECONNREFUSED
 	connReset        = syscall.ECONNRESET
 	brokenPipe       = syscall.EPIPE
+	hostUnreachable  = syscall.EHOSTUNREACH
+	netUnreachable   = syscall.ENETUNREACH
+	timedOut         = syscall.ETIMEDOUT
 )
 
 // IsClosedPipe reports whether a write failed because the pipe has no reader.

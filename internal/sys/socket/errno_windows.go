@@ -14,6 +14,9 @@ const (
 	ConnRefused      = windows.WSAECONNREFUSED
 	connReset        = windows.WSAECONNRESET
 	brokenPipe       = windows.WSAECONNABORTED
+	hostUnreachable  = windows.WSAEHOSTUNREACH
+	netUnreachable   = windows.WSAENETUNREACH
+	timedOut         = windows.WSAETIMEDOUT
 )
 
 // IsClosedPipe reports whether a write failed because the pipe has no reader.
