@@ -75,8 +75,16 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	}
 	cmd.followAllocation()
 
+	// Hosts may need a program for another platform. The user learns that before anything slow happens.
+	jobFile, usual := cmd.jobCommand(c, arg).Places()
+	logOut, err := cmd.prepareHosts(ctx, cmd.elsewhere, cmp.Or(cmd.node.Dir, string(usual)))
+	if err != nil {
+		return err
+	}
+	defer logOut()
+
 	// Nodes that share a run directory meet there first, so that only the oldest one writes the job and prints.
-	if jobFile, usual := cmd.jobCommand(c, arg).Places(); cmd.node.Shares(usual, cmd.Remark) {
+	if cmd.node.Shares(usual, cmd.Remark) {
 		var stop func()
 		ctx, stop = cmd.untilStopped(ctx, false)
 		defer stop()

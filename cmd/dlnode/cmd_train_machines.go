@@ -31,7 +31,7 @@ type machineFlags struct {
 func (f *machineFlags) add(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.hosts, "hosts", nil, "train on these `hosts` instead of this machine, comma-separated, each as ssh takes it; they need neither dlnode nor the data")
 	fl.StringVar(&f.hostfile, "hostfile", "", "`file` with one host on each line, as for mpirun; like --hosts")
-	fl.StringArrayVar(&f.programs, "program", nil, "build of dlnode for hosts with another system or processor than this machine; repeat the flag for another `file`")
+	fl.StringArrayVar(&f.programs, "program", nil, "build, release archive or wheel of dlnode for hosts with another system or processor than this machine; repeat the flag for another `file`")
 	fl.IntVar(&f.pods.Pods, "kubernetes", 0, "train on this `number` of pods instead of this machine, in the current context and namespace of kubectl")
 	fl.StringVar(&f.pods.Image, "image", "", "`name` of an image with this release of dlnode, for --kubernetes")
 	fl.IntVar(&f.pods.CPUs, "cpus", 1, "`number` of CPUs and threads of each pod")
@@ -107,6 +107,20 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context, node runner.Request
 		return result, errInterrupted
 	}
 	return result, err
+}
+
+// prepareHosts finds the programs for the hosts of o, which may be nil. dir is the likely run directory. Unless it
+// fails, the caller calls end after the work on the hosts.
+func (m *Main) prepareHosts(ctx context.Context, o *dispatch.Options, dir string) (end func(), err error) {
+	if o == nil {
+		return func() {}, nil
+	}
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	if end, err = o.PrepareHosts(ctx, dir, m.quietReporter().Log()); err != nil && ctx.Err() != nil {
+		err = errInterrupted
+	}
+	return end, err
 }
 
 // attached calls a function that is attached to work on other machines, and reports whether a signal has arrived. Ctrl-C

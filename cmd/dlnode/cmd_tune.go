@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/chart"
@@ -66,6 +68,14 @@ func newTuneCommand(m *Main) *cobra.Command {
 				cmd.notef("--grpc has no effect on a search: the machines share the trials through the port of --bind, " +
 					"and need all ports only to train one trial together")
 			}
+			if !draft.IsJobFile(args[0]) { // writing a search for data may take long
+				likelyDir := rundir.ForJob(rundir.Name(args[0]) + "-tune")
+				logOut, err := cmd.prepareHosts(c.Context(), cmd.elsewhere, cmp.Or(cmd.dir, string(likelyDir)))
+				if err != nil {
+					return err
+				}
+				defer logOut()
+			}
 			file, err := cmd.searchFile(c, args[0])
 			if err != nil {
 				return err
@@ -105,6 +115,11 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	if cmd.dir == "" {
 		cmd.dir = string(rundir.ForSearch(s.Name(), s.File, func(d rundir.Search) bool { return tuner.Dir(d).Has(s) }))
 	}
+	logOut, err := cmd.prepareHosts(ctx, cmd.elsewhere, cmd.dir)
+	if err != nil {
+		return err
+	}
+	defer logOut()
 	dir := tuner.Dir(cmd.dir)
 	lock, err := dir.Open(s, text)
 	if err != nil {

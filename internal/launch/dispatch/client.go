@@ -86,11 +86,11 @@ type doneTask struct {
 
 // client returns a client for the machines of a record.
 func (s *site) client(dir rundir.Dir, rec *record) (c *client, err error) {
+	if err := s.hosts.addPrograms(s.Programs); err != nil {
+		return nil, err
+	}
 	for _, path := range s.Programs {
 		if path, err = filepath.Abs(path); err != nil {
-			return nil, err
-		}
-		if _, err := systemOfProgram(path); err != nil {
 			return nil, err
 		}
 		rec.Programs = appendNew(rec.Programs, path)
@@ -103,7 +103,7 @@ func (s *site) client(dir rundir.Dir, rec *record) (c *client, err error) {
 
 // observer returns a client without results that does not write the record.
 func (s *site) observer(dir rundir.Dir, rec *record) *client {
-	s.hosts.addPrograms(rec.Programs)
+	s.hosts.recallPrograms(rec.Programs)
 	c := &client{site: s, dir: dir, rec: rec, attempt: randomID(), updates: make(chan func())}
 	c.save = func() error { return nil }
 	for _, m := range rec.Machines {

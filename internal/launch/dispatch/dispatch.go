@@ -14,6 +14,7 @@ package dispatch
 import (
 	"context"
 
+	"github.com/dlnode/dlnode/internal/launch/builds"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -32,6 +33,10 @@ type Options struct {
 	// Stop is closed to stop the whole run at a checkpoint. Canceling the context only detaches the client, and the run
 	// continues.
 	Stop <-chan struct{}
+
+	// PrepareHosts sets these.
+	finder *builds.Finder
+	early  *earlyLogins
 }
 
 // DetachedError reports that the command has ended while its run continues on the machines.

@@ -101,11 +101,6 @@ func TestScriptsPassThroughEveryLoginShell(t *testing.T) {
 	if strings.ContainsAny(script, "'\\\n!") {
 		t.Error("a script has a character that csh or fish interprets within single quotes")
 	}
-	for uname, want := range map[string]string{"Linux x86_64": "linux/amd64", "Linux aarch64": "linux/arm64", "Darwin arm64": "darwin/arm64"} {
-		if got := systemOf(uname); got != want {
-			t.Errorf("%s: got %s, want %s", uname, got, want)
-		}
-	}
 }
 
 func TestKubernetesGivesTheReason(t *testing.T) {

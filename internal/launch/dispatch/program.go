@@ -1,60 +1,51 @@
 package dispatch
 
 import (
-	"crypto/sha256"
-	"debug/buildinfo"
+	"context"
 	"fmt"
-	"os"
-	"runtime/debug"
+	"slices"
 
+	"github.com/dlnode/dlnode/internal/launch/builds"
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// A program is a build of dlnode on this machine.
-type program struct {
-	path string
-	name string // the name of its directory on a host, unique to the build
-	size int64
+// addPrograms reads the files of --program.
+func (h *hosts) addPrograms(paths []string) error {
+	for _, path := range paths {
+		if !files.Exists(path) {
+			return run.Invalid("--program: %s does not exist", path)
+		}
+	}
+	if err := h.finder.Add(paths...); err != nil {
+		return run.Invalid("--program: %w", err)
+	}
+	return nil
 }
 
-// readPrograms returns the running program and the builds at paths, by GOOS/GOARCH. The builds at paths take
-// precedence.
-func readPrograms(paths []string) (map[string]*program, error) {
-	own, err := os.Executable()
+// recallPrograms adds the files that an earlier command was given, if they still exist. They are read on first use.
+func (h *hosts) recallPrograms(paths []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	gone := func(path string) bool { return !files.Exists(path) }
+	h.recalled = append(h.recalled, slices.DeleteFunc(slices.Clone(paths), gone)...)
+}
+
+// program returns the build to send to the host at which p runs the script, or nil if that host has this release.
+func (h *hosts) program(ctx context.Context, p *process, platform builds.Platform) (*builds.Build, error) {
+	h.mu.Lock()
+	err := h.finder.Add(h.recalled...)
+	h.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]*program{}
-	for _, path := range append([]string{own}, paths...) {
-		system, err := systemOfProgram(path)
-		if err != nil {
-			return nil, err
-		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return nil, err
-		}
-		all[system] = &program{path: path, name: fmt.Sprintf("%.8x", sha256.Sum256(text)), size: int64(len(text))}
+	if b, err := h.finder.Find(platform); b != nil || err != nil {
+		return b, err
 	}
-	return all, nil
-}
-
-// systemOfProgram returns the GOOS/GOARCH of a build of dlnode.
-func systemOfProgram(path string) (string, error) {
-	info, err := buildinfo.ReadFile(path)
-	if !files.Exists(path) {
-		return "", run.Invalid("--program: %s does not exist", path)
+	_, _ = fmt.Fprintln(p.in, "find", h.version) // expect reports a process that has ended
+	if answer, err := p.expect(host.Greeting, greetingLimit); answer == "found" || err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return "", run.Invalid("--program: %w (want the program dlnode itself, not an archive)", err)
-	}
-	if own, ok := debug.ReadBuildInfo(); ok && own.Main.Path != info.Main.Path {
-		return "", run.Invalid("--program: %s is not a build of dlnode", path)
-	}
-	settings := map[string]string{}
-	for _, s := range info.Settings {
-		settings[s.Key] = s.Value
-	}
-	return settings["GOOS"] + "/" + settings["GOARCH"], nil
+	return h.finder.Compile(ctx, platform)
 }

@@ -26,7 +26,7 @@ type site struct {
 // newSite returns a site without connections. The caller closes it.
 func newSite(ctx context.Context, o Options, r runner.Reporter) *site {
 	d := newDisplay(r)
-	return &site{Options: o, display: d, ctx: ctx, hosts: &hosts{version: o.Release, display: d, stop: o.Stop, paths: o.Programs}}
+	return &site{Options: o, display: d, ctx: ctx, hosts: newHosts(o, d)}
 }
 
 func (s *site) close() {

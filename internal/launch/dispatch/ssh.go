@@ -1,12 +1,12 @@
 package dispatch
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,10 +14,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/launch/builds"
 	"github.com/dlnode/dlnode/internal/launch/host"
-	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/proc"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 // hosts starts host.Serve through ssh. Its methods are safe for concurrent use.
@@ -25,30 +26,20 @@ type hosts struct {
 	version string
 	display *display
 	stop    <-chan struct{} // once it is closed, the user is asked nothing more
+	finder  *builds.Finder
+	early   *earlyLogins // may be nil
 
 	mu       sync.Mutex
-	paths    []string            // of the builds for other systems
-	programs map[string]*program // by GOOS/GOARCH; nil until they are read
+	recalled []string // the paths of the programs that earlier commands were given
 
 	terminal sync.Mutex // held by an ssh that may prompt the user
 	declined sync.Map   // the names of the hosts for which a prompt has failed; the user is not asked again
 }
 
-// addPrograms adds the builds that an earlier command was given, if they still exist.
-func (h *hosts) addPrograms(paths []string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.paths = append(slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !files.Exists(path) }), h.paths...)
-}
-
-// program returns the build for a system. Without a build, its path is "".
-func (h *hosts) program(system string) (_ *program, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.programs == nil {
-		h.programs, err = readPrograms(h.paths)
-	}
-	return cmp.Or(h.programs[system], &program{name: "installed"}), err
+func newHosts(o Options, d *display) *hosts {
+	finder := cmp.Or(o.finder, builds.NewFinder(o.Release, nil))
+	finder.Log = d.log
+	return &hosts{version: o.Release, display: d, stop: o.Stop, finder: finder, early: o.early}
 }
 
 const (
@@ -58,15 +49,20 @@ const (
 	// script is the only command that a host runs. It passes through the user's login shell, which need not be a POSIX
 	// shell, so it has no single quote, backslash, line break or exclamation mark.
 	//
-	// It reads the name b and the size n of a build. The name begins the build's SHA-256, or is "installed" if the
-	// client has no build for this host.
+	// It reads the name b and the size n of a build, whose name begins its SHA-256. A client without a build for this
+	// host first sends "find" and its release. If the host has that release, the client then sends the name "installed".
 	script = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; read b n || exit; ` +
-		`d=.dlnode/bin/$b; t=$d/new-$(uname -n)-$$; say() { echo "` + host.Greeting + `$*"; }; ` +
+		`say() { echo "` + host.Greeting + `$*"; }; serve() { exec "$1" host serve --bases .dlnode/bases .dlnode/runs; }; ` +
+		// A command of ssh has a shorter PATH than a login, so it also looks where pip and go install programs.
+		`has() { for p in "$(command -v dlnode)" "$PWD/.local/bin/dlnode" "$PWD/go/bin/dlnode"; do ` +
+		`case $("$p" version 2>/dev/null </dev/null) in "dlnode $1, "*) return 0;; esac; done; false; }; ` +
+		`while [ $b = find ]; do has "$n" && say found || say missing; read b n || exit; done; ` +
+		`[ $b = installed ] && serve "$p"; d=.dlnode/bin/$b; t=$d/new-$(uname -n)-$$; ` +
 		`sum() { sha256sum || shasum -a 256 || openssl dgst -sha256 -r; }; ` +
-		`good() { [ -x "$1" ] && { [ $b = installed ] || [ "$(sum <"$1" 2>/dev/null | cut -c1-16)" = $b ]; }; }; ` +
-		`try() { good "$1" && exec "$1" host serve --bases .dlnode/bases .dlnode/runs; }; ` +
+		`good() { [ -x "$1" ] && [ "$(sum <"$1" 2>/dev/null | cut -c1-16)" = $b ]; }; ` +
+		`try() { good "$1" && serve "$1"; }; ` +
 		// It runs the build if the host has it, and otherwise checks that it could run an upload.
-		`try $d/dlnode; try "$(command -v dlnode)"; [ $b = installed ] && { say missing; exit; }; ` +
+		`try $d/dlnode; try "$(command -v dlnode)"; ` +
 		`mkdir -p $d && touch $t && chmod 700 $t || exit; [ -x $t ] || { rm $t; say noexec; exit; }; rm $t; ` +
 		// An upload resumes at block k of the partial file. Concurrent uploads write the same bytes to the same places.
 		// Each verifies its own copy, since a file that is open for writing cannot be run.
@@ -78,30 +74,52 @@ const (
 		`rm -f $t $d/part; try $d/dlnode; done; echo "the copy in $d is corrupt, or sha256sum is missing" >&2; exit 1`
 )
 
+// A session is a process at which the script waits for the name of a build.
+type session struct {
+	*process
+	platform builds.Platform // of the host
+}
+
 // start starts host.Serve on a host, and returns once its greeting has arrived. It sends the program if necessary.
 func (h *hosts) start(ctx context.Context, name string) (*process, error) {
-	p, system, err := h.login(ctx, name)
+	var s session
+	var err error
+	early := h.early.take(ctx, name)
+	if early != nil {
+		s, err = early.session, early.err
+	} else {
+		s, err = loginWithoutPrompts(ctx, name)
+	}
 	if err != nil {
+		if s, err = h.loginWithPrompts(ctx, name, err); err != nil {
+			return nil, err
+		}
+	}
+	if err := h.serve(ctx, s, name); err != nil {
+		s.kill()
+		mayHaveExpired := early != nil && early.err == nil && !errors.As(err, new(*builds.MissingError))
+		if mayHaveExpired && ctx.Err() == nil {
+			return h.start(ctx, name)
+		}
 		return nil, err
 	}
-	if err := h.serve(p, name, system); err != nil {
-		p.kill()
-		return nil, err
-	}
-	return p, nil
+	return s.process, nil
 }
 
 // serve answers the script until it has started the program.
-func (h *hosts) serve(p *process, name, system string) error {
-	build, err := h.program(system)
+func (h *hosts) serve(ctx context.Context, s session, name string) error {
+	p := s.process
+	build, err := h.program(ctx, p, s.platform)
 	if err != nil {
 		return err
 	}
-	missing := fmt.Errorf("it has no dlnode of the release %s: install that there, or add --program with a build for %s",
-		h.version, system)
-	_, _ = fmt.Fprintln(p.in, build.name, build.size) // expect reports a process that has ended
+	request := "installed"
+	if build != nil {
+		request = fmt.Sprint(build.Name, " ", len(build.Content))
+	}
+	_, _ = fmt.Fprintln(p.in, request) // expect reports a process that has ended
 	text, err := p.expect(host.Greeting, greetingLimit)
-	for strings.HasPrefix(text, "send ") {
+	for build != nil && strings.HasPrefix(text, "send ") {
 		if text, err = h.upload(p, name, build, strings.TrimPrefix(text, "send ")); err != nil {
 			return fmt.Errorf("cannot send the program: %w", err)
 		}
@@ -109,8 +127,6 @@ func (h *hosts) serve(p *process, name, system string) error {
 	switch {
 	case err != nil:
 		return err
-	case text == "missing":
-		return missing
 	case text == "noexec":
 		return errors.New("its home directory is mounted with noexec: install this build of dlnode on its PATH, " +
 			"or make ~/.dlnode a link to a directory on another file system")
@@ -118,29 +134,27 @@ func (h *hosts) serve(p *process, name, system string) error {
 	if err := p.greeted(text); err != nil {
 		return err
 	}
-	if otherRelease := build.path == "" && p.hello.Release != h.version; otherRelease || p.hello.Protocol != host.Protocol {
-		return missing
+	if p.hello.Protocol != host.Protocol {
+		return fmt.Errorf("its dlnode has the release %s: add --program with a build of %s for %s",
+			p.hello.Release, h.version, s.platform)
 	}
 	return nil
 }
 
 // upload sends a program from a block on, and returns the script's next answer.
-func (h *hosts) upload(p *process, name string, build *program, block string) (string, error) {
+func (h *hosts) upload(p *process, name string, build *builds.Build, block string) (string, error) {
 	offset, err := strconv.ParseInt(block, 10, 32)
 	if err != nil {
 		return "", err
 	}
-	f, err := os.Open(build.path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close() // it is only read
+	content := bytes.NewReader(build.Content)
+	size := content.Size()
 	defer h.display.showTransfer(name, host.Transfer{})
 	const stallLimit, partBytes = 2 * greetingLimit, 4 * blockBytes
 	stalled := time.AfterFunc(stallLimit, p.kill)
-	for offset *= blockBytes; offset < build.size && err == nil; offset += partBytes {
-		h.display.showTransfer(name, host.Transfer{What: "the program", Done: offset, Total: build.size})
-		_, err = io.CopyN(p.in, io.NewSectionReader(f, offset, build.size), min(partBytes, build.size-offset))
+	for offset *= blockBytes; offset < size && err == nil; offset += partBytes {
+		h.display.showTransfer(name, host.Transfer{What: "the program", Done: offset, Total: size})
+		_, err = io.CopyN(p.in, io.NewSectionReader(content, offset, size), min(partBytes, size-offset))
 		stalled.Reset(stallLimit)
 	}
 	stalled.Stop()
@@ -161,38 +175,51 @@ var needsPrompt = regexp.MustCompile(`Permission denied|Host key verification fa
 // configuration apply.
 var sshOptions = strings.Fields("-T -x -a -o RemoteCommand=none -o ClearAllForwardings=yes -o PermitLocalCommand=no")
 
-// login starts the script on a host, and returns the host's GOOS/GOARCH. All hosts are tried at once without prompts,
-// and then one at a time with prompts, so that a question has the terminal to itself.
-func (h *hosts) login(ctx context.Context, name string) (p *process, system string, err error) {
-	args := slices.Concat(sshOptions, []string{"--", name, "exec sh -c '" + script + "'"})
-	if p, err = startProcess(ctx, false, "ssh", append([]string{"-o", "BatchMode=yes"}, args...)...); err == nil {
-		system, err = p.expect(scriptReady, greetingLimit)
+// sshArguments returns the arguments with which ssh starts the script on a host.
+func sshArguments(name string) []string {
+	return slices.Concat(sshOptions, []string{"--", name, "exec sh -c '" + script + "'"})
+}
+
+// loginWithoutPrompts starts the script on a host. All hosts are tried at once in this way.
+func loginWithoutPrompts(ctx context.Context, name string) (session, error) {
+	p, err := startProcess(ctx, false, "ssh", append([]string{"-o", "BatchMode=yes"}, sshArguments(name)...)...)
+	if err != nil {
+		return session{}, err
 	}
+	uname, err := p.expect(scriptReady, greetingLimit)
+	if err != nil {
+		if advice := socket.Local.OutgoingAdvice(err.Error()); advice != "" && strings.HasPrefix(err.Error(), "ssh: connect") {
+			err = fmt.Errorf("%w. %s", err, advice)
+		}
+	}
+	return session{p, builds.PlatformOf(uname)}, err
+}
+
+// loginWithPrompts tries again after the failure of loginWithoutPrompts, if a prompt may help. Hosts are tried one at a
+// time, so that a question has the terminal to itself.
+func (h *hosts) loginWithPrompts(ctx context.Context, name string, failure error) (session, error) {
 	_, declined := h.declined.Load(name)
-	if err == nil || !needsPrompt.MatchString(err.Error()) || declined || !proc.CanPrompt() {
-		return p, systemOf(system), err
+	if !needsPrompt.MatchString(failure.Error()) || declined || !proc.CanPrompt() {
+		return session{}, failure
 	}
 	h.terminal.Lock()
 	defer h.terminal.Unlock()
 	if notify.Closed(h.stop) {
-		return nil, "", err
+		return session{}, failure
 	}
 	defer h.display.pause()()
-	if p, err = startProcess(ctx, true, "ssh", args...); err != nil {
-		return nil, "", err
+	p, err := startProcess(ctx, true, "ssh", sshArguments(name)...)
+	if err != nil {
+		return session{}, err
 	}
 	asking, cancel := untilClosed(ctx, h.stop)
 	defer cancel()
 	defer context.AfterFunc(asking, func() { _ = p.cmd.Cancel() })() // it may have exited
-	if system, err = p.expect(scriptReady, 0); err != nil && needsPrompt.MatchString(err.Error()) {
+	uname, err := p.expect(scriptReady, 0)
+	if err != nil && needsPrompt.MatchString(err.Error()) {
 		h.declined.Store(name, true)
 	} else if err != nil && asking.Err() != nil {
 		err = errors.New("the login was interrupted")
 	}
-	return p, systemOf(system), err
-}
-
-// systemOf converts the output of "uname -sm" to GOOS/GOARCH.
-func systemOf(uname string) string {
-	return strings.NewReplacer(" x86_64", "/amd64", " aarch64", "/arm64", " ", "/").Replace(strings.ToLower(uname))
+	return session{p, builds.PlatformOf(uname)}, err
 }

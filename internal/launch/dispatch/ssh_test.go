@@ -4,15 +4,16 @@ package dispatch
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/launch/builds"
 	"github.com/dlnode/dlnode/internal/launch/host"
 )
 
@@ -27,10 +28,12 @@ func newLocalHost(t *testing.T) localHost {
 	t.Parallel()
 	text := fmt.Appendf(nil, "#!/bin/sh\necho '%s{\"Protocol\": %q, \"Release\": \"'\"$0\"'\"}'; exit\n", host.Greeting, host.Protocol)
 	text = append(text, strings.Repeat("# padding\n", 50_000)...)
-	build := &program{path: writeFile(t, string(text)), name: fmt.Sprintf("%.8x", sha256.Sum256(text)), size: int64(len(text))}
-	silent := &display{training: true, transfers: map[string]host.Transfer{}}
-	h := localHost{hosts: &hosts{display: silent, programs: map[string]*program{"any": build}}, home: t.TempDir(), text: text}
-	h.dir = filepath.Join(h.home, ".dlnode", "bin", build.name)
+	build := builds.New("any", text)
+	silent := &display{training: true, transfers: map[string]host.Transfer{}, log: slog.New(slog.DiscardHandler)}
+	finder := builds.NewFinder("1.0.0", silent.log)
+	finder.Use(build)
+	h := localHost{hosts: &hosts{version: "1.0.0", display: silent, finder: finder}, home: t.TempDir(), text: text}
+	h.dir = filepath.Join(h.home, ".dlnode", "bin", build.Name)
 	must(t, os.MkdirAll(h.dir, 0o700))
 	return h
 }
@@ -46,7 +49,7 @@ func (h localHost) login(t *testing.T) (string, error) {
 		return "", err
 	}
 	defer p.kill()
-	err = h.serve(p, "a", "any")
+	err = h.serve(t.Context(), session{p, "any"}, "a")
 	return p.hello.Release, err
 }
 
@@ -93,4 +96,86 @@ func TestOnlyTheSameBuildIsTakenFromThePath(t *testing.T) {
 			t.Errorf("%q: the script has run %s: %v", suffix, ran, err)
 		}
 	}
+}
+
+func TestAHostWithTheReleaseNeedsNoBuild(t *testing.T) {
+	h := newLocalHost(t)
+	installed := filepath.Join(h.home, ".local", "bin", "dlnode")
+	must(t, os.MkdirAll(filepath.Dir(installed), 0o700))
+	for _, release := range []string{"1.0.0", "1.0.0+1.g0123456789"} {
+		text := fmt.Sprintf("#!/bin/sh\n[ $1 = version ] && exec echo 'dlnode %s, go1'\n%s", release, h.text)
+		must(t, exec.Command("install", writeFile(t, text), installed).Run())
+		p, err := h.shell(t)
+		must(t, err)
+		err = h.serve(t.Context(), session{p, "linux/riscv64"}, "a")
+		p.kill()
+		if release == h.version && (err != nil || !strings.HasSuffix(p.hello.Release, ".local/bin/dlnode")) {
+			t.Errorf("the script has run %q: %v", p.hello.Release, err)
+		}
+		if release != h.version && !errors.As(err, new(*builds.MissingError)) {
+			t.Errorf("with the release %s: got %v", release, err)
+		}
+	}
+}
+
+// fakeSSH puts an ssh on the PATH that reaches a local shell, whose uname names the host as its processor. It returns
+// the file that lists the logins.
+func fakeSSH(t *testing.T) (logins string) {
+	bin := t.TempDir()
+	logins = filepath.Join(bin, "logins")
+	for name, text := range map[string]string{
+		"ssh":   `while [ "$1" != -- ]; do shift; done; echo "$2" >>"$HOME/logins"; HOST=$2 exec sh -c "$3"`,
+		"uname": `echo Plan9 "$HOST"`,
+	} {
+		must(t, exec.Command("install", writeFile(t, "#!/bin/sh\n"+text), filepath.Join(bin, name)).Run())
+	}
+	installed := "#!/bin/sh\n[ $HOST = good ] || exit\n[ $1 = version ] && exec echo 'dlnode 1.0.0, go1'\n" +
+		fmt.Sprintf("echo '%s{\"Protocol\": %q}'", host.Greeting, host.Protocol)
+	must(t, exec.Command("install", writeFile(t, installed), filepath.Join(bin, "dlnode")).Run())
+	t.Setenv("HOME", bin)
+	t.Setenv("PATH", bin+":/usr/bin:/bin")
+	return logins
+}
+
+func TestHostsWithoutAProgramAreNamedBeforeTheWork(t *testing.T) {
+	logins := fakeSSH(t)
+	var said strings.Builder
+	log := slog.New(slog.NewTextHandler(&said, nil))
+
+	o := Options{Release: "1.0.0", Hosts: []string{"bad"}}
+	if _, err := o.PrepareHosts(t.Context(), t.TempDir(), log); !errors.As(err, new(*builds.MissingError)) {
+		t.Fatalf("without any usable host: got %v", err)
+	}
+
+	o.Hosts = []string{"bad", "good"}
+	end, err := o.PrepareHosts(t.Context(), t.TempDir(), log)
+	must(t, err)
+	defer end()
+	if !strings.Contains(said.String(), "cannot use bad: there is no dlnode for plan9/bad") {
+		t.Errorf("the warning is %q", said.String())
+	}
+	h := newHosts(o, &display{log: log})
+	for want := 1; want <= 2; want++ { // the first start takes over the early login
+		p, err := h.start(t.Context(), "good")
+		must(t, err)
+		p.kill()
+		if text, _ := os.ReadFile(logins); strings.Count(string(text), "good") != want {
+			t.Errorf("after start %d, the logins are %q", want, text)
+		}
+	}
+}
+
+func TestAnExpiredEarlyLoginIsRepeated(t *testing.T) {
+	fakeSSH(t)
+	log := slog.New(slog.DiscardHandler)
+	o := Options{Release: "1.0.0", Hosts: []string{"good"}}
+	end, err := o.PrepareHosts(t.Context(), t.TempDir(), log)
+	must(t, err)
+	defer end()
+	early := o.early.byHost["good"]
+	<-early.done
+	early.kill()
+	p, err := newHosts(o, &display{log: log}).start(t.Context(), "good")
+	must(t, err)
+	p.kill()
 }
