@@ -86,4 +86,8 @@ const (
 	LiteralGGUF   Rule = 7 // A GGUF base has neither the `SYSTEM` and parameters of its Modelfile, nor Ollama's repairs of its tokenizer.
 	FinishedChats Rule = 7 // Unless the job sets `thinking`, answers are trained on as the finished chat has them, even if their prompts differ.
 	UnrankedStart Rule = 7 // The validation of trained initial weights is not part of the state, and `restore_best` never restores them.
+
+	HiddenMatches     Rule = 8 // A pattern of text files also matches hidden and system files, such as `._NAME`.
+	DecomposedClasses Rule = 8 // The names of class folders are not normalized to NFC.
+	ConvertedGemma    Rule = 8 // A Gemma 3 that Ollama has converted keeps the chat template of Gemma 2, without system prompts.
 )

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
@@ -201,7 +202,7 @@ func List(path string) (names []string, err error) {
 		}
 	}
 	for _, f := range files {
-		if name, ok := strings.CutSuffix(f, ".npy"); ok {
+		if name, ok := strings.CutSuffix(f, ".npy"); ok && !archive.LeftBehind(f) {
 			names = append(names, name)
 		}
 	}

@@ -50,8 +50,12 @@ func Scan(ctx context.Context, files *archive.Files, kind Kind, f Options) (*Tre
 	if err != nil {
 		return nil, err
 	}
-	root, of := dirTree(files, samples)
-	l := &layout{files: files, noun: kind.Noun, chosen: f.Classes, others: others}
+	spell := spelling(f.Numerics)
+	root, of := dirTree(files, samples, spell)
+	l := &layout{files: files, noun: kind.Noun, chosen: slices.Clone(f.Classes), others: others}
+	for i, name := range l.chosen {
+		l.chosen[i] = spell(name)
+	}
 	if err := l.arrange(root); err != nil {
 		return nil, err
 	}
@@ -100,7 +104,7 @@ func (f *Options) order(t *Tree) error {
 // Match labels evaluation samples by the folders that are named after the classes in c, and counts them there. If the data has
 // the split "train", "validation" or "test" that part names, it returns only that split. A sample's ID is its index in samples.
 func Match(files *archive.Files, samples []archive.Member, part string, c *match.Classes) (leaves []Sample) {
-	root, of := dirTree(files, samples)
+	root, of := dirTree(files, samples, func(name string) string { return name }) // c.Find accepts both forms
 	root.label(split.None, c)
 	wanted, _ := split.Of(part)
 	there := slices.ContainsFunc(of, func(d *dir) bool { return d.role == wanted })

@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -43,8 +46,17 @@ type dir struct {
 	used  bool // samples in it or below are used
 }
 
-// dirTree returns the directory tree and the folder of each sample.
-func dirTree(files *archive.Files, samples []archive.Member) (root *dir, of []*dir) {
+// spelling returns the function that gives names of folders their form in a numerics version. macOS may store an accent
+// as a separate character (NFD), whereas keyboards and other systems compose it with its letter (NFC).
+func spelling(version int) func(string) string {
+	if numerics.DecomposedClasses.In(version) {
+		return func(name string) string { return name }
+	}
+	return norm.NFC.String
+}
+
+// dirTree returns the directory tree and the folder of each sample. spell is the result of spelling.
+func dirTree(files *archive.Files, samples []archive.Member, spell func(string) string) (root *dir, of []*dir) {
 	root = &dir{}
 	of = make([]*dir, len(samples))
 	for i, m := range samples {
@@ -52,7 +64,7 @@ func dirTree(files *archive.Files, samples []archive.Member) (root *dir, of []*d
 		if i > 0 && path.Dir(samples[i-1].Name) == dir {
 			of[i] = of[i-1]
 		} else {
-			of[i] = root.at(dir)
+			of[i] = root.at(spell(dir))
 		}
 		of[i].here++
 		if of[i].first == "" {
@@ -60,7 +72,7 @@ func dirTree(files *archive.Files, samples []archive.Member) (root *dir, of []*d
 		}
 	}
 	for _, d := range files.Dirs {
-		root.at(d)
+		root.at(spell(d))
 	}
 	root.count()
 	return root, of

@@ -21,9 +21,10 @@ func artifactsIn(dir string, version int) archive.Filter {
 	return artifact.In(tree)
 }
 
-// withoutArtifacts removes the artifacts from the matches of a pattern.
-func withoutArtifacts(pattern string, matches []string) ([]string, error) {
-	root, _, _, err := cutPath(pattern)
+// samplesAmong returns the matches of a pattern that are neither artifacts nor left behind by a system, such as the
+// files ._NAME of macOS. As in a shell, hidden files count if the pattern asks for them.
+func samplesAmong(pattern string, matches []string, version int) ([]string, error) {
+	root, wildcards, _, err := cutPath(pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -35,6 +36,9 @@ func withoutArtifacts(pattern string, matches []string) ([]string, error) {
 		matches[i] = filepath.ToSlash(name)
 	}
 	matches = artifact.In(os.DirFS(root)).Without(matches)
+	if !numerics.HiddenMatches.In(version) && !archive.LeftBehind(wildcards) {
+		matches = slices.DeleteFunc(matches, archive.LeftBehind)
+	}
 	for i, name := range matches {
 		matches[i] = filepath.Join(root, name)
 	}

@@ -47,7 +47,7 @@ func OpenTexts(path, tmp string, version int) (*Texts, error) {
 	}
 	matches, err := filepath.Glob(path)
 	if err == nil && !numerics.ArtifactsAsData.In(version) {
-		matches, err = withoutArtifacts(path, matches)
+		matches, err = samplesAmong(path, matches, version)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

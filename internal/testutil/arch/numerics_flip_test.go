@@ -22,6 +22,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},
 	{"internal/family", "OllamasSettingsApply", "LiteralGGUF"},
+	{"internal/family", "OllamaHasConverted", "ConvertedGemma"},
+	{"dataset", "ClassNamesAreComposed|WhatMacOSLeavesBehind", "DecomposedClasses HiddenMatches"},
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
