@@ -70,7 +70,7 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	switch {
 	case dtype == nil && strings.HasPrefix(strings.ToLower(cmd.dtype), "q"):
 		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16, q8_0 or auto); auto keeps the types of a quantized base, "+
-			"and llama-quantize and 'ollama create --quantize' take an export in float16", cmd.dtype)
+			"and llama.cpp's llama-quantize makes other types from an export in float16", cmd.dtype)
 	case dtype == nil && cmd.dtype != family.PublishedDType:
 		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16, q8_0 or auto)", cmd.dtype)
 	case dtype == gguf.Q8 && ext != ".gguf":

@@ -106,7 +106,7 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 	}
 	text, warnings := modelfile(".", w, m.Length)
 	kept, err := writeModelfile(filepath.Join(dir, modelfileName), text)
-	return slices.Concat(notes, m.gguf.importWarnings(m.Type, w), warnings, kept), err
+	return slices.Concat(notes, []string{m.gguf.importNote(w)}, warnings, kept), err
 }
 
 // write completes a model or an adapter with the files that both have, and writes it. It returns the notes with its own.

@@ -220,6 +220,9 @@ func UnpackGGUF(dir, path string, stored hub.Modelfile, version int) error {
 		ConfigFile: bytes.NewReader(f.configJSON), tokenizerFile: bytes.NewReader(t.JSON),
 		tokenizerConfigFile: jsonFile(t.Roles), "generation_config.json": jsonFile(generation),
 	}
+	if hasGemma2Template(f.Metadata) && !numerics.ConvertedGemma.In(version) {
+		f.Metadata[templateKey] = gemmaTemplate
+	}
 	if template := gguf.Get(m, templateKey, ""); template != "" {
 		if stored.System != "" && !chat.RejectsSystem(template) {
 			template = chat.WithSystem(template, stored.System)
@@ -245,7 +248,8 @@ func GGUFDoubts(path string, stored hub.Modelfile) (doubts []string, err error) 
 		doubts = append(doubts, "the GGUF file has no Jinja chat template, and a TEMPLATE or SYSTEM of Ollama is not read, so the model continues plain text "+
 			"(for chats, use a newer file, or set data.chats.tokenizer to a directory with the model's tokenizer and template)")
 	}
-	if template, _ := f.Metadata[templateKey].(string); stored.System != "" && chat.RejectsSystem(template) {
+	template, _ := f.Metadata[templateKey].(string)
+	if stored.System != "" && chat.RejectsSystem(template) && !hasGemma2Template(f.Metadata) {
 		doubts = append(doubts, "the SYSTEM of the model's Modelfile is not used, since the chat template rejects system prompts (put its text into the first message)")
 	}
 	if slices.ContainsFunc(f.Reader.Tensors, isVision) {

@@ -39,6 +39,17 @@ func TestOllamasFileOfQwen35HasThePublishedWeights(t *testing.T) {
 	}
 }
 
+func TestAQwen35ThatOllamaHasConvertedNeedsNoInterval(t *testing.T) {
+	t.Parallel()
+	published := filepath.Join("testdata", "qwen3_5")
+	f := ggufOf(t, published)
+	delete(f.Metadata, "qwen35.full_attention_interval")
+	delete(f.Metadata, "qwen35.attention.recurrent_layers")
+	dir, err := unpacked(t, f)
+	must(t, err)
+	checkOutputs(t, dir, readJSON[[]recorded](t, filepath.Join(published, "want.json"))...)
+}
+
 func TestBlocksForMultiTokenPredictionAreDropped(t *testing.T) {
 	t.Parallel()
 	published := filepath.Join("testdata", "qwen3_5")
@@ -66,6 +77,10 @@ func TestOllamasFilesOfGemma3GetWhatOllamaHasBuiltIn(t *testing.T) {
 		{
 			gguf.Metadata{"vision.block_count": 27, "mm.tokens_per_image": 256},
 			`{"rope_theta": 1e6, "rope_local_base_freq": 1e4, "rope_scaling": {"factor": 8, "rope_type": "linear"}, "rms_norm_eps": 1e-6}`,
+		},
+		{
+			gguf.Metadata{"rope.local.freq_base": 1e4, "context_length": 131072},
+			`{"rope_scaling": {"factor": 8, "rope_type": "linear"}}`,
 		},
 		{
 			gguf.Metadata{"rope.freq_base": 5e5, "rope.local.freq_base": 5e3, "attention.sliding_window_pattern": []bool{true, false}},
@@ -133,6 +148,24 @@ func TestOllamasSettingsApplyIfTheVersionAndTheTemplateAllow(t *testing.T) {
 		if tokenizer, err := w.Tokenizer.MarshalJSON(); err != nil || strings.Contains(string(tokenizer), "Prepend") != (c.version == 7) {
 			t.Errorf("%+v: only version 7 should add a space (%v)", c, err)
 		}
+	}
+}
+
+func TestAGemmaThatOllamaHasConvertedTakesSystemPrompts(t *testing.T) {
+	t.Parallel()
+	const converted = "{% if messages[0].role == 'system' %}{{ raise_exception('System role not supported') }}{% endif %}<start_of_turn>"
+	f, path := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf")
+	maps.Copy(f.Metadata, gguf.Metadata{templateKey: converted, "gemma3.final_logit_softcapping": 30.0})
+	must(t, files.Write(path, f))
+	for version, want := range map[int]string{8: converted, 9: gemmaTemplate} {
+		dir := t.TempDir()
+		must(t, UnpackGGUF(dir, path, hub.Modelfile{}, version))
+		if got, err := os.ReadFile(filepath.Join(dir, templateFile)); string(got) != want {
+			t.Errorf("numerics %d: the template is %q (%v)", version, got, err)
+		}
+	}
+	if doubts, err := GGUFDoubts(path, hub.Modelfile{System: "Be brief."}); doubts != nil || err != nil {
+		t.Errorf("got the doubts %q (%v)", doubts, err)
 	}
 }
 

@@ -80,7 +80,6 @@ func (n *network) gemma3Architecture(blocks int, b nn.TransformerBlock, scalar f
 	modules["pre_feedforward_layernorm"] = "ffn_norm"
 	modules["post_feedforward_layernorm"] = "post_ffw_norm"
 	a := n.runsAs("gemma3", blocks, b, modules)
-	a.ollamaImports = true
 	if b.RotaryScaling.Factor == 0 { // Ollama assumes the factor 8 for a long context, unless the file states one
 		a.settings["rope.scaling.type"], a.settings["rope.scaling.factor"] = "linear", 1.0
 	}
@@ -173,14 +172,23 @@ const gemmaTemplate = `{{- bos_token }}
 {%- endfor %}
 {%- if add_generation_prompt %}{{ "<start_of_turn>model\n" }}{% endif %}`
 
+// hasGemma2Template reports whether a file of Gemma 3 has the chat template of Gemma 2, which rejects system prompts.
+// Ollama's conversion writes that into files without a template, but Ollama serves them with system prompts.
+func hasGemma2Template(m gguf.Metadata) bool {
+	template, _ := m[templateKey].(string)
+	return m["general.architecture"] == "gemma3" && strings.Contains(template, "<start_of_turn>") &&
+		strings.Contains(template, "System role not supported")
+}
+
 // gemma3OfOllama rewrites a header from Ollama's own converter as llama.cpp would have written it, with what Ollama has built in.
 func (c *ggufConfig) gemma3OfOllama() {
+	// The first converter wrote the soft cap of Gemma 2, which Gemma 3 does not have. A later conversion keeps it.
+	if c.Has("rope.global.freq_base") || hasGemma2Template(c.Metadata) {
+		delete(c.Metadata, c.Prefix+"final_logit_softcapping")
+	}
 	vision := c.Has("vision.block_count")
 	if !vision && !c.Has("rope.local.freq_base") {
 		return
-	}
-	if c.Has("rope.global.freq_base") { // the first converter wrote the soft cap of Gemma 2, which Gemma 3 does not have
-		delete(c.Metadata, c.Prefix+"final_logit_softcapping")
 	}
 	if c.Metadata[templateKey] == nil && !c.Has("rope.freq_base_swa") {
 		c.Metadata[templateKey] = gemmaTemplate
@@ -188,7 +196,8 @@ func (c *ggufConfig) gemma3OfOllama() {
 	c.rename("rope.global.freq_base", "rope.freq_base")
 	c.rename("rope.local.freq_base", "rope.freq_base_swa")
 	c.supply("attention.layer_norm_rms_epsilon", 1e-6)
-	if vision && !c.Has("rope.scaling.type") {
+	const longContext = 131072 // tokens; only the published models with a scaled rotation have as many
+	if scaled := vision || c.size("context_length") >= longContext; scaled && !c.Has("rope.scaling.type") {
 		c.supply("rope.scaling.factor", 8.0)
 	}
 }

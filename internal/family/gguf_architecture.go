@@ -25,9 +25,8 @@ type architecture struct {
 
 	adjustsInputs string // the module for which adjust reorders columns instead of rows; may be empty
 
-	ollamaImports bool     // Ollama also reads the family from a model directory
-	warnings      []string // for an export to GGUF
-	err           error    // the settings that llama.cpp would not apply
+	warnings []string // for an export to GGUF
+	err      error    // the settings that llama.cpp would not apply
 }
 
 // runsAs sets the architecture of a model whose Length, Width and norms are set.

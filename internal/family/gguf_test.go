@@ -163,15 +163,15 @@ func TestACanceledGGUFLeavesNoFile(t *testing.T) {
 	}
 }
 
-func TestADirectoryWarnsIfOllamaNeedsGGUF(t *testing.T) {
+func TestADirectoryPointsToGGUFForOllama(t *testing.T) {
 	t.Parallel()
-	for model, want := range map[string]string{"qwen2": "", "mistral": "unable to import a directory of mistral", "llama": "other tokens"} {
+	for _, model := range []string{"qwen2", "gemma3"} {
 		run := adaptedRun(t, changed(t, model, ConfigFile, `{"attention_bias": null}`), nn.Lora{Rank: 1})
 		run.Preprocessing.Preprocess.Windows.Model.Template = "{% for m in messages %}{{ m.content }}{% endfor %}"
 		notes, err := run.Export(t.TempDir())
 		must(t, err)
-		if got := strings.Join(notes, "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s: got the notes %q, want %q", model, got, want)
+		if got := strings.Join(notes, "\n"); !strings.Contains(got, "for Ollama, export to FILE.gguf") {
+			t.Errorf("%s: got the notes %q", model, got)
 		}
 	}
 }

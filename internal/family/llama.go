@@ -46,7 +46,6 @@ func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
 		n.linearWith(theirs+"mlp.up_proj", ours+"feedforward_intermediate_dense", bias)
 		n.linearWith(theirs+"mlp.down_proj", ours+"feedforward_output_dense", bias)
 	})
-	n.gguf.ollamaImports = true
 }
 
 // stack holds what Llama's descendants vary outside their blocks. The zero value of each field is Llama's choice.

@@ -67,24 +67,15 @@ func templateWarnings(template string) (warnings []string) {
 	return warnings
 }
 
-// importWarnings says what goes wrong if Ollama converts the directory of a chat model itself.
-func (a *architecture) importWarnings(modelType string, w *dataset.Windows) []string {
-	vocabulary, err := gguf.ReadVocabulary(w.Tokenizer)
+// importNote says how the directory of a chat model gets into Ollama. Version 0.40 imports a directory only with its
+// engine MLX, and version 0.24 changes the tokens of some models.
+func (a *architecture) importNote(w *dataset.Windows) string {
+	_, err := gguf.ReadVocabulary(w.Tokenizer)
 	if err := cmp.Or(a.err, err); err != nil {
-		return []string{fmt.Sprintf("warning: %v; run the model with transformers or dlnode generate", err)}
+		return fmt.Sprintf("warning: %v; run the model with transformers or dlnode generate", err)
 	}
-	var problem string
-	switch start, prompted := startToken(w); {
-	case !a.ollamaImports:
-		problem = "may be unable to import a directory of " + modelType
-	case vocabulary.Pre == "gpt-2" || vocabulary.Pre == "smollm": // it recognizes a pre-tokenizer only by the pattern of a Split
-		problem = "would split some texts into other tokens than the training did, if it imports this directory"
-	case start != "" && !prompted:
-		problem = "would begin each prompt with " + start + ", unlike the chat template, if it imports this directory"
-	default:
-		return nil
-	}
-	return []string{"warning: Ollama " + problem + " (for Ollama, export to FILE.gguf)"}
+	return "for Ollama, export to FILE.gguf: depending on its version and the computer, " +
+		"it may reject this directory or split texts into other tokens"
 }
 
 // ollamaContext is the smallest default of Ollama's context length, in tokens.

@@ -47,6 +47,11 @@ func writeParameters(b *strings.Builder, w *dataset.Windows) (warnings []string)
 		}
 	}
 	delete(all, "stop")
+	if value, ok := all["typical_p"]; ok {
+		delete(all, "typical_p")
+		warnings = append(warnings, fmt.Sprintf("warning: the Modelfile lacks the base's PARAMETER typical_p %v, "+
+			"which Ollama 0.40 rejects (pass it as an option of each request)", value))
+	}
 	write := func(command string, value any, valid bool) {
 		if text := modelfileValue(value); text != "" && valid {
 			fmt.Fprintln(b, command, text)

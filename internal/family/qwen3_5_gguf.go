@@ -189,9 +189,13 @@ func (c *ggufConfig) qwen35OfOllama() {
 	}
 	const keyHeads = "attention.head_count_kv"
 	if each, ok := c.Metadata[c.Prefix+keyHeads].([]int32); ok {
-		c.supply("full_attention_interval", 1+slices.IndexFunc(each, func(n int32) bool { return n != 0 }))
 		c.Metadata[c.Prefix+keyHeads] = slices.DeleteFunc(each, func(n int32) bool { return n == 0 })
 	}
+	linear := 0 // blocks before the first with full attention; once Ollama has converted a file, only its tensors tell
+	for c.file.has(fmt.Sprintf("blk.%d.ssm_a", linear)) {
+		linear++
+	}
+	c.supply("full_attention_interval", linear+1)
 	c.only("ssm.v_head_reordered", true)
 	for i, e := range c.file.Reader.Tensors {
 		if strings.HasSuffix(e.Name, ".ssm_dt") {

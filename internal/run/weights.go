@@ -80,7 +80,7 @@ func LacksWeightsFile(j *job.Job) bool {
 	switch {
 	case j.NeedsExpansion() && hub.IsOllama(j.Pretrained.From):
 		_, _, err := hub.FindOllama(j.Pretrained.From)
-		return errors.Is(err, fs.ErrNotExist)
+		return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 	case j.NeedsExpansion(): // each node downloads a model of the hub itself
 		_, err := os.Stat(j.Pretrained.From)
 		return errors.Is(err, fs.ErrNotExist) && !hub.IsName(j.Pretrained.From, "")

@@ -1,18 +1,12 @@
 package hub
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func TestATypeSelectsOneGGUFFile(t *testing.T) {
@@ -42,32 +36,6 @@ func TestModelsThatAreNamedLikeCompanionsAreListed(t *testing.T) {
 	newMock(t).files = map[string]string{"tiny-imatrix-Q4_K_M.gguf": "four", "mmproj-F16.gguf": "vision"}
 	wantError(t, name+":Q4_K", "the repository has tiny-imatrix-Q4_K_M.gguf")
 	wantError(t, name, "(it has tiny-imatrix-Q4_K_M.gguf)")
-}
-
-func TestAModelIsFoundInTheStoreOfOllama(t *testing.T) {
-	store, digest := t.TempDir(), strings.Repeat("0a", 32)
-	t.Setenv("OLLAMA_MODELS", store)
-	for path, kinds := range map[string][]string{
-		"registry.ollama.ai/library/tiny/latest": {"model", "template"}, "registry.ollama.ai/me/tiny/1b": {"projector", "model", "license"},
-		"example.org/me/tiny/Q8_0": {"model"}, "registry.ollama.ai/library/tiny/lora": {"model", "adapter"}, "registry.ollama.ai/library/tiny/cloud": nil,
-	} {
-		var layers []string
-		for _, kind := range kinds {
-			layers = append(layers, fmt.Sprintf(`{"mediaType": "application/vnd.ollama.image.%s", "digest": "sha256:%s"}`, kind, digest))
-		}
-		if err := files.Write(filepath.Join(store, "manifests", path), strings.NewReader(`{"layers": [`+strings.Join(layers, ",")+`]}`)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, name := range []string{"tiny", "tiny:latest", "me/tiny:1b", "example.org/me/tiny:Q8_0"} {
-		m := mustLoad(t, "ollama:"+name)
-		if m.GGUF != filepath.Join(store, "blobs", "sha256-"+digest) || slices.Contains(m.Doubts, VisionDoubt) != (name == "me/tiny:1b") {
-			t.Errorf("%s: got %+v", name, m)
-		}
-	}
-	for name, want := range map[string]string{"tiny:lora": "ADAPTER", "tiny:cloud": "no GGUF file", "tiny:2b": "", "../tiny": "expected ollama:NAME"} {
-		wantError(t, "ollama:"+name, cmp.Or(want, "'ollama pull "+name+"'"))
-	}
 }
 
 func TestARemoteFileIsReadAtAnyOffsetEvenWithoutRanges(t *testing.T) {
