@@ -82,6 +82,10 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 		GOOS=$${target%/*} GOARCH=$${target#*/} go build -o /dev/null ./cmd/dlnode; \
 	done
 
+.PHONY: guest
+guest: build ## systemd, cgroup v2 and power failures in an emulated Debian; scripts/guest.sh lists what it needs
+	scripts/guest.sh
+
 .PHONY: wine
 wine: ## tests for Windows under Wine, and a cluster of a Windows and a Linux node (installs wine64 with apt-get)
 	scripts/wine.sh
