@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -11,11 +12,18 @@ import (
 //
 //	T = alpha · hops + frame · (frames of the busiest rank) + beta · (its bytes)
 //
-// A zero byte means that the value is unknown. The top bit is a flag.
+// A zero byte means that the value is unknown. The two highest bytes are set by the Reducer.
 type Model uint64
 
-// linked is the flag of a Model that all links of the rank are up.
-const linked Model = 1 << 63
+const (
+	// costBits is the number of low bits of a Model that hold the six values.
+	costBits = 48
+	// The next byte is one more than the algorithm that the rank prefers. It is zero if the rank's header has not
+	// arrived yet, or if the rank runs a release that knows no preferences.
+	preferenceShift = costBits
+	// linked is the flag that all links of the rank are up.
+	linked Model = 1 << 63
+)
 
 // LinkCost is the cost of sending over a link.
 type LinkCost struct {
@@ -60,7 +68,7 @@ func unscaled(b byte) uint64 { return steps[b&7] << (b >> 3) >> 8 }
 
 // slowest returns the element-wise maximum of two models.
 func slowest(a, b Model) (m Model) {
-	for i := 0; i < 48; i += 8 {
+	for i := 0; i < costBits; i += 8 {
 		m |= max(a>>i&255, b>>i&255) << i
 	}
 	return m
@@ -87,18 +95,51 @@ func (c costs) time(w Work) uint64 {
 }
 
 // SetModel sets what this rank reports about its links, from its next header on.
-func (r *Reducer) SetModel(m Model) { r.ownModel = r.ownModel&linked | m&^linked }
+func (r *Reducer) SetModel(m Model) {
+	const costMask = 1<<costBits - 1
+	r.ownModel = r.ownModel&^costMask | m&costMask
+}
+
+// prefer makes this rank report its GroupConfig.Preferred. It is called once, before the first op.
+func (r *Reducer) prefer(a Algorithm) {
+	if a == Tree {
+		a = Ring
+	}
+	r.ownModel |= Model(a+1) << preferenceShift
+}
+
+// preferred returns the algorithm that follows from the preferences of all ranks: see GroupConfig.Preferred.
+func (r *Reducer) preferred() Algorithm {
+	agreed := Auto
+	for _, m := range r.models {
+		reported := Algorithm(m >> preferenceShift)
+		if reported == 0 {
+			return Auto // that rank will choose by the costs, so all must
+		}
+		switch a := reported - 1; {
+		case a == Auto || a == agreed:
+		case agreed == Auto && slices.Contains(r.allowed, a):
+			agreed = a
+		default:
+			agreed = Ring
+		}
+	}
+	return agreed
+}
 
 // Linked makes this rank report, from its next header on, that all of its links are up.
 func (r *Reducer) Linked() { r.ownModel |= linked }
 
-// Choose returns the algorithm that the next op uses if a is requested. Auto selects the cheapest one by the
-// Models that came with the headers of the last op. Until all links of all ranks are up, the result is Ring,
-// which needs links between neighbours only. All ranks get the same result.
+// Choose returns the algorithm that the next op uses if a is requested. Auto selects the one that the ranks prefer,
+// or else the cheapest one, by the Models that came with the headers of the last op. Until all links of all ranks are
+// up, the result is Ring, which needs links between neighbours only. All ranks get the same result.
 func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 	m, all := Model(0), linked
 	for _, o := range r.models {
 		m, all = slowest(m, o), all&o
+	}
+	if a == Auto {
+		a = r.preferred()
 	}
 	switch {
 	case r.cfg.World > 3 && all == 0 || a == Tree: // up to three ranks are all neighbours

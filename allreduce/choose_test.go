@@ -78,6 +78,44 @@ func TestChoices(t *testing.T) {
 	}
 }
 
+func TestRanksAgreeOnWhatTheyPrefer(t *testing.T) {
+	const earlierRelease = numAlgorithms
+	const cheapest = Direct // for this vector
+	for _, c := range []struct {
+		preferred []Algorithm
+		want      Algorithm
+	}{
+		{[]Algorithm{Auto, Auto, Auto, Auto}, cheapest},
+		{[]Algorithm{Auto, Auto, Auto, Ring}, Ring},
+		{[]Algorithm{Binomial, Auto, Binomial, Auto}, Binomial},
+		{[]Algorithm{Exchange, Binomial, Exchange, Auto}, Ring},
+		{[]Algorithm{Ring, Exchange}, Ring},
+		{[]Algorithm{Tree, Auto}, Ring},
+		{[]Algorithm{TwoLevel, Exchange}, Ring}, // there is only one zone
+		{[]Algorithm{Binomial, Binomial}, Ring}, // it needs four ranks
+		{slices.Repeat([]Algorithm{Direct}, MaxMesh+1), Ring},
+		{[]Algorithm{Ring, Ring, earlierRelease}, cheapest},
+	} {
+		var ranks []*Reducer
+		var reported []Model
+		for rank, a := range c.preferred {
+			r := New(Config{Rank: rank, World: len(c.preferred)})
+			if a != earlierRelease {
+				r.prefer(a)
+			}
+			r.Linked()
+			r.SetModel(NewModel(assumed, assumed))
+			ranks, reported = append(ranks, r), append(reported, r.ownModel)
+		}
+		for rank, r := range ranks {
+			r.models = reported
+			if got := r.Choose(Auto, 1<<24); got != c.want {
+				t.Errorf("%v: rank %d chooses %v, want %v", c.preferred, rank, got, c.want)
+			}
+		}
+	}
+}
+
 // Programs written for the first release may still request a Tree.
 func TestTreeStandsForRing(t *testing.T) {
 	if got := three(t, Tree, true).Algorithm(); got != Ring {

@@ -11,6 +11,11 @@ import (
 type GroupConfig struct {
 	Config Config
 	Names  []string // of all members, by rank
+
+	// Preferred is the algorithm that this member wants for ops that request Auto. Members may differ in it. From the
+	// second op on, the group uses the algorithm that its members name. It uses the Ring if they name different ones,
+	// or one that is not among the [Algorithms] of the group. If all leave it at Auto, the costs decide.
+	Preferred Algorithm
 }
 
 // self returns the name of this member.
@@ -57,6 +62,7 @@ type Group struct {
 func NewGroup(cfg GroupConfig, outlet Outlet) *Group {
 	c := cfg.Config
 	sum := New(c)
+	sum.prefer(cfg.Preferred)
 	if len(cfg.Names) != c.World || slices.Contains(cfg.Names, "") {
 		panic("allreduce: a group needs a name for each member")
 	}

@@ -23,7 +23,7 @@ type Op struct {
 	// marks ranges as final with Reducer.Ready. Until then they belong to the caller.
 	Open bool
 
-	// Algorithm is the schedule to use; Auto selects the cheapest by the Models of all ranks. The Ring is
+	// Algorithm is the schedule to use; Auto leaves the choice to Reducer.Choose. The Ring is
 	// used anyway until every rank has reported that all of its links are up.
 	Algorithm Algorithm
 

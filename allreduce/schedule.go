@@ -32,6 +32,14 @@ func (a Algorithm) String() string {
 	return fmt.Sprintf("algorithm %d", uint8(a))
 }
 
+// ParseAlgorithm returns the algorithm whose [Algorithm.String] is name. It rejects the deprecated Tree.
+func ParseAlgorithm(name string) (Algorithm, error) {
+	if i := slices.Index(algorithmNames[:], name); i >= 0 && Algorithm(i) != Tree {
+		return Algorithm(i), nil
+	}
+	return Auto, fmt.Errorf("%q is not allowed (want auto, ring, direct, exchange, binomial or two-level)", name)
+}
+
 // MaxMesh is the largest world in which every rank has a link to every other one. Larger worlds have the links
 // that Ring, Binomial and TwoLevel need, and only these algorithms.
 const MaxMesh = 16

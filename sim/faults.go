@@ -24,6 +24,7 @@ type Options struct {
 	Flip            bool // a bit flips in the memory of one of three or more nodes; nothing else fails in that node
 
 	Algorithm    allreduce.Algorithm // used by every all-reduce; Auto picks a random one for each
+	Preferences  bool                // instead, each process prefers a random algorithm, as with --all-reduce
 	SegmentBytes int                 // used by every group; 0 picks a random size
 
 	Stay       bool // finished nodes keep running and serve the final state

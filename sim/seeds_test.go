@@ -274,3 +274,19 @@ func quantiles(ds []time.Duration) string {
 	q := func(p float64) time.Duration { return ds[int(p*float64(len(ds)-1))].Round(time.Millisecond) }
 	return fmt.Sprintf("p50 %s, p99 %s, max %s of %d", q(.5), q(.99), q(1), len(ds))
 }
+
+// TestPreferences runs the random schedules of TestSeeds with nodes that ask for different all-reduce algorithms.
+func TestPreferences(t *testing.T) {
+	t.Parallel()
+	ws := workloads(t)
+	for seed := *from; seed < *from+*seeds/4; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			o := Draw(uint64(seed), ws)
+			o.Preferences = true
+			if r := Run(o); r.Failure != nil {
+				t.Errorf("%s\n%s", r.Failure, tail(rerunTraced(o).Trace, 60))
+			}
+		})
+	}
+}

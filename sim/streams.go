@@ -36,6 +36,9 @@ func (p *process) openGroup(cfg allreduce.GroupConfig, addrs []string, h replica
 	if block := 8 * kernel.QuantizeBlock; p.task.Job.Sync != nil { // segments have whole blocks
 		cfg.Config.SegmentBytes = (cfg.Config.SegmentBytes + block - 1) / block * block
 	}
+	if p.c.opt.Preferences {
+		cfg.Preferred = preferences[shard.Mix(p.c.opt.Seed+p.fact.Incarnation)%uint64(len(preferences))]
+	}
 	g := &group{p: p, cfg: cfg, h: h, addrs: addrs, pipes: make([]*pipe, cfg.Config.World)}
 	g.m = allreduce.NewGroup(cfg, g)
 	if !p.alive {
@@ -60,6 +63,10 @@ func (p *process) openGroup(cfg allreduce.GroupConfig, addrs []string, h replica
 	return g
 }
 
+// preferences are the choices for Options.Preferences. Many are Auto, or else most groups would fall back to the ring.
+var preferences = append(make([]allreduce.Algorithm, 7),
+	allreduce.Ring, allreduce.Direct, allreduce.Exchange, allreduce.Binomial, allreduce.TwoLevel)
+
 // sharedRandom returns a random number that all members of a group share.
 func (c *Cluster) sharedRandom(f allreduce.Fence, seq uint64) uint64 {
 	return shard.Mix(binary.LittleEndian.Uint64(f[:]) ^ shard.Mix(c.opt.Seed+seq))
@@ -76,7 +83,7 @@ func (c *Cluster) segmentBytes(f allreduce.Fence) int {
 // algorithm returns the algorithm of an op: a random one, unless the schedule sets it.
 func (g *group) algorithm(seq uint64) allreduce.Algorithm {
 	c := g.cfg.Config
-	if a := g.p.c.opt.Algorithm; a != allreduce.Auto {
+	if a := g.p.c.opt.Algorithm; a != allreduce.Auto || g.p.c.opt.Preferences {
 		return a
 	}
 	all := append(allreduce.Algorithms(c.World, c.Zones), allreduce.Auto)

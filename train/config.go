@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
@@ -60,6 +61,9 @@ type Config struct {
 	AdvertiseGRPC string
 	// Zone is the node's rack or region. Nodes in one zone are neighbours in the all-reduce.
 	Zone string
+	// AllReduce is the schedule that this node asks for; by default the cluster chooses the fastest. The nodes use the
+	// schedule that any of them names, or allreduce.Ring if they name different ones or one that the cluster cannot use.
+	AllReduce allreduce.Algorithm
 	// TLS secures the calls between nodes. It is used for both client and server, and must require mutual authentication. If it is nil,
 	// certificates are derived from Gossip.Secret, if that is set. Processes of the same user on one machine don't use TLS.
 	TLS *tls.Config
@@ -127,6 +131,7 @@ func (c Config) node(known *tasks) startup.Config {
 				Threads:      c.Threads,
 				ReserveProc:  c.ReserveProc,
 				Zone:         c.Zone,
+				AllReduce:    c.AllReduce,
 				MinNodes:     c.MinNodes,
 				Expect:       c.Expect,
 				ExpectFor:    c.ExpectFor,

@@ -157,9 +157,10 @@ func TestGOMAXPROCSChangesOnlyOnRequest(t *testing.T) {
 
 func TestInvalidConfigsAreRejected(t *testing.T) {
 	for want, change := range map[string]func(*train.Config){
-		"exactly one of": func(c *train.Config) { c.FromPeers = &train.FromPeers{} },
-		"set Dir":        func(c *train.Config) { c.Dir = "" },
-		"set Mirror":     func(c *train.Config) { c.Job.Checkpoint.Dir = "s3://bucket/run" },
+		"exactly one of":  func(c *train.Config) { c.FromPeers = &train.FromPeers{} },
+		"want auto, ring": func(c *train.Config) { c.AllReduce = 99 },
+		"set Dir":         func(c *train.Config) { c.Dir = "" },
+		"set Mirror":      func(c *train.Config) { c.Job.Checkpoint.Dir = "s3://bucket/run" },
 	} {
 		cfg := smallConfig(t)
 		change(&cfg)

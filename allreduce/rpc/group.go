@@ -154,6 +154,13 @@ func (g *Group) Ready(lo, hi int) {
 // Head passes the header of an Open op.
 func (g *Group) Head(header []byte) { g.move(func() { g.machine.Head(header) }) }
 
+// Algorithm returns the schedule of the op last started, and allreduce.Auto before the first.
+func (g *Group) Algorithm() allreduce.Algorithm {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.machine.Algorithm()
+}
+
 // Close ends the group. Its peers get a note with the reason and the node at fault, "" for none. Close does not wait;
 // Down is called within GroupConfig.Linger. It does nothing if the group has ended already.
 func (g *Group) Close(ending allreduce.Ending, blame, reason string) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -115,6 +116,8 @@ type benchAllreduceCommand struct {
 	tls    bool
 	rate   string
 	local  string
+
+	schedules []string
 }
 
 // transports are the values of --transport.
@@ -141,6 +144,8 @@ func newBenchAllreduceCommand(m *Main) *cobra.Command {
 	fl.IntSliceVarP(&cmd.nodes, "nodes", "n", nil, "`numbers` of nodes to measure, comma-separated (default 2,4, or all workers)")
 	fl.StringSliceVar(&cmd.sizes, "sizes", []string{"4KiB", "64KiB", "1MiB", "4MiB", "16MiB", "64MiB"}, "`sizes` of the gradient, comma-separated")
 	fl.StringSliceVar(&cmd.kinds, "kinds", []string{"train", "bare", "tcp"}, "`kinds` to measure, comma-separated: train, bare, tcp, unix")
+	fl.StringSliceVar(&cmd.schedules, "all-reduce", nil,
+		"`schedules` to compare for train and bare, comma-separated: auto, ring, direct, exchange, binomial (default auto)")
 	fl.DurationVar(&cmd.time, "time", time.Second, "how long to measure each kind and size; at least 5 operations")
 	fl.IntVar(&cmd.rounds, "rounds", 3, "`number` of interleaved rounds into which --time is divided")
 	fl.BoolVar(&cmd.tls, "tls", false, "encrypt the connections of train and bare")
@@ -182,6 +187,16 @@ func (cmd *benchAllreduceCommand) sweep() (s bench.Sweep, err error) {
 			return s, usage("--kinds: %q is not allowed (want some of train, bare, tcp, unix)", text)
 		}
 		s.Kinds = append(s.Kinds, bench.Kind(text))
+	}
+	for _, name := range cmd.schedules {
+		a, err := allreduce.ParseAlgorithm(name)
+		for _, n := range cmd.nodes {
+			err = cmp.Or(err, bench.CheckAlgorithm(a, n))
+		}
+		if err != nil {
+			return s, usage("--all-reduce: %w", err)
+		}
+		s.Algorithms = append(s.Algorithms, a)
 	}
 	if len(s.Sizes) == 0 || len(s.Kinds) == 0 {
 		return s, usage("--sizes and --kinds must not be empty")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -39,6 +40,7 @@ type launchCommand struct {
 	dir, fork, logLevel, http             string
 	leaveGrace                            time.Duration
 	pin, tensorboard, noStandby           bool
+	allReduce                             allreduce.Algorithm
 	data                                  runner.DataSource
 	checkpoints                           remote.Place
 	uploads                               remote.Uploads // of the checkpoints, while the data is prepared
@@ -70,6 +72,7 @@ func newLaunchCommand(m *Main) *cobra.Command {
 	fl.BoolVar(&cmd.pin, "pin", true, pinUsage)
 	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
 	fl.BoolVar(&cmd.noStandby, "no-standby", false, noStandbyUsage)
+	addAllReduceFlag(c, &cmd.allReduce)
 	fl.StringVar(&cmd.fork, "fork", "", forkUsage)
 	addDataFlags(c, &cmd.data, "the first node, which reads the job's dataset")
 	fl.Var((*checkpointPlace)(&cmd.checkpoints), "checkpoints", "bucket `URL`, s3://BUCKET/PREFIX, to upload checkpoints to; a launch with an empty --dir resumes from there")
@@ -233,7 +236,7 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	if err != nil {
 		return fleet.Config{}, fmt.Errorf("cannot locate the dlnode executable to start nodes: %w", err)
 	}
-	args := []string{"--log-level", cmd.logLevel}
+	args := []string{"--log-level", cmd.logLevel, "--all-reduce", cmd.allReduce.String()}
 	if cmd.minNodes > 0 {
 		args = append(args, "--min-nodes", strconv.Itoa(cmd.minNodes))
 	}

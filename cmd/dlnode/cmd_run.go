@@ -46,7 +46,7 @@ type nodeFlags struct {
 var (
 	// trainNodeFlags are those of dlnode train.
 	trainNodeFlags = strings.Fields(`dir threads fork http tensorboard listen expect expect-for wait-for-state
-		bind grpc advertise advertise-grpc secret-file shared left-code`)
+		bind grpc advertise advertise-grpc secret-file shared left-code all-reduce`)
 	// dlnode join has all but notForJoin, whose values a joined node takes from the cluster, or doesn't need.
 	notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
 )
@@ -98,6 +98,7 @@ func (f *nodeFlags) add(c *cobra.Command) {
 	fl.BoolVar(&f.node.Access.Insecure, "insecure", false, "allow addresses other than loopback without a secret")
 	fl.StringVar(&f.node.Label, "label", "", "`name` of the cluster, if several clusters share a network")
 	fl.StringVar(&f.node.Zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
+	addAllReduceFlag(c, &f.node.AllReduce)
 	fl.StringVar(&f.node.Dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
 	fl.Var((*checkpointPlace)(&f.node.Checkpoints), "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
 	fl.IntVar(&f.node.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")

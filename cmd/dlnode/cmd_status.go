@@ -179,6 +179,9 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	} else {
 		w.printf("view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
+	if s.AllReduce != "" {
+		w.printf("schedule  %s all-reduce\n", ui.Clean(s.AllReduce))
+	}
 	values := joinFunc(journal.Labeled(p.Values, p.Tokens), "", func(v train.Value) string { return ", " + valueText(v) })
 	w.printf("progress  epoch %d/%d, step %d/%d%s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, paceText(s))
 	if s.PositiveClass != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -29,6 +30,29 @@ func addDataFlags(c *cobra.Command, to *runner.DataSource, peers string) {
 	fl.StringVar(&to.From, "data", "", "data `source` that overrides the job's: a directory, URL or s3:// URL written by 'dlnode data pack'"+peers)
 	fl.Var((*size)(&to.CacheBytes), "data-cache", "size limit of the run directory's cache of remote data, such as 2GiB (default 16GiB from peers, unlimited from a URL)")
 }
+
+// addAllReduceFlag adds --all-reduce to a command that starts nodes.
+func addAllReduceFlag(c *cobra.Command, to *allreduce.Algorithm) {
+	const usage = "`schedule` of the all-reduce: auto, ring, direct, exchange, binomial or two-level; " +
+		"auto is the fastest for the measured links, and all give the same model"
+	c.Flags().Var((*schedule)(to), "all-reduce", usage)
+}
+
+// schedule is an algorithm of the all-reduce as a flag.
+type schedule allreduce.Algorithm
+
+// Set implements pflag.Value.
+func (s *schedule) Set(name string) error {
+	a, err := allreduce.ParseAlgorithm(name)
+	*s = schedule(a)
+	return err
+}
+
+// String implements pflag.Value.
+func (s *schedule) String() string { return allreduce.Algorithm(*s).String() }
+
+// Type implements pflag.Value.
+func (s *schedule) Type() string { return "schedule" }
 
 // size is a number of bytes as a flag: "500MB", "2GiB".
 type size int64

@@ -32,6 +32,8 @@ type Status struct {
 	Model      string         `json:"model_sha256,omitempty"`   // SHA-256 of the final model, once the run is finished and the model is saved
 	Goroutines int            `json:"goroutines"`               // number of goroutines in this process
 
+	AllReduce string `json:"all_reduce,omitempty"` // schedule of the last update, such as ring; absent for one node
+
 	PositiveClass string `json:"positive_class,omitempty"` // the class that metrics such as recall describe, as in "fraud (precision, recall)"
 
 	Machines []MachineStatus `json:"machines,omitempty"` // all hosts or pods of a run with --hosts or --kubernetes

@@ -3,6 +3,7 @@ package host
 import (
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 )
 
@@ -14,6 +15,8 @@ type Settings struct {
 	WaitForState time.Duration `json:"WaitForState"`
 	TensorBoard  bool          `json:"TensorBoard,omitempty"`
 	Workers      int           `json:"Workers,omitempty"` // of a search
+
+	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
 }
 
 // SettingsOf returns the options that a client sends to its machines.
@@ -24,6 +27,7 @@ func SettingsOf(o runner.Options) Settings {
 		Threads:      o.Threads,
 		WaitForState: o.WaitForState,
 		TensorBoard:  o.TensorBoard,
+		AllReduce:    o.AllReduce,
 	}
 }
 
@@ -34,5 +38,6 @@ func (s Settings) applyTo(o runner.Options) runner.Options {
 	o.Threads = s.Threads
 	o.WaitForState = s.WaitForState
 	o.TensorBoard = s.TensorBoard
+	o.AllReduce = s.AllReduce
 	return o
 }

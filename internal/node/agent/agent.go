@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster"
@@ -94,6 +95,8 @@ type agent struct {
 	pool   *step.Pool // the threads of engine
 	saver  *saver
 	donor  replica.DonorLimits // see checkMemory
+
+	schedule allreduce.Algorithm // of the last update; Auto before the first
 
 	report     *reporter
 	epochs     *epochWatcher // nil without Config.Epoch

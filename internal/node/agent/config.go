@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
@@ -29,6 +30,8 @@ type Settings struct {
 	Threads     int    // the number of compute threads
 	ReserveProc bool   // GOMAXPROCS is raised above Threads, so that the network is polled while all threads compute
 	Zone        string // the rack or region; nodes of one zone are neighbors in the all-reduce
+
+	AllReduce allreduce.Algorithm // the schedule that this node asks for: see allreduce.GroupConfig.Preferred
 
 	MinNodes     int           // training pauses while there are fewer nodes
 	Expect       int           // the number of nodes that the first step waits for
@@ -124,6 +127,9 @@ func (cfg Config) withDefaults() (Config, error) {
 		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
 			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid advertised gRPC address %q: expected host:port", a)}
 		}
+	}
+	if _, err := allreduce.ParseAlgorithm(cfg.AllReduce.String()); err != nil {
+		return cfg, run.Invalid("AllReduce: %w", err)
 	}
 	if (cfg.Task == nil) == (cfg.FromPeers == nil) {
 		return cfg, &run.ConfigError{Err: errors.New("set exactly one of Job, Task and FromPeers")}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -47,6 +48,9 @@ func (a *agent) updateStatus(now time.Time) {
 	if n := a.host.Node(); n.Ended() && !n.Saving() {
 		status.Model, _ = a.digests()
 	}
+	if progress.World > 1 && a.schedule != allreduce.Auto {
+		status.AllReduce = a.schedule.String()
+	}
 	if a.cfg.Mirror != nil {
 		if err := a.cfg.Mirror.Trouble(); err != nil {
 			status.CopyError = err.Error()
@@ -64,7 +68,7 @@ func (a *agent) updateStatus(now time.Time) {
 func (a *agent) setState(state, waiting string) {
 	s := *cmp.Or(a.server.status.Load(), &report.Status{Since: a.started})
 	s.Ready, s.State, s.View, s.Members, s.Others, s.Events = a.ready(), state, "", nil, nil, slices.Clip(a.report.events)
-	s.Holdings = nil
+	s.Holdings, s.AllReduce = nil, ""
 	s.Progress.Node, s.Progress.Waiting, s.Progress.World, s.Progress.Activity, s.Rate = a.self.ID, waiting, 0, report.Activity{}, 0
 	if a.host == nil {
 		s.Job = a.cfg.FromPeers.Job.Name
@@ -108,6 +112,7 @@ func (s *server) completeStatus(ctx context.Context, own report.Status) report.S
 	run.Progress.Node, run.Progress.Waiting = own.Node, own.Progress.Waiting
 	own.Progress, own.View, own.Members, own.Others = run.Progress, run.View, run.Members, run.Others
 	own.Rate, own.Speedup, own.LR, own.History, own.Holdings = run.Rate, run.Speedup, run.LR, run.History, run.Holdings
+	own.AllReduce = run.AllReduce
 	for _, nodes := range [][]report.MemberStatus{own.Members, own.Others} {
 		for i := range nodes {
 			nodes[i].Self = nodes[i].Incarnation == own.Incarnation

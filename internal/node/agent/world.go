@@ -106,6 +106,7 @@ const (
 
 // OpenGroup implements World.
 func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.GroupHandlers) replica.Link {
+	cfg.Preferred = a.cfg.AllReduce
 	var g *rpc.Group
 	g = rpc.StartGroup(a.server.rpc, rpc.GroupConfig{
 		Group: cfg, Addrs: addrs, SetupTimeout: a.stretch(setupTimeout), Linger: a.stretch(linger), TLS: a.cfg.TLS,
@@ -171,6 +172,7 @@ func (a *agent) Committed(c replica.Committed) {
 		a.copyBase()
 	}
 	if c.Kind == step.Update {
+		a.noteSchedule()
 		a.losses.committed(c.Step-c.Steps, c.Step)
 		a.report.activity.share = float64(c.Range.Len()) / float64(step.UpdateUnits(a.task, c.Step-c.Steps))
 		if f := a.cfg.Flip; f.ActiveIn(a.returns) && !f.InGradients() && c.Step >= f.Step && !a.faultInjected.Swap(true) {
@@ -186,6 +188,14 @@ func (a *agent) Committed(c replica.Committed) {
 	}
 	if c.Kind != step.Update { // an evaluation ends an epoch, and the progress already refers to the next epoch
 		a.sendProgress(now)
+	}
+}
+
+// noteSchedule records the schedule of the update that was just committed. That of a validation says little, since its
+// vector is empty.
+func (a *agent) noteSchedule() {
+	if a.group != nil {
+		a.schedule = a.group.Algorithm()
 	}
 }
 

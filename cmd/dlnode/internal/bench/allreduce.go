@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 )
 
@@ -21,7 +23,19 @@ type Sweep struct {
 	Local  rpc.Transport // fastest transport allowed within a machine
 	Rate   float64       // of the links, in bit/s; 0 if not known
 
+	// Algorithms are compared in turns, for the kinds Train and Bare. If there are none, Auto is measured.
+	Algorithms []allreduce.Algorithm
+
 	Progress func(text string) // called before each measurement
+}
+
+// CheckAlgorithm returns an error unless a number of ranks can use an algorithm. They are all in one zone.
+func CheckAlgorithm(a allreduce.Algorithm, world int) error {
+	possible := append(allreduce.Algorithms(world, nil), allreduce.Auto)
+	if !slices.Contains(possible, a) {
+		return fmt.Errorf("%v is not possible for %d nodes in one zone (want one of %v)", a, world, possible)
+	}
+	return nil
 }
 
 // Row has the results for one kind, size and number of ranks.
@@ -49,6 +63,9 @@ type Row struct {
 	ShareOfBus float64 `json:"share_of_link"`        // BoundUS by MeanUS; 0 if the links' rate is not known
 	BoundUS    float64 `json:"link_bound_us"`        // what the links take for SentBytes
 	Spread     float64 `json:"spread_of_rank_times"` // greatest median of a rank by the least one
+
+	AllReduce string `json:"all_reduce,omitempty"` // the algorithm that was requested; empty for a socket ring
+	Schedule  string `json:"schedule,omitempty"`   // the algorithm that ran; several are separated by commas
 }
 
 // Report has the results of a sweep.
@@ -58,6 +75,8 @@ type Report struct {
 	Rate    float64   `json:"link_bits_per_s"`
 	Workers []Worker  `json:"workers"`
 	Rows    []Row     `json:"rows"`
+
+	compares bool // the sweep names algorithms, so the table shows them
 }
 
 // Bounds for the number of ops in a measurement.
@@ -69,6 +88,7 @@ const (
 // Run performs all measurements with a number of ranks, 2 or more, and adds them to r. After an error, r has the results so far.
 func (c *Conductor) Run(ctx context.Context, s Sweep, world int, r *Report) error {
 	r.TLS, r.Rate, r.Workers = s.TLS || c.protected, s.Rate, c.Workers
+	r.compares = len(s.Algorithms) > 0
 	if err := c.open(ctx, &s, world); err != nil {
 		return err
 	}
@@ -84,30 +104,49 @@ func (c *Conductor) Run(ctx context.Context, s Sweep, world int, r *Report) erro
 	return err
 }
 
-// tally adds up the turns of a kind.
+// tally adds up the turns of a kind with an algorithm.
 type tally struct {
-	ops   int // in a turn
+	measureRequest // of a turn
+
 	times [][]time.Duration
 	cpu   time.Duration
 	bytes uint64
 	over  []rpc.Transport
+	used  []allreduce.Algorithm
 }
 
-// sizeOf measures all kinds in turns for one size.
-func (c *Conductor) sizeOf(ctx context.Context, s *Sweep, world int, bytes int64) ([]Row, error) {
-	elements := int(bytes / 4)
-	tallies := make([]tally, len(s.Kinds))
-	for i, kind := range s.Kinds {
-		trial, err := c.measure(ctx, world, measureRequest{Kind: kind, Elements: elements, Warm: 2, Ops: 3})
+// tallies returns an empty tally for each row of a size.
+func (s *Sweep) tallies(world int, bytes int64) (all []*tally) {
+	for _, kind := range s.Kinds {
+		algorithms := []allreduce.Algorithm{allreduce.Auto}
+		if kind.reduces() && len(s.Algorithms) > 0 {
+			algorithms = s.Algorithms
+		}
+		for _, a := range algorithms {
+			turn := measureRequest{Kind: kind, Algorithm: a, Elements: int(bytes / 4)}
+			all = append(all, &tally{measureRequest: turn, times: make([][]time.Duration, world)})
+		}
+	}
+	return all
+}
+
+// reduces reports whether a kind is an all-reduce, and not a socket ring.
+func (k Kind) reduces() bool { return k == Train || k == Bare }
+
+// sizeOf measures all kinds and algorithms in turns for one size.
+func (c *Conductor) sizeOf(ctx context.Context, s *Sweep, world int, bytes int64) (rows []Row, err error) {
+	tallies := s.tallies(world, bytes)
+	for _, t := range tallies {
+		t.Warm, t.Ops = 2, 3
+		trial, err := c.measure(ctx, world, t.measureRequest)
 		if err != nil {
 			return nil, err
 		}
-		tallies[i] = tally{ops: opsFor(s, trial), times: make([][]time.Duration, world)}
+		t.Warm, t.Ops = 1, opsFor(s, trial)
 	}
 	for range s.Rounds {
-		for i, kind := range s.Kinds {
-			t := &tallies[i]
-			all, err := c.measure(ctx, world, measureRequest{Kind: kind, Elements: elements, Warm: 1, Ops: t.ops})
+		for _, t := range tallies {
+			all, err := c.measure(ctx, world, t.measureRequest)
 			if err != nil {
 				return nil, err
 			}
@@ -117,13 +156,13 @@ func (c *Conductor) sizeOf(ctx context.Context, s *Sweep, world int, bytes int64
 				t.bytes += m.Bytes
 				t.over = append(t.over, m.Over...)
 			}
+			t.used = append(t.used, all[0].Used)
 		}
 	}
-	rows := make([]Row, len(s.Kinds))
-	for i, kind := range s.Kinds {
-		rows[i] = tallies[i].row(s, bytes, kind)
+	for _, t := range tallies {
+		rows = append(rows, t.row(s, bytes, t.Kind))
 	}
-	if tcp := slices.Index(s.Kinds, TCP); tcp >= 0 {
+	if tcp := slices.IndexFunc(rows, func(r Row) bool { return r.Kind == TCP }); tcp >= 0 {
 		for i := range rows {
 			rows[i].ShareOfTCP = ratio(rows[i].AlgBW, rows[tcp].AlgBW)
 		}
@@ -155,6 +194,9 @@ func (t *tally) row(s *Sweep, bytes int64, kind Kind) Row {
 	}
 	row.BoundUS = ratio(float64(row.SentBytes)*8*1e6, s.Rate)
 	row.ShareOfBus = ratio(row.BoundUS, row.MeanUS)
+	if kind.reduces() {
+		row.AllReduce, row.Schedule = t.Algorithm.String(), distinct(t.used)
+	}
 	return row
 }
 
@@ -163,12 +205,31 @@ func overCell(kind Kind, links []rpc.Transport) string {
 	if len(links) == 0 {
 		return string(kind) // socket ring
 	}
-	slices.Sort(links)
+	return distinct(links)
+}
+
+// distinct lists the names of values, each once.
+func distinct[T interface {
+	cmp.Ordered
+	fmt.Stringer
+}](values []T) string {
+	slices.Sort(values)
 	var names []string
-	for _, t := range slices.Compact(links) {
-		names = append(names, t.String())
+	for _, v := range slices.Compact(values) {
+		names = append(names, v.String())
 	}
 	return strings.Join(names, ", ")
+}
+
+// what returns the kind of a row, with its algorithm if the report compares them: "train, auto (direct)".
+func (r *Report) what(row Row) string {
+	switch {
+	case !r.compares || row.AllReduce == "":
+		return string(row.Kind)
+	case row.AllReduce == row.Schedule:
+		return fmt.Sprintf("%s, %s", row.Kind, row.AllReduce)
+	}
+	return fmt.Sprintf("%s, %s (%s)", row.Kind, row.AllReduce, row.Schedule)
 }
 
 func micros(d time.Duration) float64 { return float64(d) / 1e3 }
@@ -181,7 +242,7 @@ func (r *Report) Table() [][]any {
 	}
 	for _, row := range r.Rows {
 		t = append(t, []any{
-			row.World, Size(row.Bytes), row.Kind, row.Over, row.Ops, timeCell(row.MeanUS), timeCell(row.MedianUS), timeCell(row.P10US), timeCell(row.P90US),
+			row.World, Size(row.Bytes), r.what(row), row.Over, row.Ops, timeCell(row.MeanUS), timeCell(row.MedianUS), timeCell(row.P10US), timeCell(row.P90US),
 			fixed(row.AlgBW, 3), fixed(row.BusBW, 3), fixed(row.CPUPerGB, 2), Size(row.SentBytes), share(row.ShareOfTCP), share(row.ShareOfBus),
 		}[:len(t[0])])
 	}

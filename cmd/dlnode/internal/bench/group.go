@@ -17,6 +17,8 @@ type group struct {
 	seq  uint64
 	done chan outcome // of the op in progress
 	down chan allreduce.ClosingNote
+
+	algorithm allreduce.Algorithm // that the next ops request
 }
 
 type outcome struct {
@@ -51,6 +53,7 @@ func openGroup(s *rpc.Server, o *openRequest, ranks []addresses, config *tls.Con
 func (g *group) do(ctx context.Context, op func(seq uint64) allreduce.Op, give func(ready func(lo, hi int), head func([]byte))) (outcome, error) {
 	g.seq++
 	next := op(g.seq)
+	next.Algorithm = g.algorithm
 	g.g.Start(next)
 	if next.Open {
 		give(g.g.Ready, g.g.Head)

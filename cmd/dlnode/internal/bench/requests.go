@@ -3,6 +3,7 @@ package bench
 import (
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 )
 
@@ -64,6 +65,8 @@ type measureRequest struct {
 	Elements int  `json:"elements"` // of float32
 	Warm     int  `json:"warm"`     // ops before the measured ones
 	Ops      int  `json:"ops"`
+
+	Algorithm allreduce.Algorithm `json:"algorithm,omitempty"` // for Train and Bare
 }
 
 // measured has the results of one rank.
@@ -73,6 +76,8 @@ type measured struct {
 	Bytes  uint64          `json:"bytes"`  // of payload sent
 	Digest uint32          `json:"digest"` // of the result; 0 if there is none
 	Over   []rpc.Transport `json:"over"`   // transports of the links
+
+	Used allreduce.Algorithm `json:"used,omitempty"` // by the last op; Auto for a socket ring
 }
 
 // linkRequest makes a worker measure the link from another one.

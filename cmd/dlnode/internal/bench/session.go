@@ -95,6 +95,10 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 	if m.Elements < 1 || m.Elements > allreduce.DefaultMaxElements || m.Ops < 1 || m.Warm < 0 {
 		return nil, fmt.Errorf("invalid request: got %d operations on %d elements, expected at least 1 operation on 1 to %d elements", m.Ops, m.Elements, allreduce.DefaultMaxElements)
 	}
+	if err := CheckAlgorithm(m.Algorithm, s.open.World); err != nil {
+		return nil, fmt.Errorf("invalid request: %w", err)
+	}
+	s.group.algorithm = m.Algorithm
 	op, sent := s.trainOp, s.group.sent
 	switch e := s.rings[m.Kind]; {
 	case m.Kind == Train:
@@ -125,12 +129,14 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 		}
 	}
 	r.CPU = cores.CPUTime() - cpu
+	used := s.group.g.Algorithm()                // the barrier may use another one
 	if err := s.group.barrier(ctx); err != nil { // after all frames, so that they are counted
 		return nil, err
 	}
 	r.Bytes = sent() - bytes
-	if m.Kind == Train || m.Kind == Bare {
+	if m.Kind.reduces() {
 		r.Digest, r.Over = digest(s.drill.Mean()), s.group.over()
+		r.Used = used
 	}
 	return r, nil
 }

@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+	"testing"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+func TestEveryScheduleGivesTheModelOfOneProcess(t *testing.T) {
+	t.Parallel()
+	task := smallTask(t)
+	want := fitted(t, task)
+	for _, c := range []struct {
+		asked []allreduce.Algorithm // by each node
+		used  string
+	}{
+		{[]allreduce.Algorithm{allreduce.Ring, allreduce.Ring, allreduce.Ring}, "ring"},
+		{[]allreduce.Algorithm{allreduce.Auto, allreduce.Direct, allreduce.Exchange}, "ring"},
+		{[]allreduce.Algorithm{allreduce.Auto, allreduce.Auto, allreduce.Binomial, allreduce.Auto}, "binomial"},
+	} {
+		t.Run(fmt.Sprint(c.asked), func(t *testing.T) {
+			t.Parallel()
+			f, seed := newCluster(t, task), ""
+			shown := make([]string, len(c.asked))
+			for i, a := range c.asked {
+				cfg := f.config(fmt.Sprint(i), seed, len(c.asked))
+				cfg.AllReduce, cfg.Threads = a, 1
+				cfg.Status = func(s *report.Status) { shown[i] = cmp.Or(s.AllReduce, shown[i]) }
+				f.start(t.Context(), cfg)
+				if i == 0 {
+					seed = <-f.seed
+				}
+			}
+			f.wg.Wait()
+			for i := range c.asked {
+				if o := f.out[fmt.Sprint(i)]; o.err != nil || o.StateSHA256 != want || shown[i] != c.used {
+					t.Errorf("node %d used %q for the state %s (%v), want %s for %s", i, shown[i], o.StateSHA256, o.err, c.used, want)
+				}
+			}
+		})
+	}
+}
