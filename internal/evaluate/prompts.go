@@ -27,9 +27,10 @@ func (e *evaluation) sharePrompts(ctx context.Context) (err error) {
 	return err
 }
 
-// isBase reports whether a model is the one that a run started from.
+// isBase reports whether a model outside a run is the one that the run started from.
 func (e *evaluation) isBase(ctx context.Context, model, tuned *run.Run) bool {
-	if tuned.Checkpoints == nil {
+	// A run's own checkpoints already have its prompts. Identifying one would hash all its weights, on one core.
+	if tuned.Checkpoints == nil || model.SameRun(tuned) {
 		return false
 	}
 	match, _ := locate.MatchBase(ctx, model.Name, tuned.Snapshot.Job, e.Loader.Env)
