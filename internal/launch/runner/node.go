@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,7 +48,8 @@ type node struct {
 }
 
 func newNode(request Request, r Reporter) *node {
-	n := &node{Request: request, out: r, result: Result{Job: request.Job, threads: request.Threads}}
+	n := &node{Request: request, out: r, result: Result{Job: request.Job}}
+	n.result.threads = cmp.Or(n.Threads, runtime.GOMAXPROCS(0)) // as it is before ReserveProc raises it
 	n.log, n.flushLog = repeat.Logger(r.Log())
 	return n
 }

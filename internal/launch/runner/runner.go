@@ -143,6 +143,7 @@ type Result struct {
 
 	page    *livePage       // may be nil
 	scoring *agent.Scoring  // nil unless the run is finished
+	early   *earlyScores    // nil unless scoring began before the node ended
 	threads int             // that compute the scores; 0 is all
 	card    *scorecard.Card // set by helpLeader, in case the node becomes the leader
 }
@@ -150,6 +151,7 @@ type Result struct {
 // Close stops the services that keep running after training while the scores are computed: the live page, and the
 // server for the other nodes.
 func (r Result) Close(ctx context.Context) {
+	r.early.stop()
 	if r.scoring != nil {
 		r.scoring.Close(ctx)
 	}

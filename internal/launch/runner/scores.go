@@ -28,6 +28,9 @@ func (n *node) takePartInScoring() {
 	if n.endsWithScores() && (n.Group == nil || n.Job.Data.Kind() == "chats") { // in a shared directory, only generation is shared
 		n.cfg.Scoring = func(s *agent.Scoring) { n.result.scoring = s }
 	}
+	if n.endsWithScores() {
+		n.cfg.Hashing = n.scoreBesideHash
+	}
 }
 
 // helpLeader generates answers for the leader of a shared directory, until the leader has ended. It first releases the
@@ -91,38 +94,57 @@ func (r Result) WithEarlier(ctx context.Context, card *scorecard.Card, req evalu
 	return evaluate.WithEarlier(ctx, r.Saved, card, req)
 }
 
+// obtained are the scores that a node has read, computed or copied.
+type obtained struct {
+	card    *scorecard.Card
+	awaited bool // the node has only waited for another node, which also serves the remaining ones
+}
+
 // obtainScores returns the stored scores, or else another node's scores, or else computes them. It offers the result to
 // the other nodes.
-func (r Result) obtainScores(ctx context.Context, o ScoreOptions) (*scorecard.Card, error) {
-	card, readErr := evaluate.Stored(r.Saved, r.ModelSHA256)
-	if o.Waiting == nil {
-		o.Waiting = func(string) {}
+func (r Result) obtainScores(ctx context.Context, o ScoreOptions) (_ *scorecard.Card, err error) {
+	stored, readErr := evaluate.Stored(r.Saved, r.ModelSHA256)
+	s := obtained{card: stored}
+	if s.card == nil {
+		s, err = r.early.wait(ctx, o)
 	}
+	r.early.stop()
+	if s.card == nil && err == nil {
+		s, err = r.computeScores(ctx, o)
+	}
+	if s.card == nil {
+		return nil, errors.Join(readErr, err)
+	}
+	if s.card.Model == "" { // the scores were computed before the hash
+		s.card.Model = r.ModelSHA256
+	}
+	if r.scoring != nil && !s.awaited {
+		err = r.scoring.Offer(s.card)
+	}
+	return s.card, errors.Join(readErr, err)
+}
+
+// computeScores returns the scores of an earlier node, or else computes them, together with other nodes if that helps.
+func (r Result) computeScores(ctx context.Context, o ScoreOptions) (s obtained, err error) {
+	waiting := func(node string) { call(o.Waiting, node) }
 	machines := 1
 	compute := func(ctx context.Context) (*scorecard.Card, error) {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(r.threads))
-		if o.Computing != nil {
-			o.Computing(machines)
-		}
+		call(o.Computing, machines)
 		return evaluate.Final(ctx, r.Saved, r.ModelSHA256, o.Request)
 	}
-	var err error
-	switch s := r.scoring; {
-	case card != nil:
-	case s == nil:
-		card, err = compute(ctx)
-	case r.Saved.Chats && s.Team() != nil:
-		o.Team = s.Team()
+	switch peers := r.scoring; {
+	case peers == nil:
+	case r.Saved.Chats && peers.Team() != nil:
+		o.Team = peers.Team()
 		_, machines = o.Team.Place()
-		card, err = s.Compute(ctx, o.Waiting, compute)
+		s.card, err = peers.Compute(ctx, waiting, compute)
+		return s, err
 	default:
-		if card = s.Await(ctx, o.Waiting); card != nil {
-			return card, readErr
+		if card := peers.Await(ctx, waiting); card != nil {
+			return obtained{card: card, awaited: true}, nil
 		}
-		card, err = compute(ctx)
 	}
-	if card != nil && r.scoring != nil {
-		err = r.scoring.Offer(card)
-	}
-	return card, errors.Join(readErr, err)
+	s.card, err = compute(ctx)
+	return s, err
 }

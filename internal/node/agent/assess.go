@@ -48,6 +48,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 		LogAssessment(a.log, r)
 		a.report.journal.Write(journal.Record{T: "assessment", Time: time.Now(), Transition: s.Transition, Step: s.Step, Assessment: r})
 		a.assessed <- r
+		a.queue.post(a.offerIdleCores) // not earlier, since the assessment uses them and their memory
 	}()
 }
 

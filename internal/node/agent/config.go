@@ -54,8 +54,11 @@ type Hooks struct {
 	Busy func() bool
 	// Met is called periodically, on its own goroutine, once there are other nodes.
 	Met func(Peers)
-	// Scoring makes the node take part in scoring the final model. It is called when the run is finished.
+	// Scoring makes the node take part in scoring the final model. It is called once, when the run is finished.
 	Scoring func(*Scoring)
+	// Hashing is called at most once, after Scoring, if the node has nothing left to do but to compute the SHA-256 of
+	// its final model. That takes only one core, so the caller can start on the scores. It must not block.
+	Hashing func(t *step.Task, final *checkpoint.Snapshot)
 
 	Line   func(report.Line)     // called on a goroutine of its own
 	Epoch  func(step.EpochState) // likewise; see epochWatcher

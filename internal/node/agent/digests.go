@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
 // A checkpoint with an indexed base is saved without the SHA-256 of its model (see checkpoint.Store.Complete). A node computes that once,
@@ -55,6 +56,15 @@ func (a *agent) hashModel(r checkpoint.Result, done func(checkpoint.Result)) {
 		}
 		return store.Complete(ctx, r.Snapshot)
 	})
+}
+
+// offerIdleCores lets the caller score the final model, if the node is still hashing it.
+func (a *agent) offerIdleCores() {
+	if a.cfg.Hashing == nil || !a.hashing || a.host.Exit() != nil {
+		return
+	}
+	a.beginScoring()
+	a.cfg.Hashing(a.task, step.Snapshot(a.task, a.host.Node().State()))
 }
 
 // digests returns the SHA-256 of the model and of the whole state, in hex. Both are empty if they would take long to compute.

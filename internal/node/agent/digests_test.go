@@ -6,11 +6,15 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 )
@@ -64,6 +68,66 @@ func TestAStopWaitsOnlyForTheHashOfASmallModel(t *testing.T) {
 		c.fs = nil
 		if o := f.run(t.Context(), c); o.StateSHA256 != want || o.ModelSHA256 != fmt.Sprintf("%x", checkpoint.ModelDigest(saved)) {
 			t.Errorf("%s, started again: %+v, want the state %s", name, o, want)
+		}
+	}
+}
+
+// slowHashDisk calls wait before the SHA-256 of a model is stored.
+type slowHashDisk struct {
+	checkpoint.FS
+	wait func()
+}
+
+func (d slowHashDisk) RemoveAll(path string) error {
+	if filepath.Base(path) == "whole.json" {
+		d.wait()
+	}
+	return d.FS.RemoveAll(path)
+}
+
+func TestNodesExchangeAnswersWhileTheyHashTheModel(t *testing.T) {
+	t.Parallel()
+	task := taskWithBase(t)
+	f, seed := newCluster(t, task), ""
+	hashing, endHashing := context.WithTimeout(t.Context(), time.Minute)
+	defer endHashing()
+	var scorers [2]*Scoring
+	var offered sync.WaitGroup
+	for i, name := range []string{"a", "b"} {
+		c := f.config(name, seed, 2)
+		c.fs = slowHashDisk{checkpoint.OS(), func() { <-hashing.Done() }}
+		c.Scoring = func(s *Scoring) { scorers[i] = s }
+		started, start := context.WithCancel(hashing)
+		c.Hashing = func(*step.Task, *checkpoint.Snapshot) { start() }
+		offered.Go(func() { <-started.Done() })
+		f.start(t.Context(), c)
+		if seed == "" {
+			seed = <-f.seed
+		}
+	}
+	offered.Wait()
+	if hashing.Err() != nil {
+		t.Fatal("the nodes did not offer their cores while they hashed")
+	}
+
+	team := scorers[0].Team()
+	scorers[1].Team().Exchange([]scorecard.Answer{{Key: "an answer"}})
+	_, err := scorers[0].Compute(hashing, nil, func(ctx context.Context) (*scorecard.Card, error) {
+		for len(team.Exchange(nil)) == 0 && notify.Wait(ctx, nil, scoresPoll) {
+		}
+		return nil, ctx.Err()
+	})
+	if err != nil {
+		t.Errorf("no answer has arrived: %v", err)
+	}
+	endHashing()
+	f.wg.Wait()
+	for _, s := range scorers {
+		s.Close(t.Context())
+	}
+	for name, o := range f.out {
+		if want := fitted(t, task); o.err != nil || o.StateSHA256 != want {
+			t.Errorf("%s has the state %s (%v), want %s", name, o.StateSHA256, o.err, want)
 		}
 	}
 }

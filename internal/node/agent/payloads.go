@@ -35,6 +35,9 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	case pull.Callback:
 		return s.callBack(ctx, name)
 	case pull.Scores:
+		if scoring := s.scoring.Load(); scoring != nil {
+			return scoring.answer(r)
+		}
 		return nil, nil // not yet
 	case pull.Start:
 		return s.start().Answer(name, r.Offset)

@@ -18,8 +18,8 @@ import (
 )
 
 // Scoring lets the nodes that have finished a run compute its scores only once. Scoring needs the memory that training
-// used, so it starts after the node has ended. All nodes agree on an order. Each node asks the earlier nodes for the
-// scores, and computes them itself only if no earlier node is left.
+// used, so it starts when the node has ended, or only hashes its model. All nodes agree on an order. Each node asks the
+// earlier nodes for the scores, and computes them itself only if no earlier node is left.
 //
 // If the scores need generated answers, the nodes of a [Team] compute them while they ask, and exchange their answers.
 type Scoring struct {
@@ -62,26 +62,45 @@ func (a *agent) noteScorers() {
 	})
 }
 
-// beginScoring starts a server for the other scorers, at the address that the node's own server had.
-func (a *agent) beginScoring() *Scoring {
+// beginScoring calls Config.Scoring, unless it has done that before. While the node runs, its own server answers the
+// other scorers.
+func (a *agent) beginScoring() {
+	if a.cfg.Scoring == nil || a.server.scoring.Load() != nil {
+		return
+	}
 	a.noteScorers()
 	own := slices.IndexFunc(a.scorers, func(f view.Fact) bool { return f.Node() == a.self.Node() })
-	s := &Scoring{payload: pull.Scores.Join(fmt.Sprintf("%x", a.task.Trajectory)), before: a.scorers[:own], after: len(a.scorers) - own - 1, stop: func() {}}
-	s.team = newTeam(s.payload.Join(fmt.Sprintf("/%d/answers", a.host.Node().State().Transition)), a.scorers, own)
-	s.client = rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil})
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if s.after == 0 && s.team == nil {
-		return s
+	s := &Scoring{
+		payload: pull.Scores.Join(fmt.Sprintf("%x", a.task.Trajectory)),
+		before:  a.scorers[:own],
+		after:   len(a.scorers) - own - 1,
+		client:  rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil}),
+		stop:    func() {},
 	}
-	cfg := Config{Gossip: a.cfg.Gossip, GRPC: a.server.rpc.Addr(), TLS: a.cfg.TLS, Log: a.log} // the server must not keep the task in memory
-	stop, err := ServeIdle(cfg, a.task.Job.Name, "finished", func() string { return "the scores of the final model" }, s.answer)
+	s.team = newTeam(s.payload.Join(fmt.Sprintf("/%d/answers", a.host.Node().State().Transition)), a.scorers, own)
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	a.server.scoring.Store(s)
+	a.cfg.Scoring(s)
+}
+
+// serveScorers starts a server for the other scorers, at the address that the node's own server had.
+func (a *agent) serveScorers() {
+	s := a.server.scoring.Load()
+	if s == nil {
+		return
+	}
+	if othersAsk := s.after > 0 || s.team != nil; !othersAsk {
+		return
+	}
+	// The server outlasts the node, and must not keep the task in memory.
+	cfg := Config{Gossip: a.cfg.Gossip, GRPC: a.server.rpc.Addr(), TLS: a.cfg.TLS, Log: a.log}
+	waiting := func() string { return "the scores of the final model" }
+	stop, err := ServeIdle(cfg, a.task.Job.Name, "finished", waiting, s.answer)
 	if err != nil {
 		a.log.Warn("cannot share the scores, so the other machines compute them too", "error", err)
-		s.after, s.team = 0, nil
-		return s
+		return
 	}
 	s.stop = stop
-	return s
 }
 
 func (s *Scoring) answer(r rpc.PartRequest) ([]byte, error) {
@@ -176,7 +195,7 @@ func (s *Scoring) Offer(card *scorecard.Card) (err error) {
 }
 
 // Close gives the other nodes a moment to copy the answers and the scores that this node offers, and stops answering
-// them.
+// them. Call it after Run has returned.
 func (s *Scoring) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, scoresPatience)
 	defer cancel()

@@ -18,12 +18,12 @@ func TestNodesExchangeAnswersAndEndWithTheFirstScores(t *testing.T) {
 	for i, name := range []string{"a", "b"} {
 		cfg := f.config(name, seed, 2)
 		cfg.Scoring = func(s *Scoring) { scorers[i] <- s }
-		ended := f.start(t.Context(), cfg)
-		defer func() { <-ended }()
+		f.start(t.Context(), cfg)
 		if seed == "" {
 			seed = <-f.seed
 		}
 	}
+	f.wg.Wait()
 	first, second := <-scorers[0], <-scorers[1]
 	own, other := first.Team(), second.Team()
 	if own == nil || other == nil {

@@ -32,6 +32,8 @@ type server struct {
 	start   func() *swarm.State         // see agent.cutStart
 	copying atomic.Pointer[swarm.State] // the initial state, while this node copies it
 
+	scoring atomic.Pointer[Scoring] // nil until the node takes part in scoring the final model
+
 	stopped  atomic.Pointer[StopReply] // nil until this node has completed the stop of its run
 	relaying sync.Mutex                // see completeStatus
 

@@ -53,8 +53,9 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
 	a.epochs.settle(backfillTimeout) // Config.Epoch may ask other nodes
 	a.stop()
-	if r.Finished && exit.Err == nil && a.cfg.Scoring != nil {
-		a.cfg.Scoring(a.beginScoring())
+	if r.Finished && exit.Err == nil {
+		a.beginScoring()
+		a.serveScorers()
 	}
 	a.report.history(time.Now(), a.task, r.History)
 	end := journal.Record{T: "end", Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
