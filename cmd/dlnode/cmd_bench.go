@@ -144,8 +144,8 @@ func newBenchAllreduceCommand(m *Main) *cobra.Command {
 	fl.IntSliceVarP(&cmd.nodes, "nodes", "n", nil, "`numbers` of nodes to measure, comma-separated (default 2,4, or all workers)")
 	fl.StringSliceVar(&cmd.sizes, "sizes", []string{"4KiB", "64KiB", "1MiB", "4MiB", "16MiB", "64MiB"}, "`sizes` of the gradient, comma-separated")
 	fl.StringSliceVar(&cmd.kinds, "kinds", []string{"train", "bare", "tcp"}, "`kinds` to measure, comma-separated: train, bare, tcp, unix")
-	fl.StringSliceVar(&cmd.schedules, "all-reduce", nil,
-		"`schedules` to compare for train and bare, comma-separated: auto, ring, direct, exchange, binomial (default auto)")
+	fl.StringSliceVar(&cmd.schedules, "all-reduce", nil, "`schedules` to compare for train and bare, "+
+		"comma-separated: auto, ring, direct, exchange, binomial (default auto)")
 	fl.DurationVar(&cmd.time, "time", time.Second, "how long to measure each kind and size; at least 5 operations")
 	fl.IntVar(&cmd.rounds, "rounds", 3, "`number` of interleaved rounds into which --time is divided")
 	fl.BoolVar(&cmd.tls, "tls", false, "encrypt the connections of train and bare")

@@ -23,7 +23,7 @@ func TestScoresThatBeginBeforeTheHashAreTheSame(t *testing.T) {
 
 	unhashed := r
 	unhashed.ModelSHA256 = ""
-	failing := run.Loader{Find: func(string) (*locate.Checkpoints, error) { return nil, errors.New("it must not be used") }}
+	failing := run.Loader{Find: func(string) (*locate.Checkpoints, error) { return nil, errors.New("no run") }}
 	for name, c := range map[string]struct {
 		early, late run.Loader
 		attempts    int

@@ -1,11 +1,13 @@
 package agent
 
 import (
-	"cmp"
+	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -24,11 +26,16 @@ func TestEveryScheduleGivesTheModelOfOneProcess(t *testing.T) {
 		t.Run(fmt.Sprint(c.asked), func(t *testing.T) {
 			t.Parallel()
 			f, seed := newCluster(t, task), ""
-			shown := make([]string, len(c.asked))
+			shown := make([]atomic.Bool, len(c.asked))
 			for i, a := range c.asked {
 				cfg := f.config(fmt.Sprint(i), seed, len(c.asked))
 				cfg.AllReduce, cfg.Threads = a, 1
-				cfg.Status = func(s *report.Status) { shown[i] = cmp.Or(s.AllReduce, shown[i]) }
+				cfg.Status = func(s *report.Status) { shown[i].CompareAndSwap(false, s.AllReduce == c.used) }
+				cfg.brake = func(ctx context.Context, _ uint64) { // the run must outlast an update of the status
+					if !shown[i].Load() {
+						notify.Wait(ctx, nil, tickInterval)
+					}
+				}
 				f.start(t.Context(), cfg)
 				if i == 0 {
 					seed = <-f.seed
@@ -36,8 +43,11 @@ func TestEveryScheduleGivesTheModelOfOneProcess(t *testing.T) {
 			}
 			f.wg.Wait()
 			for i := range c.asked {
-				if o := f.out[fmt.Sprint(i)]; o.err != nil || o.StateSHA256 != want || shown[i] != c.used {
-					t.Errorf("node %d used %q for the state %s (%v), want %s for %s", i, shown[i], o.StateSHA256, o.err, c.used, want)
+				if o := f.out[fmt.Sprint(i)]; o.err != nil || o.StateSHA256 != want {
+					t.Errorf("node %d has the state %s (%v), want %s", i, o.StateSHA256, o.err, want)
+				}
+				if !shown[i].Load() {
+					t.Errorf("the status of node %d never showed %s", i, c.used)
 				}
 			}
 		})
