@@ -53,7 +53,8 @@ func (f *Finder) Compile(ctx context.Context, p Platform) (*Build, error) {
 			fmt.Sprintf("and %v. To make it, run in the source of dlnode %s, with Go", err, f.release),
 			f.command(p, out)) + "\nInstead, you can install that release on the host, or give its archive or wheel to --program"}
 	}
-	f.Log.Info(fmt.Sprintf("building dlnode for %s from %s, which takes some minutes the first time", p, checkout))
+	purpose := fmt.Sprintf("building dlnode for %s in %s, which takes some minutes the first time", p, checkout)
+	f.Log.Info(advice.To(purpose, f.command(p, out)))
 	if err := f.compile(ctx, checkout, p, out); ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	} else if err != nil {
