@@ -52,6 +52,9 @@ func (cmd *viewCommand) run(ctx context.Context, dirs []string) error {
 	if err != nil {
 		return err
 	}
+	for _, dir := range dirs {
+		cmd.noteOtherRuns(dir)
+	}
 	cmd.http.Addr = cmp.Or(cmd.http.Addr, loopbackPage())
 	s, err := cmd.access.ServePage(cmd.http, web.Config{Source: source, Log: log})
 	if err != nil {

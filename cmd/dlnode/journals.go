@@ -26,6 +26,7 @@ func (m *Main) openLog(dir string, open func(dir string) (*runlog.Log, error)) (
 	if err != nil {
 		return nil, exit(codeData, suggestRun(err))
 	}
+	m.noteOtherRuns(dir)
 	m.reportLines(dir, l.Flaws, l.Torn)
 	if l.Old > 0 {
 		m.notef("%s: %s without checksums, written by an older dlnode release", dir, ui.Plural(l.Old, "journal line"))
@@ -68,6 +69,7 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 		if dispatch.IsDispatched(dir) {
 			m.noteCopy(dir)
 		}
+		m.noteOtherRuns(dir)
 		m.reportLines(dir, h.Flaws(), h.Torn())
 		runs, histories = append(runs, new(h.Run())), append(histories, h)
 	}

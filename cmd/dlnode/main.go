@@ -61,6 +61,7 @@ type Main struct {
 	env            []string       // "KEY=value", as os.Environ gives it
 
 	args            []string   // the command line, without the program's name
+	severalRuns     []string   // the directories for which noteOtherRuns has printed its remark
 	background      bool       // see withBackground
 	restorePriority func()     // nil unless it was lowered; may be called again
 	brake           brake.File // of the node that this process runs; only tests have one

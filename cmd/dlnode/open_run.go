@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
@@ -45,7 +46,16 @@ func (m *Main) findCheckpoints(path string) (*locate.Checkpoints, error) {
 	if is[locate.SearchError](err) {
 		return nil, exit(codeFailed, err)
 	}
+	m.noteOtherRuns(path)
 	return found, exit(codeData, suggestRun(err))
+}
+
+// noteOtherRuns says once which run the command takes, if a directory has several.
+func (m *Main) noteOtherRuns(dir string) {
+	if text := locate.OtherRuns(dir); text != "" && !slices.Contains(m.severalRuns, dir) {
+		m.severalRuns = append(m.severalRuns, dir)
+		m.notef("%s", text)
+	}
 }
 
 // remarkLog returns a log whose messages are printed as remarks.

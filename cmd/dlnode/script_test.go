@@ -38,13 +38,19 @@ func TestMain(m *testing.M) {
 }
 
 // mainWithBrake runs the test binary as dlnode with a brake that scripts can apply, as a worker, or as a program that
-// uses package infer.
+// uses package infer or train.
 func mainWithBrake() {
 	if slices.Equal(os.Args[1:], []string{workerFlag}) {
 		os.Exit(work())
 	}
 	if len(os.Args) > 2 && os.Args[1] == scoreFlag {
 		if err := scoreInGo(os.Args[2:]); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	if len(os.Args) > 2 && os.Args[1] == trainFlag {
+		if err := trainInGo(os.Args[2:]); err != nil {
 			log.Fatal(err)
 		}
 		return

@@ -36,7 +36,7 @@ type Prepared struct {
 	Existing
 	Task   *step.Task
 	Ledger *ledger.Ledger // nil unless the run begins now, from the weights of another run
-	Notes  []dataset.Note // on the data and the weights
+	Notes  []dataset.Note // on the data, the weights, and other directories that have the run
 }
 
 // Prepare opens a run for training: it reads the data and the initial weights, and builds the task. It writes nothing
@@ -52,6 +52,7 @@ func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (*Prepared, e
 		closeData(t)
 		return nil, DataError{Err: err}
 	}
+	notes = append(notes, o.nearbyNotes(t)...)
 	return &Prepared{o.Existing, t, records, notes}, nil
 }
 

@@ -37,7 +37,6 @@ package rundir
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -123,18 +122,6 @@ func (d Dir) Node(name string) Dir { return Dir(d.path(name)) }
 
 // NodeName returns the name of a node of a launch or a shared run. The first has the number 1.
 func NodeName(number int) string { return fmt.Sprint(NodePrefix, number) }
-
-// WithNodes returns d, and then each entry in it, which may be the directory of a node. It returns d even with an error.
-func (d Dir) WithNodes() ([]Dir, error) {
-	all := []Dir{d}
-	entries, err := os.ReadDir(string(d))
-	for _, e := range entries {
-		if !e.Type().IsRegular() {
-			all = append(all, d.Node(e.Name()))
-		}
-	}
-	return all, err
-}
 
 // Journal returns the journal of a node.
 func (d Dir) Journal() string { return d.path(JournalName) }

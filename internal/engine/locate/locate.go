@@ -84,12 +84,8 @@ func find(path string) (*Checkpoints, error) {
 	case rundir.Dir(path).IsTrial():
 		return nil, fmt.Errorf("no checkpoints in %s: only those of the first and the best trials are kept (tune.keep in the search file sets how many)", path)
 	}
-	children, _ := os.ReadDir(path) // only for the hint: 'dlnode run' saves to runs/JOB/NODE
-	for _, child := range children {
-		dir := rundir.Dir(path).Node(child.Name()).Checkpoints()
-		if found, err := listWithin(dir, dir); err == nil && len(found.Entries) > 0 {
-			return nil, fmt.Errorf("no checkpoints in %s; did you mean its subdirectory %s?", path, filepath.Dir(dir))
-		}
+	if below := runsBelow(rundir.Dir(path)); below != nil {
+		return nil, fmt.Errorf("no checkpoints in %s; did you mean its subdirectory %s?", path, below[0].dir)
 	}
 	return nil, fmt.Errorf("no checkpoints in %s; expected a run directory or a checkpoint", path)
 }

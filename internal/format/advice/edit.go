@@ -43,7 +43,9 @@ func YAML(value any) string {
 		for key, element := range v.Seq2() {
 			entries = append(entries, YAML(key.Interface())+": "+YAML(element.Interface()))
 		}
-		slices.Sort(entries)
+		slices.SortFunc(entries, func(a, b string) int {
+			return strings.Compare(strings.TrimPrefix(a, `"`), strings.TrimPrefix(b, `"`))
+		})
 		return "{" + strings.Join(entries, ", ") + "}"
 	case v.Kind() == reflect.Bool, v.CanInt(), v.CanUint(), v.CanFloat():
 		return fmt.Sprint(value)

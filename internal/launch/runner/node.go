@@ -78,7 +78,7 @@ func (n *node) serve(ctx context.Context) (err error) {
 	if err := n.configure(); err != nil {
 		return err
 	}
-	release, err := n.claimDir()
+	release, err := n.claimDir(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,11 +146,11 @@ func (n *node) configure() error {
 
 // claimDir sets the directories and the final name of the node. release unlocks a default directory; package agent
 // locks any other directory.
-func (n *node) claimDir() (release func() error, err error) {
+func (n *node) claimDir(ctx context.Context) (release func() error, err error) {
 	release = func() error { return nil }
 	parent := cmp.Or(n.guest.Parent, rundir.ForJob(n.Job.Name))
 	if !n.Named && n.Dir == "" {
-		if release, err = n.lockDefaultDir(parent); err != nil {
+		if release, err = n.lockDefaultDir(ctx, parent); err != nil {
 			return nil, err
 		}
 	}
@@ -177,7 +177,11 @@ func (n *node) claimDir() (release func() error, err error) {
 }
 
 // lockDefaultDir gives the node the first of the names host, host-2, ... whose directory no other node of this machine uses.
-func (n *node) lockDefaultDir(parent rundir.Dir) (release func() error, err error) {
+// If the machine has trained the job under another name, the node keeps that directory instead.
+func (n *node) lockDefaultDir(ctx context.Context, parent rundir.Dir) (release func() error, err error) {
+	if release := n.lockFormerDir(ctx, parent); release != nil {
+		return release, nil
+	}
 	for i := 1; ; i++ {
 		name := rundir.Numbered(n.Name, i)
 		lock, err := rundir.Acquire(string(parent.Node(name)), "node "+name)

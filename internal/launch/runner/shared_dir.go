@@ -73,8 +73,8 @@ func (o Options) openShared(jobFile string, usual rundir.Dir) (rendezvous.Dir, e
 // directories. parent is runs/JOB.
 func runsOfHosts(parent rundir.Dir, jobFile string) (own rundir.Dir, others bool) {
 	var furthest uint64
-	hosts, _ := parent.WithNodes() // it need not exist
-	for _, dir := range hosts[1:] {
+	hosts, _ := parent.Subdirs() // it need not exist
+	for _, dir := range hosts {
 		if file := dir.StartedBy(); !sameJob(file, jobFile) {
 			others = others || file != ""
 			continue
