@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -60,8 +61,9 @@ func (cmd *exportCommand) writeModel(ctx context.Context, model *family.GGUF, de
 		return err
 	}
 	cmd.stdout.printf("%s: %s in %s, %s\n\n", to, byteCount(info.Size()), strings.Join(types, " + "), description)
-	cmd.stdout.printf("To run it in Ollama:\n  ollama create NAME -f %s\n  ollama run NAME\n", shellText([]string{family.ModelfileOf(to)}))
-	cmd.stdout.printf("To serve it with llama.cpp:\n  llama-server -m %s\n", shellText([]string{to}))
+	cmd.stdout.printf("%s\n", advice.To("To run it in Ollama",
+		advice.Program("ollama", "create", "NAME", "-f", family.ModelfileOf(to)), advice.Program("ollama", "run", "NAME")))
+	cmd.stdout.printf("To serve it with llama.cpp:\n  %s\n", advice.Program("llama-server", "-m", to))
 	return nil
 }
 
@@ -109,7 +111,8 @@ func (cmd *exportCommand) writeGGUFAdapter(r *run.Run, tuned *family.Run, to str
 		flags = append(flags, "--chat-template-file", path)
 	}
 	cmd.stdout.printf("%s: the adapters for %s, as fine-tuned in %s\n\n", to, tuned.Name, r.Path)
-	cmd.stdout.printf("To serve them with llama.cpp and a GGUF file of that model:\n  llama-server %s\n", shellText(flags))
+	cmd.stdout.printf("To serve them with llama.cpp and a GGUF file of that model:\n  %s\n",
+		advice.Program("llama-server", flags...))
 	cmd.stdout.printf("Ollama accepts no adapters since version 0.34.1: for it, export without --adapter.\n")
 	return nil
 }

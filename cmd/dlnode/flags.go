@@ -17,7 +17,6 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
-	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // addDataFlags adds --data and --data-cache to a command. If peers is not empty, the command accepts --data peers, and
@@ -143,9 +142,6 @@ func givenFlags(c *cobra.Command, but ...string) (args []string) {
 	})
 	return args
 }
-
-// shellText joins words into a command for the user's shell, quoting them where necessary.
-func shellText(words []string) string { return shell.Local().Join(words) }
 
 // flagText returns the value of a flag as it can be given again.
 func flagText(f *pflag.Flag) string {

@@ -339,7 +339,8 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 	case Scoring:
 		status.State, status.Progress.Waiting = "finished", "the scores of the final model"
 	default:
-		status.State, status.Progress.Waiting = string(state.Phase), "'dlnode train' or 'dlnode stop' to fetch the result"
+		status.State = string(state.Phase)
+		status.Progress.Waiting = "'dlnode stop', or the command that started it, to fetch the result"
 	}
 	return status, nil
 }
