@@ -2,11 +2,15 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 const (
@@ -46,6 +50,15 @@ func (f fullDisk) stopsAfter(step int) {
 	if got := f.succeeds(c, stop).number(`at step (\d+), and fetched`); got < step {
 		f.t.Errorf("step %d is fetched, but the node had reached step %d:\n%s", got, step, c)
 	}
+}
+
+// hasWholeJournal checks that the fetched journal has each step up to the fetched checkpoint.
+func (d *desk) hasWholeJournal() {
+	d.t.Helper()
+	newest := slices.Max(d.find("laptop/runs/job/checkpoints/*/0*"))
+	meta, err := files.ReadJSON[struct{ Step int }](filepath.Join(newest, "meta.json"))
+	check(d.t, err)
+	d.start("audit runs/job --from-start --sample 1").exits(0, fmt.Sprintf("1 of %d steps", meta.Step))
 }
 
 // diskPhases has a scenario for each phase of a run at which a disk may fill. The run need not be finished afterwards.
@@ -133,6 +146,7 @@ func TestAnyDiskCanFillAtAnyTime(t *testing.T) {
 					if strings.Contains(phase, "search") {
 						return
 					}
+					d.hasWholeJournal()
 					reference.Do(func() { want = d.start("train job.yaml --dir here").exits(0).says(modelSum) })
 					if got := d.start("train job.yaml").exits(0).says(modelSum); got != want {
 						d.t.Errorf("the model is %s, but that of one process is %s", got, want)

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,6 +78,8 @@ type keeper struct {
 	state     State
 	lingers   string // as in keeperView
 	unwritten []byte // what lines.jsonl lacks
+
+	unjournaled []byte // what the journal of the ended node lacks
 }
 
 // carryOut runs a node if the orders require it.
@@ -165,6 +168,7 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 // linger returns once the disk has all that the ended node has left, or nobody needs that any more.
 func (k *keeper) linger(ctx context.Context) {
 	defer k.unsaved.Store(nil)
+	defer k.keepUnjournaled(nil)
 	defer k.setLingers("")
 	for {
 		err := k.saveRest()
@@ -180,7 +184,7 @@ func (k *keeper) linger(ctx context.Context) {
 	}
 }
 
-// saveRest writes the checkpoint and the state that are only in memory.
+// saveRest writes the checkpoint, the journal and the state that are only in memory.
 func (k *keeper) saveRest() error {
 	if unsaved := k.unsaved.Load(); unsaved != nil {
 		if err := unsaved.save(); err != nil {
@@ -188,7 +192,7 @@ func (k *keeper) saveRest() error {
 		}
 		k.unsaved.Store(nil)
 	}
-	return k.commit(func(*State) {})
+	return cmp.Or(k.saveJournal(), k.commit(func(*State) {}))
 }
 
 func (k *keeper) setLingers(why string) {

@@ -2,13 +2,14 @@ package host
 
 import (
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"os"
+	"strconv"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -56,6 +57,7 @@ func (k *keeper) view(offset int64) (v keeperView, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	v.State = k.current()
+	v.InMemory = v.State.Unsaved != nil || len(k.unjournaled) > 0
 	if !k.isReleased() { // otherwise it is about to end
 		v.Lingers = k.lingers
 	}
@@ -90,22 +92,37 @@ func (k *keeper) appendLine(l train.Line) {
 		if len(k.unwritten) < maxLines {
 			k.unwritten = append(append(k.unwritten, text...), '\n')
 		}
-		err = k.writeLines()
+		k.unwritten, err = journal.AppendLines(k.Dir.linesFile(), k.unwritten)
 	}
 	if err != nil {
 		k.Config.Log.Warn("cannot record an event", "error", err)
 	}
 }
 
-// writeLines writes the unwritten lines. The caller holds mu.
-func (k *keeper) writeLines() error {
-	f, err := os.OpenFile(k.Dir.linesFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
+// keepUnjournaled implements agent.Hooks.Unjournaled.
+func (k *keeper) keepUnjournaled(text []byte) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.unjournaled = text
+}
+
+// saveJournal writes what the journal lacks.
+func (k *keeper) saveJournal() (err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.unjournaled, err = journal.AppendLines(k.Dir.run().Journal(), k.unjournaled)
+	return err
+}
+
+// readJournal is like pull.ReadPart, for the journal with what it lacks.
+func (k *keeper) readJournal(offset int64, length int) ([]byte, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	part, size, err := readContinued(k.Dir.run().Journal(), k.unjournaled, offset, length)
+	if length == 0 {
+		part = strconv.AppendInt(nil, size, 10)
 	}
-	n, err := f.Write(k.unwritten)
-	k.unwritten = k.unwritten[n:]
-	return errors.Join(err, f.Close())
+	return part, err
 }
 
 // warn logs a warning, and passes it to the client.

@@ -11,19 +11,23 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // The files of a Dir need space, so a running keeper also answers on a socket there. The keeper of an earlier release,
 // of another host with the same home, or on a file system without sockets is known only by its files.
 //
-// These are the calls of the socket, which also serves [pull.Checkpoints]. A keeper outlives updates of the program, so
-// later releases must keep them.
+// These are the calls of the socket, which also serves [pull.Checkpoints] and the journal. A keeper outlives updates of
+// the program, so later releases must keep them.
 const (
 	keeperReport  = "report"  // an offset as in Poll → keeperView
 	keeperLeave   = "leave"   // whether the whole run stops; stands for orders that can't be stored
 	keeperRelease = "release" // Removal.UpTo; the node leaves, and the keeper drops a state up to that version
 )
+
+// callJournal is the request for the journal of a node.
+const callJournal = CallFile + rundir.JournalName
 
 // A keeperView is what a keeper knows.
 type keeperView struct {
@@ -33,6 +37,8 @@ type keeperView struct {
 	// Lingers says why the keeper stays although its node has ended: the disk has rejected something. It is "" while the
 	// node runs.
 	Lingers string `json:"Lingers"`
+	// InMemory is true if the keeper has a checkpoint or a part of the journal that the disk lacks.
+	InMemory bool `json:"InMemory"`
 }
 
 // noLines is an offset beyond the end of lines.jsonl.
@@ -79,6 +85,8 @@ func (k *keeper) answer(_ context.Context, r pipe.Request) ([]byte, error) {
 	switch r.Name {
 	case keeperReport:
 		return answerJSON(r, func(offset int64) (any, error) { return k.view(offset) })
+	case callJournal:
+		return k.readJournal(r.Offset, r.Length)
 	case keeperLeave:
 		return answerJSON(r, func(stop bool) (any, error) { return nil, k.tellToLeave(stop) })
 	case keeperRelease:

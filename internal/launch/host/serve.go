@@ -79,11 +79,18 @@ func (s *server) session(dir string) *session {
 }
 
 func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
+	p, name := pull.Of(r.Name)
+	if isJournal := r.Name == callJournal; isJournal || p == pull.Checkpoints {
+		begins := (isJournal && r.Length == 0) || (!isJournal && isListing(name))
+		if text, ok, err := s.answerFromMemory(ctx, r, begins); ok {
+			return text, err
+		}
+	}
 	if strings.HasPrefix(r.Name, CallFile) {
 		return AnswerFile(string(s.Dir.run()), r)
 	}
-	if p, name := pull.Of(r.Name); p == pull.Checkpoints {
-		return s.answerCheckpoints(ctx, name, r)
+	if p == pull.Checkpoints {
+		return s.copied.answer(s.Dir.run().Checkpoints(), name, r)
 	}
 	switch r.Name {
 	case CallPoll:
@@ -104,20 +111,19 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	return cmp.Or(o, &Orders{}).work().answer(ctx, s.Dir.run(), r)
 }
 
-// answerCheckpoints serves the node's checkpoints, with the one that a lingering keeper has in memory.
-func (s *session) answerCheckpoints(ctx context.Context, name string, r pipe.Request) ([]byte, error) {
-	if isListing(name) { // each copy begins with a listing
+// answerFromMemory passes a request for the checkpoints or the journal to a keeper that has more than the disk. It
+// reports false if the disk has to answer. begins is true for the first request of a copy.
+func (s *session) answerFromMemory(ctx context.Context, r pipe.Request, begins bool) (_ []byte, ok bool, _ error) {
+	if begins {
 		var v keeperView
 		err := s.Dir.askKeeper(ctx, keeperReport, noLines, &v)
-		s.inMemory.Store(err == nil && v.State.Unsaved != nil)
+		s.inMemory.Store(err == nil && v.InMemory)
 	}
-	if s.inMemory.Load() {
-		text, err := s.Dir.callKeeper(ctx, r)
-		if saved := errors.Is(err, pipe.ErrLost); !saved { // a keeper ends once the disk has taken the checkpoint
-			return text, err
-		}
+	if !s.inMemory.Load() {
+		return nil, false, nil
 	}
-	return s.copied.answer(s.Dir.run().Checkpoints(), name, r)
+	text, err := s.Dir.callKeeper(ctx, r)
+	return text, !errors.Is(err, pipe.ErrLost), err // a keeper ends once the disk has taken all
 }
 
 // answerJSON answers Peer.JSON.

@@ -33,7 +33,7 @@ type session struct {
 	client   Peer
 	transfer atomic.Pointer[Transfer]
 	copied   openCheckpoint
-	inMemory atomic.Bool // the keeper serves the checkpoints, since it has one that the disk lacks
+	inMemory atomic.Bool // as in keeperView, when the latest copy began
 
 	mu        sync.Mutex // held by the calls that change the directory
 	abortSeed func()
@@ -349,20 +349,26 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 const maxLines = 4 << 20
 
 // wholeLines returns the complete lines of a file and of the text that it still lacks, starting at a byte offset.
-func wholeLines(path string, unwritten []byte, offset int64) (text []byte, err error) {
-	var size int64
+func wholeLines(path string, unwritten []byte, offset int64) ([]byte, error) {
+	text, _, err := readContinued(path, unwritten, offset, maxLines)
+	return text[:bytes.LastIndexByte(text, '\n')+1], err
+}
+
+// readContinued reads at most length bytes of a file that some unwritten text continues, and returns the size of both.
+func readContinued(path string, unwritten []byte, offset int64, length int) (part []byte, size int64, err error) {
 	if info, err := os.Stat(path); err == nil {
 		size = info.Size()
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return nil, 0, err
 	}
-	if offset < size {
-		text, err = pull.ReadPart(path, offset, int(min(size-offset, maxLines)))
+	if offset < size && length > 0 {
+		part, err = pull.ReadPart(path, offset, int(min(size-offset, int64(length))))
 	}
-	if skipped := offset + int64(len(text)) - size; skipped >= 0 && skipped < int64(len(unwritten)) {
-		text = append(text, unwritten[skipped:]...)
+	if skipped := offset + int64(len(part)) - size; skipped >= 0 && skipped < int64(len(unwritten)) {
+		rest := unwritten[skipped:]
+		part = append(part, rest[:min(len(rest), length-len(part))]...)
 	}
-	return text[:bytes.LastIndexByte(text, '\n')+1], err
+	return part, size + int64(len(unwritten)), err
 }
 
 // lastLine returns the last line of a log.

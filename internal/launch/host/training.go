@@ -3,7 +3,6 @@ package host
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
@@ -86,6 +84,8 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 		Invitation: o.Invitation, Bases: basesCache(k.Bases, o), Memory: last.Memory, Probes: k.probes, Examples: o.Examples,
 		Discover: func() []string { return k.orders.Load().Seeds },
 		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
+
+		Unjournaled: k.keepUnjournaled,
 	}, k)
 	defer result.Close(ctx) // also after an error
 	switch unsaved := k.keepUnsaved(o, err); {
@@ -111,11 +111,11 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 // returns the node's result, and otherwise nil.
 func (k *keeper) keepUnsaved(o *Orders, err error) *train.Result {
 	failed := k.failed.Swap(nil)
-	rejected, ok := errors.AsType[*replica.UnsavedError](err)
-	if !ok || failed == nil || failed.Transition != rejected.Version {
+	snapshot := runner.Unsaved(failed, err)
+	if snapshot == nil {
 		return nil
 	}
-	k.unsaved.Store(newUnsavedState(*bridge.Of(failed), k.Dir.run().Checkpoints(), o.Invitation.Keep, rejected))
+	k.unsaved.Store(newUnsavedState(snapshot, k.Dir.run().Checkpoints(), o.Invitation.Keep, err))
 	k.warn(fmt.Sprintf("step %d stays in memory until it is fetched, or until the disk takes it", failed.Step))
 	result := *failed
 	*bridge.Of(&result) = nil

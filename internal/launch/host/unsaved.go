@@ -33,6 +33,7 @@ type unsavedState struct {
 
 func newUnsavedState(snapshot *checkpoint.Snapshot, store string, keep int, failure error) *unsavedState {
 	u := &unsavedState{snapshot: snapshot, store: store, keep: keep, failure: failure}
+	u.retryAt = time.Now().Add(time.Second)
 	u.checkpoint = sync.OnceValues(func() (*memoryFS, error) {
 		memory := newMemoryFS(checkpoint.OS(), memlimit.SpareFor(math.MaxInt64))
 		if err := u.write(memory, 0); err != nil {

@@ -24,6 +24,8 @@ type Guest struct {
 	Claimed  func(dir string)  // receives its run directory
 	Met      func(agent.Peers) // as in agent.Hooks
 	Discover func() []string   // returns more seed addresses for each attempt to join; may be nil
+
+	Unjournaled func(text []byte) // as in agent.Hooks
 }
 
 // RunGuest is like [Run]. j must be startup.JoinedJob of the invitation. The caller deletes the copy of the data once
@@ -35,5 +37,6 @@ func RunGuest(ctx context.Context, j *job.Job, o Options, g Guest, r Reporter) (
 	n.cfg.Joined = &agent.Joined{Invitation: g.Invitation, Cache: g.Bases}
 	n.cfg.Earlier.Memory, n.cfg.Met = g.Memory, g.Met
 	n.cfg.Health = g.Probes
+	n.cfg.Unjournaled = g.Unjournaled
 	return n.run(ctx)
 }

@@ -44,6 +44,8 @@ type node struct {
 	ended  atomic.Bool    // the run is finished, and the node stays
 	result Result
 
+	unjournaled []byte // what the disk has rejected of the journal
+
 	stopExamples func() // cancels the example predictions of the page
 }
 
@@ -234,7 +236,11 @@ func (n *node) train(ctx context.Context) error {
 	n.takePartInScoring()
 	start := time.Now()
 	bridge.Of(&n.watch).Node = &n.cfg
+	if n.AwaitsDisk {
+		n.cfg.Unjournaled = func(text []byte) { n.unjournaled = text }
+	}
 	result, err := train.Run(ctx, n.watch)
+	err = n.awaitDisk(&result, err)
 	if n.Data.From == "" && errors.As(err, new(run.DataError)) && dataset.Missing(err) {
 		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
 	}

@@ -60,6 +60,7 @@ type Options struct {
 	Page        access.Page // an empty address, or "off", disables the page
 	TensorBoard bool
 	Background  bool // the node goes on standby while the computer is busy
+	AwaitsDisk  bool // if the disk rejects the last checkpoint, the node waits for a person to free some space
 
 	Shared *bool // nil if Slurm decides
 	Slurm  slurm.Task

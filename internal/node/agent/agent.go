@@ -164,7 +164,12 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 
 // run is one incarnation from start to end.
 func (a *agent) run(ctx context.Context) (report.Result, error) {
-	defer a.report.close()
+	defer func() {
+		a.report.close()
+		if a.cfg.Unjournaled != nil {
+			a.cfg.Unjournaled(a.report.journal.Unwritten())
+		}
+	}()
 	defer func() { a.epochs.close() }() // start sets it
 	training, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)

@@ -59,6 +59,8 @@ type Hooks struct {
 	// Hashing is called at most once, after Scoring, if the node has nothing left to do but to compute the SHA-256 of
 	// its final model. That takes only one core, so the caller can start on the scores. It must not block.
 	Hashing func(t *step.Task, final *checkpoint.Snapshot)
+	// Unjournaled receives the end of the journal that the disk has rejected, or nothing, when the node has ended.
+	Unjournaled func(text []byte)
 
 	Line   func(report.Line)     // called on a goroutine of its own
 	Epoch  func(step.EpochState) // likewise; see epochWatcher

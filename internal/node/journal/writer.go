@@ -3,6 +3,7 @@ package journal
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -190,6 +191,27 @@ func (w *Writer) Then(f func()) {
 	defer w.mu.Unlock()
 	w.after = append(w.after, f)
 	w.wake.Send()
+}
+
+// Unwritten returns the text that the disk has rejected until Close. [AppendLines] continues the journal with it.
+func (w *Writer) Unwritten() []byte {
+	if !notify.Closed(w.done) { // a write still hangs
+		return nil
+	}
+	return w.text
+}
+
+// AppendLines appends text to a file, and returns the part that the disk has rejected.
+func AppendLines(path string, text []byte) (rest []byte, err error) {
+	if len(text) == 0 {
+		return nil, nil
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+	if err != nil {
+		return text, err
+	}
+	n, err := f.Write(text)
+	return text[n:], errors.Join(err, f.Close())
 }
 
 // Close writes the remaining records and returns an error if that fails. If the disk does not respond, it
