@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -200,6 +201,36 @@ func TestAnyNodeCanFallSilentOrDie(t *testing.T) {
 			d.start("status runs/job").exits(1, "a: its node has died 6 times")
 			d.release()
 			d.train("a").exits(0, "finished at step 120")
+		},
+	})
+}
+
+func TestARunIsFoundAfterItsHostsHaveChanged(t *testing.T) {
+	onDesks(t, map[string]func(*desk){
+		"an adopted run does not need a host that was released": func(d *desk) {
+			d.slow()
+			d.train("a").detach()
+			c := d.train("b")
+			c.says("a may now be turned off")
+			d.await("b to learn that", func() bool {
+				return strings.Contains(readFile(d.t, d.find("b/.dlnode/runs/*/orders.json")[0]), `"Released":["a"]`)
+			})
+			c.detach()
+			d.turnOff("a")
+			check(d.t, os.RemoveAll(d.path(laptop, "runs")))
+			id := d.start("runs list --hosts b").says(`(\w+) +job `)
+			d.start("runs adopt " + id + " --hosts b").exits(0)
+			d.start("stop runs/job").exits(0, "and fetched")
+		},
+		"a run is removed from a host that has rebooted with a new name": func(d *desk) {
+			d.slow()
+			d.train("a").detach()
+			d.powerOff("a")
+			d.start("status runs/job --json").exits(1, `"state": "idle"`, `"reason": "no node runs there`)
+			check(d.t, os.Rename(d.path("a/.dlnode"), d.path("b/.dlnode")))
+			d.turnOff("a")
+			d.start("runs remove runs/job --hosts b --discard").exits(0)
+			d.isClean()
 		},
 	})
 }
