@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 	"testing"
@@ -15,13 +16,17 @@ var tuneChats = []string{"tune", trainChats[1], "--from", "llama", "--epochs", "
 
 func (s *site) tune(flags ...string) command { return s.start(slices.Concat(tuneChats, flags)...) }
 
+// activity matches the lines between the scores that depend on the speed and on the cache.
+var activity = regexp.MustCompile(`(?m)^(decoding|generat).*\n`)
+
 // findsTheSame checks that a search has ended with the trials, the model and the scores of another.
 func (c command) findsTheSame(other command) {
 	c.s.t.Helper()
 	c.exits(0)
 	other.exits(0)
 	for _, pattern := range []string{`(?s)trials SHA-256.*model SHA-256 +\w+`, `(?s)Scores on \d+ test records.*`} {
-		if got, want := c.says(pattern), other.says(pattern); got != want {
+		got := activity.ReplaceAllString(c.says(pattern), "")
+		if want := activity.ReplaceAllString(other.says(pattern), ""); got != want {
 			c.s.t.Errorf("the search ends with\n%s\nbut on one machine with\n%s", got, want)
 		}
 	}

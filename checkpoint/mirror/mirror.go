@@ -254,7 +254,8 @@ func (m *Mirror) setTrouble(err error) {
 	m.trouble = err
 	m.mu.Unlock()
 	if isNew {
-		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried", "to", m.objects, "error", err)
+		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried",
+			"to", m.objects, "error", err)
 	}
 }
 

@@ -178,7 +178,9 @@ func (c *simComputer) report(id, name string) (r host.Report) {
 		r.Error = errSimFull.Error()
 	}
 	if d.on != nil && d.hasData {
-		r.Holds, r.Ready, r.Progress, r.Addrs = true, &report.Ready{}, &report.Progress{Step: d.step.sum()}, []string{d.on.addr}
+		r.Holds, r.Ready = true, &report.Ready{}
+		r.Progress = &report.Progress{Step: d.step.sum()}
+		r.Addrs = []string{d.on.addr}
 	}
 	return r
 }
@@ -254,7 +256,7 @@ func (d *simDir) advance(i int) {
 	}
 }
 
-// search computes a step of the lowest trial that no peer trains. Checkpoints stay on the machine that has written them.
+// search computes a step of the lowest trial that no peer trains. Checkpoints stay where they were written.
 func (d *simDir) search(peers []*simDir) {
 	for _, peer := range peers {
 		d.step = d.step.merged(peer.step.results())

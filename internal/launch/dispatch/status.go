@@ -65,8 +65,8 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 	return best, nil
 }
 
-// lastKnownStatus returns the status of a run none of whose nodes answers, with the furthest progress that a silent node
-// has reported.
+// lastKnownStatus returns the status of a run none of whose nodes answers, with the furthest progress that a silent
+// node has reported.
 func (c *client) lastKnownStatus() *report.Status {
 	s := &report.Status{State: "idle"}
 	for _, m := range c.machines {

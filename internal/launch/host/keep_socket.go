@@ -149,7 +149,7 @@ func (d Dir) observe(ctx context.Context, o *Orders, offset int64) (seen observa
 	return seen, err
 }
 
-// results describes the results that can be fetched from a directory, whether from the disk or from the keeper's memory.
+// results describes the results that can be fetched from a directory, from the disk or from the keeper's memory.
 // The caller has observed the state before, so that an ended node has saved.
 func (d Dir) results(o *Orders, s State) (Saved, error) {
 	saved, err := o.work().saved(d.run(), o)

@@ -16,8 +16,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// An unsavedState is the last state of a node whose disk has rejected the checkpoint. The keeper holds it until the disk
-// takes it, or a client has fetched it.
+// An unsavedState is the last state of a node whose disk has rejected the checkpoint. The keeper holds it until the
+// disk takes it, or a client has fetched it.
 type unsavedState struct {
 	snapshot *checkpoint.Snapshot
 	store    string // the directory of the node's checkpoints

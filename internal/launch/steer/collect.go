@@ -141,7 +141,8 @@ func (s *State) copy() {
 	s.do(leave)
 }
 
-// signal orders the stop. It ends the command only if a node does not follow, since the other command may then never end.
+// signal orders the stop. It ends the command only if a node does not follow, since the other command
+// may then never end.
 func (s *State) signal() {
 	s.orderStop()
 	if m := s.find(func(m *machine) bool { return m.isStuckWith(Stop) }); m != nil {
