@@ -24,7 +24,7 @@ func helperProcess() {
 		return
 	}
 	path, _, err := checkpoint.OS().MkdirTemp(parent, ".tmp-000000000001-")
-	fmt.Println(path, err)
+	fmt.Printf("%q %v\n", path, err)
 	time.Sleep(time.Hour) // until it is killed; select {} is a deadlock in a program without cgo
 }
 
@@ -139,7 +139,7 @@ func startHolder(t *testing.T, parent string) (path string, kill func()) {
 	})
 	t.Cleanup(kill)
 	var said string
-	if _, err := fmt.Fscan(out, &path, &said); err != nil || said != "<nil>" {
+	if _, err := fmt.Fscanf(out, "%q %s\n", &path, &said); err != nil || said != "<nil>" {
 		t.Fatalf("the holder says %q %q, %v", path, said, err)
 	}
 	return path, kill

@@ -110,7 +110,8 @@ func TestTheAdvertisedAddress(t *testing.T) {
 		}
 	}
 	base.Bind = "0.0.0.0:7946"
-	if got, err := base.AdvertiseIP(); err == nil && (got.IsUnspecified() || got.IsLoopback()) {
+	networked := slices.ContainsFunc(localAddrs(), netip.Addr.IsGlobalUnicast) // or else loopback is all there is
+	if got, err := base.AdvertiseIP(); err == nil && (got.IsUnspecified() || got.IsLoopback() == networked) {
 		t.Errorf("an open bind is advertised as %v", got)
 	}
 }

@@ -55,7 +55,7 @@ func TestWhatZshMisreadsIsFound(t *testing.T) {
 		"    dlnode join [fd00::1]:7946":                true,
 		"    curl http://host/status?full":              true,
 		"    dlnode init --data=*.csv":                  true,
-		"    dlnode generate run --chat \"Hi!you\"":     true,
+		"    dlnode generate run --chat \"Hi!\"":        true,
 		"    dlnode init =a":                            true,
 		"    dlnode generate run --chat 'Hi!you? # [1]": false,
 		"    dlnode generate run --chat \"Why? # [1]\"": false,
@@ -109,7 +109,7 @@ func commandLines(text, indent string) (commands []string) {
 
 var (
 	quotedText    = regexp.MustCompile(`\\.|'[^']*('|$)|"(\\.|[^"\\])*"`)
-	historyMark   = regexp.MustCompile(`![^\s="]`)
+	historyMark   = regexp.MustCompile(`![^\s=]`)
 	commentMark   = regexp.MustCompile(`(^|\s)#`)
 	globPattern   = regexp.MustCompile(`[^$\s]\[|\[\S|[^$]\?|(=|://)\S*\*`) // a lone * is meant to match files
 	leadingEquals = regexp.MustCompile(`\s=\S`)

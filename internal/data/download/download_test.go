@@ -334,7 +334,7 @@ func TestTheModuleIsAskedOnceAndFromOutsideAnyModule(t *testing.T) {
 	seen := filepath.Join(t.TempDir(), "seen")
 	t.Setenv("GOFLAGS", "-mod=vendor -modcacherw")
 	t.Setenv("GO111MODULE", "off")
-	fakeGo(t, `echo "$*|$GOFLAGS|$GO111MODULE|$GOWORK|$(ls -A | wc -l)|$PWD" >>`+seen+`
+	fakeGo(t, `echo "$*|$GOFLAGS|$GO111MODULE|$GOWORK|$(($(ls -A | wc -l)))|$PWD" >>'`+seen+`'
 echo '{"Dir": "`+mod+`"}'`)
 	dir := t.TempDir()
 	f := toyDownloader(filepath.Join(dir, "toy"), toyModule(time.Minute))
