@@ -51,6 +51,10 @@ type testCluster struct {
 	seed chan string // receives the gossip address of a node that joins no other
 	wg   sync.WaitGroup
 
+	mayFail []string           // names of the nodes that the test expects to end with an error
+	aborted context.Context    // ends when another node has failed
+	abort   context.CancelFunc // ends aborted
+
 	mu     sync.Mutex
 	out    map[string]outcome // by name of the node
 	events []string           // texts
@@ -63,7 +67,29 @@ type outcome struct {
 }
 
 func newCluster(t *testing.T, task *step.Task) *testCluster {
-	return &testCluster{t: t, task: task, dir: t.TempDir(), out: map[string]outcome{}, seed: make(chan string, 1)}
+	f := &testCluster{t: t, task: task, dir: t.TempDir(), out: map[string]outcome{}, seed: make(chan string, 1)}
+	f.aborted, f.abort = context.WithCancel(context.Background())
+	t.Cleanup(f.abort)
+	return f
+}
+
+// fail ends a test whose node has failed. It makes the other nodes leave, and ends the wait for a seed. If the test
+// still waits for an event that will never come, fail ends the program.
+func (f *testCluster) fail(name string, err error) {
+	problem := fmt.Sprintf("node %s, which mayFail does not list, has failed: %v", name, err)
+	f.t.Error(problem)
+	f.abort()
+	select {
+	case f.seed <- "":
+	default:
+	}
+	go func() {
+		select {
+		case <-f.t.Context().Done():
+		case <-time.After(5 * time.Second):
+			panic(f.t.Name() + ": " + problem)
+		}
+	}()
 }
 
 func (f *testCluster) config(name, join string, expect int) Config {
@@ -96,10 +122,15 @@ func (f *testCluster) start(ctx context.Context, c Config) (ended <-chan struct{
 	}
 	f.wg.Add(1)
 	done := make(chan struct{})
+	ctx, leave := context.WithCancel(ctx)
+	context.AfterFunc(f.aborted, leave)
 	go func() {
 		defer f.wg.Done()
 		defer close(done)
 		r, err := Run(ctx, c)
+		if err != nil && ctx.Err() == nil && !slices.Contains(f.mayFail, c.Gossip.Name) {
+			f.fail(c.Gossip.Name, err)
+		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.out[c.Gossip.Name] = outcome{r, err}

@@ -40,6 +40,7 @@ func longTask(t testing.TB) *step.Task {
 func runWithFault(t *testing.T, nodes int, faulty, flip, slowUntil string) *testCluster {
 	t.Helper()
 	f := newCluster(t, longTask(t))
+	f.mayFail = []string{"a", "b", "c"} // the callers check how each node ends
 	f.task.Train = slowData{f.task.Train, func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()

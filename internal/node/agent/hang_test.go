@@ -99,6 +99,7 @@ func TestOthersContinueWhenDataOfANodeHang(t *testing.T) {
 	want := fitted(t, task)
 	data := hangAfter(sick, 100) // enough steps for all nodes to know how long one takes
 	f := newCluster(t, task)
+	f.mayFail = []string{"c"}
 	defer f.wg.Wait()
 	defer close(data.resume)
 	start := func(name, seed string, of *step.Task) {
@@ -152,6 +153,7 @@ func TestTrainingContinuesWhenTheDiskHangs(t *testing.T) {
 	want := fitted(t, task)
 	disk := &hangingDisk{checkpoint.OS(), make(chan struct{})}
 	f := newCluster(t, task)
+	f.mayFail = []string{"a"}
 	defer f.wg.Wait()
 	c := f.config("a", "", 2)
 	c.fs = disk
