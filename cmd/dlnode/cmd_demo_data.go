@@ -13,6 +13,9 @@ import (
 // demoPatience is how long the demo waits for the next part of MNIST. Other commands wait for minutes, since they have no substitute.
 const demoPatience = 8 * time.Second
 
+// demoDigits is the number of training images that the demo draws: as many as MNIST has. Short tests reduce it.
+var demoDigits = 60_000
+
 // chooseDigits downloads MNIST for the built-in job. If that fails or stalls, it draws as many digits into dir, and makes them the
 // job's data.
 func (cmd *demoCommand) chooseDigits(ctx context.Context, j *job.Job, dir string) (err error) {
@@ -28,7 +31,7 @@ func (cmd *demoCommand) chooseDigits(ctx context.Context, j *job.Job, dir string
 	cmd.stderr.messagef("%v\n", failure)
 	cmd.stdout.lines("MNIST cannot be downloaded: training on synthetic digits instead ('dlnode data get mnist' tries for longer)")
 	j.Name = "synthetic-digits"
-	if j.Data, err = digits.Write(dir, 60_000, 10_000); err != nil {
+	if j.Data, err = digits.Write(dir, demoDigits, demoDigits/6); err != nil {
 		return fmt.Errorf("drawing digits: %w", err)
 	}
 	return ctx.Err()

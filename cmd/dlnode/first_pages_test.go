@@ -13,6 +13,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/dlnode/dlnode/internal/data/digits"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // checkout is the root of the repository.
@@ -30,11 +31,13 @@ type reader struct {
 func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for _, r := range []reader{
+	readers := []reader{
 		{name: "with-ssh", pages: []string{"README.md", "docs/guides/hosts.md"}, ssh: true},
 		{name: "without-ssh", pages: []string{"README.md", "docs/guides/three-machines.md"}},
 		{name: "getting-started", pages: []string{"docs/guides/getting-started.md"}},
-	} {
+	}
+	readme := []reader{{name: "readme", pages: []string{"README.md"}, ssh: true}}
+	for _, r := range longtest.Or(readme, readers) {
 		writeFile(t, dir, r.name+".txtar", r.script(t))
 	}
 	testscript.Run(t, testscript.Params{Dir: dir, Setup: isolate, Cmds: map[string]func(*testscript.TestScript, bool, []string){

@@ -17,6 +17,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 var editSeeds = flag.Int("edit-seeds", 1, "number of sequences of edits for each kind of data")
@@ -95,7 +97,7 @@ func (p *project) train() {
 		if suggested == nil {
 			p.t.Fatalf("train fails without a way to continue:\n%s", said.String())
 		}
-		args = strings.Fields(suggested[(len(p.trained)+p.IntN(3)/2)%len(suggested)][1])
+		args = shell.Split(suggested[(len(p.trained)+p.IntN(3)/2)%len(suggested)][1])
 		p.session.run(args...)
 		if i := slices.Index(args, "--fork"); i >= 0 {
 			inherited = p.trained[args[i+1]]
@@ -156,6 +158,9 @@ func TestNoTrainedRecordIsScoredAsHeldOut(t *testing.T) {
 	for kind := range projectJobs {
 		for seed := range uint64(*editSeeds) {
 			t.Run(fmt.Sprintf("%s-seed-%d", kind, seed), func(t *testing.T) {
+				if kind != "table" {
+					longtest.OnlyOrRaced(t)
+				}
 				t.Parallel()
 				p := &project{session: newSession(t), Rand: rand.New(rand.NewPCG(seed, 0)), kind: kind, dir: t.TempDir(), trained: map[string][]int{}}
 				p.run = filepath.Join(p.dir, "run")

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,6 +35,7 @@ var update = flag.Bool("update", false, "rewrite the expected output in testdata
 
 func TestMain(m *testing.M) {
 	measuredFor = 10 * time.Millisecond
+	demoDigits = longtest.Or(12_000, demoDigits)
 	testscript.Main(m, map[string]func(){"dlnode": mainWithBrake})
 }
 
@@ -116,13 +118,25 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	"interrupt DIR": interruptTwice, "sigkill DIR NODE": sigkill, "harass OUT RUN KILLS SEED ARGUMENT...": harass,
 }
 
-// poll waits until a condition holds.
+// poll waits until a condition holds. It gives up at once when all of the script's background commands have ended.
 func poll(ts *testscript.TestScript, what string, holds func() bool) {
-	for end := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
+	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		ended := allEnded(ts.BackgroundCmds()) // before the condition, which their last action may fulfill
+		switch {
+		case holds():
+			return
+		case ended:
+			ts.Fatalf("the background commands have ended while the script waited for %s", what)
+		case time.Now().After(end):
 			ts.Fatalf("timed out waiting for %s", what)
 		}
 	}
+}
+
+// allEnded reports whether there are commands, and none of them runs.
+func allEnded(commands []*exec.Cmd) bool {
+	runs := func(c *exec.Cmd) bool { return !errors.Is(c.Process.Signal(syscall.Signal(0)), os.ErrProcessDone) }
+	return len(commands) > 0 && !slices.ContainsFunc(commands, runs)
 }
 
 // quietMain returns the program without input, output and environment.
@@ -152,6 +166,7 @@ func isolate(env *testscript.Env) error {
 	env.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	env.Setenv("HF_HUB_OFFLINE", "1")
 	env.Setenv("HF_HOME", filepath.Join(env.WorkDir, "huggingface"))
+	env.Setenv(longtest.Variable, os.Getenv(longtest.Variable))
 	env.Setenv("GORACE", "atexit_sleep_ms=0")
 	env.Setenv("DLNODE_DATA", filepath.Join(env.WorkDir, "cache"))
 	env.Setenv(brake.Variable, filepath.Join(env.WorkDir, "brake"))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -53,6 +54,7 @@ func startWorker(env *testscript.Env, program string) (*worker, error) {
 
 // work is the main function of a worker.
 func work() int {
+	debug.SetGCPercent(400) // its heap is small, so it would collect garbage many times in each command
 	for calls := json.NewDecoder(os.Stdin); calls.More(); {
 		var c call
 		var stdout, stderr bytes.Buffer

@@ -7,8 +7,11 @@ import (
 	"testing"
 )
 
+// Variable is the environment variable that enables long tests.
+const Variable = "DLNODE_LONG_TESTS"
+
 // Enabled reports whether long tests run.
-func Enabled() bool { return os.Getenv("DLNODE_LONG_TESTS") != "" }
+func Enabled() bool { return os.Getenv(Variable) != "" }
 
 // Or returns long if long tests run, and short otherwise. Tests use it to choose their size.
 func Or[T any](short, long T) T {
