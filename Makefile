@@ -55,13 +55,31 @@ dist: ## build a release in dist/: archives, wheels, Debian packages, an image, 
 packages: ## build the packages for this machine twice, compare and test them
 	cd packaging && go vet . && go test -count=1 -timeout 30m .
 
+# The packages of make test. If there are none, scripts/test.sh chooses them. A test that -run names may be in any.
+PACKAGES ?= $(if $(findstring -run,$(TESTFLAGS)),./...)
+
 .PHONY: test
-test: ## all tests but the long ones; TESTFLAGS=-v for flags of go test
+test: ## the quick tests, and those of changed packages; PACKAGES=./nn for others, TESTFLAGS=-v for flags of go test
+	$(if $(PACKAGES),go test $(TESTFLAGS) $(PACKAGES),scripts/test.sh $(TESTFLAGS))
+
+.PHONY: test-all
+test-all: ## the tests of all packages, but not the long ones
 	go test $(TESTFLAGS) ./...
 
 .PHONY: test-long
 test-long: ## all tests, long ones too
-	DLNODE_LONG_TESTS=1 go test ./...
+	DLNODE_LONG_TESTS=1 go test -timeout 20m $(TESTFLAGS) ./...
+
+# The long tests that compile for other processors or systems.
+CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound|EachPackageCompilesOnOtherSystems)$$
+
+.PHONY: test-native
+test-native: ## test-long without the tests of test-cross
+	DLNODE_LONG_TESTS=1 go test -timeout 20m -skip '$(CROSS)' $(TESTFLAGS) ./...
+
+.PHONY: test-cross
+test-cross: ## the long tests that compile for other processors or systems (needs qemu-user-static)
+	DLNODE_LONG_TESTS=1 go test -count=1 -timeout 20m -run '$(CROSS)' -v ./e2e ./internal/testutil/arch
 
 # The race detector needs a compilation of its own, which is faster if third-party libraries are not inlined.
 .PHONY: race
@@ -133,9 +151,11 @@ traps: ## introduce each bug of docs/design/numerics.md, flip each rule, and che
 	go test ./internal/testutil/arch -count=1 -v -timeout 0 -run 'EachTrap|Flipping' -traps
 
 # go tool ignores the build flags in GOFLAGS, and would compile the standard library again.
+STATICCHECK = honnef.co/go/tools/cmd/staticcheck
+
 .PHONY: bin/staticcheck
 bin/staticcheck:
-	go build -o $@ honnef.co/go/tools/cmd/staticcheck
+	go build -o $@ $(STATICCHECK)
 
 .PHONY: lint
 lint: bin/staticcheck ## gofmt, vet, staticcheck
@@ -159,13 +179,16 @@ arch: ## check import rules, pure packages, and that the compiler fuses no opera
 bench: ## benchmarks
 	go test -run '^$$' -bench . -benchmem ./internal/... ./nn ./optim ./shard ./allreduce/... ./checkpoint/... ./train
 
-# In a workspace, the module reuses the compiled packages of this one.
+# In a workspace, the module reuses the compiled packages of this one. It links a staticcheck of its own, since lint
+# may be writing or running the other.
 .PHONY: bench-tests
-bench-tests: bin/staticcheck ## lint and test the module bench
+bench-tests: ## lint and test the module bench
 	cd bench && go list -deps -test ./... >/dev/null # its go.mod is current
-	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
+	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
+	go build -o "$$work/staticcheck" $(STATICCHECK); \
+	export GOWORK=$$work/go.work; \
 	go work init '$(CURDIR)' '$(CURDIR)/bench'; \
-	cd bench; go vet ./...; GOGC=300 ../bin/staticcheck ./...; go test -count=1 ./...
+	cd bench; go vet ./...; GOGC=300 "$$work/staticcheck" ./...; go test -count=1 ./...
 
 .PHONY: generate
 generate: ## generate code (needs protoc)

@@ -44,8 +44,11 @@ edit net/fd_windows.go 's/err = (.*SIO_UDP_NETRESET)/_ = \1/'
 edit internal/syscall/windows/at_windows.go 's/if TestDeleteatFallback/if true/'
 echo "{\"Replace\": {$replaced}}" >"$tmp/overlay.json"
 
+# Everything is compiled again for Windows, which is faster if third-party libraries are not inlined.
+flags="${GOFLAGS:-} '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -gcflags=work=-dwarf=false"
+flags+=" -overlay=$tmp/overlay.json -exec=$wine"
 for_windows() {
-	PATH=$tmp/go/bin:$PATH GOROOT=$tmp/go GOOS=windows GOARCH=amd64 GOFLAGS="${GOFLAGS:-} -overlay=$tmp/overlay.json -exec=$wine" "$@"
+	PATH=$tmp/go/bin:$PATH GOROOT=$tmp/go GOOS=windows GOARCH=amd64 GOFLAGS=$flags "$@"
 }
 
 mkdir "$WINEPREFIX"

@@ -19,7 +19,7 @@ jobs:
           - build test
           - build demo browser chaos tensorboard
           - race
-          - amd64 arm64
+          - amd64 arm64 cross
           - wine
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -32,19 +32,39 @@ jobs:
           go-version: "1.26"
       - name: Allow user namespaces, for the chaos test and Chromium's sandbox
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: bash .ci/run ${{ matrix.stages }}
+      - if: matrix.stages != 'build test'
+        run: bash .ci/run ${{ matrix.stages }}
+      - if: matrix.stages == 'build test'
+        name: Run the tests as root, since many need network namespaces, cgroups or mounts
+        run: |
+          sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)" \
+            bash .ci/run ${{ matrix.stages }}
       - if: failure()
         uses: actions/upload-artifact@v6
         with:
           name: logs of ${{ matrix.stages }}
           path: bin/ci/
 
-  systems:
+  unix: # as an ordinary user
     strategy:
       fail-fast: false
       matrix:
-        os: [windows-2025, macos-15]
+        os: [macos-15, ubuntu-24.04-arm]
     runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: make demo
+      - run: make test
+      - run: make test-all # go test reuses the results of make test
+
+  windows:
+    runs-on: windows-2025
     timeout-minutes: 30
     defaults:
       run:
@@ -59,7 +79,7 @@ jobs:
 
   dist:
     if: github.ref_type == 'tag'
-    needs: [check, systems]
+    needs: [check, unix, windows]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

@@ -19,8 +19,10 @@ var fakeTools = map[string]string{
 	"tools/apt-get": `echo "apt-get $*" >>"$CALLS"; [ "$FAIL" != apt-get ]`,
 	"tools/make": `echo "make $*" >>"$CALLS"; printf 'ok  \ta/package\n%s\n' "$SAY"
 		for target; do case " $FAIL " in *" $target "*) printf 'trouble in %s\nFAIL\ta/package\n' "$target"; exit 2 ;; esac; done
-		[ "$3" != chaos ] || echo equal`,
-	"bin/dlnode": `printf 'a node was killed, and another joined\nmodel SHA-256 1\nmodel SHA-256 %s\nequal\n' "${HASH:-1}"`,
+		[ "$3" != chaos ] || echo equal
+		[ -z "$LEAVE" ] || touch "$DLNODE_TEST_DATA/$LEAVE"`,
+	"data/photos.tar": ``,
+	"bin/dlnode":      `printf 'a node was killed, and another joined\nmodel SHA-256 1\nmodel SHA-256 %s\nequal\n' "${HASH:-1}"`,
 }
 
 // runCI runs a copy of .ci/run with fake tools, among which Wine is missing. It returns the output, the calls of make and apt-get, and
@@ -42,7 +44,7 @@ func runCI(t *testing.T, env, args string) (output, calls string, code int) {
 		}
 	}
 	cmd := exec.Command("bash", append([]string{dir + "/.ci/run"}, strings.Fields(args)...)...)
-	cmd.Env = []string{"PATH=" + dir + "/tools:" + os.Getenv("PATH"), "CALLS=" + dir + "/calls", "WINE=missing", "DLNODE_TEST_DATA=" + dir + "/bin"}
+	cmd.Env = []string{"PATH=" + dir + "/tools:" + os.Getenv("PATH"), "CALLS=" + dir + "/calls", "WINE=missing", "DLNODE_TEST_DATA=" + dir + "/data"}
 	if env != "" {
 		cmd.Env = append(cmd.Env, env)
 	}
@@ -78,15 +80,17 @@ func stagesWith(result, output string) (stages []string) {
 // The tests of .ci/run are not parallel: a file cannot be executed while a child of another test has inherited it for writing.
 func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
 	for _, c := range []struct{ env, args, passed, failed, says string }{
-		{"", "quick", "tools build lint test-short race-core demo arm64-core", "", "ok  \ta/package"},
-		{"", "arm64 race lint race", "tools lint race arm64", "", "all stages passed"},
-		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64", "lint amd64", "trouble in oldcpus"},
-		{"FAIL=build", "build demo bench", "tools bench", "build demo", "trouble in build"}, // not the last command of these stages
-		{"FAIL=test", "test race", "tools race", "test", "trouble in test"},
-		{"FAIL=apt-get", "wine", "wine", "tools", "bin/ci/tools.log"},
-		{"HASH=2", "demo", "tools", "demo", "the demo's models differ"},
-		{"SAY=[no tests to run]", "arm64", "tools", "arm64", "matches no test"},
-		{"SAY=x_test.go:1: needs data: dlnode (a file)", "test", "tools", "test", "skipped although it exists"},
+		{"", "quick", "tools build lint test-short demo race-core arm64-core data", "", "ok  \ta/package"},
+		{"", "arm64 race lint race", "tools lint race arm64 data", "", "all stages passed"},
+		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64 data", "lint amd64", "trouble in oldcpus"},
+		{"FAIL=build", "build demo bench", "tools bench data", "build demo", "trouble in build"}, // not their last command
+		{"FAIL=test-native", "test race", "tools race data", "test", "trouble in test-native"},
+		{"FAIL=apt-get", "wine", "wine data", "tools", "bin/ci/tools.log"},
+		{"HASH=2", "demo", "tools data", "demo", "the demo's models differ"},
+		{"SAY=[no tests to run]", "arm64", "tools data", "arm64", "matches no test"},
+		{"SAY=x_test.go:1: needs data: photos.tar (a file)", "test", "tools data", "test", "skipped although it exists"},
+		{"SAY=--- PASS: TestSlow (12.50s)", "test", "tools test data", "", "12.5 s  TestSlow"},
+		{"LEAVE=decoded", "race", "tools race", "data", "has changed the test data"},
 	} {
 		output, _, code := runCI(t, c.env, c.args)
 		passed, failed := strings.Join(stagesWith("passed", output), " "), strings.Join(stagesWith("FAILED", output), " ")
@@ -116,7 +120,8 @@ func TestTheWorkflowAndTheManualHaveEveryStage(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, output)
 	}
-	want := slices.Sorted(slices.Values(stagesWith("passed", output)[1:])) // without tools
+	passed := stagesWith("passed", output)
+	want := slices.Sorted(slices.Values(passed[1 : len(passed)-1])) // without tools and data
 	_, jobs, _ := strings.Cut(readText(t, ".github/workflows/ci.yml"), "stages:")
 	jobs, _, _ = strings.Cut(jobs, "runs-on:")
 	_, table, _ := strings.Cut(readText(t, "CONTRIBUTING.md"), "| stage |")
