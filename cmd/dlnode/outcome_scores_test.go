@@ -47,7 +47,7 @@ func TestInterruptedScoringSucceedsAndNamesItsCommand(t *testing.T) {
 	if code != codeDone || !skipped {
 		t.Fatalf("exit code %d:\n%s", code, &stderr.said)
 	}
-	NewMain(nil, &stdout, stderr, s.env).Run(t.Context(), shell.Split(command))
+	NewMain(nil, &stdout, stderr, s.env).Run(t.Context(), shell.Split(strings.TrimSpace(command)))
 	if !strings.Contains(strings.Join(strings.Fields(stdout.String()), " "), "base model difference accuracy") {
 		t.Errorf("dlnode %s prints:\n%s%s", command, &stdout, &stderr.said)
 	}

@@ -87,6 +87,7 @@ func TestAStopReportsANodeThatCannotCopyTheCheckpoint(t *testing.T) {
 	t.Parallel()
 	task := changedTask(t, testjobs.Small, func(j *job.Job) { j.Epochs = 1_000_000 })
 	f := newCluster(t, task)
+	f.mayFail = []string{"a"}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer f.wg.Wait()
 	defer cancel()
