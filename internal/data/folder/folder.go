@@ -96,7 +96,8 @@ func (f *Options) order(t *Tree) error {
 	split.Shuffle(f.Shuffle, t.Test)
 	cut, err := split.TrainSize(len(t.Train), f.TestSplit)
 	if err == nil && cut < len(t.Train) {
-		t.Train, t.Test = t.Train[:cut], t.Train[cut:]
+		// Appending the validation set must not overwrite the test set.
+		t.Train, t.Test = t.Train[:cut:cut], t.Train[cut:]
 	}
 	return err
 }
