@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/pairs"
 	"github.com/dlnode/dlnode/internal/data/schema"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
@@ -50,6 +51,7 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 	if _, err := schema.ParseFilter(known.Where); err != nil {
 		return nil, fmt.Errorf("dataset: where: %w", err)
 	}
+	defer env.reading(path)()
 	p := newProbe(ctx, path, known, env)
 	g, err := p.detect(ctx)
 	if err == nil {
@@ -188,6 +190,35 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 		}
 	}
 	return nil, nil, err
+}
+
+// Divisible returns the number of records from which test_split would cut a test set, or 0 if the data has a test set
+// already. It decodes the data only if that has no records, and then counts its samples.
+func (g *Guess) Divisible(ctx context.Context, env Env) (n int, err error) {
+	defer env.reading(g.Spec.Kind())()
+	lenient := clone(g.Spec)
+	if onBroken := descriptorOf(lenient).onBroken; onBroken != nil {
+		*onBroken = "skip" // invalid records are reported when the data is opened
+	}
+	src, err := sourceOf(ctx, lenient, env)
+	if err != nil {
+		return 0, err
+	}
+	if src == nil {
+		train, test, err := g.Open(ctx, env)
+		if err == nil && test == nil {
+			n = train.Len() - HeldOut(train)
+		}
+		return n, errors.Join(err, Close(train, test))
+	}
+	defer src.Close() // only read from
+	err = src.With(ctx, func(r *source.Records) error {
+		if len(r.Test) == 0 {
+			n = len(r.Rows("train"))
+		}
+		return nil
+	})
+	return n, err
 }
 
 // LeftOut returns the number of records that gave no sample in the results of [Guess.Open], and the number of all records.

@@ -30,12 +30,21 @@ type Env struct {
 }
 
 // Progress reports the progress of work on a file or dataset.
+//
+// "reading" encloses the other steps of opening or detecting data, not all of which can be counted. It is reported
+// twice, as 0 of 1 and as 1 of 1, even if the data is cached. These pairs may be nested.
 type Progress struct {
-	Doing  string // "fetching" (downloading) a file; "decoding", "packing" or "checking" a dataset
+	Doing  string // "fetching" (downloading) a file; "reading", "decoding", "packing" or "checking" a dataset
 	Source string // where the file is downloaded from; empty otherwise
 	File   string // name of the file, or of the dataset
 	Done   int64  // bytes received or checked, or samples decoded or packed
 	Total  int64  // size of the file, or number of samples
+}
+
+// reading reports that some data is being read, until done is called.
+func (e Env) reading(name string) (done func()) {
+	e.report(Progress{Doing: "reading", File: name, Total: 1})
+	return func() { e.report(Progress{Doing: "reading", File: name, Done: 1, Total: 1}) }
 }
 
 // cache returns the cache directory.

@@ -41,8 +41,9 @@ var ErrNoSplit = errors.New("the data has no such split")
 
 func (o *Other) noSuchSplit() error { return fmt.Errorf("%w: %s", ErrNoSplit, o.Part) }
 
-// OtherAt returns a spec for the labeled data at path: a directory or archive with one folder per class, or a table with the same
-// columns as the training table. Unreadable files and rows are skipped. job is the spec that the model was trained on.
+// OtherAt returns a spec for the labeled data at path: a directory or archive with one folder per class, NumPy
+// arrays, or a table with the same columns as the training table.
+// Unreadable files and rows are skipped. job is the spec that the model was trained on.
 func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	o := &Other{Part: part, Like: like}
 	defaults := mapped(kinds, func(newSpec func() Spec) Spec { return newSpec() })
@@ -148,7 +149,7 @@ func (w *Windows) evaluated() int {
 func (o *Other) wrongKind(have string) error {
 	var takes string
 	switch p := o.Like.Preprocess; {
-	case p == nil:
+	case p.TakesNumbers():
 		takes = fmt.Sprintf("samples of shape %v", o.Like.Input)
 	case p.Windows != nil:
 		takes = "a text corpus"
@@ -204,7 +205,7 @@ func (o *Other) fits(info Info) error {
 	if len(info.ClassNames) > 0 && len(like.ClassNames) > 0 && !slices.Equal(info.ClassNames, like.ClassNames) {
 		return fmt.Errorf("the data has the classes %s, but the model was trained on %s", diag.List(info.ClassNames), diag.List(like.ClassNames))
 	}
-	if p := info.Preprocess; p != nil && p.Image == nil {
+	if p := info.Preprocess; p.rescales() || like.Preprocess.rescales() || !p.TakesNumbers() && p.Image == nil {
 		if diff := PreprocessingOf(info).Differences("in the data", "in the model", PreprocessingOf(like)); len(diff) > 0 {
 			return errors.New(strings.Join(diff, "\n  "))
 		}

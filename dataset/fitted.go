@@ -24,6 +24,9 @@ func (m *Preprocessing) WithoutLabels() *Preprocessing {
 		table := *steps.Table
 		table.Targets, steps.Table = nil, &table
 	}
+	if steps.Array != nil {
+		steps.Array = &Array{Features: steps.Array.Features, LeastPeak: steps.Array.LeastPeak}
+	}
 	return &Preprocessing{Input: m.Input, Inputs: m.Inputs, Preprocess: &steps}
 }
 

@@ -100,9 +100,7 @@ func detectCSV(_ context.Context, p *probe) (*Guess, error) {
 	if t.Images != nil {
 		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
 	}
-	g := t.guess(spec)
-	g.losses = t.Losses
-	return g, nil
+	return t.guess(spec), nil
 }
 
 func (c *CSV) jobFields(published bool) trait.Fields {

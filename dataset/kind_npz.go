@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -32,6 +33,9 @@ type NPZ struct {
 	Classes int     `yaml:"classes" json:"classes"` // number of classes, if the targets are class IDs; 0 for regression (implied if the job uses a regression loss)
 	Scale   float64 `yaml:"scale" json:"scale"`     // divisor for the inputs, such as 255 for 8-bit images
 
+	Normalize       string `yaml:"normalize,later,omitempty" json:"normalize,omitempty"`               // normalization of each feature on the last axis, instead of scale: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1), or by default "none"
+	NormalizeTarget string `yaml:"normalize_target,later,omitempty" json:"normalize_target,omitempty"` // normalization of regression targets, with the options of normalize; predictions and mean errors are reported in the original units, but the loss is not
+
 	RowOrder `yaml:",inline"`
 }
 
@@ -40,9 +44,18 @@ func (*NPZ) Kind() string { return "npz" }
 
 func (z *NPZ) descriptor() descriptor {
 	format := trait.Format{Name: source.NPY, Noun: "NumPy arrays", Extensions: source.Extensions[source.NPY], Read: z.Inputs}
+	if z.Scale != 1 {
+		format.Scaling = fmt.Sprintf("the job's scale divides the values of NumPy files by %v, but no others", z.Scale)
+	}
 	return descriptor{
-		Set: trait.Set{Samples: trait.Arrays, Format: format, Fields: z.jobFields}, Description: Description{Path: z.Path},
-		open: z.open, detect: detectNPZ, rank: ownFormat,
+		Set:         trait.Set{Samples: trait.Arrays, Format: format, Fields: z.jobFields},
+		Description: Description{Path: z.Path},
+		open:        z.open,
+		adopts:      allIf(func(steps *Preprocess) bool { return steps.Array != nil }),
+		forPath:     z.forPath,
+		openFor:     z.openFor,
+		detect:      detectNPZ,
+		rank:        ownFormat,
 	}
 }
 
@@ -50,14 +63,14 @@ func detectNPZ(ctx context.Context, p *probe) (*Guess, error) {
 	if p.info == nil || !source.IsArrays(p.file) || source.TableIn(p.file) != "" {
 		return nil, nil
 	}
-	a, err := guess.Arrays(ctx, p.file, p.path, p.Target)
+	a, err := guess.Arrays(ctx, p.file, p.path, guess.Known{Target: p.Target, Task: p.Task})
 	if err != nil {
 		return nil, err
 	}
-	return &Guess{
-		Spec:  &NPZ{Path: p.path, X: a.X, Y: a.Y, XTest: a.XTest, YTest: a.YTest, Classes: a.Classes, Scale: a.Scale},
-		Notes: []string{fmt.Sprintf("Array %s is assumed to be the input, and %s the target", a.X, a.Y)},
-	}, nil
+	spec := &NPZ{Path: p.path, X: a.X, Y: a.Y, XTest: a.XTest, YTest: a.YTest, Classes: a.Classes, Scale: a.Scale}
+	spec.Normalize, spec.NormalizeTarget = a.Normalize, a.NormalizeTarget
+	note := fmt.Sprintf("Array %s is assumed to be the input, and %s the target", a.X, a.Y)
+	return &Guess{Spec: spec, Notes: []string{note}}, nil
 }
 
 func (z *NPZ) jobFields(bool) trait.Fields {
@@ -68,6 +81,8 @@ func (z *NPZ) jobFields(bool) trait.Fields {
 	f.Add("y_test", z.YTest, "")
 	f.Add("classes", z.Classes, "")
 	f.Add("scale", unless(z.Scale, 1), "inputs are divided by this value")
+	f.Add("normalize", z.Normalize, "each feature gets mean 0 and standard deviation 1")
+	f.Add("normalize_target", z.NormalizeTarget, "likewise the target; predictions are in its original units")
 	return f
 }
 
@@ -79,14 +94,23 @@ func (z *NPZ) Validate() error {
 		field.Given("y", z.Y, "the name of an array"),
 		field.Check((z.XTest == "") == (z.YTest == ""), "y_test", z.YTest, "both arrays of the test set, or none"),
 		field.Check(z.Classes >= 0 && z.Classes != 1 && z.Classes <= match.MaxClasses, "classes", z.Classes, "0 for regression, or 2 to %d", match.MaxClasses),
-		field.Check(z.Scale != 0 && !math.IsInf(z.Scale, 0) && !math.IsNaN(z.Scale), "scale", z.Scale, "a finite, nonzero number"))
+		field.Check(z.Scale != 0 && !math.IsInf(z.Scale, 0) && !math.IsNaN(z.Scale), "scale", z.Scale, "a finite, nonzero number"),
+		field.OneOf("normalize", cmp.Or(z.Normalize, "none"), "standard", "minmax", "none"),
+		field.OneOf("normalize_target", cmp.Or(z.NormalizeTarget, "none"), "standard", "minmax", "none"),
+		field.Check(z.Scale == 1 || !z.normalizes(), "scale", z.Scale, "1 when normalize is set"))
 }
+
+func (z *NPZ) normalizes() bool { return unless(z.Normalize, "none") != "" }
 
 func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	if env.Target == "number" && !numerics.ArrayClasses.In(env.Numerics) {
 		numbers := *z
 		numbers.Classes = 0
 		z = &numbers
+	}
+	if numerics.UndescribedArrays.In(env.Numerics) && z.Normalize+z.NormalizeTarget != "" {
+		const text = "normalize and normalize_target are not supported by runs with numerics: %d (start a new run)"
+		return nil, nil, fmt.Errorf(text, env.Numerics)
 	}
 	names, err := arrays.List(env.at(z.Path)) // fail before hashing the whole file
 	if err != nil {
@@ -106,48 +130,185 @@ func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error
 	})
 }
 
+// forPath needs the spec of the job, whose scale the arrays get. Their names may differ from those in the job.
+func (z *NPZ) forPath(_ *Other, path string, job Spec) Spec {
+	if job != z || !source.IsArrays(path) {
+		return nil
+	}
+	spec := *z
+	spec.Path = path
+	names, _ := arrays.List(path) // opening the data reports the error
+	has := func(x, y string) bool { return slices.Contains(names, x) && slices.Contains(names, y) }
+	if !has(z.XTest, z.YTest) {
+		spec.XTest, spec.YTest = "", ""
+	}
+	switch found, unnamed := guess.ArrayNames(path, path, ""); {
+	case has(z.X, z.Y):
+	case has(z.XTest, z.YTest):
+		spec.X, spec.Y = z.XTest, z.YTest
+	case unnamed == nil:
+		spec.X, spec.Y, spec.XTest, spec.YTest = found.X, found.Y, found.XTest, found.YTest
+	}
+	return &spec
+}
+
+// openFor reads the arrays with the classes and the normalization of a model, whatever z says.
+func (z *NPZ) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	spec, other := *z, *o
+	other.Spec = &spec
+	spec.Normalize, spec.NormalizeTarget = "", ""
+	if model := o.steps().Array; model != nil {
+		spec.Classes, other.Like.Classes = model.Classes, model.Classes
+		env.Fitted = &Preprocessing{Input: o.Like.Input, Preprocess: o.Like.Preprocess}
+	}
+	if o.Part == "test" && z.XTest != "" { // the training arrays need not be decoded
+		spec.X, spec.Y, spec.XTest, spec.YTest = z.XTest, z.YTest, "", ""
+		spec.KeepOrder, other.Required = true, false
+	}
+	return other.openRaw(ctx, env)
+}
+
+// arraySplit is the pair of arrays of a split.
+type arraySplit struct{ x, y *arrays.Reader }
+
+// withSplit opens two arrays for the duration of a call.
+func (z *NPZ) withSplit(env Env, xName, yName string, use func(arraySplit) error) error {
+	x, err := arrays.Open(env.at(z.Path), xName)
+	if err != nil {
+		return err
+	}
+	defer x.Close() // only read from
+	y, err := arrays.Open(env.at(z.Path), yName)
+	if err != nil {
+		return err
+	}
+	defer y.Close() // only read from
+	return use(arraySplit{x, y})
+}
+
+// fill describes the training arrays, and then writes each split.
 func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
-	id := uint64(0)
-	var info Info // of the training set
-	for _, names := range [][2]string{{z.X, z.Y}, {z.XTest, z.YTest}} {
-		if names[0] == "" {
-			continue
-		}
-		x, err := arrays.Open(env.at(z.Path), names[0])
-		if err != nil {
-			return err
-		}
-		defer x.Close() // only read from
-		y, err := arrays.Open(env.at(z.Path), names[1])
-		if err != nil {
-			return err
-		}
-		defer y.Close() // only read from
-		if id == 0 {
-			info = Info{Name: "npz", Input: x.Shape[1:], Classes: z.Classes}
-			if info.Sequence, err = z.labelsSteps(env, x, y); err != nil {
-				return err
-			}
-		}
-		if err := z.fits(x, y, info); err != nil {
-			return err
-		}
-		key := z.orderKey(0)
-		if id > 0 || numerics.FileOrder.In(env.Numerics) {
-			key = 0 // the order of test samples does not matter
-		}
-		info.Target = y.Width()
-		meta := packMeta{Encoding: inFloats, Info: info}
-		if x.Type == "u1" && z.Scale == 255 { // bytes that are divided by 255 are stored as bytes
-			meta.Encoding = inBytes
-		}
-		if err := w.shuffled(ctx, meta, key, func(p *part) error { return z.samples(ctx, w, p, x, y, id) }); err != nil {
-			return err
-		}
-		id += uint64(x.Shape[0])
+	var info Info
+	err := z.withSplit(env, z.X, z.Y, func(s arraySplit) (err error) {
+		info, err = z.describe(ctx, env, s)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	key := z.orderKey(0)
+	if numerics.FileOrder.In(env.Numerics) {
+		key = 0
+	}
+	err = z.withSplit(env, z.X, z.Y, func(s arraySplit) error { return z.write(ctx, w, s, info, key) })
+	if err == nil && z.XTest != "" { // the order of test samples does not matter
+		err = z.withSplit(env, z.XTest, z.YTest, func(s arraySplit) error { return z.write(ctx, w, s, info, 0) })
+	}
+	if err != nil {
+		return err
 	}
 	record.Number(w.inputs)
 	return w.writeKeys(record.List{Scheme: record.Array, Keys: w.inputs})
+}
+
+// describe returns the description of the training samples, with their fitted or inherited preprocessing.
+func (z *NPZ) describe(ctx context.Context, env Env, s arraySplit) (info Info, err error) {
+	info = Info{Name: "npz", Input: s.x.Shape[1:], Target: s.y.Width(), Classes: z.Classes}
+	if info.Sequence, err = z.labelsSteps(env, s.x, s.y); err != nil {
+		return info, err
+	}
+	if err := z.fits(s.x, s.y, info); err != nil || numerics.UndescribedArrays.In(env.Numerics) {
+		return info, err
+	}
+	survey := tabular.ArraySurvey{Normalize: unless(z.Normalize, "none"), LastAxis: info.Input[len(info.Input)-1]}
+	if z.Classes == 0 {
+		survey.NormalizeTarget = unless(z.NormalizeTarget, "none")
+	}
+	s.x.Rounds, s.y.Rounds = true, true // writing the samples checks that
+	err = z.each(ctx, s, info, func(_ int, x, y []float32) error {
+		survey.Add(x, y)
+		return nil
+	})
+	if err != nil {
+		return info, err
+	}
+	fitted := survey.Fit()
+	fitted.Classes = z.Classes
+	info.Preprocess = &Preprocess{Array: fitted}
+	return info, inheritArray(info, env.Fitted)
+}
+
+// inheritArray replaces the parts of the preprocessing of some arrays that a trained model has. model may be nil. A
+// model that does not normalize may be reused for another shape, whose samples keep their own statistics.
+func inheritArray(info Info, model *Preprocessing) error {
+	if model == nil {
+		return nil
+	}
+	own, given := info.Preprocess.Array, model.Preprocess.Array
+	if given.Normalizes() && info.Input[len(info.Input)-1] != len(given.Features) {
+		return fmt.Errorf("the data has samples of shape %v, but the model expects %v", info.Input, model.Input)
+	}
+	if given.Normalizes() || slices.Equal(info.Input, model.Input) {
+		own.Features, own.LeastPeak = given.Features, given.LeastPeak
+	}
+	if info.Classes == 0 && len(given.Targets) == info.Target {
+		own.Targets = given.Targets
+	}
+	return nil
+}
+
+// write writes a split. key is the seed of its order, or 0 to keep that of the arrays.
+func (z *NPZ) write(ctx context.Context, w *setWriter, s arraySplit, info Info, key uint64) error {
+	if err := z.fits(s.x, s.y, info); err != nil {
+		return err
+	}
+	steps := info.Preprocess.array()
+	if info.Preprocess.rescales() && s.y.Width() != info.Target {
+		return fmt.Errorf("%s: %d targets per sample, but %s has %d", s.y.Name, s.y.Width(), z.Y, info.Target)
+	}
+	s.x.Rounds, s.y.Rounds = steps.Normalizes(), len(info.Preprocess.TargetColumns()) > 0
+	info.Target = s.y.Width()
+	meta := packMeta{Encoding: inFloats, Info: info}
+	if s.x.Type == "u1" && z.Scale == 255 && !steps.Normalizes() { // bytes that are divided by 255 are stored as bytes
+		meta.Encoding = inBytes
+		if pixels := imageSteps(info.Input); pixels != nil && steps != nil {
+			meta.Info.Preprocess = &Preprocess{Image: pixels.Image, Array: steps}
+		}
+	}
+	isTestSet := len(w.parts) > 0
+	var firstDoubt string
+	doubts, samples := 0, s.x.Shape[0]
+	err := w.shuffled(ctx, meta, key, func(p *part) error {
+		return z.each(ctx, s, info, func(i int, x, y []float32) error {
+			var warn func(Warning)
+			if isTestSet || w.fitted != nil {
+				warn = func(doubt Warning) {
+					if doubts++; doubts == 1 {
+						firstDoubt = fmt.Sprintf("%s: sample %d: %s", filepath.Base(s.x.Name), i, doubt)
+					}
+				}
+			}
+			if err := steps.Encode(x, warn); err != nil {
+				return err
+			}
+			tabular.EncodeTargets(steps, y)
+			id := uint64(len(w.inputs))
+			w.inputs = append(w.inputs, record.OfBytes(s.x.Sample))
+			w.progress(i+1, samples)
+			if p.Encoding == inBytes {
+				return p.addBytes(id, s.x.Sample, y...)
+			}
+			return p.addFloats(id, x, y)
+		})
+	})
+	switch text := fmt.Sprintf("%s (such samples: %d of %d)", firstDoubt, doubts, samples); {
+	case doubts == 0:
+	case w.fitted == nil && tabular.IsUsualOddity(doubts, samples):
+		w.Detail("%s", text)
+	default:
+		w.Warn("%s", text)
+	}
+	return err
 }
 
 // labelsSteps reports whether y holds one class ID for each time step of x. If there are as many steps as classes, y is one-hot or
@@ -199,36 +360,32 @@ func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 	return nil
 }
 
-// samples adds the samples of two arrays to a split.
-func (z *NPZ) samples(ctx context.Context, w *setWriter, p *part, x, y *arrays.Reader, id uint64) (err error) {
-	bytes := p.Encoding == inBytes
+// each calls use with the input of each sample, divided by the scale, and with its targets. use may modify both.
+func (z *NPZ) each(ctx context.Context, s arraySplit, info Info, use func(i int, x, y []float32) error) error {
 	var values, targets []float32
-	for i := range x.Shape[0] {
-		if err := errors.Join(ctx.Err(), x.Next(), y.Next()); err != nil {
+	for i := range s.x.Shape[0] {
+		if err := errors.Join(ctx.Err(), s.x.Next(), s.y.Next()); err != nil {
 			return err
 		}
 		if values == nil { // allocated only once a sample has been read, since the header may lie
-			values, targets = make([]float32, x.Width()), make([]float32, y.Width())
+			values, targets = make([]float32, s.x.Width()), make([]float32, s.y.Width())
 		}
-		if err := cmp.Or(y.Floats(targets, 1), p.Info.checkTarget(targets)); err != nil {
-			return fmt.Errorf("%s: sample %d: %w", y.Name, i, err)
+		if err := cmp.Or(s.y.Floats(targets, 1), info.checkTarget(targets)); err != nil {
+			return fmt.Errorf("%s: sample %d: %w", s.y.Name, i, err)
 		}
-		if bytes {
-			err = p.addBytes(id, x.Sample, targets...)
-		} else if err = x.Floats(values, z.Scale); err == nil {
-			err = p.addFloats(id, values, targets)
+		err := s.x.Floats(values, z.Scale)
+		if err == nil {
+			err = use(i, values, targets)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: sample %d: %w", x.Name, i, err)
+			return fmt.Errorf("%s: sample %d: %w", s.x.Name, i, err)
 		}
-		w.inputs = append(w.inputs, record.OfBytes(x.Sample))
-		id++
-		w.progress(i+1, x.Shape[0])
 	}
-	return errors.Join(x.End(), y.End())
+	return errors.Join(s.x.End(), s.y.End())
 }
 
-// Inputs reads input samples for inference and calls use for each, preprocessed as in training. path is an .npy file, or an .npz
+// Inputs reads input samples for inference and calls use for each, divided by z.Scale. [Preprocessing.Numbers]
+// completes their preprocessing. path is an .npy file, or an .npz
 // file that has an array named z.X or only one array. bad is non-nil if the sample has an invalid value. use may keep x.
 func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad error) error) error {
 	dir, name := filepath.Split(path)
@@ -253,6 +410,7 @@ func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad 
 		return err
 	}
 	defer a.Close() // only read from
+	a.Rounds = z.normalizes()
 	for i := range a.Shape[0] {
 		if err := a.Next(); err != nil {
 			return err

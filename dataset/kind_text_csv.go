@@ -49,9 +49,8 @@ func detectTextCSV(_ context.Context, p *probe) (*Guess, error) {
 	if t == nil || !t.OnlyText {
 		return nil, err
 	}
-	g := t.guess(&TextCSV{Table: t.rows, RowRoles: t.roles(), Text: t.Texts[0], Label: t.Targets[0], Options: t.TextOptions})
-	g.loss = t.Losses[t.Targets[0]]
-	return g, nil
+	spec := &TextCSV{Table: t.rows, RowRoles: t.roles(), Text: t.Texts[0], Label: t.Targets[0], Options: t.TextOptions}
+	return t.guess(spec), nil
 }
 
 func (t *TextCSV) jobFields(published bool) trait.Fields {

@@ -91,6 +91,11 @@ func (i Info) checkSteps(p *Preprocess) error {
 	if p == nil {
 		return nil
 	}
+	if p.Array != nil {
+		if err := i.checkArray(p.Array); err != nil || *p == (Preprocess{Array: p.Array}) {
+			return err
+		}
+	}
 	made, err := p.ready()
 	if err == nil && made*max(1, i.Texts()) != i.InputLen() {
 		err = fmt.Errorf("preprocessing produces %d values, but samples of shape %v have %d", made, i.Input, i.InputLen())
@@ -224,14 +229,16 @@ func imageSteps(shape []int) *Preprocess {
 	return &Preprocess{Image: &s}
 }
 
-// Preprocess holds the steps that convert raw input to x. Exactly one of Image, Text, Table and Windows is set. Its JSON form is
-// deterministic.
+// Preprocess holds the steps that convert raw input to x. Exactly one of Image, Text, Table and Windows is set,
+// unless Array is set alone. Its JSON form is deterministic.
 type Preprocess struct {
 	Image *picture.Steps  `json:"image,omitempty"` // x is pixels/255
 	Text  *text.Tokenizer `json:"text,omitempty"`  // x is a sequence of token IDs
 	Table *Columns        `json:"table,omitempty"` // x holds the encoded features of a row
 
 	Windows *Windows `json:"windows,omitempty"` // x is a window of tokens for a language model
+
+	Array *Array `json:"array,omitempty"` // x is an array of numbers; set with Image if they are 8-bit pixels
 
 	Encoding string `json:"encoding,omitempty"` // of text files that are not Unicode; if empty, it is detected for each file
 

@@ -148,7 +148,9 @@ func (t *labeledRows) roles() RowRoles {
 }
 
 func (t *labeledRows) guess(spec Spec) *Guess {
-	return &Guess{Spec: spec, Notes: t.Notes, Columns: t.Columns, Photos: t.Size.Downscaled}
+	g := &Guess{Spec: spec, Notes: t.Notes, Columns: t.Columns, Photos: t.Size.Downscaled}
+	g.loss, g.losses = t.Loss, t.Losses
+	return g
 }
 
 // surveyLabeled tries the forms of a table from the most common to the least. Without a header, the columns are named 1, 2, 3, …
@@ -185,7 +187,8 @@ func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error
 				return err
 			}
 		}
-		t.Task, err = guess.Table(ctx, table, rows.Path, rows.Header, p.Target, p.Input)
+		known := guess.Known{Header: rows.Header, Target: p.Target, Input: p.Input, Task: p.Task}
+		t.Task, err = guess.Table(ctx, table, rows.Path, known)
 		if len(table.Test) == 0 {
 			t.rows.TestSplit = guessedTestSplit
 		}

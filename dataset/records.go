@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/tabular"
-	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // This file is the path from the files of a spec to packed samples that tables, chats and folders share:
@@ -99,11 +99,6 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 		return nil, nil, err
 	}
 	return decodeOnce(env, spec, digest, read, func(w *setWriter) error {
-		if table != nil && !numerics.PlainTables.In(w.numerics) {
-			if err := table.CheckMemory(memlimit.Bytes()); err != nil {
-				return err
-			}
-		}
 		return src.With(ctx, func(r *source.Records) error {
 			w.manifest.Notes, w.manifest.Unused = r.Notes, r.Unused
 			if err := prepareRecords(env, spec, r); err != nil {
@@ -141,16 +136,36 @@ func prepareRecords(env Env, spec Spec, r *source.Records) error {
 // Origins maps the ID of each sample to the file, or the line of a table, that it was read from. It lists the files or reads the
 // table again. The result is empty for other kinds of data.
 func Origins(ctx context.Context, spec Spec, env Env) (names map[uint64]string, err error) {
+	names, _, err = OriginsAndFields(ctx, spec, env, nil)
+	return names, err
+}
+
+// OriginsAndFields is like [Origins], and also maps each ID to the text of some columns. fields is nil unless the data
+// is a table with all these columns.
+func OriginsAndFields(ctx context.Context, spec Spec, env Env, columns []string) (
+	names map[uint64]string, fields map[uint64][]string, err error,
+) {
 	src, err := sourceOf(ctx, spec, env)
 	if src == nil || err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer src.Close() // only read from
+	defer env.reading(spec.Kind())()
 	names = map[uint64]string{}
-	return names, src.With(ctx, func(r *source.Records) error {
-		for row := range r.Len() {
+	err = src.With(ctx, func(r *source.Records) error {
+		rows := split.Permutation(0, 0, r.Len())
+		for _, row := range rows {
 			names[r.ID(row)] = r.Origin(row)
 		}
-		return nil
+		places, lacking := match.Columns(r.Header, false, columns...)
+		if places == nil || lacking != nil {
+			return nil
+		}
+		fields = map[uint64][]string{}
+		return r.Each(ctx, rows, func(row int, all [][]byte) error {
+			fields[r.ID(row)] = mapped(places, func(at int) string { return string(all[at]) })
+			return nil
+		})
 	})
+	return names, fields, err
 }

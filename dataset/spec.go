@@ -25,6 +25,7 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 		return nil, nil, fmt.Errorf("dataset: unsupported spec %q (%T), expected one of: %s",
 			spec.Kind(), spec, strings.Join(Kinds(), ", "))
 	}
+	defer env.reading(spec.Kind())()
 	env.Fitted = env.Fitted.appliedTo(spec)
 	err = errors.Join(ctx.Err(), spec.Validate())
 	switch {

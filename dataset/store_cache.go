@@ -32,12 +32,6 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	if err != nil {
 		return nil, nil, err
 	}
-	if followsLoss(spec, env.Numerics) && !numerics.PlainColumns.In(env.Numerics) {
-		fields = fmt.Append(fields, "\ntarget ", env.Target)
-		if env.Targets != nil {
-			fields = fmt.Append(fields, "\ntargets ", env.Targets)
-		}
-	}
 	decoded, err := env.decodedDir()
 	if err != nil {
 		return nil, nil, err
@@ -45,15 +39,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	if err := files.SweepDir(decoded); err != nil {
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
-	dirOf := func(fitted *Preprocessing) string {
-		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d.%d\n%s\n%s%s\n%x",
-			cacheLayout, numerics.Decoder(env.Numerics), spec.Kind(), fields, fitted.Encode(), sources))
-		return filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
-	}
-	dir := dirOf(env.Fitted)
-	if env.Fitted != nil && hasInputs(dirOf(nil), env.Fitted) { // the model was trained on this data, so a second copy would be the same
-		dir = dirOf(nil)
-	}
+	dir := cacheKey{decoded: decoded, spec: spec, fields: fields, sources: sources}.find(env)
 	if train, test, err = openSet(dir); err == nil || unreadable(err) {
 		return train, test, err
 	}
@@ -85,20 +71,75 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	return train, test, nil
 }
 
-// followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.
-func followsLoss(spec Spec, version int) bool {
-	follows := descriptorOf(spec).followsLoss
-	return follows != nil && follows(version)
+// A cacheKey holds what identifies decoded data, apart from the settings of an [Env].
+type cacheKey struct {
+	decoded string // the directory of all decoded data
+	spec    Spec
+	fields  []byte // the spec as JSON
+	sources [sha256.Size]byte
 }
 
-// hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.
-func hasInputs(dir string, fitted *Preprocessing) bool {
+// dir returns the directory to which the data is decoded with the settings of env.
+func (k cacheKey) dir(env Env) string {
+	losses := ""
+	if followsLoss(k.spec, env.Numerics) && !numerics.PlainColumns.In(env.Numerics) {
+		losses = "\ntarget " + env.Target
+		if env.Targets != nil { // they replace Target
+			losses = fmt.Sprint("\ntargets ", env.Targets)
+		}
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d.%d\n%s\n%s%s%s\n%x",
+		cacheLayout, numerics.Decoder(env.Numerics), k.spec.Kind(), k.fields, losses, env.Fitted.Encode(), k.sources))
+	return filepath.Join(k.decoded, k.spec.Kind()+"-"+hex.EncodeToString(key[:12]))
+}
+
+// find is like dir, but prefers data that was decoded with fewer settings, if these settings would not change it.
+func (k cacheKey) find(env Env) string {
+	if env.Fitted != nil { // the model may have been trained on this data
+		unfitted := env
+		unfitted.Fitted = nil
+		sameInputs := func(info Info) bool {
+			return bytes.Equal(PreprocessingOf(info).WithoutLabels().Encode(), env.Fitted.Encode())
+		}
+		if dir := k.find(unfitted); cachedAnd(dir, sameInputs) {
+			return dir
+		}
+	}
+	if env.Target != "" && env.Targets == nil && followsLoss(k.spec, env.Numerics) { // the job may come from this data
+		inferring := env
+		inferring.Target = ""
+		if dir := k.dir(inferring); cachedAnd(dir, func(info Info) bool { return info.targetType() == env.Target }) {
+			return dir
+		}
+	}
+	return k.dir(env)
+}
+
+// cachedAnd reports whether dir contains a dataset whose samples pass a test.
+func cachedAnd(dir string, passes func(Info) bool) bool {
 	train, test, err := openSet(dir)
 	if err != nil {
 		return false
 	}
 	defer Close(train, test) // only read from
-	return bytes.Equal(PreprocessingOf(train.Info()).WithoutLabels().Encode(), fitted.Encode())
+	return passes(train.Info())
+}
+
+// targetType returns the [Env.Target] that suits the labels of a table, or "" if they need several outputs.
+func (i Info) targetType() string {
+	switch {
+	case len(i.Labels) > 0:
+		return ""
+	case i.Classes > 0 || i.Preprocess.MultiLabel():
+		return "class"
+	}
+	return "number"
+}
+
+// followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.
+func followsLoss(spec Spec, version int) bool {
+	follows := descriptorOf(spec).followsLoss
+	return follows != nil && follows(version)
 }
 
 // unreadable reports whether the operating system failed to read a file, for example for lack of permission. Such data is kept,

@@ -5,13 +5,16 @@ import (
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// TargetColumns returns the regression targets or the multi-label target of a table or of its texts. p may be nil.
+// TargetColumns returns the regression targets or the multi-label target of a table or of its texts, or
+// the normalized targets of arrays. p may be nil.
 func (p *Preprocess) TargetColumns() []Column {
 	switch {
 	case p == nil:
 		return nil
 	case p.Table != nil:
 		return p.Table.Targets
+	case p.Array != nil:
+		return p.Array.Targets
 	case p.Target != nil:
 		return []Column{*p.Target}
 	}

@@ -94,11 +94,14 @@ func File(path string) Input {
 	})
 }
 
-// Values returns an input that is passed to the network as it is, without preprocessing. x is in row-major order. The shape
-// excludes the batch dimension; by default it is that of the training samples, or [len(x)] if that is unknown or of another size.
+// Values returns an input that is passed to the network as it is. Only the normalization of NumPy arrays is applied, if
+// the model has one, but not their scale.
+//
+// x is in row-major order. The shape excludes the batch dimension; by default it is that of the training samples, or
+// [len(x)] if that is unknown or of another size.
 func Values(x []float32, shape ...int) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
-		s := samples.Sample{Shape: shape, Decode: samples.Values(x)}
+		s := samples.Sample{Shape: shape, Decode: samples.Values(m.pre, x)}
 		if len(shape) == 0 {
 			s.Shape = []int{len(x)}
 			if m.pre != nil && m.pre.InputLen() == len(x) {

@@ -219,6 +219,16 @@ func printPreprocessing(out *printer, d dataset.Dataset, texts int) error {
 		if p.Image.CropPct != 0 {
 			out.printf("the shorter side is resized to %d pixels, and the center is cropped\n", p.Image.ShortestEdge())
 		}
+	case p.Array.Normalizes():
+		t := table{{"FEATURE", "RANGE", "INPUT"}}
+		for i, f := range p.Array.Features {
+			input := dataset.Column{Center: f.Center, Scale: f.Scale}
+			t.add(fmt.Sprint(i), fmt.Sprintf("%.6g to %.6g", f.Low, f.High), input.Input())
+		}
+		out.lines("")
+		out.table(t)
+	case p.Array != nil:
+		out.printf("\nvalues: from %.6g to %.6g, not normalized\n", p.Array.Features[0].Low, p.Array.Features[0].High)
 	case p.Text != nil:
 		out.printf("\ntexts: sequence length %d, vocabulary size %d; the first samples after tokenization:\n", p.Text.MaxLen, p.Text.Vocabulary())
 		return printTexts(out, d, texts)

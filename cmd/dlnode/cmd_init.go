@@ -92,7 +92,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
 	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, a GGUF file, ollama:NAME[:TAG], or OWNER/NAME[:TYPE][@REVISION] on the Hugging Face Hub")
-	fl.StringVar(&cmd.task, "task", "", "`task` to fine-tune for, if the data allows several: "+strings.Join(recipe.Tasks(), ", ")+" (default inferred from the data)")
+	fl.StringVar(&cmd.task, "task", "", "`task` to learn, if the data allows several: "+strings.Join(recipe.Tasks(), ", ")+" (default inferred from the data)")
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	addWhereFlag(c, &cmd.where)
@@ -230,11 +230,13 @@ func (cmd *initCommand) checkTask() error {
 	switch {
 	case cmd.task == "":
 		return nil
-	case cmd.from == "":
-		return usage("--task needs a published model to fine-tune, such as --from sentence-transformers/all-MiniLM-L6-v2")
+	case cmd.from == "" && recipe.NeedsBase(cmd.task):
+		return usage("--task %s needs a published model to fine-tune, such as --from %s", cmd.task, smallEncoder)
 	}
 	return invalid(field.OneOf("--task", cmd.task, recipe.Tasks()...))
 }
+
+const smallEncoder = "sentence-transformers/all-MiniLM-L6-v2"
 
 const smallChatModel = "HuggingFaceTB/SmolLM2-135M-Instruct"
 
@@ -309,6 +311,9 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	}
 	if cmd.where != nil {
 		return nil, usage("--where applies only to files, but there is no file %s", name)
+	}
+	if cmd.task != "" {
+		return nil, usage("--task applies only to files, but there is no file %s", name)
 	}
 	var known []string
 	for _, e := range examples.All() {

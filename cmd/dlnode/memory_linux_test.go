@@ -1,10 +1,18 @@
 package main
 
 import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -18,5 +26,54 @@ func TestALackOfMemoryIsNoUsageError(t *testing.T) {
 	}
 	if code := m.fail(loadError(t.Context(), &run.ConfigError{Err: err})); code != codeFailed {
 		t.Errorf("exit code %d", code)
+	}
+}
+
+// The files begin with some records, and continue with a hole that takes no disk space.
+func TestEveryCommandRefusesDataThatExceedsTheMemory(t *testing.T) {
+	t.Parallel()
+	longtest.Only(t)
+	dir := t.TempDir()
+	const model = "model: [dense: {units: 2, activation: softmax}]\nloss: sparse_categorical_crossentropy\nepochs: 1\n"
+	writeFile(t, dir, "small.csv", "x,y\n"+strings.Repeat("1,a\n2,b\n", 10))
+	writeFile(t, dir, "small.yaml", "data: {csv: {path: small.csv, target: y}}\n"+model)
+	writeFile(t, dir, "job.yaml", "data: {csv: {path: large.csv, target: y}}\n"+model)
+	writeFile(t, dir, "idx.yaml", "data: {idx: {train_images: large.idx, train_labels: large.idx}}\n"+model)
+	writeFile(t, dir, "large.idx", "\x00\x00\x08\x02\x00\x01\x00\x00\x00\x00\xff\xff")
+	header := "{'descr': '|u1', 'fortran_order': True, 'shape': (65536, 65536), }\n"
+	writeFile(t, dir, "arrays/x.npy", "\x93NUMPY\x01\x00"+string([]byte{byte(len(header)), 0})+header)
+	writeFile(t, dir, "arrays/y.npy", "\x93NUMPY\x01\x00"+string([]byte{byte(len(header)), 0})+header)
+	rows := "x,y\n" + strings.Repeat("1,a\n2,b\n", 1<<18)
+	check(t, os.Truncate(writeFile(t, dir, "large.csv", rows), 256<<20))
+	var member bytes.Buffer // a gzip file may consist of many
+	z := gzip.NewWriter(&member)
+	_, err := io.WriteString(z, rows)
+	check(t, errors.Join(err, z.Close()))
+	writeFile(t, dir, "large.csv.gz", strings.Repeat(member.String(), 128))
+	base, err := filepath.Abs("../../internal/family/testdata/llama")
+	check(t, err)
+
+	dlnode := func(limit, args string) (string, int) {
+		c := exec.CommandContext(t.Context(), "sh", "-c", "ulimit -v "+limit+" && exec dlnode "+args)
+		c.Dir, c.Env = dir, append(os.Environ(), "DLNODE_DATA=cache", "BASE="+base)
+		out, err := c.CombinedOutput()
+		if c.ProcessState == nil {
+			t.Fatal(err)
+		}
+		return string(out), c.ProcessState.ExitCode()
+	}
+	if out, code := dlnode("$(ulimit -v)", "train small.yaml"); code != 0 {
+		t.Fatal(out)
+	}
+	for _, args := range []string{
+		"init large.csv", "init large.csv.gz", "init arrays", `init large.csv --from "$BASE"`,
+		"train large.csv", "train job.yaml", "train idx.yaml", "tune large.csv", "run job.yaml", "launch job.yaml",
+		"data show job.yaml", "data pack job.yaml packed", "eval runs/small --on large.csv",
+	} {
+		out, code := dlnode("3000000", strings.Replace(args, "init ", "init -o - ", 1))
+		refused := strings.Contains(out, "MB of memory, but") || strings.Contains(out, "not enough memory: loading")
+		if code == 0 || !refused {
+			t.Errorf("dlnode %s: exit code %d:\n%.500s", args, code, out)
+		}
 	}
 }

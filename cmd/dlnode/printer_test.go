@@ -7,8 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -105,4 +107,24 @@ func TestEveryMessageEscapesControlCharacters(t *testing.T) {
 	if got.String() != strings.Repeat(want, 3) {
 		t.Errorf("got %q, want %q three times", &got, want)
 	}
+}
+
+func TestReadingIsShownAfterTwoSeconds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		m := NewMain(nil, nil, &log, nil)
+		read := func(name string, duration time.Duration) {
+			m.meter.show(dataset.Progress{Doing: "reading", File: name, Total: 1})
+			time.Sleep(duration)
+			m.meter.show(dataset.Progress{Doing: "reading", File: name, Done: 1, Total: 1})
+		}
+		read("small.csv", 1900*time.Millisecond)
+		read("large.csv", 20*time.Second)
+		time.Sleep(time.Minute)
+		want := regexp.MustCompile(`^reading large.csv: 2\S*s\nreading large.csv: 1[78]\S*s\n$`)
+		if !want.MatchString(log.String()) {
+			t.Errorf("got %q", &log)
+		}
+	})
 }

@@ -22,9 +22,70 @@ type progressMeter struct {
 	drawn        time.Time // when a line was last written
 	open         bool      // the line has no line end yet
 	transient    bool      // it is erased instead of ended
+
+	readers     int    // calls that are reading data
+	stopReading func() // ends the display of their elapsed time
 }
 
-func (m *progressMeter) show(p dataset.Progress) { m.showWithETA(p, 0) }
+func (m *progressMeter) show(p dataset.Progress) {
+	switch {
+	case p.Doing != "reading":
+		m.showWithETA(p, 0)
+	case p.Done < p.Total:
+		m.beginReading(p.File)
+	default:
+		m.endReading()
+	}
+}
+
+// The times without output after which the elapsed time is shown.
+const (
+	briefSilence = 2 * time.Second  // on a terminal, and in a log for the first line on reading
+	longSilence  = 15 * time.Second // otherwise
+)
+
+// beginReading shows the elapsed time of reading data, until each call has been followed by one of endReading.
+func (m *progressMeter) beginReading(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.readers++; m.readers > 1 {
+		return
+	}
+	began, silence := time.Now(), briefSilence
+	m.stopReading = repeatedly(func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.showElapsed("reading "+name, began, silence) {
+			silence = longSilence
+		}
+	})
+}
+
+func (m *progressMeter) endReading() {
+	m.mu.Lock()
+	m.readers--
+	last, stop := m.readers == 0, m.stopReading
+	m.mu.Unlock()
+	if last {
+		stop()
+		m.end()
+	}
+}
+
+// repeatedly calls show four times a second. stop returns after the last call.
+func repeatedly(show func()) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for notify.Wait(ctx, nil, time.Second/4) {
+			show()
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
 
 // showWithETA shows the progress on a file, and the remaining time unless that is 0.
 func (m *progressMeter) showWithETA(p dataset.Progress, left time.Duration) {
@@ -52,33 +113,35 @@ func (m *progressMeter) showWithETA(p dataset.Progress, left time.Duration) {
 
 // loading shows the elapsed time whenever there is no other progress to show, until stop is called. stop may be called again.
 func (m *progressMeter) loading() (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
 	began := time.Now()
-	running.Go(func() {
-		for notify.Wait(ctx, nil, time.Second) {
-			m.showElapsed(began)
+	stopShowing := repeatedly(func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.readers == 0 {
+			m.showElapsed("loading the data and the model", began, longSilence)
 		}
 	})
 	return sync.OnceFunc(func() {
-		cancel()
-		running.Wait()
+		stopShowing()
 		m.end()
 	})
 }
 
-func (m *progressMeter) showElapsed(began time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	text, quiet := "loading the data and the model: "+ui.Span(time.Since(began)), min(time.Since(m.drawn), time.Since(began))
-	switch {
-	case m.out.interactive() && quiet > 2*time.Second:
+// showElapsed shows for how long some work has lasted, and reports whether it did. It waits for a silence, which on a
+// terminal is always brief. The caller holds mu.
+func (m *progressMeter) showElapsed(work string, began time.Time, silence time.Duration) bool {
+	text := work + ": " + ui.Span(time.Since(began))
+	switch quiet := min(time.Since(m.drawn), time.Since(began)); {
+	case m.out.interactive() && quiet > briefSilence:
 		m.open, m.transient = true, true
 		m.printf("\r\x1b[K%s", text)
-	case quiet > 15*time.Second:
+	case quiet > silence:
 		m.drawn = time.Now()
 		m.printf("%s\n", text)
+	default:
+		return false
 	}
+	return true
 }
 
 func (m *progressMeter) printf(format string, args ...any) {

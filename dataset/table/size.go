@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"compress/gzip"
 	"fmt"
 	"io"
 	"io/fs"
@@ -18,8 +19,8 @@ type Size struct {
 	inMemory bool // the text is converted or decompressed, so it cannot be memory-mapped
 }
 
-// Estimate estimates the size of the table in a text or Parquet file by reading only a small part of it. The result is zero for
-// workbooks and gzip files, whose size is a poor guide.
+// Estimate estimates the size of the table in a text, gzip or Parquet file by reading only a small part of it. The
+// result is zero for workbooks, whose size is a poor guide.
 func Estimate(path string) (s Size, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -37,13 +38,17 @@ func EstimateFile(f fs.File) (s Size, err error) {
 	}
 	head, err := io.ReadAll(io.LimitReader(f, headBytes))
 	disk, onDisk := f.(*os.File)
+	stored := float64(len(head)) // the bytes of the file that head stands for
+	if bytes.HasPrefix(head, gzipMagic) {
+		head, stored = gunzipHead(head)
+	}
 	lines := bytes.Count(head, []byte{'\n'})
-	whole := func(n int) int64 { return int64(float64(n) * float64(info.Size()) / float64(len(head))) }
+	whole := func(n int) int64 { return int64(float64(n) * float64(info.Size()) / stored) }
 	switch {
 	case err != nil:
 	case bytes.HasPrefix(head, []byte("PAR1")) && onDisk:
 		s = parquetSize(disk, info.Size())
-	case bytes.IndexByte(head, 0) >= 0, bytes.HasPrefix(head, []byte{0x1f, 0x8b}):
+	case bytes.IndexByte(head, 0) >= 0, bytes.HasPrefix(head, gzipMagic):
 		if !onDisk {
 			s.Bytes, s.inMemory = info.Size(), true
 		}
@@ -55,12 +60,31 @@ func EstimateFile(f fs.File) (s Size, err error) {
 			s = Size{Bytes: 2 * whole(values), Rows: whole(rows), Columns: len(keys) / rows, inMemory: true}
 		}
 	case lines > 0:
-		s = Size{Bytes: info.Size(), Rows: whole(lines), inMemory: !onDisk}
+		s = Size{Bytes: whole(len(head)), Rows: whole(lines), inMemory: !onDisk}
 		for _, sep := range separators {
 			s.Columns = max(s.Columns, 1+bytes.Count(head, []byte{sep.sep})/lines)
 		}
 	}
 	return s, err
+}
+
+var gzipMagic = []byte{0x1f, 0x8b}
+
+// gunzipHead returns the first text in the head of a gzip file, and how many bytes of the file such a text takes on
+// average. It returns its argument if that is not valid.
+func gunzipHead(compressed []byte) (text []byte, stored float64) {
+	const mostText = 64 * headBytes
+	in := bytes.NewReader(compressed) // gzip does not read ahead in it
+	z, err := gzip.NewReader(in)
+	if err == nil {
+		text, _ = io.ReadAll(io.LimitReader(z, headBytes)) // the head may end anywhere
+	}
+	if len(text) == 0 {
+		return compressed, float64(len(compressed))
+	}
+	rest, _ := io.Copy(io.Discard, io.LimitReader(z, mostText)) // likewise
+	share := float64(len(text)) / float64(int64(len(text))+rest)
+	return text, share * float64(len(compressed)-in.Len())
 }
 
 // jsonKey matches the key of an object member, with the surrounding whitespace.

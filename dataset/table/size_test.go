@@ -1,6 +1,10 @@
 package table
 
 import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,5 +49,19 @@ func TestTheTextOfConvertedTablesCountsAsMemory(t *testing.T) {
 		if s.Bytes = 1 << 30; s.Memory() < s.Bytes {
 			t.Errorf("%.10q: %d bytes of memory for %d bytes of text", text, s.Memory(), s.Bytes)
 		}
+	}
+}
+
+func TestACompressedTableIsEstimatedByItsText(t *testing.T) {
+	const rows = headBytes / 2
+	var file bytes.Buffer
+	z := gzip.NewWriter(&file)
+	_, err := io.WriteString(z, strings.Repeat("1,2\n", rows))
+	path := filepath.Join(t.TempDir(), "a.csv.gz")
+	if err = errors.Join(err, z.Close(), os.WriteFile(path, file.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := Estimate(path); err != nil || s != (Size{Bytes: 4 * rows, Rows: rows, Columns: 2}) {
+		t.Errorf("%+v, %v", s, err)
 	}
 }

@@ -84,6 +84,9 @@ func network(snap *checkpoint.Snapshot, input []int) (spec nn.Spec, prep *datase
 	if prep == nil { // raw numeric input, without class names
 		prep = &dataset.Preprocessing{Input: input}
 	}
+	if steps := prep.Preprocess; input != nil && steps != nil && steps.TakesNumbers() && !steps.Array.Normalizes() {
+		prep.Input = input // the layers may accept other shapes than that of the training samples
+	}
 	if spec, err = trained.NetworkFor(dataset.Info{Inputs: prep.Inputs, Labels: prep.Labels}); err != nil {
 		return spec, nil, err
 	}

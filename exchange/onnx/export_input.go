@@ -61,8 +61,10 @@ func (e *exporter) input(m *Model, p nn.Input, lo int, how *dataset.Preprocess) 
 	in := Input{Name: e.unique(p.Name), Shape: p.Shape, Content: "the numbers of the training data"}
 	kind := floatType
 	switch {
-	case how != nil:
+	case !how.TakesNumbers():
 		kind = e.preprocess(&in, v, how)
+	case how != nil && how.Array.Normalizes():
+		v.last = e.normalized(in.Name, how.Array.Features)
 	case e.readsIDs(lo, lo+volume(p.Shape)):
 		kind, v.ids, in.Content = onnxpb.Int64, in.Name, "whole numbers, such as those of words"
 	default:
@@ -75,6 +77,16 @@ func (e *exporter) input(m *Model, p nn.Input, lo int, how *dataset.Preprocess) 
 	e.Input = append(e.Input, port(in.Name, kind, in.Shape))
 	m.Inputs = append(m.Inputs, in)
 	return v
+}
+
+// normalized normalizes each feature on the last axis of an array.
+func (e *exporter) normalized(x string, features []dataset.ArrayFeature) string {
+	var center, scale []float64
+	for _, f := range features {
+		center, scale = append(center, f.Center), append(scale, f.Scale)
+	}
+	centered := e.on("Sub", e.cast(x, onnxpb.Double), e.doubles("input/center", center...))
+	return e.cast(e.on("Div", centered, e.doubles("input/scale", scale...)), onnxpb.Float)
 }
 
 // readsIDs reports whether an embedding layer reads a range of the sample, which is the case if non-integers there are rejected.

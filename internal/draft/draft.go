@@ -109,9 +109,9 @@ func (b *writer) networkJob(f firstJob) {
 		monitor = "accuracy"
 	}
 	b.line("# Early stopping ends training when the validation %s stops improving, and restores the best weights.", monitor)
-	epochs, patience := lengthFor(d.Samples, f.Batch.Global, kind)
+	epochs, patience := lengthFor(d.Split(validationFor(d.Samples)).Train, f.Batch.Global, kind)
 	b.line("epochs: %d", epochs)
-	if d.Held {
+	if d.Held > 0 {
 		b.line("validation: {split: 0.2} # the dataset has its own validation set, which is used instead")
 	} else {
 		b.line("validation: {split: %v}", validationFor(d.Samples))
@@ -141,10 +141,10 @@ var usual = map[kind]struct {
 	photos:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 40, 10, 400},
 }
 
-// lengthFor returns the number of epochs and the early stopping patience.
+// lengthFor returns the number of epochs and the early stopping patience for a number of training samples.
 func lengthFor(samples, batch int, k kind) (epochs, patience int) {
 	u := usual[k]
-	steps := math.Ceil(float64(samples) * (1 - validationFor(samples)) / float64(batch))
+	steps := math.Ceil(float64(samples) / float64(batch))
 	patience = min(max(u.patience, int(math.Ceil(float64(u.patienceSteps)/steps))), maxPatience)
 	return u.epochs * patience / u.patience, patience
 }
@@ -191,7 +191,7 @@ func planOf(d recipe.Data) recipe.Plan {
 
 func summary(d subject) string {
 	if len(d.Info.Labels) > 0 {
-		return fmt.Sprintf("a model with %d outputs and %d samples for training and validation.", len(d.Info.Labels), d.Samples)
+		return fmt.Sprintf("a model with %d outputs and %d samples for training and validation.", len(d.Info.Labels), d.Total())
 	}
 	return planOf(d.Data).Summary
 }

@@ -37,7 +37,7 @@ func TestDraftsFitTheirData(t *testing.T) {
 		"regression":        {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1}, Samples: 1},
 		"small images":      {Spec: folder(9, "gray"), Info: dataset.Info{Input: []int{9, 9}, Target: 1, Classes: 10}, Samples: 6e4},
 		"tiny images":       {Spec: folder(8, "rgb"), Info: dataset.Info{Input: []int{8, 8, 3}, Target: 1, Classes: 10}, Samples: 10},
-		"photos":            {Spec: folder(128, "rgb"), Info: dataset.Info{Input: []int{128, 128, 3}, Target: 1, Classes: 2}, Samples: 300, Held: true},
+		"photos":            {Spec: folder(128, "rgb"), Info: dataset.Info{Input: []int{128, 128, 3}, Target: 1, Classes: 2}, Samples: 300, Held: 30},
 		"texts":             {Spec: reviews, Info: dataset.Info{Input: []int{50}, Target: 1, Classes: 2}, Samples: 900},
 		"arrays":            {Spec: &dataset.NPZ{Path: "a.npz", X: "x", Y: "y", XTest: "x 2", YTest: "y 2", Classes: 3, Scale: 255}, Info: dataset.Info{Input: []int{28, 28}, Target: 1, Classes: 3}, Samples: 900},
 		"narrow arrays":     {Spec: &dataset.NPZ{Path: "a.npz", X: "x", Y: "y", Scale: 1}, Info: dataset.Info{Input: []int{100, 3}, Target: 1}, Samples: 900},
@@ -72,8 +72,9 @@ func TestFewSamplesGetMoreEpochs(t *testing.T) {
 	for k, least := range map[kind]int{photos: 400, texts: 300, tabular: 500} {
 		for _, samples := range []int{100, 300, 1600, 20_000} {
 			batch := batchFor(samples, k)
-			epochs, patience := lengthFor(samples, batch, k)
-			steps := int(math.Ceil(float64(samples) * (1 - validationFor(samples)) / float64(batch)))
+			training := recipe.Data{Samples: samples}.Split(validationFor(samples)).Train
+			epochs, patience := lengthFor(training, batch, k)
+			steps := int(math.Ceil(float64(training) / float64(batch)))
 			if patience*steps < least || epochs < 2*patience || epochs*steps < 1500 {
 				t.Errorf("%d samples of kind %d: %d epochs of %d steps, patience %d", samples, k, epochs, steps, patience)
 			}

@@ -29,9 +29,9 @@ func (b *writer) tuningJob(f firstJob) {
 	d, from, m := f.subject, f.From, f.Plan.Method
 	summary := m.Name + ". Replace the data with your own."
 	if d.Samples > 0 && m.Validation > 0 {
-		summary = fmt.Sprintf("%s, with %d samples for training and validation.", m.Name, d.Samples)
+		summary = fmt.Sprintf("%s, with %d samples for training and validation.", m.Name, d.Total())
 	} else if d.Samples > 0 {
-		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Samples)
+		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Total())
 	}
 	export := advice.Dlnode("export", d.runDir(), d.Name+ExportSuffix(from))
 	b.header(d, summary, fmt.Sprintf("To use:      %s\n# To export:   %s", m.Command(d.runDir()), export))
@@ -62,7 +62,7 @@ func (b *writer) tuningJob(f firstJob) {
 		b.line("# validation: {split: 0.2} # measures the model, which then learns from fewer samples")
 		return
 	}
-	if d.Held {
+	if d.Held > 0 {
 		b.line("validation: {split: %v} # the dataset has its own validation set, which is used instead", m.Validation)
 	} else {
 		b.line("validation: {split: %v}", m.Validation)

@@ -56,6 +56,9 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := recipe.CheckTask(r.Hints.Task, d.Data); err != nil {
+		return "", err
+	}
 	r.addNotes(&d, splitNotes(d)...)
 	if r.Machines > 1 {
 		return r.measuredForMachines(ctx, fromScratch(d))
@@ -151,12 +154,8 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		return "", err
 	}
 	r.addNotes(&d, p.Notes...)
-	if p.Method.Validation == 0 && base.input() != recipe.Language && !r.Tested { // a search always validates
-		few := "samples per class"
-		if recipe.Embeds(p.Kind) {
-			few = "pairs"
-		}
-		r.addNotes(&d, "There are so few "+few+" that none are held out for validation; to measure the model, use dlnode eval --on with other data")
+	if err := r.explainValidation(&d, p, base.input()); err != nil {
+		return "", err
 	}
 	hashed()
 	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p))
@@ -164,19 +163,20 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 
 // read reads files and describes them.
 func (r Request) read(ctx context.Context, guess *dataset.Guess, env dataset.Env) (subject, error) {
-	train, test, err := guess.Open(ctx, env)
-	if err == nil && test == nil && r.Tested {
-		train, test, err = withTestSplit(ctx, guess, env, train)
+	open := r.openSplits
+	if r.Tested {
+		open = r.openWithTestSet
 	}
+	s, err := open(ctx, guess, env)
 	if err != nil {
 		return subject{}, err
 	}
-	d := r.subject(recipe.Data{Spec: guess.Spec, Info: train.Info(), Samples: train.Len(), Held: dataset.HeldOut(train) > 0})
+	d := r.subject(s.Data)
 	d.Columns = guess.Columns
 	r.addNotes(&d, guess.Notes...)
-	r.Opened(train)
-	d.Counts, err = dataset.ClassCounts(train)
-	return d, errors.Join(err, r.checkLeftOut(guess, train, test), dataset.Close(train, test))
+	r.Opened(s.train)
+	d.Counts, err = dataset.ClassCounts(dataset.Slice(s.train, 0, d.Samples))
+	return d, errors.Join(err, r.checkLeftOut(guess, s.train, s.test), s.close())
 }
 
 func (r Request) subject(d recipe.Data) subject {

@@ -36,7 +36,7 @@ func searchAround(text, file string) (string, error) {
 		objective = stop.Monitor
 	}
 	s := &firstSearch{jobComments.ReplaceAllString(text, ""), []string{"objective: " + objective}}
-	if j.Validation == nil {
+	if j.Validation == nil { // only a small corpus and some examples lack it
 		s.text += "validation: {split: 0.1} # compares the trials\n"
 	}
 	if j.Pretrained == nil {

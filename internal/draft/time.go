@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -49,15 +50,12 @@ func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, erro
 	if err != nil {
 		return 0, err
 	}
-	held := 0.
-	if j.Validation != nil {
-		held = j.Validation.Split * float64(d.Samples)
-	}
-	steps := math.Ceil((float64(d.Samples) - held) / float64(j.Batch.Global))
+	sizes := d.Split(cmp.Or(j.Validation, &job.Validation{}).Split)
+	steps := math.Ceil(float64(sizes.Train) / float64(j.Batch.Global))
 	if j.StepsPerEpoch > 0 {
 		steps = float64(j.StepsPerEpoch)
 	}
-	steps += held / float64(j.Batch.Global) / 3 // which have no backward pass
+	steps += float64(sizes.Validation) / float64(j.Batch.Global) / 3 // which have no backward pass
 	steps *= float64(j.Epochs)
 
 	j.Validation, j.EarlyStopping = nil, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -47,7 +48,8 @@ func (r Request) measuredForMachines(ctx context.Context, f firstJob) (string, e
 
 // fitBatch sets the batch or the layout of f, whose task is t.
 func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) (err error) {
-	j, w, together := *t.Job, Work{Samples: f.Samples}, 1
+	j, w, together := *t.Job, Work{Samples: t.Train.Len()}, 1
+	j.Validation = nil // its samples are not among those of w
 	if t.Trained.SharesPrefixes() {
 		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, 1); err != nil {
 			return err
@@ -76,11 +78,11 @@ func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) (err e
 	if err := r.layOut(f, &j, w); err != nil {
 		return err
 	}
-	return r.notifySpeedup(ctx, t, w, *f.Layout)
+	return r.notifySpeedup(ctx, t, &j, w, *f.Layout)
 }
 
 // notifySpeedup reports what a layout gains over the job for one machine, whose larger microbatch may share more.
-func (r Request) notifySpeedup(ctx context.Context, t *task.Task, w Work, l layout) error {
+func (r Request) notifySpeedup(ctx context.Context, t *task.Task, j *job.Job, w Work, l layout) error {
 	alone := w
 	if t.Trained.SharesPrefixes() {
 		size, err := r.sharingMicrobatch(ctx, t, 1)
@@ -91,7 +93,7 @@ func (r Request) notifySpeedup(ctx context.Context, t *task.Task, w Work, l layo
 			return err
 		}
 	}
-	r.Notify(newForecast(t.Job, w, min(alone.FLOPs, w.FLOPs), l).String())
+	r.Notify(newForecast(j, w, min(alone.FLOPs, w.FLOPs), l).String())
 	if text := l.fleets(); text != "" {
 		r.Notify(text)
 	}

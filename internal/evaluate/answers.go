@@ -47,8 +47,41 @@ func answerOf(s *recipe.Results, i int) ScoredAnswer {
 	return a
 }
 
+// origins holds where each record comes from, and its fields in the numeric target columns. Both are by record ID.
+type origins struct {
+	names   map[uint64]string
+	columns []string
+	fields  map[uint64][]string // nil unless the records are the rows of a table
+}
+
+// readOrigins returns the origins of the records, or nil if the result lists no answers.
+func (e *evaluation) readOrigins(ctx context.Context) *origins {
+	if !e.Answers && !e.listsWorstAnswers() {
+		return nil
+	}
+	o := &origins{}
+	for _, c := range e.set.data.Info().Preprocess.TargetColumns() {
+		o.columns = append(o.columns, c.Name)
+	}
+	o.names, o.fields = e.sources(ctx, o.columns)
+	return o
+}
+
+// fillExpected sets the expected numbers of the results of a regression output.
+func (m model) fillExpected(ctx context.Context, results *recipe.Results) error {
+	i := 0
+	return m.Samples(ctx, func(_, label []float32) {
+		written := map[string]string{}
+		for k, field := range m.origins.fields[m.data.ID(m.samples[i])] {
+			written[m.origins.columns[k]] = field
+		}
+		results.Records[i].Expected = m.output.Numbers(label, written)
+		i++
+	})
+}
+
 // addAnswers adds the scored records to the result: all, the worst, or none.
-func (e *evaluation) addAnswers(ctx context.Context, s scored) {
+func (e *evaluation) addAnswers(s scored, known *origins) {
 	var worst []int
 	if e.listsWorstAnswers() {
 		worst = s.own.Worst(e.Worst)
@@ -56,11 +89,10 @@ func (e *evaluation) addAnswers(ctx context.Context, s scored) {
 	if !e.Answers && len(worst) == 0 {
 		return
 	}
-	known := e.sources(ctx)
 	sources := make([]string, len(s.samples))
 	for i, sample := range s.samples {
 		id := record.IDOf(e.set.data.ID(sample))
-		sources[i] = cmp.Or(known[id], fmt.Sprint("sample ", id))
+		sources[i] = cmp.Or(known.names[id], fmt.Sprint("sample ", id))
 	}
 	for _, i := range worst {
 		e.result.WorstAnswers = append(e.result.WorstAnswers, s.record(i, sources[i]))

@@ -117,7 +117,7 @@ func (e *evaluation) addMistakes(ctx context.Context) error {
 	if e.Worst == 0 || len(all.Worst) == 0 {
 		return nil
 	}
-	sources := e.sources(ctx)
+	sources, _ := e.sources(ctx, nil)
 	for _, m := range all.Worst {
 		m.Source = sources[m.ID]
 		if p := all.Data.Preprocess; p != nil && p.Text != nil {
@@ -128,17 +128,16 @@ func (e *evaluation) addMistakes(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// sources maps the ID of each sample to its file or line, if the dataset provides them.
-func (e *evaluation) sources(ctx context.Context) map[uint64]string {
+// sources maps the ID of each sample to its file or line, and to its fields in some columns, if the dataset has them.
+func (e *evaluation) sources(ctx context.Context, columns []string) (map[uint64]string, map[uint64][]string) {
 	if e.set.spec == nil {
-		return nil
+		return nil, nil
 	}
 	env := task.DataEnv(e.set.task.Job, e.Loader.Env)
 	env.Dir = e.set.dir
-	env.Progress = nil // it was shown when the data was opened
-	sources, err := dataset.Origins(ctx, e.set.spec, env)
+	sources, fields, err := dataset.OriginsAndFields(ctx, e.set.spec, env, columns)
 	if err != nil && ctx.Err() == nil { // the samples may have come from a cache or a peer
 		e.notef("can't determine the source files of the samples: %v", err)
 	}
-	return sources
+	return sources, fields
 }

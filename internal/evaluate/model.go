@@ -19,6 +19,7 @@ type model struct {
 
 	mistakes *mistakes  // sees each prediction; may be nil
 	answers  *generator // set by evaluation.generate
+	origins  *origins   // nil unless the answers are listed
 }
 
 // Samples replaces the labels of the time steps that the model masks by dataset.Padding.

@@ -61,6 +61,10 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	if err != nil {
 		return err
 	}
+	known := e.readOrigins(ctx)
+	for i := range models {
+		models[i].origins = known
+	}
 	examples, err := e.generate(ctx, models)
 	if err != nil {
 		return err
@@ -98,7 +102,7 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 			r.measures = append(r.measures, score.Name)
 		}
 	}
-	e.addAnswers(ctx, s)
+	e.addAnswers(s, known)
 	return e.warnOfEndlessAnswers()
 }
 
@@ -153,6 +157,9 @@ func (m model) results(ctx context.Context) (*recipe.Results, error) {
 	for i, o := range m.task.Outputs() {
 		m.output, m.labelAt = o, m.task.Objectives()[i].At
 		part, err := o.Kind.Score(ctx, o, m)
+		if err == nil && m.origins != nil && o.ExpectsNumbers() {
+			err = m.fillExpected(ctx, part)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -62,7 +62,7 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the preprocessing: %w", err)
 	}
-	if data == nil || data.Preprocess == nil {
+	if data == nil || data.Preprocess.TakesNumbers() {
 		return nil, errors.New("the run was trained on data without preprocessing, so it has neither a tokenizer nor an image processor to export")
 	}
 	r := &Run{Origin: *o, Job: m, Preprocessing: data, Weights: slices.Clone(snap.Model)}

@@ -34,7 +34,7 @@ func (k classes) plan(d Data, b *Base) (Plan, error) {
 	if d.Info.Classes == 2 && (b == nil || b.Outputs == 1) {
 		p = Plan{Kind: k, Loss: binaryLoss, Metrics: []string{"accuracy", "auc"}, Units: 1, Activation: "sigmoid"}
 	}
-	p.Summary = fmt.Sprintf("classification with %d classes and %d samples for training and validation.", d.Info.Classes, d.Samples)
+	p.Summary = fmt.Sprintf("classification with %d classes and %d samples for training and validation.", d.Info.Classes, d.Total())
 
 	switch {
 	case d.Counts == nil || slices.Max(d.Counts) < imbalance*slices.Min(d.Counts):

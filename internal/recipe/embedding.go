@@ -80,9 +80,7 @@ func (e embedding) tuning(k Kind, purpose string, d Data, b *Base) Plan {
 	if b.Width > smallWidth {
 		m.Rate = "0.00003"
 	}
-	if d.Held || d.Samples >= enoughToValidate {
-		m.Validation = 0.1
-	}
+	m.holdOut(d, 0.1, d.Samples >= enoughToValidate)
 	m.Epochs = min(int(math.Ceil(minSteps/m.steps(d))), maxEpochs)
 	return Plan{Kind: k, Loss: Loss(k), Method: m}
 }

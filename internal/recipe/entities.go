@@ -47,15 +47,13 @@ func (k entities) plan(d Data, b *Base) (Plan, error) {
 		Name: "full fine-tuning for named entities", Command: predictUsage.Command,
 		Pretrained: "\n  dropout: 0.1",
 		Fields:     "# lora: {rank: 8, alpha: 16} # needs less memory and less bandwidth; use a learning rate of 0.002\nclip_norm: 1",
-		Rate:       "0.00005", Batch: 32, Micro: 16, Epochs: 4, Validation: 0.1, Int8: true,
+		Rate:       "0.00005", Batch: 32, Micro: 16, Epochs: 4, Int8: true,
 	}
 	const smallWidth = 384 // such encoders need, and tolerate, a higher rate
 	if b.Width <= smallWidth {
 		m.Rate = "0.0003"
 	}
-	if !d.Held && d.Samples < enoughToValidate {
-		m.Validation = 0
-	}
+	m.holdOut(d, 0.1, d.Samples >= enoughToValidate)
 	m.shrink(d, 200)
 	p := Plan{Kind: k, Method: m}
 	p.Loss, p.Metrics = k.Objective()

@@ -37,7 +37,7 @@ func (k labels) plan(d Data, b *Base) (Plan, error) {
 	return k.fineTuning(Plan{
 		Kind: k, Loss: binaryLoss, Metrics: []string{"f1_score_micro", "f1_score_macro"},
 		Units: d.Info.Target, Activation: "sigmoid", UnitPer: "label",
-		Summary: fmt.Sprintf("multi-label classification with %d labels and %d samples for training and validation.", d.Info.Target, d.Samples),
+		Summary: fmt.Sprintf("multi-label classification with %d labels and %d samples for training and validation.", d.Info.Target, d.Total()),
 	}, d, b), nil
 }
 

@@ -14,7 +14,7 @@ const (
 	minLoraSteps  = 100 // few samples get more epochs, to reach this many steps
 	minLoraEpochs = 2
 	maxLoraEpochs = 10
-	enoughToStop  = 30  // validation samples; with fewer, their loss is too noisy to select an epoch
+	EnoughToStop  = 30  // validation samples; with fewer, their loss is too noisy to select an epoch
 	enoughToHold  = 200 // validation samples; more would take time, and not change the result
 )
 
@@ -70,10 +70,8 @@ func languageTuning(k Kind, d Data, b *Base, command func(model string) advice.C
 		Rate: fmt.Sprint(steadyRate), RateInRounds: fmt.Sprint(steadyRate),
 		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  alpha: 48\n  layers: [" + strings.Join(layers, ", ") + "]",
 	}
-	if d.Samples == 0 || d.Samples >= FewSequences || d.Held {
-		m.Validation = heldFraction(d.Samples)
-	}
-	m.StopsEarly = d.Held || float64(d.Samples)*m.Validation >= enoughToStop
+	m.holdOut(d, heldFraction(d.Samples), d.Samples >= FewSequences)
+	m.StopsEarly = d.Split(m.Validation).Validation >= EnoughToStop
 	if d.Samples > 0 {
 		if m.samples(d)*maxLoraEpochs < float64(m.Batch*minLoraSteps) {
 			m.Batch /= 2

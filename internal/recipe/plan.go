@@ -1,7 +1,6 @@
 package recipe
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
@@ -34,16 +33,47 @@ func firstPlan(tasks []planner, d Data, b *Base) (Plan, error) {
 			return p.plan(d, b)
 		}
 	}
-	return Plan{}, fmt.Errorf("the data does not suit --task %s, which needs %s", b.Task, Needs(b.Task))
+	return Plan{}, unsuited(b.Task)
 }
 
-// Data describes a dataset that has been read.
+// Data describes a dataset that has been read, without its test set.
 type Data struct {
 	Spec    dataset.Spec // reads the data
 	Info    dataset.Info
-	Samples int   // number of training and validation samples; 0 if the data is a placeholder
+	Samples int   // number of samples to train on and to cut a validation set from; 0 if the data is a placeholder
 	Counts  []int // number of these samples in each class; nil if unknown
-	Held    bool  // the dataset has its own validation set
+	Held    int   // number of samples in the dataset's own validation set, which follow the Samples
+
+	// Cut, if set, moves the start of a validation set as [dataset.SplitPoint] does.
+	Cut func(at int) int
+	// Trained lists the samples that the initial weights were trained on, in ascending order. Validation omits them.
+	Trained []int
+	// Compared says that the job is a trial of a search, and so needs a validation set however small the dataset is.
+	Compared bool
+}
+
+// Total returns the number of training and validation samples.
+func (d Data) Total() int { return d.Samples + d.Held }
+
+// Sizes are the numbers of samples that a run trains on and validates on.
+type Sizes struct {
+	Train, Validation int
+	LeftOut           int // held out, but not validated on, because the initial weights were trained on them
+}
+
+// Split returns the sizes of a run whose job has the given validation.split. The dataset's own validation set takes
+// precedence.
+func (d Data) Split(fraction float64) Sizes {
+	train := d.Samples
+	if d.Held == 0 && fraction > 0 {
+		train -= int(float64(float64(d.Samples) * fraction))
+		if d.Cut != nil {
+			train = d.Cut(train)
+		}
+	}
+	inTraining, _ := slices.BinarySearch(d.Trained, train)
+	leftOut := len(d.Trained) - inTraining
+	return Sizes{Train: train, Validation: d.Total() - train - leftOut, LeftOut: leftOut}
 }
 
 // Input is what a published model reads.
@@ -128,8 +158,17 @@ type Method struct {
 	Command func(model string) advice.Command // that uses the result, as in Usage
 }
 
-// samples returns the approximate number of samples that remain for training.
-func (m *Method) samples(d Data) float64 { return math.Ceil(float64(d.Samples) * (1 - m.Validation)) }
+// holdOut sets Validation to a fraction if the job needs a validation set, or the dataset has enough samples for one.
+// It holds out nothing if the initial weights were trained on all that it would hold out.
+func (m *Method) holdOut(d Data, fraction float64, enough bool) {
+	wanted := enough || d.Compared || d.Held > 0
+	if isPlaceholder := d.Samples == 0; isPlaceholder || wanted && d.Split(fraction).Validation > 0 {
+		m.Validation = fraction
+	}
+}
+
+// samples returns the number of samples that remain for training.
+func (m *Method) samples(d Data) float64 { return float64(d.Split(m.Validation).Train) }
 
 // run returns the number of samples in all epochs.
 func (m *Method) run(d Data) float64 { return m.samples(d) * float64(m.Epochs) }

@@ -7,7 +7,9 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -24,12 +26,12 @@ func (regression) Objective() (string, []string) { return regressionLoss, nil }
 
 func (regression) is(Output) bool { return true }
 
-func (regression) suits(Data, *Base) bool { return true }
+func (regression) suits(d Data, b *Base) bool { return !classes{}.suits(d, b) && !labels{}.suits(d, b) }
 
 func (k regression) plan(d Data, b *Base) (Plan, error) {
 	return k.fineTuning(Plan{
 		Kind: k, Loss: regressionLoss, Metrics: []string{"mean_absolute_error", "root_mean_squared_error", "r2_score"},
-		Units: d.Info.Target, Summary: fmt.Sprintf("regression with %d samples for training and validation.", d.Samples),
+		Units: d.Info.Target, Summary: fmt.Sprintf("regression with %d samples for training and validation.", d.Total()),
 	}, d, b), nil
 }
 
@@ -90,6 +92,7 @@ func (regression) Head(o Output) Head {
 }
 
 // Score is the absolute error in the units of the data. Each column of a table has its own; other targets are averaged.
+// The records lack their Expected text, which [Output.Numbers] gives.
 func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	switch {
 	case o.loss.Custom && o.Name != "":
@@ -112,14 +115,38 @@ func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error
 		return float64(float64(values[i])*columns[i].Scale) + columns[i].Center
 	}
 	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
-		var expected, given []string
+		var given []string
 		values, targets := make([]float64, len(measures)), len(truth)/len(measures)
 		for i := range truth {
 			want, got := original(truth, i), original(predicted, i)
-			expected = append(expected, fmt.Sprintf("%.6g", want))
 			given = append(given, fmt.Sprintf("%.6g", got))
 			values[i/targets] += errorValue(math.Abs(got-want)) / float64(targets)
 		}
-		return listed(expected, given, values...)
+		return listed(nil, given, values...)
 	}, measures...)
+}
+
+// ExpectsNumbers reports whether the results of Score leave their Expected texts to [Output.Numbers].
+func (o Output) ExpectsNumbers() bool { return o.Kind == Regression && !o.loss.Custom }
+
+// Numbers formats the label of a regression as the numbers in the data. A label has lost digits when it was normalized
+// to float32. fields maps the names of columns to the record's text in them, as far as that is known.
+func (o Output) Numbers(label []float32, fields map[string]string) string {
+	columns := o.Columns()
+	texts := make([]string, len(label))
+	for i, y := range label {
+		c := &dataset.Column{Scale: 1}
+		if len(columns) == len(label) && len(columns[i].Names) == 0 {
+			c = &columns[i]
+		}
+		v := tabular.Original(c, y)
+		if field, known := fields[c.Name]; known && c.Read != nil {
+			written, _, err := c.Read.Number([]byte(field))
+			if err == nil && tabular.Normalizes(c, written, y) { // other data may have another decimal separator
+				v = written
+			}
+		}
+		texts[i] = strconv.FormatFloat(v, 'f', -1, 64)
+	}
+	return strings.Join(texts, "; ")
 }

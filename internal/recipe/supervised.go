@@ -93,9 +93,7 @@ const loraHint = "# lora: {rank: 8, alpha: 16} # needs less memory and less band
 func methodFor(d Data, b *Base) Method {
 	perClass := d.Samples / max(2, d.Info.Classes, d.Info.Target) // a regression counts as two classes
 	m := Method{Command: predictUsage.Command, Frozen: true, Batch: 16, Micro: 8}
-	if d.Held || d.Samples == 0 || perClass >= enoughToValidate {
-		m.Validation = 0.1
-	}
+	m.holdOut(d, 0.1, perClass >= enoughToValidate)
 	if b.Embeds {
 		m.Pretrained = "\n  head: embedding # the head reads the model's sentence embeddings"
 	}

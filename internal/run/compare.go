@@ -101,6 +101,7 @@ func sameJSON(a, b any) bool {
 // The fields of a data section that a kept preprocessing overrides, as prefixes of the lines of job.Diff.
 var (
 	textFields  = regexp.MustCompile(`^(num_words|lower|filters|split|oov_token|padding|truncating|char_level)\b`)
+	arrayFields = regexp.MustCompile(`^normalize\b`)
 	tableFields = regexp.MustCompile(`^(numeric|categorical|names|ignore|normalize|indicator|dates|date_order|texts|text_options|pictures|size|filter|color)\b`)
 )
 
@@ -112,6 +113,8 @@ func (s *source) overridden(j *job.Job, own *dataset.Preprocessing) []string {
 		return nil
 	case was.Table != nil:
 		fields = tableFields
+	case was.Array != nil && is.Array != nil && slices.Equal(was.Array.Features, is.Array.Features):
+		fields = arrayFields
 	case was.Text == nil || is.Text == nil:
 		return nil
 	}

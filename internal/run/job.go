@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -103,7 +102,7 @@ func (r *Run) CheckPreprocessing(t *step.Task) error {
 	if there == nil {
 		return err
 	}
-	if diff := dataset.PreprocessingOf(t.Train.Info()).Differences("here", "there", there); len(diff) > 0 {
+	if diff := t.Preprocessing().Differences("here", "there", there); len(diff) > 0 {
 		return inference.Incompatible(fmt.Errorf("the preprocessing of the data (here) does not match %s (there):\n  %s\n"+
 			"If the files have changed since training, use --on DATA to evaluate on their current contents", r.Path, strings.Join(diff, "\n  ")))
 	}

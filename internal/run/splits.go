@@ -79,7 +79,8 @@ func (r *Run) checkMeaning(t *step.Task, model *dataset.Preprocessing) error {
 	if !slices.Equal(own.ClassNames, model.ClassNames) && model.ClassNames != nil {
 		return fmt.Errorf("the data has the classes %s, but the model has %s", diag.List(own.ClassNames), diag.List(model.ClassNames))
 	}
-	if !task.SameInputs(model, own) {
+	otherTargets := own.Preprocess.TakesNumbers() && !sameJSON(targetsOf(model), targetsOf(own))
+	if otherTargets || !task.SameInputs(model, own) {
 		return r.CheckPreprocessing(t)
 	}
 	return nil

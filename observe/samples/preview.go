@@ -19,7 +19,7 @@ func preview(info dataset.Info, x []float32) (imageURL, text string) {
 	p := info.Preprocess
 	if shape, ok := imageShape(info); ok {
 		imageURL = encode(draw(shape, x[:dataset.Info{Input: shape}.InputLen()]))
-	} else if p == nil && len(info.Input) == 2 && info.Input[0] >= shortest {
+	} else if p.TakesNumbers() && len(info.Input) == 2 && info.Input[0] >= shortest {
 		imageURL = encode(curves(x, info.Input[0]))
 	}
 	switch {
@@ -45,7 +45,7 @@ func imageShape(info dataset.Info) (shape []int, ok bool) {
 	case len(shape) == 3:
 		return shape, shape[2] == 1 || shape[2] == 3
 	}
-	return shape, len(shape) == 2 && (p != nil || min(shape[0], shape[1]) >= 16) // a sequence has fewer features per time step
+	return shape, len(shape) == 2 && (!p.TakesNumbers() || min(shape[0], shape[1]) >= 16) // a sequence has fewer features per time step
 }
 
 // row formats the first cells of a table row.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // readExactly reads n bytes. The buffer grows fourfold from 1 MiB, so that a wrong n costs
@@ -24,6 +26,16 @@ func readExactly(r io.Reader, n int64) ([]byte, error) {
 		}
 	}
 	return buf, nil
+}
+
+// checkMemory returns an error if readExactly would exhaust the memory with some data of n bytes.
+func checkMemory(n int64, what, remedy string) error {
+	need := n + n/4 // the buffer is copied when it grows
+	if err := memlimit.Check(need, need); err != nil {
+		err.What, err.Remedy = "loading "+what, remedy
+		return err
+	}
+	return nil
 }
 
 // errTruncated replaces io.EOF and io.ErrUnexpectedEOF in messages.

@@ -44,6 +44,9 @@ func DecodeIDX(r io.Reader, maxBytes int64) (*IDX, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkMemory(size, "an IDX file", "save the images as NumPy arrays, which need not fit"); err != nil {
+		return nil, err
+	}
 	data, err := readExactly(in, size)
 	if err != nil {
 		return nil, fmt.Errorf("offset %d: %w after %d of %d bytes of data (dimensions %v)", in.n, err, len(data), size, dims)

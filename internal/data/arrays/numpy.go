@@ -27,8 +27,12 @@ type Reader struct {
 	Sample []byte // the sample read last
 	offset int64  // offset in bytes
 
+	// Rounds lets Floats round large integers. It is for measurements, as opposed to IDs.
+	Rounds bool
+
 	element   ndarray.DType
 	bigEndian bool
+	pending   int    // the bytes of a sample, until an array in Fortran order has been loaded
 	fortran   []byte // the data of an array in Fortran order, from the first element of the next sample
 	places    []int  // offsets in fortran of the elements of that sample; nil for C order
 
@@ -73,7 +77,7 @@ func (a *Reader) header() error {
 		size *= d
 	}
 	if h.Fortran && len(h.Shape) > 1 {
-		return a.loadFortran(size)
+		a.pending = size
 	}
 	return nil
 }
@@ -83,7 +87,11 @@ func (a *Reader) loadFortran(sampleBytes int) (err error) {
 	if a.Shape[0] > math.MaxInt/sampleBytes {
 		return fmt.Errorf("shape %v exceeds the address space", a.Shape)
 	}
-	a.fortran, err = readExactly(a.in, int64(a.Shape[0]*sampleBytes))
+	size := int64(a.Shape[0] * sampleBytes)
+	if err := checkMemory(size, "an array in Fortran order", "save numpy.ascontiguousarray of it"); err != nil {
+		return err
+	}
+	a.fortran, err = readExactly(a.in, size)
 	a.offset += int64(len(a.fortran))
 	if err != nil {
 		return err
@@ -107,6 +115,12 @@ func (a *Reader) Width() int { return ndarray.Size(a.Shape[1:]) }
 
 // Next reads the next sample.
 func (a *Reader) Next() (err error) {
+	if sampleBytes := a.pending; sampleBytes > 0 {
+		a.pending = 0
+		if err := a.loadFortran(sampleBytes); err != nil {
+			return fmt.Errorf("%s: offset %d: %w", a.Name, a.offset, err)
+		}
+	}
 	size, n := a.element.Size, 0
 	if a.places != nil && a.places[len(a.places)-1] < len(a.fortran) {
 		a.Sample = a.Sample[:0]
@@ -139,9 +153,15 @@ func (a *Reader) End() error {
 }
 
 // Floats converts the current sample to float32 and divides it by scale. It fails for values that are out of range and, if scale
-// is 1, for integers that would be rounded.
+// is 1 and Rounds is not set, for integers that would be rounded.
 func (a *Reader) Floats(dst []float32, scale float64) error {
 	if a.Type == "f4" && !a.bigEndian && scale == 1 && a.copied(dst) {
+		return nil
+	}
+	if a.Type == "u1" && scale == 255 { // pixels
+		for i, b := range a.Sample[:len(dst)] {
+			dst[i] = float32(float64(b) / 255)
+		}
 		return nil
 	}
 	for i := range dst {
@@ -150,7 +170,7 @@ func (a *Reader) Floats(dst []float32, scale float64) error {
 		switch {
 		case math.IsNaN(v) || math.Abs(v/scale) > math.MaxFloat32:
 			return fmt.Errorf("value %d is %v, expected a finite number in the range of float32", i, v)
-		case whole && scale == 1 && float64(dst[i]) != v:
+		case whole && scale == 1 && !a.Rounds && float64(dst[i]) != v:
 			return fmt.Errorf("value %d is %v, which float32 cannot represent exactly", i, v)
 		}
 	}

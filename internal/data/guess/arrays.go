@@ -30,11 +30,13 @@ type NPZ struct {
 	X, Y, XTest, YTest string
 	Classes            int
 	Scale              float64
+
+	Normalize, NormalizeTarget string
 }
 
-// Arrays identifies the input and target arrays in file by their names, or by their shapes if there are only two. path names the
-// file in errors. If target is not empty, it names the target array.
-func Arrays(ctx context.Context, file, path, target string) (*NPZ, error) {
+// ArrayNames identifies the input and target arrays in file by their names, or by their shapes if there are only two.
+// path names the file in errors. If target is not empty, it names the target array.
+func ArrayNames(file, path, target string) (*NPZ, error) {
 	names, err := arrays.List(file)
 	if err != nil {
 		return nil, err
@@ -79,23 +81,47 @@ func Arrays(ctx context.Context, file, path, target string) (*NPZ, error) {
 		return nil, errors.Join(fmt.Errorf("%s: cannot identify the input and target arrays among %s (name them x and y, or write a job with %s)",
 			path, diag.List(have), advice.Set("data.npz", map[string]string{"path": path, "x": "NAME", "y": "NAME"})), err)
 	}
+	return spec, nil
+}
+
+// Arrays is like [ArrayNames], and also guesses how the arrays are read. It uses the Target and the Task that are known.
+func Arrays(ctx context.Context, file, path string, known Known) (*NPZ, error) {
+	spec, err := ArrayNames(file, path, known.Target)
+	if err != nil {
+		return nil, err
+	}
 	labels, err := arrays.Open(file, spec.Y)
 	if err != nil {
 		return nil, err
 	}
 	defer labels.Close() // only read from
-	if spec.Classes, err = classesIn(ctx, labels); err != nil {
+	inputs, err := arrays.Open(file, spec.X)
+	if err != nil {
 		return nil, err
 	}
-	x, y := shapes[spec.X], shapes[spec.Y]
+	defer inputs.Close() // only read from
+	if known.Task != Regression {
+		if spec.Classes, err = classesIn(ctx, labels, known.Task == Classification); err != nil {
+			return nil, err
+		}
+	}
+	x, y := inputs.Shape, labels.Shape
+	integerSteps := len(x) > 1 && slices.Equal(x[:2], y) && !strings.HasPrefix(labels.Type, "f")
 	c := &clues{
 		imageTarget:  len(x) > 2 && min(x[1], x[2]) > 1 && labels.Width()%(x[1]*x[2]) == 0,
-		targetOfStep: len(x) > 1 && slices.Equal(x[:2], y) && spec.Classes == 0 && !strings.HasPrefix(labels.Type, "f"),
+		targetOfStep: integerSteps && spec.Classes == 0 && known.Task != Regression,
 	}
 	if err := c.check(path); err != nil {
 		return nil, err
 	}
-	spec.Scale, err = scaleOf(file, spec.X)
+	if spec.Classes == 0 && labels.Width() == 1 {
+		spec.NormalizeTarget = "standard"
+	}
+	if isTable := len(x) == 2 && inputs.Type != "u1"; isTable { // each column may have its own unit
+		spec.Scale, spec.Normalize = 1, "standard"
+		return spec, nil
+	}
+	spec.Scale, err = scaleOf(inputs)
 	return spec, err
 }
 
@@ -113,9 +139,11 @@ func shapesOf(path string, names []string) (shapes map[string][]int, err error) 
 	return shapes, err
 }
 
-// classesIn returns the likely number of classes in a target array, or 0 for regression.
-func classesIn(ctx context.Context, a *arrays.Reader) (classes int, err error) {
+// classesIn returns the likely number of classes in a target array, or 0 for regression. If classes are asked
+// for, it returns 0 only if the targets can't be class IDs.
+func classesIn(ctx context.Context, a *arrays.Reader, asked bool) (classes int, err error) {
 	seen := make([]bool, match.MaxClasses)
+	a.Rounds = true
 	different, y := 0, make([]float32, a.Width())
 	for range a.Shape[0] {
 		if err := errors.Join(ctx.Err(), a.Next()); err != nil {
@@ -147,19 +175,15 @@ func classesIn(ctx context.Context, a *arrays.Reader) (classes int, err error) {
 	if len(y) > 1 {
 		return len(y), nil
 	}
-	if different < 2 || tabular.RowsPerClass*different > a.Shape[0] || classes > 2*different {
+	unlikely := tabular.RowsPerClass*different > a.Shape[0] || classes > 2*different
+	if different < 2 || unlikely && !asked {
 		return 0, nil
 	}
 	return classes, nil
 }
 
 // scaleOf returns the divisor that scales the inputs to about 1: 255 for 8-bit images, and otherwise a power of ten.
-func scaleOf(path, name string) (float64, error) {
-	a, err := arrays.Open(path, name)
-	if err != nil {
-		return 0, err
-	}
-	defer a.Close()   // only read from
+func scaleOf(a *arrays.Reader) (float64, error) {
 	const some = 1000 // samples examined
 	largest := 0.
 	for range min(some, a.Shape[0]) {

@@ -51,7 +51,7 @@ func guessTable(t *testing.T, columns, target string) (*Task, error) {
 		t.Fatal(err)
 	}
 	defer rows.Close() // only read from
-	return Table(t.Context(), source.Of(rows), "table.csv", true, target, "")
+	return Table(t.Context(), source.Of(rows), "table.csv", Known{Header: true, Target: target})
 }
 
 func TestTheTaskOfATableIsGuessed(t *testing.T) {
@@ -64,7 +64,7 @@ func TestTheTaskOfATableIsGuessed(t *testing.T) {
 		{"common target name", "Sale_Price:number kind:class", "", Task{Targets: []string{"Sale_Price"}}},
 		{"last column but an ID", "x:number kind:class id:serial", "", Task{Targets: []string{"kind"}}},
 		{"given target", "x:number y:class", "x", Task{Targets: []string{"x"}}},
-		{"two targets", "x:group a:bit b:number", "a,b", Task{Targets: []string{"a", "b"}, Losses: map[string]string{"a": "class"}}},
+		{"two targets", "x:group a:bit b:number", "a,b", Task{Targets: []string{"a", "b"}, Losses: map[string]string{"a": "class", "b": "number"}}},
 		{"multi-label", "x:number y:labels", "", Task{Targets: y, MultiLabel: ";"}},
 		{"missing values", "x:gaps y:class", "", Task{Targets: y, Impute: true}},
 		{"copy of the target", "x:number alive:bit y:class", "", Task{Targets: y, Ignore: []string{"alive"}}},

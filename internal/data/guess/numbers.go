@@ -42,7 +42,7 @@ const longTail = 8
 func (l *evidence) guessLogarithm(ctx context.Context, targets []int) error {
 	at := targets[0]
 	s := &l.surveys[at]
-	if len(targets) > 1 || l.input != "" || l.OnlyText || l.hasClasses(at) {
+	if len(targets) > 1 || l.input != "" || l.OnlyText || l.hasClasses(at) || l.task == Classification {
 		return nil
 	}
 	read := column.Reading{Comma: s.Seen(column.Comma).N > 0, Unit: strings.Join(s.Units(), "")}

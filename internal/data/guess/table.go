@@ -30,7 +30,8 @@ type Task struct {
 	Notes   []string // assumptions for the user to check
 
 	Targets    []string
-	Losses     map[string]string // "class" or "number", for the targets whose type the reader would not infer without the loss
+	Loss       string            // "class" or "number" if the model has one output; "" leaves that to the reader
+	Losses     map[string]string // the same for each target, if each needs an output of its own
 	MultiLabel string            // separator of the labels, if the target has several in a row
 	LogTarget  bool              // the only target is positive and has a long tail
 
@@ -58,7 +59,22 @@ type evidence struct {
 	words   []float64 // mean number of words in the first fields of each column
 	used    []bool    // whether each column is a target, a copy of one, a text or an image
 
-	input string // "text", "pair" or "image" if the model takes nothing else
+	input string // as in Known
+	task  string // likewise
+}
+
+// The tasks that a user can ask for if the type of a target is ambiguous, as that of a few integers is.
+const (
+	Classification = "classification"
+	Regression     = "regression"
+)
+
+// Known is what the caller knows or assumes about a table.
+type Known struct {
+	Header bool   // it was opened with a header row
+	Target string // one column, or several separated by commas; guessed if empty
+	Input  string // "text", "pair" (of a reranker) or "image" if the model takes nothing else
+	Task   string // Classification or Regression; any other value leaves that to the targets
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
@@ -172,13 +188,13 @@ func (l *evidence) findTargets(target string) (all []int, err error) {
 	return all, nil
 }
 
-// guessLosses finds several labels in one target, a number as the target of a text, and binary targets among several.
+// guessLosses finds several labels in one target, and decides which targets are classes if the reader would not infer
+// that, or if the job needs to know it.
 func (l *evidence) guessLosses(targets []int) {
-	l.Losses = map[string]string{}
+	losses := map[string]string{}
 	for _, i := range targets {
-		s, name := &l.surveys[i], l.Header[i]
-		stats := s.Stats(false)
-		switch sep := labelSeparator(s); {
+		name := l.Header[i]
+		switch sep := labelSeparator(&l.surveys[i]); {
 		case sep != "" && len(targets) == 1:
 			l.MultiLabel = sep
 			if sep == tabular.MultiHot {
@@ -186,12 +202,29 @@ func (l *evidence) guessLosses(targets []int) {
 			}
 		case sep != "":
 			l.note("Column %s appears to contain multiple labels per row; because there are other targets, each combination is treated as one class", name)
-		case l.OnlyText && !l.hasClasses(i):
-			l.Losses[name] = "number"
-		case len(targets) > 1 && (s.Kind() == column.Truth || l.hasClasses(i) && stats.High-stats.Low == 1):
-			l.Losses[name] = "class"
+		}
+		losses[name] = "number"
+		if l.task == Classification || l.isCategoricalOrBinary(i) {
+			losses[name] = "class"
 		}
 	}
+	switch anyClasses := slices.Contains(slices.Collect(maps.Values(losses)), "class"); {
+	case l.task == Regression:
+		l.Loss = "number"
+	case len(targets) > 1 && anyClasses:
+		l.Losses = losses
+	case l.task == Classification:
+		l.Loss = "class"
+	case l.OnlyText && !l.hasClasses(targets[0]):
+		l.Loss = "number"
+	}
+}
+
+// isCategoricalOrBinary reports whether one of several targets has classes. Other integers are numbers there.
+func (l *evidence) isCategoricalOrBinary(i int) bool {
+	s := &l.surveys[i]
+	stats := s.Stats(false)
+	return s.Kind() != column.Number || l.hasClasses(i) && stats.High-stats.Low == 1
 }
 
 // multiHot matches a vector of zeros and ones, which a survey may have truncated.
@@ -466,16 +499,15 @@ func (l *evidence) probableTarget() int {
 	return -1
 }
 
-// Table guesses the task for the table at path. target names one column, or several separated by commas. If it is empty,
-// Table also guesses the target. It fails if header, which says whether t was opened with a header row, is probably wrong.
-// If input is "text", "pair" (of a reranker) or "image" and the table has such columns, they are the only features.
-func Table(ctx context.Context, t *source.Records, path string, header bool, target, input string) (*Task, error) {
-	l := &evidence{Table: tabular.Table{Records: t}, input: input}
+// Table guesses the task for the table at path. It fails if known.Header is probably wrong. If the table has columns
+// of the type known.Input, they are the only features.
+func Table(ctx context.Context, t *source.Records, path string, known Known) (*Task, error) {
+	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task}
 	if err := l.look(ctx); err != nil {
 		return nil, err
 	}
 	first := l.Header
-	if !header {
+	if !known.Header {
 		fields, err := l.Fields(0, nil)
 		if err != nil {
 			return nil, err
@@ -485,10 +517,10 @@ func Table(ctx context.Context, t *source.Records, path string, header bool, tar
 			first = append(first, string(f))
 		}
 	}
-	if isSample(first, l.surveys) == header {
+	if isSample(first, l.surveys) == known.Header {
 		return nil, errHeader
 	}
-	return &l.Task, l.guess(ctx, path, target)
+	return &l.Task, l.guess(ctx, path, known.Target)
 }
 
 // ErrNoTarget is matched by the error for a table in which no column looks like a target.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -19,6 +20,15 @@ func Index(names []string) map[string]int {
 		at[name] = i
 	}
 	return at
+}
+
+// Set returns the names in some lists as a set.
+func Set(lists ...[]string) map[string]bool {
+	set := map[string]bool{}
+	for _, name := range slices.Concat(lists...) {
+		set[name] = true
+	}
+	return set
 }
 
 // Folded maps the folded form of each name to its index, or to -1 if several names fold to it.
@@ -46,17 +56,44 @@ func Column(header []string, name string) int {
 	return -1
 }
 
+// A Header finds many columns of one table, each in constant time.
+type Header struct {
+	exact  map[string]int
+	folded func() map[string]int
+}
+
+// NewHeader returns the Header of a table with the given columns.
+func NewHeader(names []string) Header {
+	exact := make(map[string]int, len(names))
+	for i, name := range slices.Backward(names) { // the first of equal names wins
+		exact[name] = i
+	}
+	return Header{exact, sync.OnceValue(func() map[string]int { return Folded(names) })}
+}
+
+// Find is [Column] for the columns of h.
+func (h Header) Find(name string) int {
+	if i, known := h.exact[name]; known {
+		return i
+	}
+	if i, known := h.folded()[column.Fold(name)]; known {
+		return i
+	}
+	return -1
+}
+
 // Columns returns the index of each named column in a header, or an error that lists the missing ones. Unless exact is set,
 // names are matched as by [Column].
 func Columns(header []string, exact bool, names ...string) (places []int, err error) {
 	var missing []string
+	columns, listed := NewHeader(header), map[string]bool{}
 	for _, name := range names {
-		i := slices.Index(header, name)
-		if i < 0 && !exact {
-			i = Column(header, name)
+		i := columns.Find(name)
+		if exact && i >= 0 && header[i] != name {
+			i = -1
 		}
-		if i < 0 && !slices.Contains(missing, name) {
-			missing = append(missing, name)
+		if i < 0 && !listed[name] {
+			missing, listed[name] = append(missing, name), true
 		}
 		places = append(places, i)
 	}

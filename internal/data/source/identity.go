@@ -76,21 +76,21 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, rule recor
 // IdentifyBy is Identify for the named columns of a table, in any order. It ignores those that the table lacks.
 func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.MatchRule) error {
 	var places []int
+	header, folded := match.NewHeader(r.Header), make([]string, len(r.Header))
 	for _, name := range columns {
-		if at := match.Column(r.Header, name); at >= 0 && !slices.Contains(places, at) {
-			places = append(places, at)
+		if at := header.Find(name); at >= 0 {
+			places, folded[at] = append(places, at), column.Fold(r.Header[at])
 		}
 	}
-	slices.SortFunc(places, func(a, b int) int {
-		return cmp.Or(cmp.Compare(column.Fold(r.Header[a]), column.Fold(r.Header[b])), a-b)
-	})
+	slices.SortFunc(places, func(a, b int) int { return cmp.Or(cmp.Compare(folded[a], folded[b]), a-b) })
+	places = slices.Compact(places)
 	if slices.Equal(places, r.inputs) && r.Keys != nil {
 		return nil
 	}
 	r.inputs = places
 	var names []string
 	for _, at := range places {
-		names = append(names, column.Fold(r.Header[at]))
+		names = append(names, folded[at])
 	}
 	scheme := record.Scheme("table: " + strings.Join(names, ", "))
 	if len(places) == 1 { // it may be named differently in another file, or come from a folder

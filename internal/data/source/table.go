@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // Table is the [Source] of the rows of one or more files with the same columns.
@@ -117,8 +118,13 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 	return nil
 }
 
-// With implements [Source]. It fails if a file changes in the meantime.
+// With implements [Source]. It fails at once if the table would exhaust the memory, and later if a file has changed.
 func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) {
+	if !s.Format.Released {
+		if err := s.CheckMemory(memlimit.Bytes()); err != nil {
+			return err
+		}
+	}
 	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Usage: &schema.Usage{}}, anyKeys: s.AnyKeys}
 	defer func() {
 		for _, f := range g.files {

@@ -88,8 +88,9 @@ func (g Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column, 
 	points, commas := decimalSigns(surveys)
 	columns = slices.Clone(columns)
 	var errs []error
+	header := match.NewHeader(g.Header)
 	for k, c := range columns {
-		at := match.Column(g.Header, c.Name)
+		at := header.Find(c.Name)
 		if at < 0 || !isNumber(c) {
 			continue
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
@@ -170,7 +169,7 @@ func (c *Column) field(x []float32) (value string, absent bool) {
 func (r *Fitted) Account() {
 	assign := func(role string, names ...string) {
 		for _, name := range names {
-			if at := match.Column(r.Header, name); at >= 0 && name != "" {
+			if at := r.header.Find(name); at >= 0 && name != "" {
 				r.Usage.Assign(role, r.Header[at])
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // featurePlan describes how a column becomes a feature.
@@ -45,12 +46,14 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 	}
 	var errs []error
 	var reasons []string // why columns were dropped
+	excluded := match.Set(r.TargetNames(), r.Ignore, r.Pictures, r.Texts)
+	categories, numbers := match.Set(r.Categorical, r.Names), match.Set(r.Numeric)
 	for i, name := range r.Header {
 		switch {
-		case slices.Contains(r.TargetNames(), name) || slices.Contains(r.Ignore, name) || slices.Contains(r.Pictures, name) || slices.Contains(r.Texts, name):
-		case slices.Contains(r.Categorical, name) || slices.Contains(r.Names, name):
+		case excluded[name]:
+		case categories[name]:
 			plans = append(plans, r.planned(i, column.Name))
-		case slices.Contains(r.Numeric, name):
+		case numbers[name]:
 			plans = append(plans, r.planned(i, column.Number))
 		case !r.listed() && !r.hasRole(name):
 			why, err := r.uninformative(ctx, i)
@@ -79,7 +82,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 				r.log.Warn("column %s is one-hot encoded, but seems to contain image paths, such as %s (set %s to load the images)",
 					r.Header[p.at], r.example(s.Others), advice.Set("pictures", []string{r.Header[p.at]}))
 			}
-			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.listed() && !slices.Contains(r.Names, r.Header[p.at]) {
+			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.listed() && !categories[r.Header[p.at]] {
 				r.log.Warn("column %s: %d categories in %d rows are one-hot encoded; if they do not help to predict %s, add the column to ignore",
 					r.Header[p.at], n, s.Rows, diag.List(r.TargetNames()))
 			}
@@ -307,8 +310,15 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 	}
 	cols := &Transform{Targets: r.storedTargets(), Pictures: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
 	var imputed, checkboxes []string
+	var ahead []reread // of the next plans
 	for k, p := range plans {
-		col, err := r.column(ctx, &p, usable)
+		if len(ahead) == 0 {
+			if ahead, err = r.readAgain(ctx, plans[k:], usable); err != nil {
+				return nil, err
+			}
+		}
+		col, err := r.column(&p, ahead[0])
+		ahead = ahead[1:]
 		if err != nil {
 			return nil, err
 		}
@@ -352,7 +362,7 @@ func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable [
 	}
 	var plans []featurePlan
 	for _, c := range columns {
-		plans = append(plans, featurePlan{at: match.Column(r.Header, c.Name), read: *c.Read})
+		plans = append(plans, featurePlan{at: r.header.Find(c.Name), read: *c.Read})
 	}
 	values, err := r.values(ctx, usable, plans...)
 	for k, c := range columns {
@@ -363,20 +373,51 @@ func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable [
 	return err
 }
 
+// A reread holds what the survey of a column lacks to compute the preprocessing of a feature.
+type reread struct {
+	values     []float64      // of dates, Booleans, and numbers that are imputed with their median
+	categories *column.Survey // in which no category is taken for a number or a missing value
+}
+
+// readAgain returns a reread for each of the first plans: as many as fit in memory, and at least one. Finding a field
+// takes as long as reading its row, so one pass for each feature would take quadratic time.
+func (r *Fitted) readAgain(ctx context.Context, plans []featurePlan, rows []int) ([]reread, error) {
+	const bytesPerValue = 16 // with the room that append leaves
+	together := max(1, min(maxBuffer, memlimit.Bytes()/source.BufferShare)/bytesPerValue/int64(len(rows)))
+	all := make([]reread, min(int64(len(plans)), together))
+	var numbers []featurePlan
+	var categorical []int
+	var ofNumbers, ofCategories []*reread
+	for k, p := range plans[:len(all)] {
+		switch s := &r.surveys[p.at]; {
+		case p.kind == column.Name && (s.Numbers() > 0 || s.Missing.N > s.Blank.N):
+			categorical, ofCategories = append(categorical, p.at), append(ofCategories, &all[k])
+		case p.kind == column.Name:
+			all[k].categories = s
+		case p.kind != column.Number || r.Missing == "median":
+			numbers, ofNumbers = append(numbers, p), append(ofNumbers, &all[k])
+		}
+	}
+	values, err := r.values(ctx, rows, numbers...)
+	for k, of := range ofNumbers {
+		of.values = values[k]
+	}
+	if err != nil || categorical == nil {
+		return all, err
+	}
+	surveys, err := r.survey(ctx, rows, categorical, func(int) column.Survey { return column.Survey{Exact: true} })
+	for k, of := range ofCategories {
+		of.categories = &surveys[k]
+	}
+	return all, err
+}
+
 // column computes the preprocessing of one feature. It returns nil for a constant part of a date.
-func (r *Fitted) column(ctx context.Context, p *featurePlan, usable []int) (*Column, error) {
-	read := p.read
+func (r *Fitted) column(p *featurePlan, found reread) (*Column, error) {
+	read, values := p.read, found.values
 	col := &Column{Name: r.Header[p.at], Scale: 1, Read: &read}
 	if p.kind == column.Name {
-		return col, r.findCategories(ctx, col, p.at, usable)
-	}
-	var values []float64
-	if p.kind != column.Number || r.Missing == "median" {
-		all, err := r.values(ctx, usable, *p)
-		if err != nil {
-			return nil, err
-		}
-		values = all[0]
+		return col, r.findCategories(col, found.categories)
 	}
 	stats := r.surveys[p.at].Stats(p.read.Comma)
 	if p.kind != column.Number {
@@ -425,14 +466,7 @@ func median(values []float64) float64 {
 }
 
 // findCategories sets the categories of a column.
-func (r *Fitted) findCategories(ctx context.Context, col *Column, at int, usable []int) error {
-	s := &r.surveys[at]
-	if s.Numbers() > 0 || s.Missing.N > s.Blank.N { // the survey took some categories for numbers or missing values
-		var err error
-		if s, err = r.distinct(ctx, usable, at, 0); err != nil {
-			return err
-		}
-	}
+func (r *Fitted) findCategories(col *Column, s *column.Survey) error {
 	seen := s.Names()
 	if s.Many {
 		return fmt.Errorf("column %s: more than %d categories (reduce their number, or add the column to ignore)", col.Name, column.MaxNames)

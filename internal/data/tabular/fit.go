@@ -86,7 +86,8 @@ type Fitted struct {
 
 	Options
 	Table
-	log *diag.Log
+	log    *diag.Log
+	header match.Header // of Table
 
 	features []string         // the columns that identify a row; nil until they are selected
 	surveys  []column.Survey  // of the training rows; empty for an ignored column
@@ -106,6 +107,7 @@ type Fitted struct {
 func Fit(ctx context.Context, t *source.Records, o Options, budget *imagefile.Budget, log *diag.Log) (*Fitted, error) {
 	attempt := func(features []string) (*Fitted, error) {
 		r := &Fitted{Options: o, Table: Table{t}, log: log, features: features, images: rowImages{room: budget}}
+		r.header = match.NewHeader(t.Header)
 		r.drops = diag.Failures{Skip: true, Total: t.Failures.Total}
 		return r, r.fit(ctx)
 	}
@@ -129,10 +131,8 @@ func (r *Fitted) fit(ctx context.Context) error {
 	if r.surveys, err = r.surveyColumns(ctx, r.Train, wanted); err != nil {
 		return err
 	}
-	for i := range r.surveys {
-		if err := r.repeatedHeader(r.surveys[i].Names()); err != nil {
-			return err
-		}
+	if err := r.repeatedHeader(r.surveys...); err != nil {
+		return err
 	}
 	if r.comma, r.open, err = r.findDecimals(r.surveys, r.Decimal); err != nil {
 		return err
@@ -199,7 +199,7 @@ func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
 // places returns the index of each of the named columns, which must exist.
 func (r *Fitted) places(names []string) (all []int) {
 	for _, name := range names {
-		all = append(all, match.Column(r.Header, name))
+		all = append(all, r.header.Find(name))
 	}
 	return all
 }
@@ -207,7 +207,7 @@ func (r *Fitted) places(names []string) (all []int) {
 // spell replaces column names in the options by the table's spelling where they differ only in case or whitespace.
 func (r *Fitted) spell() {
 	one := func(name string) string {
-		if i := match.Column(r.Header, name); i >= 0 && name != "" {
+		if i := r.header.Find(name); i >= 0 && name != "" {
 			return r.Header[i]
 		}
 		return name
@@ -248,11 +248,12 @@ func (r *Fitted) columnUses() ([]use, error) {
 	}
 	set := func(field string, names []string, u use) (err error) {
 		for _, name := range names {
-			i, e := r.Column(field, name)
-			err = errors.Join(err, e)
-			if e == nil {
+			if i := r.header.Find(name); i >= 0 {
 				uses[i] = u
+				continue
 			}
+			_, missing := r.Column(field, name)
+			err = errors.Join(err, missing)
 		}
 		return err
 	}

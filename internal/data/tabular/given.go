@@ -72,15 +72,19 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 	if err != nil {
 		return err
 	}
+	isInput := make([]bool, len(r.Header))
+	for _, i := range places {
+		isInput[i] = true
+	}
 	for i, name := range r.Header {
-		if slices.Contains(r.TargetNames(), name) && slices.Contains(places, i) {
+		if isInput[i] && slices.Contains(r.TargetNames(), name) {
 			return fmt.Errorf("the target column %s is an input of the trained model (choose another target, or train from scratch)", name)
 		}
 		if r.hasRole(name) {
 			continue
 		}
 		wanted := uses[i] != noInput || slices.Contains(r.Pictures, name) || slices.Contains(r.Texts, name)
-		if wanted && !r.Given.Evaluation && !slices.Contains(places, i) {
+		if wanted && !r.Given.Evaluation && !isInput[i] {
 			r.log.Warn("column %s is not used as a feature: the weights were trained without it", ShownName(name))
 		}
 		uses[i] = noInput

@@ -25,8 +25,9 @@ func (r *Fitted) likelyFeatures() []string {
 		return Fields(r.Given.Features)
 	}
 	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.Pictures, r.Texts)
+	ignored := match.Set(r.Ignore)
 	for _, name := range r.Header {
-		unused := r.listed() || r.hasRole(name) || slices.Contains(r.Ignore, name)
+		unused := r.listed() || r.hasRole(name) || ignored[name]
 		if !unused && !IsID(name) {
 			names = append(names, name)
 		}

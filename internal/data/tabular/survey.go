@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
@@ -71,7 +72,7 @@ func (g Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) (
 	if s.Many {
 		return nil, nil, fmt.Errorf("column %s has more than %d classes (is it the label column?)", name, match.MaxClasses)
 	}
-	if err := g.repeatedHeader(seen); err != nil {
+	if err := g.repeatedHeader(*s); err != nil {
 		return nil, nil, err
 	}
 	same, merged := column.MergeNames(seen, true)
@@ -116,20 +117,31 @@ func (g Table) warnAboutSingletons(log *diag.Log, name string, seen map[string]*
 	}
 }
 
-// repeatedHeader returns an error if one of a column's values is in a row that repeats the header in a different order.
-func (g Table) repeatedHeader(seen map[string]*column.Tally) error {
-	columns := match.Folded(g.Header)
-	for _, name := range g.Header {
-		t := seen[name]
-		if _, number := column.Parse([]byte(name)); t == nil || number { // a number can be both a value and a column name
-			continue
+// repeatedHeader returns an error if a value of some columns is in a row that repeats the header in a different order.
+func (g Table) repeatedHeader(surveys ...column.Survey) error {
+	names, suspects := match.Set(g.Header), map[int]bool{}
+	for i := range surveys {
+		for value, t := range surveys[i].Names() {
+			if !names[value] {
+				continue
+			}
+			if _, number := column.Parse([]byte(value)); !number { // a number can be both a value and a column name
+				suspects[t.Row] = true
+			}
 		}
-		fields, err := g.Fields(t.Row, nil)
+	}
+	columns := match.Folded(g.Header)
+	isValue := func(field []byte) bool {
+		_, isName := columns[column.Fold(string(field))]
+		return !isName
+	}
+	for _, row := range slices.Sorted(maps.Keys(suspects)) {
+		fields, err := g.Fields(row, nil)
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(fields, func(f []byte) bool { _, ok := columns[column.Fold(string(f))]; return !ok }) {
-			return g.Errorf(t.Row, "the header is repeated in a different order (were tables with different columns concatenated?)")
+		if !slices.ContainsFunc(fields, isValue) {
+			return g.Errorf(row, "the header is repeated in a different order (were tables with different columns concatenated?)")
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
@@ -173,4 +174,29 @@ func Restore(c *Column, y float32) float32 {
 		v = fmath.Exp(v)
 	}
 	return float32(v)
+}
+
+// Original returns the number with the fewest digits that a column normalizes to y. That is the number in the data
+// unless float32 has rounded it to another such number.
+func Original(c *Column, y float32) float64 {
+	if Normalizes(c, 0, y) {
+		return 0
+	}
+	v := float64(float64(y)*c.Scale) + c.Center
+	if c.Log {
+		v = fmath.Exp(v)
+	}
+	for digits := 1; digits < 17; digits++ {
+		short, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // a formatted number is valid
+		if Normalizes(c, short, y) {
+			return short
+		}
+	}
+	return v
+}
+
+// Normalizes reports whether a column normalizes v to y.
+func Normalizes(c *Column, v float64, y float32) bool {
+	x, err := c.normalized(v, nil)
+	return err == nil && x == y
 }

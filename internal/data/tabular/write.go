@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
@@ -50,7 +51,7 @@ type recordWriter struct {
 func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
 	memory = cmp.Or(memory, int(min(max(minBuffer, bufferPerRow*int64(len(r.Train))), maxBuffer, memlimit.Bytes()/source.BufferShare)))
 	done := 0
-	e := &recordWriter{Fitted: r, coder: r.encoder(), done: func(rows int) {
+	e := &recordWriter{Fitted: r, coder: r.encoder(), warnings: warnings{}, done: func(rows int) {
 		done += rows
 		progress(done, len(r.Train)+len(r.Test))
 	}}
@@ -146,7 +147,7 @@ type chunkReport struct {
 
 // encode encodes the rows from first onward to their positions in some.
 func (e *recordWriter) encode(ctx context.Context, first int, place []int32, some *records) (*chunkReport, error) {
-	odd, size := &chunkReport{}, e.part.RecordSize()
+	odd, size := &chunkReport{warnings: warnings{}}, e.part.RecordSize()
 	x, y := make([]float32, e.Transform.Len()), make([]float32, e.target.width())
 	features := x[ImagesLen(e.images.columns):]
 	var doubts []column.Warning // of the current row
@@ -175,8 +176,8 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 			odd.broken = append(odd.broken, rejected{row, err})
 		} else {
 			some.ids[at-1], some.valid[at-1] = e.ID(row), true
-			for _, w := range doubts {
-				odd.warnings.add(rowWarning{w, row, 1})
+			for order, w := range doubts {
+				odd.warnings.add(rowWarning{Warning: w, row: row, n: 1, order: order})
 			}
 			if err := e.part.Put(some.payloads[int(at-1)*size:int(at)*size], x, y); err != nil {
 				return nil, err
@@ -191,27 +192,33 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 type rowWarning struct {
 	column.Warning
 	row, n int
+	order  int // among the warnings of its row
 }
 
 // warnings holds the first warning, in file order, of each kind in each column.
-type warnings []rowWarning
+type warnings map[warningKey]rowWarning
 
-func (all *warnings) add(w rowWarning) {
-	i := slices.IndexFunc(*all, func(o rowWarning) bool { return o.Kind == w.Kind && o.Column == w.Column })
-	if i < 0 {
-		*all = append(*all, w)
-		return
+type warningKey struct {
+	kind   column.WarningKind
+	column string
+}
+
+func (all warnings) add(w rowWarning) {
+	key := warningKey{w.Kind, w.Column}
+	first, seen := all[key]
+	n := first.n + w.n
+	if !seen || w.row < first.row {
+		first = w
 	}
-	first := &(*all)[i]
-	first.n += w.n
-	if w.row < first.row {
-		first.Warning, first.row = w.Warning, w.row
-	}
+	first.n = n
+	all[key] = first
 }
 
 // report logs the warnings in file order.
-func (r *Fitted) report(all warnings) {
-	slices.SortStableFunc(all, func(a, b rowWarning) int { return a.row - b.row })
+func (r *Fitted) report(found warnings) {
+	all := slices.SortedFunc(maps.Values(found), func(a, b rowWarning) int {
+		return cmp.Or(a.row-b.row, a.order-b.order)
+	})
 	remedy := ""
 	if r.Given.Features != nil && !r.Given.Evaluation {
 		remedy = "; to learn them, use weights: {from: RUN, refit: true, skip_mismatch: true}, which initializes the first layer randomly"
@@ -223,7 +230,7 @@ func (r *Fitted) report(all warnings) {
 		} else if r.InFirstFile(w.row) {
 			text = fmt.Sprintf("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
 		}
-		if r.Given.Features == nil && usualOddities*w.n <= len(r.Test) {
+		if r.Given.Features == nil && IsUsualOddity(w.n, len(r.Test)) {
 			r.log.Detail("%s", text)
 		} else {
 			*r.log = append(*r.log, diag.Note{Warning: true, Topic: fmt.Sprint("values ", w.Kind), Text: text})
@@ -231,5 +238,6 @@ func (r *Fitted) report(all warnings) {
 	}
 }
 
-// One test row in usualOddities may have a value that the training rows lack, merely because the rows were split.
-const usualOddities = 20
+// IsUsualOddity reports whether so few test samples have values that the training samples lack that the split alone
+// may explain it.
+func IsUsualOddity(odd, samples int) bool { return 20*odd <= samples }

@@ -59,7 +59,9 @@ type Resize struct {
 type Format struct {
 	Name, Noun string   // for messages, as in "npy" and "NumPy arrays"
 	Extensions []string // in lower case
-	// Read calls use with each input in a file, preprocessed as in training. invalid says why x is not a valid input. use may keep x.
+	Scaling    string   // says how Read changes the values of a file, if it does
+	// Read calls use with each input in a file, before its normalization. invalid says why x is not a valid input.
+	// use may keep x.
 	Read func(path string, use func(i int, shape []int, x []float32, invalid error) error) error
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// This file looks for target leakage in a table. It reports only rules that are nearly exact, since measurements that merely separate the
-// classes well are no mistake.
+// This file looks for target leakage in a table, or in an array of vectors. It reports only rules that are nearly
+// exact, since measurements that merely separate the classes well are no mistake.
 
 const (
 	suspectError = 0.25 // the share of the baseline's error below which a score is questioned
@@ -34,7 +34,20 @@ type feature struct {
 	lo, hi int
 }
 
-func featuresOf(info dataset.Info) (all []feature) {
+// featuresOf returns the features of the samples, and the number of their columns, including texts and images.
+func featuresOf(info dataset.Info) (all []feature, fields int) {
+	switch p := info.Preprocess; {
+	case p != nil && p.Table != nil:
+		return tableFeatures(info), len(tabular.Fields(p.Table))
+	case p != nil && p.Array != nil && len(info.Input) == 1:
+		for i := range info.InputLen() {
+			all = append(all, feature{&dataset.Column{Name: fmt.Sprintf("x[:, %d]", i)}, i, i + 1})
+		}
+	}
+	return all, len(all)
+}
+
+func tableFeatures(info dataset.Info) (all []feature) {
 	columns, hi := info.Preprocess.Table.Columns, info.InputLen() // they follow the images and the texts
 	for i := range slices.Backward(columns) {
 		lo := hi - max(1, len(columns[i].Names))
@@ -48,10 +61,11 @@ func featuresOf(info dataset.Info) (all []feature) {
 func leak(t *task.Task, o output, c report.Comparison, train *sample) string {
 	info := t.Train.Info()
 	model, baseline := o.value(float64(c.Model)), o.value(float64(c.Baseline)) // the errors
-	if info.Preprocess == nil || info.Preprocess.Table == nil || train.N < minLeakRows || !(model < suspectError*baseline) {
+	features, fields := featuresOf(info)
+	if features == nil || train.N < minLeakRows || !(model < suspectError*baseline) {
 		return ""
 	}
-	features, rows := featuresOf(info), train.first(maxLeakRows)
+	rows := train.first(maxLeakRows)
 	var found []feature
 	rule := "the class follows from the values or the gaps of"
 	if o.Numeric && o.Label.Len == 1 {
@@ -59,7 +73,7 @@ func leak(t *task.Task, o output, c report.Comparison, train *sample) string {
 	} else if o.Kind == recipe.Classes {
 		found = slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return !givesClass(f, o, rows) })
 	}
-	if len(found) == 0 || len(found) == len(tabular.Fields(info.Preprocess.Table)) { // the model would have no other input
+	if len(found) == 0 || len(found) == fields { // the model would have no other input
 		return ""
 	}
 	var names []string
@@ -67,9 +81,12 @@ func leak(t *task.Task, o output, c report.Comparison, train *sample) string {
 		names = append(names, f.Name)
 	}
 	names = slices.Compact(names)
-	return fmt.Sprintf("%s is nearly perfect, and %s %s: is that known at the time of the prediction? If not, it leaks the target "+
-		"(add it to the data's field ignore, as in %s, and train from scratch)",
-		c.Metric, rule, diag.List(names), advice.Set("ignore", names))
+	remedy := "remove it from the array"
+	if info.Preprocess.Table != nil {
+		remedy = fmt.Sprintf("add it to the data's field ignore, as in %s", advice.Set("ignore", names))
+	}
+	return fmt.Sprintf("%s is nearly perfect, and %s %s: is that known at the time of the prediction? "+
+		"If not, it leaks the target (%s, and train from scratch)", c.Metric, rule, diag.List(names), remedy)
 }
 
 // givesClass reports whether the class follows from a feature. Each category must have one class, and all rare ones count as one category.

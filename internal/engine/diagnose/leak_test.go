@@ -5,7 +5,10 @@ import (
 	"math"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -35,4 +38,24 @@ func TestColumnsThatGiveTheTargetAreNamed(t *testing.T) {
 			wantTexts(t, diagnose.Assess(t.Context(), s).Warnings)
 		})
 	}
+}
+
+func TestALeakIsFoundInAnArrayToo(t *testing.T) {
+	t.Parallel()
+	var x, y []float32
+	for i := range 60 {
+		x, y = append(x, float32(i*i%7), float32(i)), append(y, float32(2*i))
+	}
+	steps := &dataset.Preprocess{Array: &dataset.Array{Features: []dataset.ArrayFeature{{Scale: 1, High: 59}}}}
+	data := memory(t, dataset.Info{Name: "npz", Input: []int{2}, Target: 1, Preprocess: steps}, x, y)
+	j, err := job.Parse("job.yaml", []byte("data: synthetic\n"+linear))
+	if err != nil {
+		t.Fatal(err)
+	}
+	built, err := step.NewTask(j, data, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	warnings := diagnose.Assess(t.Context(), onTrain(built, 0, 2)).Warnings
+	wantTexts(t, warnings, "the target is a linear function of x[:, 1]: is that known")
 }

@@ -80,17 +80,31 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 	}
 	width := idx.RecordLen()
 	for n := range idx.Len() {
-		err := r.Use(Sample{File: path, Index: n, Shape: idx.Dims[1:], Decode: func(x []float32, _ func(dataset.Warning)) error {
+		decode := func(x []float32, warn func(dataset.Warning)) error {
 			for i, b := range idx.Data[n*width : (n+1)*width] {
 				x[i] = float32(b) / 255
 			}
-			return nil
-		}})
-		if err != nil {
+			return r.Preprocessing.Numbers(x, warn)
+		}
+		if err := r.Use(Sample{File: path, Index: n, Shape: idx.Dims[1:], Decode: decode}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// values is like [Values]. Its warnings say how the job scales the values of files, which is their likely cause.
+func (r *Reader) values(values []float32) Decode {
+	decode, scaling := Values(r.Preprocessing, values), trait.Of(r.Job.Data).Format.Scaling
+	return func(x []float32, warn func(dataset.Warning)) error {
+		if scaling == "" || warn == nil {
+			return decode(x, warn)
+		}
+		return decode(x, func(w dataset.Warning) {
+			w.Text += " (" + scaling + ")"
+			warn(w)
+		})
+	}
 }
 
 // inFormat reads a file in the format that the kind of the training data has for itself.
@@ -100,10 +114,11 @@ func (r *Reader) inFormat(own trait.Format, path string) error {
 	}
 	var stop error
 	err := own.Read(path, func(n int, shape []int, values []float32, invalid error) error {
-		stop = r.Use(Sample{File: path, Index: n, Shape: shape, Decode: func(x []float32, _ func(dataset.Warning)) error {
-			copy(x, values)
-			return invalid
-		}})
+		decode := r.values(values)
+		if invalid != nil {
+			decode = func([]float32, func(dataset.Warning)) error { return invalid }
+		}
+		stop = r.Use(Sample{File: path, Index: n, Shape: shape, Decode: decode})
 		return stop
 	})
 	if err != nil && stop == nil {
@@ -142,7 +157,7 @@ func (r *Reader) json(path string, b *bufio.Reader) error {
 		case first != nil && !slices.Equal(shape, first):
 			s = s.failed(fmt.Errorf("the shape is %v, but the previous samples have shape %v", shape, first))
 		default:
-			first, s.Shape, s.Decode = shape, shape, Values(x)
+			first, s.Shape, s.Decode = shape, shape, r.values(x)
 		}
 		if err := r.Use(s); err != nil {
 			return err

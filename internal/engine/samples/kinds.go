@@ -70,7 +70,7 @@ func noColumns(path, kind string) error {
 // trainedOn returns the kind of a model's training data.
 func trainedOn(p *dataset.Preprocessing) string {
 	switch {
-	case p == nil || p.Preprocess == nil || p.Preprocess.Windows != nil:
+	case p == nil || p.Preprocess.TakesNumbers() || p.Preprocess.Windows != nil:
 		return source.JSON
 	case p.Preprocess.Image != nil:
 		return source.Image

@@ -65,11 +65,12 @@ func (s Sample) failed(err error) Sample {
 	return s
 }
 
-// Values returns a Decode function for an input that needs no preprocessing.
-func Values(values []float32) Decode {
-	return func(x []float32, _ func(dataset.Warning)) error {
+// Values returns a Decode function for an array of numbers. Only a model that was trained on NumPy arrays preprocesses
+// it. m may be nil.
+func Values(m *dataset.Preprocessing, values []float32) Decode {
+	return func(x []float32, warn func(dataset.Warning)) error {
 		copy(x, values)
-		return nil
+		return m.Numbers(x, warn)
 	}
 }
 

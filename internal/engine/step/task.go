@@ -86,7 +86,7 @@ func stateless(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
 	if err := t.setScheme(); err != nil {
 		return nil, err
 	}
-	t.preprocessing = dataset.PreprocessingOf(t.Train.Info()).Encode()
+	t.preprocessing = t.Preprocessing().Encode()
 	return t, nil
 }
 

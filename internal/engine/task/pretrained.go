@@ -87,7 +87,7 @@ func sameInput(model, data *dataset.Preprocess) bool {
 		return steps == *model.Image
 	}
 	a, b := family.TokenizerOf(model), family.TokenizerOf(data)
-	if data == nil || a == b {
+	if data.TakesNumbers() || a == b {
 		return true
 	}
 	if a == nil || b == nil || (model.Windows == nil) != (data.Windows == nil) {

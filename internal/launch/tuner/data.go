@@ -59,6 +59,11 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 	if err := fitShape(s, j, d.train.Info()); err != nil {
 		return stored, &train.ConfigError{Err: err}
 	}
+	if !stored.exists() {
+		if err := d.checkValidation(ctx, s, j); err != nil {
+			return stored, err
+		}
+	}
 	// The client has verified the inputs of a Guest, and a search of an earlier release has no run to compare with.
 	if stored.exists() && (d.inputs != nil || stored.Run == "") {
 		return stored, nil

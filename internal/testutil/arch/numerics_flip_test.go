@@ -26,6 +26,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "ClassNamesAreComposed|WhatMacOSLeavesBehind", "DecomposedClasses HiddenMatches"},
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
+	{"dataset", "ArraysAreDescribed", "UndescribedArrays"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},
 	{"internal/engine/step", "TheBaseIsACandidate", "UnrankedStart"},

@@ -33,32 +33,40 @@ var rules = []struct {
 	{"eval", "", (*contract).evaluationEncodesAlike},
 	{"predict", "", (*contract).inferenceEncodesAlike},
 	{"packed", "", (*contract).packedDataEncodesAlike},
+	{"plan", "on_broken", (*contract).aValidationSetDoesNotChangeThePlan},
+	{"once", "", (*contract).dataIsDecodedOnce},
+	{"progress", "", (*contract).readingIsAnnounced},
 }
 
 func TestEveryKindKeepsTheContract(t *testing.T) {
 	t.Parallel()
+	for _, f := range allFixtures(t) {
+		t.Run(f.kind+"/"+f.name, func(t *testing.T) {
+			t.Parallel()
+			c := newContract(t, f)
+			for _, rule := range rules {
+				if f.excepts(rule.name) || rule.field != "" && !fieldOf(c.plain.spec, rule.field).IsValid() {
+					continue
+				}
+				t.Run(rule.name, func(t *testing.T) {
+					own := *c
+					own.T = t
+					rule.check(&own)
+				})
+			}
+		})
+	}
+}
+
+// allFixtures returns the fixtures of the kinds that read the user's records.
+func allFixtures(t *testing.T) (all []fixture) {
 	for _, kind := range dataset.Kinds() {
 		published := slices.ContainsFunc(dataset.List(), func(e dataset.Entry) bool { return e.Name == kind })
-		if published || kind == "synthetic" || kind == "packed" { // they read no records of the user
-			continue
-		}
-		for _, f := range readFixtures(t, kind) {
-			t.Run(kind+"/"+f.name, func(t *testing.T) {
-				t.Parallel()
-				c := newContract(t, f)
-				for _, rule := range rules {
-					if f.excepts(rule.name) || rule.field != "" && !fieldOf(c.plain.spec, rule.field).IsValid() {
-						continue
-					}
-					t.Run(rule.name, func(t *testing.T) {
-						own := *c
-						own.T = t
-						rule.check(&own)
-					})
-				}
-			})
+		if !published && kind != "synthetic" && kind != "packed" {
+			all = append(all, readFixtures(t, kind)...)
 		}
 	}
+	return all
 }
 
 // A contract tests one fixture, with the job that dlnode init writes for it.
@@ -97,18 +105,26 @@ func newContract(t *testing.T, f fixture) *contract {
 
 // init returns the job that dlnode init writes for the files in dir, and its notes about them.
 func (c *contract) init(dir string) (text, notes string, err error) {
+	r := c.request()
+	r.Opened = func(train dataset.Dataset) { notes = fmt.Sprint(dataset.Notes(train)) }
+	text, err = r.ForFiles(c.Context(), filepath.Join(dir, c.get("path")))
+	return text, notes, err
+}
+
+// request returns what dlnode init asks for.
+func (c *contract) request() draft.Request {
 	r := draft.Request{
 		Name: "a", File: "a.yaml", Machines: 1, Env: c.env, Timer: draft.Timer{Threads: 1, Passive: true},
 		Hints:  dataset.Hints{Target: c.get("target"), Task: c.get("task")},
 		Notify: func(string) {},
-		Opened: func(train dataset.Dataset) { notes = fmt.Sprint(dataset.Notes(train)) },
+		Opened: func(dataset.Dataset) {},
 	}
 	if model := c.get("from"); model != "" {
+		var err error
 		r.From, err = filepath.Abs(filepath.Join("..", "..", "family", "testdata", model))
 		check(c.T, err)
 	}
-	text, err = r.ForFiles(c.Context(), filepath.Join(dir, c.get("path")))
-	return text, notes, err
+	return r
 }
 
 // tryOpen writes a variant, and opens it as training does. There is no test set unless the settings ask for one.
@@ -343,6 +359,8 @@ func (c *contract) packedDataEncodesAlike() {
 	check(c.T, dataset.Pack(c.Context(), o.spec, env, dir))
 	env.Packed = dir
 	packed, _, err := dataset.Open(c.Context(), o.spec, env)
+	check(c.T, err)
+	packed, _, err = task.WithLabels(o.job, packed, nil)
 	check(c.T, err)
 	c.closeLater(packed)
 	c.sameSamples(packed, o.train)

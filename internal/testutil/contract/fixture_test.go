@@ -2,9 +2,11 @@ package contract
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"image"
 	"image/png"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"slices"
@@ -79,7 +81,7 @@ const inputs = 100
 
 // A variant says which records to write. The zero value has each of the inputs once, and marks all as right.
 type variant struct {
-	added    int    // further inputs
+	added    int    // further inputs; fewer if it is negative
 	copies   bool   // each input is in two records
 	verdicts bool   // the field ok marks the inputs that isRight rejects as wrong
 	broken   bool   // one more record is invalid
@@ -94,12 +96,13 @@ func (f fixture) write(t *testing.T, v variant) (dir string) {
 	if v.copies {
 		count *= 2
 	}
-	files := map[string]string{}
+	files := map[string][]byte{}
 	apply := func(line fixtureLine, n int, word string) {
 		name, text, _ := strings.Cut(line.rest, " ")
 		text, err := strconv.Unquote(`"` + strings.ReplaceAll(text, `"`, `\"`) + `"`)
 		check(t, err)
-		files[expand(t, name, v, n, count, word)] += expand(t, text, v, n, count, word)
+		name = expand(t, name, v, n, count, word)
+		files[name] = append(files[name], expand(t, text, v, n, count, word)...)
 	}
 	for n := range count {
 		for _, line := range f.lines {
@@ -118,12 +121,12 @@ func (f fixture) write(t *testing.T, v variant) (dir string) {
 		if v.encoding != "" {
 			e, err := charset.Lookup(v.encoding)
 			check(t, err)
-			content, err = e.NewEncoder().String(content)
+			content, err = e.NewEncoder().Bytes(content)
 			check(t, err)
 		}
 		path := filepath.Join(dir, name)
 		check(t, os.MkdirAll(filepath.Dir(path), 0o777))
-		check(t, os.WriteFile(path, []byte(content), 0o666))
+		check(t, os.WriteFile(path, content, 0o666))
 	}
 	return dir
 }
@@ -137,9 +140,9 @@ func expand(t *testing.T, template string, v variant, n, count int, word string)
 		case "n":
 			return strconv.Itoa(n)
 		case "count":
-			return strconv.Itoa(count)
-		case "countByte":
-			return string([]byte{byte(count)})
+			return fmt.Sprintf("%6d", count) // the header of an array states its own length
+		case "countBytes":
+			return string(binary.BigEndian.AppendUint32(nil, uint32(count)))
 		case "input":
 			return strconv.Itoa(input)
 		case "byte":
@@ -174,7 +177,7 @@ func expand(t *testing.T, template string, v variant, n, count int, word string)
 // wordsOf spells the bits of a number in words that the tiny models know.
 func wordsOf(input int) []string {
 	words := []string{"café"}
-	for bit := range 7 {
+	for bit := range max(7, bits.Len(uint(input))) {
 		words = append(words, []string{"bad", "good"}[input>>bit&1])
 	}
 	return words

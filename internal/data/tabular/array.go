@@ -1,0 +1,183 @@
+package tabular
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+)
+
+// Array is the fitted preprocessing of samples that are arrays of numbers: what the training samples were like, and how
+// they are normalized. Its values are in the units that the model's input has before normalization.
+//
+// Array is stored in checkpoints, and is public as dataset.Array.
+type Array struct {
+	// Features has one entry for each position on the last axis if the samples are normalized, and otherwise a single
+	// entry for all values.
+	Features []Feature `json:"features"`
+	// LeastPeak is the smallest peak of a training sample that is not all zeros. A peak is the largest absolute value.
+	LeastPeak float64 `json:"least_peak"`
+
+	Classes int      `json:"classes,omitempty"` // 0 for regression
+	Targets []Column `json:"targets,omitempty"` // regression targets, if they are normalized
+}
+
+// Feature describes the values at one position of the last axis. The model reads (value − Center) / Scale.
+type Feature struct {
+	Center float64 `json:"center"`
+	Scale  float64 `json:"scale"`
+	Low    float64 `json:"low"` // the range of the values in the training samples
+	High   float64 `json:"high"`
+}
+
+// Normalizes reports whether Encode changes the values. a may be nil.
+func (a *Array) Normalizes() bool {
+	return a != nil && slices.ContainsFunc(a.Features, func(f Feature) bool { return f.Center != 0 || f.Scale != 1 })
+}
+
+// Encode normalizes a sample in place. It calls warn, unless that is nil, once if the sample is unlike the training
+// samples. It does nothing if a is nil.
+func (a *Array) Encode(x []float32, warn func(column.Warning)) error {
+	if a == nil {
+		return nil
+	}
+	if len(x)%len(a.Features) != 0 {
+		return fmt.Errorf("the sample has %d values, but the model normalizes %d features", len(x), len(a.Features))
+	}
+	if warn != nil {
+		if doubt := a.check(x); doubt != nil {
+			warn(*doubt)
+		}
+	}
+	if !a.Normalizes() {
+		return nil
+	}
+	for i, v := range x {
+		f := &a.Features[i%len(a.Features)]
+		x[i] = float32((float64(v) - f.Center) / f.Scale)
+		if math.IsInf(float64(x[i]), 0) {
+			return fmt.Errorf("value %d is %v, which is out of range for float32 after normalization", i, v)
+		}
+	}
+	return nil
+}
+
+// check returns a warning if a value is far outside the range of its feature, as a table's encoder does. Values that
+// were scaled down twice stay inside a range that includes 0, so it also compares the order of magnitude of the peaks.
+func (a *Array) check(x []float32) *column.Warning {
+	for k, f := range a.Features {
+		seen := column.Range{Low: f.Low, High: f.High}
+		for i := k; i < len(x); i += len(a.Features) {
+			if seen.Far(float64(x[i])) {
+				const text = "value %d is %.6g, far outside the range of the training samples, %.6g to %.6g"
+				return warning(column.OutOfRange, text, i, x[i], f.Low, f.High)
+			}
+		}
+	}
+	if peak := peakOf(x); peak > 0 && 10*peak < a.LeastPeak {
+		const text = "the values are much smaller than in training: they reach %.3g, " +
+			"but those of every training sample reach %.3g"
+		return warning(column.OutOfRange, text, peak, a.LeastPeak)
+	}
+	return nil
+}
+
+// peakOf returns the largest absolute value.
+func peakOf(x []float32) float64 {
+	low, high := rangeOf(x)
+	return max(-low, high)
+}
+
+// rangeOf returns the minimum and the maximum of finite values.
+func rangeOf(x []float32) (float64, float64) {
+	low, high := x[0], x[0]
+	for _, v := range x {
+		if v < low { // min and max are slower
+			low = v
+		} else if v > high {
+			high = v
+		}
+	}
+	return float64(low), float64(high)
+}
+
+// EncodeTargets normalizes the regression targets of a sample in place. a may be nil.
+func EncodeTargets(a *Array, y []float32) {
+	if a == nil {
+		return
+	}
+	for i, c := range a.Targets {
+		y[i] = float32((float64(y[i]) - c.Center) / c.Scale)
+	}
+}
+
+// ValidateArray checks a decoded Array for samples with some number of values.
+func ValidateArray(a *Array, values int) error {
+	if len(a.Features) == 0 || values%len(a.Features) != 0 {
+		return fmt.Errorf("%d features do not fit samples of %d values", len(a.Features), values)
+	}
+	if slices.ContainsFunc(a.Features, func(f Feature) bool { return f.Scale == 0 }) {
+		return errors.New("a feature has the scale 0")
+	}
+	return ValidateColumns(a.Targets)
+}
+
+// An ArraySurvey fits an [Array] to the training samples.
+type ArraySurvey struct {
+	// Normalize and NormalizeTarget are "standard", "minmax", or "" for none.
+	Normalize, NormalizeTarget string
+	// LastAxis is the length of the last axis of a sample.
+	LastAxis int
+
+	features, targets []column.Stats
+	leastPeak         float64
+}
+
+// Add adds a sample.
+func (s *ArraySurvey) Add(x, y []float32) {
+	low, high := rangeOf(x)
+	if peak := max(-low, high); peak > 0 && (s.leastPeak == 0 || peak < s.leastPeak) {
+		s.leastPeak = peak
+	}
+	if s.Normalize == "" { // only the range is needed
+		s.features = addValues(s.features, 1, []float32{float32(low), float32(high)})
+	} else {
+		s.features = addValues(s.features, s.LastAxis, x)
+	}
+	if s.NormalizeTarget != "" {
+		s.targets = addValues(s.targets, len(y), y)
+	}
+}
+
+// addValues adds rows of some width to the statistics of their columns, which it allocates if they are nil.
+func addValues(stats []column.Stats, width int, rows []float32) []column.Stats {
+	if stats == nil {
+		stats = make([]column.Stats, width)
+	}
+	for i, v := range rows {
+		stats[i%width].Add(float64(v))
+	}
+	return stats
+}
+
+// Fit returns the preprocessing of the added samples, without their classes. The targets are named y, or y[0], y[1] and
+// so on, whatever the name of their array is.
+func (s *ArraySurvey) Fit() *Array {
+	a := &Array{LeastPeak: s.leastPeak}
+	for i := range s.features {
+		stats, c := &s.features[i], Column{Scale: 1}
+		c.normalize(s.Normalize, stats)
+		a.Features = append(a.Features, Feature{Center: c.Center, Scale: c.Scale, Low: stats.Low, High: stats.High})
+	}
+	for i := range s.targets {
+		c := Column{Name: "y", Scale: 1}
+		if len(s.targets) > 1 {
+			c.Name = fmt.Sprintf("y[%d]", i)
+		}
+		c.normalize(s.NormalizeTarget, &s.targets[i])
+		a.Targets = append(a.Targets, c)
+	}
+	return a
+}
