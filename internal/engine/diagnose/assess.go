@@ -25,7 +25,11 @@ type Subject struct {
 	Split  string         // the name of Data: train, validation or test
 	Known  []report.Value // metrics of Params on Data, which are not computed again
 
-	Course        // of the run, if it trained on Task
+	Course // of the run, if it trained on Task
+
+	// Start returns the initial Params. It is nil unless these were trained ones, and the run has no validation set.
+	Start func() []float32
+
 	Answered bool // the caller generates the answers of a chat model, and so sees whether they end
 }
 
@@ -55,6 +59,13 @@ func Unmentioned(a *report.Assessment) []report.Comparison {
 }
 
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
+	if s.Start != nil && s.Finished {
+		change, err := s.measureTraining(ctx)
+		if err != nil {
+			return err
+		}
+		s.training = change
+	}
 	outputs, setback := outputsOf(s.Task), s.setback(s.Task)
 	a.Warnings = setback
 	if len(outputs) > 0 && outputs[0].Metric == recipe.EndProbability {

@@ -1,13 +1,16 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -18,6 +21,8 @@ type Course struct {
 	History  []report.Epoch
 	Saved    int // the epoch whose weights the model has; 0 for the initial weights
 	Finished bool
+
+	training *lossChange // replaces Base in a run without validation; set by Assess
 }
 
 // SavedResults returns the validation loss and metrics of the saved model, or nil if there are none.
@@ -30,7 +35,11 @@ func (c Course) SavedResults() []report.Number {
 
 // setback returns a warning and its likely cause if a finished run has restored its initial weights, or has saved clearly worse ones. It
 // judges by the validation metric that early stopping monitors, or else by the validation loss.
+// Without validation, it judges by the training loss.
 func (c Course) setback(t *task.Task) []string {
+	if c.training != nil {
+		return c.training.setback(t)
+	}
 	if c.Base == nil || !c.Finished {
 		return nil
 	}
@@ -69,7 +78,10 @@ func clearlyWorse(metric string, before, after report.Number) bool {
 	return after-before > minGain*max(before, -before)
 }
 
-const likelyCause = "likely cause: "
+const (
+	likelyCause   = "likely cause: "
+	removeDropout = "pretrained.dropout (remove it)"
+)
 
 // causeOfSetback tells overfitting from divergence, or returns "" if the losses show neither. A training loss above the validation loss of
 // the initial weights does not prove divergence, since dropout and augmentation raise it too.
@@ -79,9 +91,11 @@ func (c Course) causeOfSetback(t *task.Task) string {
 	stable := first.Validation[0] <= 2*base && last.Train[0] <= first.Train[0]
 	switch {
 	case addedDropout(t) != "":
-		return "pretrained.dropout (remove it)"
+		return removeDropout
 	case !lossRose && c.Saved > 0:
 		return ""
+	case excessiveDecay(t) != "":
+		return excessiveDecay(t)
 	case !lossRose:
 		return fmt.Sprintf("the initial weights already fit such data, or the learning rate of %g does not suit them (add other data, or try another rate)", rate)
 	case !stable && clearlyWorse("loss", base, last.Train[0]):
@@ -104,8 +118,8 @@ func (c Course) endsInWarmup(t *task.Task) bool {
 
 // causeOfFailure returns what the losses of the first and the last epoch say about a model that does not beat its baseline, or "".
 func (c Course) causeOfFailure(t *task.Task) string {
-	if len(c.History) < 2 {
-		return ""
+	if decay := excessiveDecay(t); decay != "" || len(c.History) < 2 {
+		return decay
 	}
 	first, last := c.History[0], c.History[len(c.History)-1]
 	switch from, to := first.Train[0], last.Train[0]; {
@@ -114,12 +128,44 @@ func (c Course) causeOfFailure(t *task.Task) string {
 	case math.Abs(float64(to/from)-1) < 0.01:
 		return fmt.Sprintf("the training loss hardly changed in %d epochs, from %.4g to %.4g (the learning rate may be too low, or the "+
 			"inputs may say nothing about the target)", len(c.History), from, to)
-	case from > 0 && to > 1.1*from:
-		return rateTooHigh(t, fmt.Sprintf("the training loss rose from %.4g to %.4g", from, to))
+	case c.divergence(t) != "":
+		return c.divergence(t)
 	case to < 0.9*from && first.Validation != nil && last.Validation != nil && last.Validation[0] >= first.Validation[0]:
 		return overfits(first, last) + " (the model overfits: it needs more samples or regularization, or the inputs say nothing about the target)"
 	}
 	return ""
+}
+
+// divergence returns the likely cause if the training loss of the last epoch is clearly above that of the first, or "".
+func (c Course) divergence(t *task.Task) string {
+	if len(c.History) < 2 {
+		return ""
+	}
+	from, to := c.History[0].Train[0], c.History[len(c.History)-1].Train[0]
+	if !(from > 0 && to > 1.1*from) {
+		return ""
+	}
+	return cmp.Or(excessiveDecay(t), rateTooHigh(t, fmt.Sprintf("the training loss rose from %.4g to %.4g", from, to)))
+}
+
+// excessiveDecay returns a cause if weight decay has outweighed the gradients, which the losses can't tell from a wrong
+// learning rate. Each step of AdamW moves a weight w by at most about the learning rate, and its decay moves it back by
+// weight_decay·w times that rate. A decay of 1 or more therefore wins against any gradient at ordinary weights.
+func excessiveDecay(t *task.Task) string {
+	adamW, ok := t.Job.Optimizer.(*optim.AdamW)
+	if !ok || adamW.WeightDecay < 1 {
+		return ""
+	}
+	kept := 1.0
+	for step := range t.TotalSteps() {
+		kept *= max(0, 1-float64(t.Optimizer.LR(step, t.StepsPerEpoch())*adamW.WeightDecay))
+	}
+	if kept > 1-minGain {
+		return ""
+	}
+	const text = "the weight decay of %g is too high: on its own, it shrinks the trained weights by %.0f %% " +
+		"in this run (try %s)"
+	return fmt.Sprintf(text, adamW.WeightDecay, 100*(1-kept), advice.Set("weight_decay", 0.01))
 }
 
 func rateTooHigh(t *task.Task, evidence string) string {

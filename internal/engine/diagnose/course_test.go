@@ -59,8 +59,36 @@ func TestTheHistoryExplainsAModelThatHasNotLearned(t *testing.T) {
 		s.History = []report.Epoch{{Step: 1, Train: []report.Number{1}}, {Step: 2, Train: []report.Number{4}}}
 		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline", want)
 		s.Finished = true
-		if got := diagnose.EndlessAnswers(s.Task, s.Course, ""); strings.Contains(got, "warm-up") != strings.Contains(want, "warm-up") {
+		got := diagnose.EndlessAnswers(s.Task, s.Course, "")
+		if strings.Contains(got, "warm-up") != strings.Contains(want, "warm-up") || strings.Contains(got, "longer") {
 			t.Errorf("%s: %s", rate, got)
 		}
+	}
+}
+
+func TestARunWithoutValidationIsComparedOnItsTrainingSamples(t *testing.T) {
+	t.Parallel()
+	built := taskOf(t, rare, raw+sigmoid)
+	good, better := []float32{2, -29}, []float32{10, -145}
+	s := onTrain(built, better...)
+	s.Finished, s.Start = true, func() []float32 { return good }
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings)
+
+	// The loss is the mean of log(1 + exp(-|10 x - 145|)) for x from 0 to 19, before it rises.
+	s.Params, s.Start = good, func() []float32 { return better }
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings,
+		"its loss on 20 training samples went from 0.000671", "the learning rate of 0.02 is too high")
+}
+
+func TestWeightDecayIsNotTakenForTheLearningRate(t *testing.T) {
+	t.Parallel()
+	for decay, want := range map[string]string{
+		"0.1": "the learning rate may be too low",
+		"5":   "the weight decay of 5 is too high: on its own, it shrinks the trained weights by 75 %",
+	} {
+		text := "epochs: 2\nbatch: 20\noptimizer: {adamw: {learning_rate: 0.1, weight_decay: " + decay + "}}"
+		s := onTrain(taskOf(t, rare, raw+sigmoid+text))
+		s.History = []report.Epoch{{Step: 1, Train: []report.Number{1}}, {Step: 2, Train: []report.Number{1}}}
+		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline", want)
 	}
 }

@@ -93,6 +93,9 @@ func EndlessAnswers(t *task.Task, c Course, evidence string) string {
 		return ""
 	}
 	remedy := "train for longer"
+	if cause := c.divergence(t); cause != "" && !c.endsInWarmup(t) {
+		return fmt.Sprintf("the model's answers may not stop: %s; %s", evidence, likelyCause+cause)
+	}
 	if c.Finished && c.endsInWarmup(t) {
 		remedy = "shorten the warm-up, within which training ended"
 	} else if lora := t.Job.Lora; lora != nil && len(lora.TrainableTokenIndices) == 0 {

@@ -55,6 +55,12 @@ func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample,
 func (s *sample) x(i int) []float32 { return rows(s.X, len(s.IDs), i, i+1) }
 func (s *sample) y(i int) []float32 { return rows(s.Y, len(s.IDs), i, i+1) }
 
+// batch returns samples [lo, hi) with their labels.
+func (s *sample) batch(lo, hi int) *nn.Batch {
+	n := len(s.IDs)
+	return &nn.Batch{N: hi - lo, X: rows(s.X, n, lo, hi), Y: rows(s.Y, n, lo, hi), IDs: s.IDs[lo:hi]}
+}
+
 func (s *sample) weight(i int) float64 {
 	if weights := dataset.Weights(s.from); weights != nil {
 		return float64(weights.Weight(s.indices[i]))

@@ -67,6 +67,12 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 func savedModel(t *step.Task, s *step.State) diagnose.Subject {
 	whole, params := t.Runnable(s.Params())
 	m := diagnose.Subject{Task: whole, Params: params, Data: t.Train, Split: "train", Course: t.Course(&s.Meta)}
+	if t.Validation == nil && t.StartsTrained() {
+		m.Start = func() []float32 {
+			_, params := t.Runnable(t.Start().Params())
+			return params
+		}
+	}
 	if t.Validation != nil {
 		m.Data, m.Split = t.Validation, "validation"
 		for i, v := range m.SavedResults() {
