@@ -86,6 +86,12 @@ power_on() {
 		UserKnownHostsFile "$image/known_hosts"
 		KexAlgorithms curve25519-sha256
 		BatchMode yes
+		ServerAliveInterval 60
+		# Each login starts a service manager, which is slow in the emulator.
+		Match user root
+		ControlMaster auto
+		ControlPath "$work/control$boots"
+		ControlPersist 120
 	END
 	console=$work/console$boots.log
 	touch "$console"
@@ -188,10 +194,17 @@ try_service() {
 	grep -q 'resumes from the checkpoint' "$work/service.log" || fail "the service has started from scratch"
 }
 
+# trains_on_host LOG starts the client if it does not run. A busy emulator may miss the client's time limit for a login.
+trains_on_host() {
+	if [ -z "$client" ] || ! kill -0 "$client" 2>/dev/null; then
+		"$program" train logout.yaml --threads 1 --hosts ada@guest </dev/null >"$1" 2>&1 &
+		client=$!
+	fi
+	grep -qs '^generation ' "$1" # unlike epochs, this is not repeated from an earlier start
+}
+
 train_and_log_out() { # LOG
-	"$program" train logout.yaml --threads 1 --hosts ada@guest </dev/null >"$1" 2>&1 &
-	client=$!
-	await "an epoch on the host" grep -q '^epoch .*loss' "$1"
+	await "the node on the host" trains_on_host "$1"
 	kill -HUP "$client"
 	wait "$client" || true # a detached command has no result
 	client=
@@ -209,7 +222,7 @@ try_logout() {
 	! grep -q 'loginctl enable-linger' "$work/lingering.log" || fail "there was a warning despite lingering"
 	node_runs || fail "the node has not survived the logout"
 	await "the end of the run" root '! grep -qsa "host.kee[p]" /proc/[0-9]*/cmdline'
-	"$program" train logout.yaml --threads 1 --hosts ada@guest </dev/null >"$work/fetched.log" 2>&1
+	await "the result" "$program" train logout.yaml --threads 1 --hosts ada@guest </dev/null >"$work/fetched.log" 2>&1
 	expect_local_model logout "$work/fetched.log"
 	root 'loginctl disable-linger ada'
 	echo "logout: without lingering, a warning and a killed node; with it, the run finished after the logout"
