@@ -186,7 +186,8 @@ func (s *State) latestOf(is func(Dir) bool) (from *machine, latest Dir) {
 func (s *State) fetchLogs(verb Verb) bool {
 	for _, m := range s.filter(func(m *machine) bool { return m.up() && !m.busy() }) {
 		for _, d := range s.dirsReachedThrough(m) {
-			if _, ended := m.logs[d.Node]; !ended {
+			_, ended := m.logs[d.Node]
+			if mayHaveGrown := m.early[d.Node] && !d.Active; !ended || mayHaveGrown {
 				s.start(verb, m, d)
 				return true
 			}
@@ -224,6 +225,7 @@ func (s *State) fetched(m *machine, task Action, o Outcome) {
 		s.once(Say, "the copy from "+m.Name+" is interrupted, and resumes when it answers")
 	case task.Verb != Fetch:
 		m.logs[task.Dir.Node] = o.Error
+		m.early[task.Dir.Node] = task.Dir.Active
 		if o.Error != "" {
 			s.once(Warn, "cannot fetch all files of "+m.Name+": "+o.Error)
 		}

@@ -122,6 +122,8 @@ type memory struct {
 
 	// logs has the error of each FetchLogs or FetchRest that has ended, by Dir.Node. It is "" after a success.
 	logs map[string]string
+	// early is true for those of these copies that began while a process used the directory.
+	early map[string]bool
 }
 
 type machine struct {
@@ -191,6 +193,7 @@ func (s *State) observe(now time.Time, local Local, machines []Machine) {
 				unfetchable: map[Dir]bool{},
 				cutVersions: map[uint64]bool{},
 				logs:        map[string]string{},
+				early:       map[string]bool{},
 			}
 		}
 		m := &machine{Machine: seen, memory: s.memory[seen.Name]}

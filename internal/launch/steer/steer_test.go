@@ -11,7 +11,8 @@ import (
 
 // Random schedules are in package dispatch, where they include the client's record.
 
-var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs FetchRest Settle Forget Resume Say Warn Remove Leave")
+var verbs = strings.Fields("- Run Hold Stop Seed TakeOver Fetch FetchLogs FetchRest " +
+	"Settle Forget Resume Say Warn Remove Leave")
 
 func up(name string, v View) Machine {
 	v.Own.Node = name
@@ -35,7 +36,8 @@ type outcomes struct{ ofState, ofLogs Outcome }
 // play returns the actions of 20 minutes, each after its second. The machines receive their orders and end a node on Hold.
 // change, which may be nil, is called in each second.
 // Copies end at once, with the given outcomes; other tasks never end.
-func play(cfg Config, local Local, fetch outcomes, machines []Machine, change func(int64, []Machine)) (transcript string) {
+func play(cfg Config, local Local, fetch outcomes, machines []Machine, change func(int64, []Machine)) string {
+	transcript := ""
 	s := New(time.Unix(0, 0), cfg)
 	for second := range int64(1200) {
 		if change != nil {
@@ -53,7 +55,8 @@ func play(cfg Config, local Local, fetch outcomes, machines []Machine, change fu
 			case Run, Stop:
 				machines[i].Obeys = a.Verb
 			case Hold:
-				machines[i].Independent, machines[i].Own.Active, machines[i].Phase, machines[i].Obeys = false, false, "", Hold
+				machines[i].Independent, machines[i].Own.Active = false, false
+				machines[i].Phase, machines[i].Obeys = "", Hold
 			case Settle:
 				machines[i].Settled = true
 			case Forget:
@@ -128,7 +131,8 @@ func TestDecisions(t *testing.T) {
 			cfg: fresh, machines: all(up("a", View{Absent: true, Instance: "1"}), up("b", View{Absent: true, Instance: "1"})),
 			want: `same machine as a.*Forget b.*Seed a`},
 		"a host is no longer listed": {
-			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)), want: `^0 Hold a.*^1 Fetch a.*^2 FetchRest a.*^3 Settle a`},
+			cfg: attach, machines: all(unlisted(up("a", trains)), up("b", trains)),
+			want: `^0 Hold a.*^1 Fetch a.*^2 FetchRest a.*^3 Settle a`},
 		"a host is respelled": {
 			cfg: attach, machines: all(aliased, up("b", trains), alias), want: `Forget a.lan.*Run a$`, never: "Hold"},
 		"its new name answers late": {
@@ -147,7 +151,8 @@ func TestDecisions(t *testing.T) {
 		"the journal is awaited after the final checkpoint": {
 			cfg: attach, machines: all(up("a", finished)), change: at(1, away("a", Down)), want: `^30 Warn .*journal.*^30 Remove`},
 		"also by the next command": {
-			cfg: stop, local: Local{Step: 100, Final: true}, machines: all(away("a", Pending)), change: at(9, up("a", finished)), want: `FetchRest a`},
+			cfg: stop, local: Local{Step: 100, Final: true}, machines: all(away("a", Pending)),
+			change: at(9, up("a", finished)), want: `FetchRest a`},
 		"a lost result of a search is computed again, once": {
 			cfg: search, machines: all(away("a", Down), up("b", finished)), want: `Fetch b.*Resume.*Leave a does not`},
 		"but not after a stop": {
@@ -161,9 +166,11 @@ func TestDecisions(t *testing.T) {
 			cfg: attach, machines: all(up("a", trains), up("b", seeking), up("c", seeking)),
 			want: `^15 Hold a.*^16 Fetch a.*from step 30.*Seed b`, never: "computed again"},
 		"a logout ends the node": {
-			cfg: attach, machines: all(up("a", View{Independent: true, Mortal: true})), want: "enable-linger", never: "continues without"},
+			cfg: attach, machines: all(up("a", View{Independent: true, Mortal: true})),
+			want: "enable-linger", never: "continues without"},
 		"the newest checkpoint comes first": {
-			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))), want: `^1 Fetch b.*FetchRest a.*Remove`, never: "Fetch a"},
+			cfg: stop, machines: all(up("a", stopped(30)), up("b", stopped(40))),
+			want: `^1 Fetch b.*FetchRest a.*Remove`, never: "Fetch a"},
 		"a host that does not answer may be ahead": {
 			cfg: stop, machines: all(away("a", Down), up("b", stopped(40))), want: `Fetch b.*Leave a does not answer`},
 		"nothing is later than the end": {
@@ -189,6 +196,11 @@ func TestDecisions(t *testing.T) {
 		"a node that can't stop is not awaited": {
 			cfg: stop, machines: all(up("a", View{Phase: Running, Stuck: "silence", Own: Dir{Active: true}})),
 			want: `^2 Leave a has not stopped: silence`},
+		"its files are fetched again if it stops after all": {
+			cfg:      stop,
+			machines: all(away("a", Pending), up("b", View{Phase: Running, Stuck: "silence", Own: Dir{Active: true}})),
+			change:   at(5, up("b", View{Phase: Stopped, Obeys: Stop, Own: saved("", 40)})),
+			want:     `^1 FetchRest b.*^5 Fetch b.*^6 FetchRest b`, never: "7 FetchRest"},
 		"a search needs the client until each host has it": {
 			cfg: search, machines: all(up("a", trains), up("b", trains), up("c", empty)),
 			want: `needed until all machines`, never: "continues without"},
