@@ -44,6 +44,12 @@ func (d Dir) orders() (*Orders, error) {
 	return o, err
 }
 
+// isRemoved reports whether the orders are gone. A disk that fails may only hide them, which does not count.
+func (d Dir) isRemoved() bool {
+	_, err := os.Stat(d.ordersFile())
+	return errors.Is(err, os.ErrNotExist)
+}
+
 // ordersOf is like orders, but fails unless the orders belong to the run with the given ID.
 func (d Dir) ordersOf(id string) (*Orders, error) {
 	o, err := d.orders()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
@@ -23,19 +22,25 @@ const (
 func Guard(ctx context.Context, cfg Config) error {
 	k := &keeper{Config: cfg, probes: agent.NewHealth()}
 	for deaths := 1; ; deaths++ {
-		process, err := cfg.startChild()
-		if err != nil {
-			return files.IgnoreMissing(err) // the run was removed
+		process, death := cfg.startChild() // this too can fail for lack of memory
+		if death == nil {
+			death = process.Wait()
 		}
-		death := process.Wait()
 		if death == nil {
 			return nil
 		}
-		if deaths > maxRestarts {
+		o, _, err := k.pending()
+		switch {
+		case o == nil && err == nil: // the node was about to end, or the run was removed
+			return nil
+		case deaths > maxRestarts:
 			return k.giveUp(ctx, cfg.Dir.deathText(deaths, death))
+		case o != nil && o.Stop: // the next keeper only records the stop
+			k.warn(fmt.Sprintf("its node has died during the stop (%v)", death))
+		default:
+			k.warn(fmt.Sprintf("its node has died (%v), and restarts from its last checkpoint (%d of %d)",
+				death, deaths, maxRestarts))
 		}
-		k.warn(fmt.Sprintf("its node has died (%v), and restarts from its last checkpoint (%d of %d)",
-			death, deaths, maxRestarts))
 		if !notify.Wait(ctx, nil, restartPause) {
 			return nil
 		}
@@ -45,7 +50,8 @@ func Guard(ctx context.Context, cfg Config) error {
 // giveUp records that the node has failed, unless another keeper has taken its place.
 func (k *keeper) giveUp(ctx context.Context, why string) error {
 	return k.whilePending(ctx, func(o *Orders, last State) error {
-		return k.commit(func(s *State) { *s = State{Phase: Failed, Attempt: o.Attempt, Error: why, Memory: last.Memory} })
+		failed := State{Phase: Failed, Attempt: o.Attempt, Error: why, Memory: last.Memory}
+		return k.commit(func(s *State) { *s = failed })
 	})
 }
 
@@ -64,6 +70,7 @@ func (cfg Config) startChild() (*exec.Cmd, error) {
 
 // deathText describes a node that keeps dying. last is the error of its last process.
 func (d Dir) deathText(deaths int, last error) string {
-	return fmt.Sprintf("its node has died %d times (%v), perhaps for lack of memory or disk space; its log ends with: %s",
+	const cause = "perhaps for lack of memory or disk space"
+	return fmt.Sprintf("its node has died %d times (%v), "+cause+"; its log ends with: %s",
 		deaths, last, lastLine(d.logFile()))
 }

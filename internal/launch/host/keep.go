@@ -167,12 +167,10 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 
 // linger returns once the disk has all that the ended node has left, or nobody needs that any more.
 func (k *keeper) linger(ctx context.Context) {
-	defer k.unsaved.Store(nil)
-	defer k.keepUnjournaled(nil)
-	defer k.setLingers("")
+	defer k.dropRest()
 	for {
 		err := k.saveRest()
-		if removed := !files.Exists(k.Dir.ordersFile()); err == nil || removed || k.isReleased() {
+		if err == nil || k.Dir.isRemoved() || k.isReleased() {
 			return
 		}
 		if ctx.Err() != nil {
@@ -184,7 +182,7 @@ func (k *keeper) linger(ctx context.Context) {
 	}
 }
 
-// saveRest writes the checkpoint, the journal and the state that are only in memory.
+// saveRest writes the checkpoint, the journal, the events and the state that are only in memory.
 func (k *keeper) saveRest() error {
 	if unsaved := k.unsaved.Load(); unsaved != nil {
 		if err := unsaved.save(); err != nil {
@@ -192,7 +190,16 @@ func (k *keeper) saveRest() error {
 		}
 		k.unsaved.Store(nil)
 	}
-	return cmp.Or(k.saveJournal(), k.commit(func(*State) {}))
+	return cmp.Or(k.saveJournal(), k.saveLines(nil), k.commit(func(*State) {}))
+}
+
+// dropRest forgets what saveRest has not written, so that the next node of a pod does not inherit it.
+func (k *keeper) dropRest() {
+	k.unsaved.Store(nil)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.lingers = ""
+	k.unwritten, k.unjournaled = nil, nil
 }
 
 func (k *keeper) setLingers(why string) {

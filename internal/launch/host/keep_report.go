@@ -83,20 +83,26 @@ func (k *keeper) Line(l train.Line) {
 	}
 }
 
-// appendLine adds a line to lines.jsonl. What the disk rejects waits in memory for the next call.
+// appendLine adds a line to lines.jsonl.
 func (k *keeper) appendLine(l train.Line) {
 	text, err := json.Marshal(l)
 	if err == nil {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if len(k.unwritten) < maxLines {
-			k.unwritten = append(append(k.unwritten, text...), '\n')
-		}
-		k.unwritten, err = journal.AppendLines(k.Dir.linesFile(), k.unwritten)
+		err = k.saveLines(append(text, '\n'))
 	}
 	if err != nil {
 		k.Config.Log.Warn("cannot record an event", "error", err)
 	}
+}
+
+// saveLines writes what lines.jsonl lacks, and then some text. What the disk rejects waits in memory for the next call.
+func (k *keeper) saveLines(text []byte) (err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.unwritten) < maxLines {
+		k.unwritten = append(k.unwritten, text...)
+	}
+	k.unwritten, err = journal.AppendLines(k.Dir.linesFile(), k.unwritten)
+	return err
 }
 
 // keepUnjournaled implements agent.Hooks.Unjournaled.

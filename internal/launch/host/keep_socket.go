@@ -98,11 +98,14 @@ func (k *keeper) answer(_ context.Context, r pipe.Request) ([]byte, error) {
 	return nil, fmt.Errorf("unknown call %q", r.Name)
 }
 
+// errNoSocket is the error of callKeeper if no process of this machine listens on the socket.
+var errNoSocket = fmt.Errorf("%w: no keeper listens", pipe.ErrLost)
+
 // callKeeper is the Peer of the directory's keeper.
 func (d Dir) callKeeper(ctx context.Context, r pipe.Request) ([]byte, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", d.socket())
 	if err != nil {
-		return nil, fmt.Errorf("%w: %v", pipe.ErrLost, err)
+		return nil, fmt.Errorf("%w: %v", errNoSocket, err)
 	}
 	defer conn.Close()
 	calls := pipe.Open(ctx, conn, conn, Silence, func(context.Context, pipe.Request) ([]byte, error) {
@@ -125,7 +128,8 @@ func (d Dir) askKeeper(ctx context.Context, name string, body, result any) error
 // An observation is a keeperView from the keeper itself, or else from its files.
 type observation struct {
 	keeperView
-	active bool // as in Report
+	active  bool // as in Report
+	listens bool // a keeper listens on the socket, even if it does not answer
 }
 
 // observe describes the node. Its state is zero if the node has not ended and is not running, as after a crash. The
@@ -135,7 +139,12 @@ func (d Dir) observe(ctx context.Context, o *Orders, offset int64) (seen observa
 	if err != nil {
 		return seen, err
 	}
-	if !kept || d.askKeeper(ctx, keeperReport, offset, &seen.keeperView) != nil {
+	unanswered := errNoSocket
+	if kept {
+		unanswered = d.askKeeper(ctx, keeperReport, offset, &seen.keeperView)
+	}
+	seen.listens = !errors.Is(unanswered, errNoSocket)
+	if unanswered != nil {
 		if seen.State, err = d.state(o); err != nil {
 			return seen, err
 		}

@@ -137,7 +137,7 @@ func (c TrialCopy) logs(ctx context.Context, trial int, dir string) error {
 		return files.IgnoreMissing(err)
 	}
 	for _, name := range names {
-		if isDir, isTemporary := strings.HasSuffix(name, "/"), strings.HasPrefix(name, partialPrefix); isDir || isTemporary {
+		if isListing(name) || strings.HasPrefix(name, partialPrefix) {
 			continue
 		}
 		err := CopyIfLonger(ctx, c.peer(trial), remote+name, filepath.Join(dir, name), c.Show)

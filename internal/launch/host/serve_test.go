@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -72,6 +73,86 @@ func TestAGuardRestartsItsNodeABoundedNumberOfTimes(t *testing.T) {
 	restarts := strings.Count(string(r.Lines), "restarts from its last checkpoint")
 	if r.Phase != Failed || !strings.HasSuffix(r.Error, ": out of memory") || restarts != maxRestarts {
 		t.Errorf("after %d restarts, got %+v", restarts, r.State)
+	}
+}
+
+func TestAGuardNamesAProgramThatDoesNotStart(t *testing.T) {
+	t.Parallel()
+	s := newSession(t, "")
+	s.Child = func(d Dir) *exec.Cmd { return exec.Command(d.path("deleted")) }
+	must(t, os.Mkdir(string(s.Dir), 0o700))
+	must(t, s.Dir.writeOrders(&Orders{ID: "1"}))
+	must(t, Guard(t.Context(), s.Config))
+	if r, err := s.poll(t.Context(), Poll{ID: "1"}); r.Phase != Failed || !strings.Contains(r.Error, "deleted") {
+		t.Errorf("got %+v and the error %v", r.State, err)
+	}
+}
+
+func TestAGuardAnnouncesNoRestartOfANodeThatStaysDown(t *testing.T) {
+	t.Parallel()
+	for _, o := range []Orders{{ID: "1", Hold: true}, {ID: "1", Stop: true}} {
+		s := newSession(t, "")
+		script := "kill -9 $$"
+		s.Child = func(Dir) *exec.Cmd { // only the first process dies
+			defer func() { script = "true" }()
+			return exec.Command("sh", "-c", script)
+		}
+		must(t, os.Mkdir(string(s.Dir), 0o700))
+		must(t, s.Dir.writeOrders(&o))
+		must(t, Guard(t.Context(), s.Config))
+		if r, err := s.poll(t.Context(), Poll{ID: "1"}); err != nil || strings.Contains(string(r.Lines), "restarts") {
+			t.Errorf("with Stop %t: got the lines %s and the error %v", o.Stop, r.Lines, err)
+		}
+	}
+}
+
+func TestAKeeperHoldsItsLastEventsWhileTheDiskFails(t *testing.T) {
+	t.Parallel()
+	k := &keeper{Config: newSession(t, "").Config, probes: agent.NewHealth()}
+	must(t, os.MkdirAll(k.Dir.linesFile(), 0o700))              // can't be written
+	must(t, os.Symlink(k.Dir.ordersFile(), k.Dir.ordersFile())) // can't be read
+	k.warn("the last event")
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		k.linger(t.Context())
+	}()
+	for lingers := false; !lingers; {
+		select {
+		case <-ended:
+			t.Fatal("the keeper has ended")
+		case <-time.After(time.Millisecond):
+			v, err := k.view(noLines)
+			must(t, err)
+			lingers = v.Lingers != ""
+		}
+	}
+	must(t, os.Remove(k.Dir.linesFile()))
+	<-ended
+	if text, err := os.ReadFile(k.Dir.linesFile()); !strings.Contains(string(text), "the last event") {
+		t.Errorf("got %q and the error %v", text, err)
+	}
+}
+
+func TestTheOldStateOfADeadKeeperIsNoSilence(t *testing.T) {
+	t.Parallel()
+	s := newSession(t, "")
+	old := State{Phase: Running, Heard: time.Now().Add(-time.Hour)}
+	must(t, os.Mkdir(string(s.Dir), 0o700))
+	must(t, s.Dir.writeOrders(&Orders{ID: "1"}))
+	must(t, files.WriteJSON(s.Dir.stateFile(), old))
+	lock, err := s.Dir.lock(t.Context()) // as the next keeper does before it writes its state
+	must(t, err)
+	defer lock.Close()
+	for _, want := range []bool{false, true} {
+		if r, err := s.poll(t.Context(), Poll{ID: "1"}); err != nil || r.Silent != want {
+			t.Errorf("got Silent %t and the error %v, want %t", r.Silent, err, want)
+		}
+		s.heardAt = s.heardAt.Add(-Silence)
+	}
+	frozen := observation{keeperView: keeperView{State: old}, listens: true}
+	if got := new(session).silence(frozen); got < time.Hour {
+		t.Errorf("a frozen keeper is silent for %s", got)
 	}
 }
 

@@ -43,6 +43,7 @@ type session struct {
 	exited    chan struct{} // closed when this session's latest guard exits; nil if it has started no guard
 	deaths    []error       // of those guards; read only while none runs
 	heard     time.Time     // the latest State.Heard, which a full disk does not record
+	heardAt   time.Time     // from when the silence after it counts
 	siblings  []Sibling
 	listedAt  time.Time // when siblings was read
 }
@@ -106,7 +107,7 @@ func (s *session) report(ctx context.Context, p Poll, o *Orders) (r Report, ling
 	r.State, r.Lines = seen.State, seen.Lines
 	r.Active = seen.active
 	r.Progress = r.agedProgress()
-	if silence := s.silence(r.State); silence >= Silence {
+	if silence := s.silence(seen); silence >= Silence {
 		r.Silent, r.Stuck = true, "its node has not answered for "+ui.Span(silence)
 	}
 	if r.Ready != nil && r.Phase == Running {
@@ -120,14 +121,20 @@ func (s *session) report(ctx context.Context, p Poll, o *Orders) (r Report, ling
 }
 
 // silence returns for how long a node that has not ended has given no sign of life.
-func (s *session) silence(state State) time.Duration {
-	if state.Heard.IsZero() || state.Phase.Ended() {
+func (s *session) silence(seen observation) time.Duration {
+	heard := seen.State.Heard
+	if heard.IsZero() || seen.State.Phase.Ended() {
+		s.heard = time.Time{}
 		return 0
 	}
-	if state.Heard.After(s.heard) {
-		s.heard = state.Heard
+	if heard.After(s.heard) {
+		s.heard, s.heardAt = heard, heard
+		// The file may be that of a dead keeper whose successor is starting, or of a host with another clock.
+		if !seen.listens {
+			s.heardAt = time.Now()
+		}
 	}
-	return time.Since(s.heard)
+	return time.Since(s.heardAt)
 }
 
 // agedProgress returns the progress, with its age unless it is current.
