@@ -328,7 +328,7 @@ func (c *client) logsOf(m *machine, node string) rundir.Dir {
 	if node == m.Node {
 		return m.logs(c.dir)
 	}
-	// The sibling may be an old copy, on a cloned disk, so it must not replace the journal that its own machine has sent.
+	// The sibling may be an old copy, on a cloned disk, so it must not replace the journal from its own machine.
 	return c.dir.Node(rundir.NodePrefix + node + "_via_" + m.Node)
 }
 

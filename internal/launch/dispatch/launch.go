@@ -151,7 +151,8 @@ func (c *client) mirrorLogs(ctx context.Context) {
 		fetch := func() error { return c.results.fetchLogs(ctx, m.peer, m.logs, false, func(host.Transfer) {}) }
 		switch err := c.exclusive(ctx, fetch)(); {
 		case errors.As(err, new(*fs.PathError)) && !c.mirrorFailed.Swap(true): // the cause is on this computer
-			c.log.Warn("cannot store the journal of "+m.name+"; training continues, and the copy is retried", "error", err)
+			c.log.Warn("cannot store the journal of "+m.name+"; training continues, and the copy is retried",
+				"error", err)
 		case err != nil: // the last copy reports a lasting error
 			c.log.Debug("cannot copy the journal of "+m.name, "error", err)
 		}

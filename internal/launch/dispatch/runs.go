@@ -233,7 +233,8 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 		if request.Owner != "" {
 			adopt = adopt.Flag("owner", request.Owner)
 		}
-		return s.observer("", rec).remove(ctx, request, advice.To("To fetch it, adopt it and then use 'dlnode stop'", adopt))
+		howToFetch := advice.To("To fetch it, adopt it and then use 'dlnode stop'", adopt)
+		return s.observer("", rec).remove(ctx, request, howToFetch)
 	}
 	dir := rundir.Dir(request.Run)
 	lock, err := rundir.Acquire(request.Run, "dlnode runs remove")

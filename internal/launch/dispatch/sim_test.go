@@ -396,7 +396,8 @@ func (w *simulation) checkSearch(c *simCommand, releasesClient bool, unsettled [
 				continue
 			}
 			w.check(dirOf(m).saved.covers(dirOf(old).saved),
-				"%s may be turned off with the trials %v, but %s has %v", old.Name, dirOf(old).saved, m.Name, dirOf(m).saved)
+				"%s may be turned off with the trials %v, but %s has %v",
+				old.Name, dirOf(old).saved, m.Name, dirOf(m).saved)
 		}
 	}
 }

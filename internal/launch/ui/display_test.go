@@ -30,7 +30,8 @@ func TestStaleProgressIsShownWithItsAge(t *testing.T) {
 		reported.Rate, reported.Left = 100, 60
 		var inLongStep, inSilence []byte
 		for second := range 60 {
-			inLongStep = append(inLongStep, s.Progress(began.Add(time.Duration(second)*time.Second), ProgressOf(&reported), 120)...)
+			now := began.Add(time.Duration(second) * time.Second)
+			inLongStep = append(inLongStep, s.Progress(now, ProgressOf(&reported), 120)...)
 		}
 		for second := 59 + StaleAfter/time.Second; second < 120; second++ {
 			inSilence = append(inSilence, s.Tick(began.Add(second*time.Second), 120)...)
