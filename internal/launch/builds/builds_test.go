@@ -38,7 +38,8 @@ func write(t *testing.T, path string, content []byte) {
 func newCheckout(t *testing.T) string {
 	dir := filepath.Join(t.TempDir(), "my clone")
 	write(t, filepath.Join(dir, "go.mod"), []byte("module "+module+"\n"))
-	write(t, filepath.Join(dir, "cmd/dlnode/main.go"), []byte("package main\nvar version string\nfunc main() { print(version) }\n"))
+	const program = "package main\nvar version string\nfunc main() { print(version) }\n"
+	write(t, filepath.Join(dir, "cmd/dlnode/main.go"), []byte(program))
 	return dir
 }
 
@@ -88,15 +89,79 @@ func TestOnlyTheSameSourceIsCompiled(t *testing.T) {
 	}
 }
 
-func TestAnInstalledProgramKnowsItsCheckoutByTheCommit(t *testing.T) {
-	t.Parallel()
+// newClone is newCheckout with a second file, and with the tag v1.2.0.
+func newClone(t *testing.T) string {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip(err)
 	}
 	checkout := newCheckout(t)
-	commit := exec.Command("sh", "-ec", "git init -q; git add .; git -c user.name=a -c user.email=a@b commit -qm c; git tag v1.2.0")
+	write(t, filepath.Join(checkout, "cmd/dlnode/more.go"), []byte("package main\n"))
+	const script = "git init -q; git add .; git -c user.name=a -c user.email=a@b commit -qm c; git tag v1.2.0"
+	commit := exec.Command("sh", "-ec", script)
 	commit.Dir, commit.Env = checkout, []string{"PATH=" + os.Getenv("PATH")}
 	check(t, commit.Run())
+	return checkout
+}
+
+func TestOtherSourceIsNotTakenForThatOfTheProgram(t *testing.T) {
+	t.Parallel()
+	const old, later = "touch -t 200001010000 ", "touch -t 209901010000 "
+	for _, c := range []struct {
+		release, edit string
+		installed     bool // outside of the clone
+		want          error
+	}{
+		{"1.2.0", "echo >README.md; cp more.go a_test.go; " + later + "main.go a_test.go", false, nil},
+		{"1.3.0", "true", false, errNoSource},
+		{"1.2.0", "echo >>more.go; " + old + "more.go", false, errEdited},
+		{"1.2.0", "rm more.go", false, errEdited},
+		{"1.2.0", "cp more.go new.go; " + old + "new.go", false, nil},
+		{"1.2.0", "cp more.go new.go; " + later + "new.go", false, errEdited},
+		{"1.2.0", "cp more.go new.go; " + old + "new.go", true, errNoSource},
+		{"1.2.0+dirty", "rm more.go; " + later + ".", false, errEdited},
+	} {
+		checkout := newClone(t)
+		f := finderIn(t, filepath.Join(checkout, "bin"), c.release)
+		if c.installed {
+			f = finderIn(t, t.TempDir(), c.release)
+		}
+		f.workDir = checkout
+		edit := exec.Command("sh", "-ec", c.edit)
+		edit.Dir = filepath.Join(checkout, mainPackage)
+		check(t, edit.Run())
+		own, _ := f.running()
+		if _, err := f.source(t.Context(), own); err != c.want {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestAProgramIsCompiledForAnyProcessorAndFromUnchangedSource(t *testing.T) {
+	t.Setenv("GOAMD64", "v3")
+	t.Setenv("GOARM64", "v9.0")
+	checkout := newCheckout(t)
+	f := finderIn(t, filepath.Join(checkout, "bin"), "unknown")
+	b, err := f.Compile(t.Context(), here)
+	check(t, err)
+	if bytes.Contains(b.Content, []byte("GOAMD64=v3")) || bytes.Contains(b.Content, []byte("GOARM64=v9.0")) {
+		t.Error("the program needs the processor that the user has chosen for this computer")
+	}
+
+	later := time.Now().Add(time.Hour) // as if the user edited the file while the compiler runs
+	check(t, os.Chtimes(filepath.Join(checkout, "cmd/dlnode/main.go"), later, later))
+	own, _ := f.running()
+	out := filepath.Join(t.TempDir(), programName)
+	if err := f.compile(t.Context(), own, checkout, here, out); !errors.Is(err, errEdited) {
+		t.Errorf("after an edit: got %v", err)
+	}
+	if _, err := os.Stat(out); err == nil {
+		t.Error("the program from the edited source is kept")
+	}
+}
+
+func TestAnInstalledProgramKnowsItsCheckoutByTheCommit(t *testing.T) {
+	t.Parallel()
+	checkout := newClone(t)
 	for release, want := range map[string]error{"1.2.0": nil, "1.2.0+dirty": errNoSource, "1.3.0": errNoSource} {
 		f := finderIn(t, t.TempDir(), release)
 		f.workDir = filepath.Join(checkout, "cmd")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,11 +52,12 @@ func (f *Finder) Compile(ctx context.Context, p Platform) (*Build, error) {
 	} else if err != nil {
 		return nil, &MissingError{p, advice.To(
 			fmt.Sprintf("and %v. To make it, run in the source of dlnode %s, with Go", err, f.release),
-			f.command(p, out)) + "\nInstead, you can install that release on the host, or give its archive or wheel to --program"}
+			f.command(p, out)) +
+			"\nInstead, you can install that release on the host, or give its archive or wheel to --program"}
 	}
 	purpose := fmt.Sprintf("building dlnode for %s in %s, which takes some minutes the first time", p, checkout)
 	f.Log.Info(advice.To(purpose, f.command(p, out)))
-	if err := f.compile(ctx, checkout, p, out); ctx.Err() != nil {
+	if err := f.compile(ctx, own, checkout, p, out); ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	} else if err != nil {
 		f.failures[p] = &MissingError{p, advice.To("and building it has failed. The command was", f.command(p, out)) +
@@ -79,12 +81,13 @@ func (f *Finder) compiledPath(own *Build, p Platform) string {
 // command returns the command that compiles the program in a checkout, with the settings of a release.
 func (f *Finder) command(p Platform, out string) advice.Command {
 	system, arch, _ := strings.Cut(string(p), "/")
-	return advice.Program("go", "build", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false",
-		"-ldflags=-s -w -X main.version="+f.release, "-o", out, mainPackage).Env("GOOS", system).Env("GOARCH", arch)
+	return advice.Program("go", "build", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace",
+		"-gcflags=all=-dwarf=false", "-ldflags=-s -w -X main.version="+f.release, "-o", out, mainPackage).
+		Env("GOOS", system).Env("GOARCH", arch)
 }
 
 // compile runs the command. The program appears whole or not at all, since another process may be looking for it.
-func (f *Finder) compile(ctx context.Context, checkout string, p Platform, out string) (err error) {
+func (f *Finder) compile(ctx context.Context, own *Build, checkout string, p Platform, out string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(out), 0o700); err != nil {
 		return err
 	}
@@ -96,10 +99,14 @@ func (f *Finder) compile(ctx context.Context, checkout string, p Platform, out s
 	command := f.command(p, partial)
 	cmd := exec.CommandContext(ctx, command.Words()[0], command.Words()[1:]...)
 	cmd.Dir = checkout
-	cmd.Env = append(append(os.Environ(), "CGO_ENABLED=0"), command.Environment()...)
+	anyHost := []string{"CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0"} // whatever the user has set for this computer
+	cmd.Env = slices.Concat(os.Environ(), anyHost, command.Environment())
 	cmd.WaitDelay = time.Second // compilers may keep the output open
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(text)), err)
+	}
+	if still, err := f.source(ctx, own); err != nil || still != checkout { // the user may have kept working
+		return errEdited
 	}
 	return files.Rename(partial, out)
 }

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 )
 
 // mainPackage is the program's package in a checkout.
@@ -28,24 +31,43 @@ func (f *Finder) source(ctx context.Context, own *Build) (checkout string, err e
 		return "", errNoGo
 	}
 	home := checkoutAbove(filepath.Dir(own.path))
-	for _, checkout := range []string{home, checkoutAbove(f.workDir)} {
-		if checkout != "" && isAtCommit(ctx, checkout, commitOf(f.release)) {
-			return checkout, nil
-		}
+	err = errNoSource
+	if home != "" {
+		err = f.compare(ctx, home, own.modified)
 	}
-	if home == "" {
-		return "", errNoSource
+	work := checkoutAbove(f.workDir)
+	mayBeInWork := err != nil && work != "" && work != home && commitOf(f.release) != ""
+	if mayBeInWork && f.compare(ctx, work, time.Time{}) == nil {
+		return work, nil
 	}
-	inputs, err := listInputs(ctx, home)
+	return home, err
+}
+
+// compare fails unless a checkout has the source of the running program. If the release names a commit, git decides for
+// the files that it tracks. All others must be older than built, which is zero if the program was built elsewhere.
+func (f *Finder) compare(ctx context.Context, checkout string, built time.Time) error {
+	in, err := listInputs(ctx, checkout)
 	if err != nil {
-		return "", err
+		return err
 	}
-	for _, input := range inputs { // as make decides it
-		if info, err := os.Stat(input); err != nil || info.ModTime().After(own.modified) {
-			return home, errEdited
+	byTime := slices.Concat(in.files, in.dirs) // removing a file changes the time of its directory
+	if commit := commitOf(f.release); commit != "" {
+		changed, ok := gitPaths(ctx, checkout, "diff", "-z", "--name-only", "--no-renames", "--relative", commit, "--")
+		untracked, listed := gitPaths(ctx, checkout, "ls-files", "-z", "--others", "--exclude-standard")
+		if !ok || !listed {
+			return errNoSource
+		}
+		if slices.ContainsFunc(changed, in.include) {
+			return errEdited
+		}
+		byTime = slices.DeleteFunc(untracked, func(name string) bool { return !in.include(name) })
+	}
+	for _, name := range byTime {
+		if info, err := os.Stat(filepath.Join(checkout, name)); err != nil || info.ModTime().After(built) {
+			return errEdited
 		}
 	}
-	return home, nil
+	return nil
 }
 
 // checkoutAbove returns the root of the checkout of dlnode that contains a directory, or "".
@@ -79,35 +101,48 @@ func commitOf(release string) string {
 	return ""
 }
 
-// isAtCommit reports whether git confirms that the files of a checkout are those of a commit, which may be "".
-func isAtCommit(ctx context.Context, checkout, commit string) bool {
-	return commit != "" && exec.CommandContext(ctx, "git", "-C", checkout, "diff", "--quiet", commit, "--").Run() == nil
+// gitPaths returns the paths that a command of git prints with -z. It fails without git, a clone or the commit.
+func gitPaths(ctx context.Context, checkout string, args ...string) (paths []string, ok bool) {
+	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", checkout}, args...)...).Output()
+	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 }), err == nil
 }
 
-// inputsFormat makes "go list" print the files of the checkout that go into a package, on any platform.
+// inputs are the files that go into the program on any platform, and the directories of their packages. The paths are
+// relative to the checkout, and have slashes.
+type inputs struct{ files, dirs []string }
+
+// include reports whether a file goes into the program, or would if it had not been removed.
+func (in inputs) include(name string) bool {
+	isCode := (path.Ext(name) == ".go" || path.Ext(name) == ".s") && !strings.HasSuffix(name, "_test.go")
+	return slices.Contains(in.files, name) || isCode && slices.Contains(in.dirs, path.Dir(name))
+}
+
+// inputsFormat makes "go list" print the import path and then the files of each package in the checkout.
 const inputsFormat = `{{define "files"}}{{range .}}{{println .}}{{end}}{{end}}` +
-	`{{if and .Module .Module.Main}}{{println .Dir}}` +
+	`{{if and .Module (eq .Module.Path "` + module + `")}}{{println .ImportPath}}` +
 	`{{template "files" .GoFiles}}{{template "files" .SFiles}}{{template "files" .EmbedFiles}}` +
 	`{{template "files" .IgnoredGoFiles}}{{template "files" .IgnoredOtherFiles}}{{end}}`
 
-// listInputs returns the paths of the files in a checkout that go into the program.
-func listInputs(ctx context.Context, checkout string) ([]string, error) {
+func listInputs(ctx context.Context, checkout string) (inputs, error) {
 	list := exec.CommandContext(ctx, "go", "list", "-buildvcs=false", "-deps", "-f", inputsFormat, mainPackage)
 	list.Dir = checkout
 	var complaint strings.Builder
 	list.Stderr = &complaint
 	out, err := list.Output()
 	if err != nil {
-		return nil, fmt.Errorf("go cannot list the source in %s (%w: %s)", checkout, err, strings.TrimSpace(complaint.String()))
+		return inputs{}, fmt.Errorf("go cannot list the source in %s (%w: %s)",
+			checkout, err, strings.TrimSpace(complaint.String()))
 	}
-	inputs := []string{filepath.Join(checkout, "go.mod")}
+	in := inputs{files: []string{"go.mod"}}
 	var dir string
 	for line := range strings.Lines(string(out)) {
-		if name := strings.TrimSuffix(line, "\n"); filepath.IsAbs(name) {
-			dir = name
-		} else if !strings.HasSuffix(name, "_test.go") {
-			inputs = append(inputs, filepath.Join(dir, name))
+		name := strings.TrimSuffix(line, "\n")
+		if below, isPackage := strings.CutPrefix(name, module); isPackage {
+			dir = path.Join(".", below)
+			in.dirs = append(in.dirs, dir)
+		} else if name != "" && !strings.HasSuffix(name, "_test.go") {
+			in.files = append(in.files, path.Join(dir, name))
 		}
 	}
-	return inputs, nil
+	return in, nil
 }
