@@ -41,6 +41,7 @@ var ggufImports = map[string]ggufImport{
 type ggufConfig struct {
 	*gguf.Fields // the metadata under the architecture's prefix
 	file         *ggufFile
+	version      int // of the numerics
 	values       map[string]any
 
 	blocks, width, heads, headDim int
@@ -54,7 +55,7 @@ var harmlessKeys = []string{
 }
 
 // config returns the config.json of the file. It fails for any key of the architecture that it does not apply.
-func (f *ggufFile) config() (_ []byte, err error) {
+func (f *ggufFile) config(version int) (_ []byte, err error) {
 	general := f.Metadata.Under("general.")
 	name := gguf.Need[string](general, "architecture")
 	var known bool
@@ -72,7 +73,7 @@ func (f *ggufFile) config() (_ []byte, err error) {
 	if !ok {
 		return nil, errors.New("the tensor token_embd.weight is missing")
 	}
-	c := &ggufConfig{Fields: f.Metadata.Under(name + "."), file: f}
+	c := &ggufConfig{Fields: f.Metadata.Under(name + "."), file: f, version: version}
 	c.values = map[string]any{"vocab_size": table.Shape[0], "tie_word_embeddings": !f.has("output.weight"), "dtype": "float32"}
 	if t := gguf.TypeNamed(string(f.mainType())); t != nil && t != gguf.Q8 {
 		c.values["dtype"] = t.DType
@@ -182,7 +183,7 @@ func zeroCentered(x float32) float32 { return x - 1 }
 
 // CheckGGUF returns an error unless the settings, the tensors and the tokenizer in a header are supported.
 func CheckGGUF(r *gguf.Reader) error {
-	if _, err := newGGUFFile(r); err != nil {
+	if _, err := newGGUFFile(r, numerics.Newest); err != nil {
 		return err
 	}
 	_, err := gguf.ReadTokenizer(r.Metadata)
@@ -192,7 +193,7 @@ func CheckGGUF(r *gguf.Reader) error {
 // UnpackGGUF writes the settings of a GGUF file, and those that Ollama stores beside it, as a model directory without weights.
 // version is the numerics version.
 func UnpackGGUF(dir, path string, stored hub.Modelfile, version int) error {
-	f, err := openGGUFFile(path)
+	f, err := openGGUFFile(path, version)
 	if err != nil {
 		return err
 	}
@@ -240,7 +241,7 @@ const templateKey = "tokenizer.chat_template"
 
 // GGUFDoubts returns the warnings about a GGUF file. It fails if dlnode can't run the file's model.
 func GGUFDoubts(path string, stored hub.Modelfile) (doubts []string, err error) {
-	f, err := openGGUFFile(path)
+	f, err := openGGUFFile(path, numerics.Newest)
 	if err != nil {
 		return nil, err
 	}

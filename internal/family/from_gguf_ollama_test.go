@@ -153,7 +153,8 @@ func TestOllamasSettingsApplyIfTheVersionAndTheTemplateAllow(t *testing.T) {
 
 func TestAGemmaThatOllamaHasConvertedTakesSystemPrompts(t *testing.T) {
 	t.Parallel()
-	const converted = "{% if messages[0].role == 'system' %}{{ raise_exception('System role not supported') }}{% endif %}<start_of_turn>"
+	const converted = "{% if messages[0].role == 'system' %}" +
+		"{{ raise_exception('System role not supported') }}{% endif %}<start_of_turn>"
 	f, path := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf")
 	maps.Copy(f.Metadata, gguf.Metadata{templateKey: converted, "gemma3.final_logit_softcapping": 30.0})
 	must(t, files.Write(path, f))
@@ -166,6 +167,21 @@ func TestAGemmaThatOllamaHasConvertedTakesSystemPrompts(t *testing.T) {
 	}
 	if doubts, err := GGUFDoubts(path, hub.Modelfile{System: "Be brief."}); doubts != nil || err != nil {
 		t.Errorf("got the doubts %q (%v)", doubts, err)
+	}
+}
+
+func TestALongGemmaThatOllamaHasConvertedStaysUnscaledInOlderRuns(t *testing.T) {
+	t.Parallel()
+	f, path := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf")
+	maps.DeleteFunc(f.Metadata, func(key string, _ any) bool { return strings.HasPrefix(key, "gemma3.rope.") })
+	maps.Copy(f.Metadata, gguf.Metadata{"gemma3.rope.local.freq_base": 1e4, "gemma3.context_length": 131072})
+	must(t, files.Write(path, f))
+	for version, scaled := range map[int]bool{8: false, 9: true} {
+		dir := t.TempDir()
+		must(t, UnpackGGUF(dir, path, hub.Modelfile{}, version))
+		if got := readJSON[map[string]any](t, filepath.Join(dir, ConfigFile))["rope_scaling"]; (got != nil) != scaled {
+			t.Errorf("numerics %d: the scaling is %v", version, got)
+		}
 	}
 }
 

@@ -58,21 +58,22 @@ func (l ggufLayout) reorder(v floats.Values) {
 }
 
 // openGGUFFile fails unless the file has exactly the tensors that its settings require, apart from a vision part.
-func openGGUFFile(path string) (*ggufFile, error) {
+// version is that of the numerics.
+func openGGUFFile(path string, version int) (*ggufFile, error) {
 	r, err := gguf.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	f, err := newGGUFFile(r)
+	f, err := newGGUFFile(r, version)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), r.Close())
 	}
 	return f, nil
 }
 
-func newGGUFFile(r *gguf.Reader) (f *ggufFile, err error) {
+func newGGUFFile(r *gguf.Reader, version int) (f *ggufFile, err error) {
 	f = &ggufFile{Reader: r, stored: map[string]gguf.Entry{}, layoutOf: func(gguf.Entry) ggufLayout { return ggufLayout{} }}
-	if f.configJSON, err = f.config(); err != nil {
+	if f.configJSON, err = f.config(version); err != nil {
 		return nil, err
 	}
 	return f, f.rename()

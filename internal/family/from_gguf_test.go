@@ -242,7 +242,7 @@ func FuzzGGUFFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		path := filepath.Join(t.TempDir(), "a.gguf")
 		must(t, os.WriteFile(path, b, 0o600))
-		file, err := openGGUFFile(path)
+		file, err := openGGUFFile(path, 0)
 		if err != nil {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -197,7 +198,8 @@ func (c *ggufConfig) gemma3OfOllama() {
 	c.rename("rope.local.freq_base", "rope.freq_base_swa")
 	c.supply("attention.layer_norm_rms_epsilon", 1e-6)
 	const longContext = 131072 // tokens; only the published models with a scaled rotation have as many
-	if scaled := vision || c.size("context_length") >= longContext; scaled && !c.Has("rope.scaling.type") {
+	long := c.size("context_length") >= longContext && !numerics.ConvertedGemma.In(c.version)
+	if (vision || long) && !c.Has("rope.scaling.type") {
 		c.supply("rope.scaling.factor", 8.0)
 	}
 }

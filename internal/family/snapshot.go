@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -136,7 +137,9 @@ type tensorFile interface {
 // withFile calls use with the open weights of a model.
 func withFile(path string, use func(tensorFile) error) error {
 	if gguf.IsFile(path) {
-		return withOpened(path, openGGUFFile, func(f *ggufFile) error { return use(f) })
+		// The tensors are the same in all numerics versions.
+		open := func(path string) (*ggufFile, error) { return openGGUFFile(path, numerics.Newest) }
+		return withOpened(path, open, func(f *ggufFile) error { return use(f) })
 	}
 	return withOpened(path, weights.Open, func(f *weights.File) error { return use(f) })
 }

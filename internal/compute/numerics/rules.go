@@ -89,6 +89,6 @@ const (
 
 	HiddenMatches     Rule = 8 // A pattern of text files also matches hidden and system files, such as `._NAME`.
 	DecomposedClasses Rule = 8 // The names of class folders are not normalized to NFC.
-	ConvertedGemma    Rule = 8 // A Gemma 3 that Ollama has converted keeps the chat template of Gemma 2, without system prompts.
+	ConvertedGemma    Rule = 8 // Ollama's Gemma 3 keeps Gemma 2's template, and gets RoPE scaling only with vision.
 	UndescribedArrays Rule = 8 // `npz` has no `normalize`, and checkpoints store neither the shape nor the statistics of its samples.
 )
