@@ -65,8 +65,9 @@ func readManifest(store, file, name string) (ollamaManifest, error) {
 		pull(name).With("--runner", absent[0])))
 }
 
+const maxManifest = 64 << 20 // bytes; a model in MLX has a layer for each tensor
+
 func readManifestFile(file string) (manifest ollamaManifest, err error) {
-	const maxManifest = 64 << 20 // bytes; a model in MLX has a layer for each tensor
 	text, err := files.ReadFile(file, maxManifest)
 	if err != nil {
 		return manifest, errUnreadableStore(err)
@@ -146,13 +147,15 @@ func (m *Model) openOllama() error {
 		m.GGUF = parts[0]
 	case len(parts) > 1:
 		if m.GGUF, err = linkParts(parts, m.cache); err != nil {
-			return fmt.Errorf("cannot link to the parts of its GGUF file (use the files from which it was created): %w", err)
+			return fmt.Errorf("cannot link to the parts of its GGUF file "+
+				"(use the files from which it was created): %w", err)
 		}
 	case hasTensors:
 		return errors.New("the store has no GGUF file of it, only tensors for MLX, which are not supported: " +
 			"pull a tag in GGUF, or " + useTheHub)
 	default:
-		return errors.New("the store has no GGUF file of it, since it runs in the cloud: pull a local tag, or " + useTheHub)
+		return errors.New("the store has no GGUF file of it, since it runs in the cloud: " +
+			"pull a local tag, or " + useTheHub)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package hub
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -67,7 +68,7 @@ func findOllama(stores []string, name string) (store, manifest string, err error
 		}
 		stored, err := listOllama(store)
 		for _, s := range stored {
-			if strings.EqualFold(s.name, wanted) { // as Ollama compares names
+			if strings.EqualFold(s.name, wanted) || s.hasID(name) { // as Ollama compares names
 				return store, s.manifest, nil
 			}
 			if !ollamaShadow.MatchString(s.name) && !slices.Contains(others, s.name) {
@@ -112,6 +113,16 @@ func manifestWithID(store, name string) string {
 
 // A storedName is a name in a store, and the path of its manifest.
 type storedName struct{ name, manifest string }
+
+// hasID reports whether name is the ID that 'ollama list' shows. In the older layout, a manifest is no blob.
+func (s storedName) hasID(name string) bool {
+	id := ollamaID.FindStringSubmatch(name)
+	if id == nil {
+		return false
+	}
+	text, err := files.ReadFile(s.manifest, maxManifest) // Ollama lists no ID for a manifest that it cannot read
+	return err == nil && strings.HasPrefix(fmt.Sprintf("%x", sha256.Sum256(text)), id[1])
+}
 
 // listOllama returns the names in a store, those of the newer layout first. With an error, it returns those that it
 // could read. A store that does not exist is empty.

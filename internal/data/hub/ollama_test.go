@@ -102,17 +102,20 @@ func TestAModelIsFoundInBothLayoutsOfOllama(t *testing.T) {
 	created := s.blob(s.manifest("model=created", "template="))
 	s.link(library+"shop/latest", created)
 	s.write(older+"shop/latest", s.manifest("model=for a downgrade"))
-	s.write(older+"old/1b", s.manifest("projector=", "model=old"))
+	old := s.manifest("projector=", "model=old")
+	s.write(older+"old/1b", old)
 	s.link(library+"old/1b", "sha256:gone")
 	s.write("manifests-v2/localhost%3A5000/me/copy/Q8_0", s.manifest("model=copied"))
 	s.link(library+"split/latest", s.blob(s.manifest("model=one ", "model=two", "draft=no")))
 	mlx, original := s.variant("mlx", s.manifest("tensor=")), s.variant("ggml", s.manifest("model=original"))
-	s.link(library+"converted/latest", s.blob(listOf(mlx, original, s.variant("llamacpp", s.manifest("model=converted")))))
+	converted := s.variant("llamacpp", s.manifest("model=converted"))
+	s.link(library+"converted/latest", s.blob(listOf(mlx, original, converted)))
 	s.link(library+"partial/latest", s.blob(listOf(mlx, s.variant("llamacpp", ""), original)))
 	s.link(library+"inline/latest", s.blob(listOf(`{"runner": "llamacpp", `+s.layers("model=inline")+"}")))
 
 	for name, want := range map[string]string{
-		"shop": "created", "Shop:Latest": "created", "registry.ollama.ai/library/shop": "created", created[7:19]: "created",
+		"shop": "created", "Shop:Latest": "created", "registry.ollama.ai/library/shop": "created",
+		created[7:19]: "created", fmt.Sprintf("%.6x", sha256.Sum256([]byte(old))): "old",
 		"old:1b": "old", "ollama.com/library/old:1b": "old", "localhost:5000/me/copy:Q8_0": "copied",
 		"split": "one two", "converted": "converted", "partial": "original", "inline": "inline",
 	} {
