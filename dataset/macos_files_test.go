@@ -39,7 +39,8 @@ func TestClassNamesAreComposed(t *testing.T) {
 func TestAPatternSkipsWhatMacOSLeavesBehind(t *testing.T) {
 	t.Parallel()
 	tree := map[string][]byte{}
-	for _, name := range []string{"a.txt", "._a.txt", "sub/b.txt", "__MACOSX/b.txt", ".plans/c.txt"} {
+	names := []string{"a.txt", "._a.txt", "sub/b.txt", "__MACOSX/b.txt", ".plans/c.txt", ".plans/._c.txt"}
+	for _, name := range names {
 		tree[".notes/"+name] = []byte("text")
 	}
 	dir := filepath.Join(writeTree(t, tree), ".notes")

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -36,13 +37,25 @@ func samplesAmong(pattern string, matches []string, version int) ([]string, erro
 		matches[i] = filepath.ToSlash(name)
 	}
 	matches = artifact.In(os.DirFS(root)).Without(matches)
-	if !numerics.HiddenMatches.In(version) && !archive.LeftBehind(wildcards) {
-		matches = slices.DeleteFunc(matches, archive.LeftBehind)
+	if !numerics.HiddenMatches.In(version) {
+		matches = slices.DeleteFunc(matches, func(name string) bool { return isUnasked(name, wildcards) })
 	}
 	for i, name := range matches {
 		matches[i] = filepath.Join(root, name)
 	}
 	return matches, nil
+}
+
+// isUnasked reports whether an element of a path is left behind by a system, unlike that element of its pattern.
+func isUnasked(name, pattern string) bool {
+	wanted := strings.Split(pattern, "/")
+	for i, element := range strings.Split(name, "/") {
+		asked := i < len(wanted) && archive.LeftBehind(wanted[i])
+		if archive.LeftBehind(element) && !asked {
+			return true
+		}
+	}
+	return false
 }
 
 // withoutSamples selects only the artifacts that contain no images or texts, on which an older run may have been trained.
