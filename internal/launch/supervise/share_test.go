@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
@@ -20,7 +19,8 @@ func TestProcessesShareTheCPUsAndTheMemory(t *testing.T) {
 		{2 * n, 3, 3},
 		{0, 0, n},
 	} {
-		want := []string{fmt.Sprint("GOMAXPROCS=", c.want), fmt.Sprint("GOMEMLIMIT=", memlimit.Soft()/int64(max(1, c.processes)))}
+		memory := sharedMemory() / int64(max(1, c.processes)) // in a cgroup, each measurement gives another number
+		want := []string{fmt.Sprint("GOMAXPROCS=", c.want), fmt.Sprint("GOMEMLIMIT=", memory)}
 		if got := Share(c.processes, c.threads); !slices.Equal(got, want) {
 			t.Errorf("%d processes with %d threads on %d CPUs: %q, want %q", c.processes, c.threads, n, got, want)
 		}

@@ -21,8 +21,10 @@ var fakeTools = map[string]string{
 		for target; do case " $FAIL " in *" $target "*) printf 'trouble in %s\nFAIL\ta/package\n' "$target"; exit 2 ;; esac; done
 		[ "$3" != chaos ] || echo equal
 		[ -z "$LEAVE" ] || touch "$DLNODE_TEST_DATA/$LEAVE"`,
-	"data/photos.tar": ``,
-	"bin/dlnode":      `printf 'a node was killed, and another joined\nmodel SHA-256 1\nmodel SHA-256 %s\nequal\n' "${HASH:-1}"`,
+	"data/photos.tar":    ``,
+	"data/mnist/partial": ``,
+	"bin/dlnode": `printf 'a node was killed, and another joined\n'
+		printf 'model SHA-256 1\nmodel SHA-256 %s\nequal\n' "${HASH:-1}"`,
 }
 
 // runCI runs a copy of .ci/run with fake tools, among which Wine is missing. It returns the output, the calls of make and apt-get, and
@@ -43,8 +45,14 @@ func runCI(t *testing.T, env, args string) (output, calls string, code int) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Symlink("data", dir+"/linked-data"); err != nil {
+		t.Fatal(err)
+	}
 	cmd := exec.Command("bash", append([]string{dir + "/.ci/run"}, strings.Fields(args)...)...)
-	cmd.Env = []string{"PATH=" + dir + "/tools:" + os.Getenv("PATH"), "CALLS=" + dir + "/calls", "WINE=missing", "DLNODE_TEST_DATA=" + dir + "/data"}
+	cmd.Env = []string{
+		"PATH=" + dir + "/tools:" + os.Getenv("PATH"), "CALLS=" + dir + "/calls", "WINE=missing",
+		"DLNODE_TEST_DATA=" + dir + "/linked-data",
+	}
 	if env != "" {
 		cmd.Env = append(cmd.Env, env)
 	}
@@ -83,12 +91,13 @@ func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
 		{"", "quick", "tools build lint test-short demo race-core arm64-core data", "", "ok  \ta/package"},
 		{"", "arm64 race lint race", "tools lint race arm64 data", "", "all stages passed"},
 		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64 data", "lint amd64", "trouble in oldcpus"},
-		{"FAIL=build", "build demo bench", "tools bench data", "build demo", "trouble in build"}, // not their last command
+		{"FAIL=build", "build demo bench", "tools bench data", "build demo", "trouble in build"}, // not their last step
 		{"FAIL=test-native", "test race", "tools race data", "test", "trouble in test-native"},
 		{"FAIL=apt-get", "wine", "wine data", "tools", "bin/ci/tools.log"},
 		{"HASH=2", "demo", "tools data", "demo", "the demo's models differ"},
 		{"SAY=[no tests to run]", "arm64", "tools data", "arm64", "matches no test"},
-		{"SAY=x_test.go:1: needs data: photos.tar (a file)", "test", "tools data", "test", "skipped although it exists"},
+		{"SAY=x_test.go:1: needs data: photos.tar (a file)", "test", "tools data", "test", "although it exists"},
+		{"SAY=--- SKIP: TestOnARM (0.00s)", "cross", "tools data", "cross", "was skipped"},
 		{"SAY=--- PASS: TestSlow (12.50s)", "test", "tools test data", "", "12.5 s  TestSlow"},
 		{"LEAVE=decoded", "race", "tools race", "data", "has changed the test data"},
 	} {
