@@ -71,7 +71,7 @@ test-long: ## all tests, long ones too
 	DLNODE_LONG_TESTS=1 go test -timeout 20m $(TESTFLAGS) ./...
 
 # The long tests that compile for other processors or systems.
-CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound|EachPackageCompilesOnOtherSystems)$$
+CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound|EachPackageCompilesOn.*)$$
 
 .PHONY: test-native
 test-native: ## test-long without the tests of test-cross

@@ -31,7 +31,8 @@ type machineFlags struct {
 func (f *machineFlags) add(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.hosts, "hosts", nil, "train on these `hosts` instead of this machine, comma-separated, each as ssh takes it; they need neither dlnode nor the data")
 	fl.StringVar(&f.hostfile, "hostfile", "", "`file` with one host on each line, as for mpirun; like --hosts")
-	fl.StringArrayVar(&f.programs, "program", nil, "build, release archive or wheel of dlnode for hosts with another system or processor than this machine; repeat the flag for another `file`")
+	fl.StringArrayVar(&f.programs, "program", nil, "build, release archive or wheel of dlnode "+
+		"for hosts with another system or processor than this machine; repeat the flag for another `file`")
 	fl.IntVar(&f.pods.Pods, "kubernetes", 0, "train on this `number` of pods instead of this machine, in the current context and namespace of kubectl")
 	fl.StringVar(&f.pods.Image, "image", "", "`name` of an image with this release of dlnode, for --kubernetes")
 	fl.IntVar(&f.pods.CPUs, "cpus", 1, "`number` of CPUs and threads of each pod")

@@ -94,7 +94,8 @@ func read(name string) (*Build, error) {
 	}
 	info, err := buildinfo.Read(bytes.NewReader(content))
 	if err != nil || info.Main.Path != module {
-		return nil, fmt.Errorf("%s is not a build of dlnode (want the program, or an archive or wheel of a release)", name)
+		return nil, fmt.Errorf("%s is not a build of dlnode "+
+			"(want the program, or an archive or wheel of a release)", name)
 	}
 	return New(platformIn(info), content), nil
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // PrepareHosts makes sure that there is a program for each host, before the command does anything slow. It builds
-// programs where that is possible, warns of hosts without one, and fails if no host has one. Hosts that need a prompt or
-// are slow to answer get their program later.
+// programs where that is possible, warns of hosts without one, and fails if no host has one. Hosts that need a prompt
+// or are slow to answer get their program later.
 //
 // The logins stay open for [Train] or [Search] with the same options. Unless it fails, the caller calls end after
 // those. dir is the likely run directory. A second call does nothing.

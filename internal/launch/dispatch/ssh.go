@@ -50,9 +50,10 @@ const (
 	// shell, so it has no single quote, backslash, line break or exclamation mark.
 	//
 	// It reads the name b and the size n of a build, whose name begins its SHA-256. A client without a build for this
-	// host first sends "find" and its release. If the host has that release, the client then sends the name "installed".
+	// host first sends "find" and its release. If the host has that release, the client then sends "installed".
 	script = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; read b n || exit; ` +
-		`say() { echo "` + host.Greeting + `$*"; }; serve() { exec "$1" host serve --bases .dlnode/bases .dlnode/runs; }; ` +
+		`say() { echo "` + host.Greeting + `$*"; }; ` +
+		`serve() { exec "$1" host serve --bases .dlnode/bases .dlnode/runs; }; ` +
 		// A command of ssh has a shorter PATH than a login, so it also looks where pip and go install programs.
 		`has() { for p in "$(command -v dlnode)" "$PWD/.local/bin/dlnode" "$PWD/go/bin/dlnode"; do ` +
 		`case $("$p" version 2>/dev/null </dev/null) in "dlnode $1, "*) return 0;; esac; done; false; }; ` +
@@ -188,7 +189,8 @@ func loginWithoutPrompts(ctx context.Context, name string) (session, error) {
 	}
 	uname, err := p.expect(scriptReady, greetingLimit)
 	if err != nil {
-		if advice := socket.Local.OutgoingAdvice(err.Error()); advice != "" && strings.HasPrefix(err.Error(), "ssh: connect") {
+		advice := socket.Local.OutgoingAdvice(err.Error())
+		if advice != "" && strings.HasPrefix(err.Error(), "ssh: connect") {
 			err = fmt.Errorf("%w. %s", err, advice)
 		}
 	}

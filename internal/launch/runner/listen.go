@@ -44,7 +44,7 @@ func (n *node) setListening() (err error) {
 	return err
 }
 
-// logHowToJoin logs the commands for other machines, one for each network. grpc is the address that this node announces.
+// logHowToJoin logs the commands for other machines, one for each network. grpc is this node's announced address.
 func (n *node) logHowToJoin(grpc string) {
 	host, port, err := net.SplitHostPort(grpc)
 	if err != nil {
@@ -61,7 +61,8 @@ func (n *node) logHowToJoin(grpc string) {
 		host, further = offers[0].Addr.String(), offers[1:]
 	}
 	if other := n.cfg.Earlier.Memory.Ahead; other.ID != "" && n.invites() {
-		n.log.Info(other.ID + " may have continued this run. If it has finished, this machine gets the result when you repeat there: " + join(host))
+		n.log.Info(other.ID + " may have continued this run. " +
+			"If it has finished, this machine gets the result when you repeat there: " + join(host))
 	}
 	n.log.Info("to add a machine to this run, run there: " + join(host))
 	for _, o := range further {

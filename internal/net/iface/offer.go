@@ -81,8 +81,8 @@ func worthOffering(addrs []netip.Addr) []netip.Addr {
 // These match the names that common programs give their interfaces on Linux, macOS and Windows.
 var (
 	tunnelName = regexp.MustCompile(`(?i)^(u?tun|tap|wg|ppp|ipsec|zt|feth)|tailscale|zerotier|wireguard|vpn`)
-	guestsName = regexp.MustCompile(
-		`^(docker|br-[0-9a-f]{12}|virbr|lx[cd]br|podman|cni|vmnet|vboxnet|bridge1\d\d|VMware|vEthernet \((WSL|Default))`)
+	guestsName = regexp.MustCompile(`^(docker|br-[0-9a-f]{12}|virbr|lx[cd]br|podman|cni|` +
+		`vmnet|vboxnet|bridge1\d\d|VMware|vEthernet \((WSL|Default))`)
 )
 
 func reachOf(i net.Interface, addr netip.Addr) Reach {

@@ -152,13 +152,16 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 	switch kind := wire.KindOf(err); {
 	case kind == wire.Timeout, kind == wire.Unreachable:
 		cause := cmp.Or(socket.Local.OutgoingAdvice(wire.Reason(err)),
-			"That address is probably on another network, or a firewall blocks it. Open the port there, or route between the networks")
+			"That address is probably on another network, or a firewall blocks it. "+
+				"Open the port there, or route between the networks")
 		return nil, fmt.Sprintf("this machine cannot reach the node that is announced at %s (%s). %s. "+
-			"You can also start that node with --advertise and an address that all machines reach", addr, wire.Reason(err), cause)
+			"You can also start that node with --advertise and an address that all machines reach",
+			addr, wire.Reason(err), cause)
 	case err != nil: // it is starting or exiting, so the network is not the cause
 		a.log.Debug("a node did not call back", "addr", addr, "error", err)
 	case c.Failed != "":
-		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, socket.Local))
+		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s",
+			addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, socket.Local))
 	case c.Small || a.dropsLargePackets(ctx, addr):
 		return nil, fmt.Sprintf("large packets do not get through between this machine and %s, although small ones do: %s", addr, MTUAdvice)
 	}

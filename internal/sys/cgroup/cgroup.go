@@ -127,7 +127,7 @@ func (g *Groups) text(elements ...string) string {
 // number returns the number in a file. ok is false if the file is missing, or says that there is no limit.
 func (g *Groups) number(dir, file string) (n int64, ok bool) { return parse(g.text(dir, file)) }
 
-// parse returns a number, unless the text stands for no limit: "max" in version 2, and -1 or nearly 2⁶³ in version 1.
+// parse returns a number, unless the text means no limit: "max" in version 2, and -1 or nearly 2⁶³ in version 1.
 func parse(text string) (n int64, ok bool) {
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil || n < 0 || n > 1<<62 {

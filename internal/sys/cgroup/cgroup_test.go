@@ -50,7 +50,8 @@ func TestMemoryIsWhatEveryLevelLeaves(t *testing.T) {
 		"caches are free, but a tmpfs is not": {tree{
 			"@outer/memory.max":     "800000",
 			"@outer/memory.current": "710240",
-			"@outer/memory.stat":    "file 600000\nshmem 200000\nactive_file 100000\ninactive_file 300000\nslab_reclaimable 100000",
+			"@outer/memory.stat": "file 600000\nshmem 200000\n" +
+				"active_file 100000\ninactive_file 300000\nslab_reclaimable 100000",
 		}, 600000, "outer/memory.max"},
 		"only a neighbor's cache is protected": {tree{
 			"@outer/memory.max":           "800000",
@@ -130,7 +131,7 @@ func TestCPUsAreWhatEveryLevelAllows(t *testing.T) {
 		"no threads":  {tree{"@outer/pids.max": "8", "@outer/pids.current": "9"}, 1},
 		"version 1": {tree{
 			"proc/self/cgroup":                   "5:cpuset:/\n3:cpu,cpuacct:/a/b",
-			"proc/self/mountinfo":                "37 36 0:33 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct",
+			"proc/self/mountinfo":                "7 6 0:33 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup x rw,cpu,cpuacct",
 			"@cpu,cpuacct/a/b/cpu.cfs_quota_us":  "-1",
 			"@cpu,cpuacct/a/b/cpu.cfs_period_us": "100000",
 			"@cpu,cpuacct/a/cpu.cfs_quota_us":    "400000",
