@@ -98,6 +98,8 @@ func TestTenStepsAreThoseOfPyTorchAndKeras(t *testing.T) {
 
 func TestEveryOptimizerAndScheduleHasRecordedSteps(t *testing.T) {
 	g, seen := readGolden(t), map[string]bool{"constant": true} // it has nothing to compare
+
+	seen["whitened_muon"] = true // no framework has it, so whitened_muon_test.go has a reference of its own
 	for _, run := range g.Steps {
 		seen[run.Kind] = true
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec describes an optimizer and its hyperparameters: a *SGD, *Adam, *AdamW, *RMSprop, *Adagrad or *Lamb.
+// Spec describes an optimizer and its hyperparameters: a *SGD, *Adam, *AdamW, *RMSprop, *Adagrad, *Lamb or
+// *WhitenedMuon.
 type Spec interface {
 	// Kind returns the optimizer's name in a job file, such as "adam".
 	Kind() string
@@ -25,6 +26,8 @@ var kinds = map[string]func() Spec{
 	"lamb":    func() Spec { return &Lamb{Constant(0.001), 0, 0.9, 0.999, 1e-7, nil} },
 	"rmsprop": func() Spec { return &RMSprop{Constant(0.001), 0.9, 0, 1e-7} },
 	"sgd":     func() Spec { return &SGD{Constant(0.01), 0, false} },
+
+	"whitened_muon": func() Spec { return &WhitenedMuon{Constant(0.0015), 0.7, 0.95, 1e-12} }, // not in Keras
 }
 
 // maker is the Spec of a built-in optimizer.

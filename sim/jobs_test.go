@@ -173,6 +173,17 @@ func TestUnevenTextsSurviveRandomFaults(t *testing.T) {
 	}
 }
 
+// The flags -from and -seeds select the schedules, as for TestSeeds.
+func TestWhitenedMuonSurvivesRandomFaults(t *testing.T) {
+	t.Parallel()
+	loads := []*Workload{wholeWorkload(t, "muon"), wholeWorkload(t, "muonquantized")}
+	for _, r := range runAll(loads, *from, *seeds/8, false) {
+		if r.Failure != nil {
+			t.Errorf("seed %d: %s", r.Seed, r.Failure)
+		}
+	}
+}
+
 // promptedWorkloads returns workloads whose samples share prefixes, in exact steps and in rounds.
 func promptedWorkloads(t *testing.T) (all []*Workload) {
 	t.Helper()

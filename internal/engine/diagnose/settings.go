@@ -18,7 +18,11 @@ import (
 
 // idleSettings returns a warning for each such setting.
 func idleSettings(t *task.Task) (all []string) {
-	for _, check := range []func(*task.Task) string{idleSchedule, idleStopping, idlePlateau, reversedMode, idleMomentum, idlePrecision, addedDropout, idleCheckpoints} {
+	checks := []func(*task.Task) string{
+		idleSchedule, idleStopping, idlePlateau, reversedMode, idleMomentum, idleClipping, idleMuon,
+		idlePrecision, addedDropout, idleCheckpoints,
+	}
+	for _, check := range checks {
 		all = appendText(all, check(t))
 	}
 	return append(all, idleFields(t)...)
@@ -117,6 +121,27 @@ func idleMomentum(t *task.Task) string {
 		return ""
 	}
 	return "beta_1 has no effect with sync.local_steps, whose outer step has its own momentum (remove it)"
+}
+
+func usesMuon(t *task.Task) bool {
+	_, ok := t.Job.Optimizer.(*optim.WhitenedMuon)
+	return ok
+}
+
+// idleClipping finds a limit on the norm of a gradient that the optimizer normalizes anyway.
+func idleClipping(t *task.Task) string {
+	if !usesMuon(t) || t.Job.ClipNorm == 0 {
+		return ""
+	}
+	return "clip_norm has no effect with whitened_muon, which divides each gradient by its norm (remove it)"
+}
+
+// idleMuon finds the optimizer for adapters in a model that has none.
+func idleMuon(t *task.Task) string {
+	if !usesMuon(t) || t.Model.HasAdapters() {
+		return ""
+	}
+	return "whitened_muon is meant for LoRA adapters, but the model has none, so it acts much like adam (use adam)"
 }
 
 // idlePrecision finds a model without a product that is large enough for 8 bits. Published models have such products.

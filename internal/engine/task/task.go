@@ -273,7 +273,20 @@ func OptimizerWindows(m *nn.Model) []optim.Window {
 	uses := map[nn.Use]optim.Use{nn.Weight: optim.Learned, nn.Frozen: optim.Kept, nn.Statistic: optim.Averaged}
 	var all []optim.Window
 	for _, t := range m.Tensors() {
-		all = append(all, optim.Window{Lo: t.Off, Hi: t.Off + t.Len, Name: t.Name, Axes: len(t.Shape), Use: uses[t.Use], Momentum: t.Momentum, L1: t.Regularizer.L1, L2: t.Regularizer.L2})
+		w := optim.Window{
+			Lo:       t.Off,
+			Hi:       t.Off + t.Len,
+			Name:     t.Name,
+			Axes:     len(t.Shape),
+			Use:      uses[t.Use],
+			Momentum: t.Momentum,
+			L1:       t.Regularizer.L1,
+			L2:       t.Regularizer.L2,
+		}
+		if w.Axes > 0 {
+			w.Columns = t.Shape[w.Axes-1]
+		}
+		all = append(all, w)
 	}
 	return all
 }
