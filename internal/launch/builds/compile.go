@@ -100,7 +100,7 @@ func (f *Finder) compile(ctx context.Context, own *Build, checkout string, p Pla
 	cmd := exec.CommandContext(ctx, command.Words()[0], command.Words()[1:]...)
 	cmd.Dir = checkout
 	anyHost := []string{"CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0"} // whatever the user has set for this computer
-	cmd.Env = slices.Concat(os.Environ(), anyHost, command.Environment())
+	cmd.Env = slices.Concat(cmd.Environ(), anyHost, command.Environment())
 	cmd.WaitDelay = time.Second // compilers may keep the output open
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(text)), err)

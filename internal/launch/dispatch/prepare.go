@@ -137,10 +137,12 @@ func (e *earlyLogins) take(ctx context.Context, name string) (taken *earlyLogin)
 		if notify.Closed(l.done) && l.err != nil && !needsPrompt.MatchString(l.err.Error()) {
 			return
 		}
-		if notify.Wait(ctx, l.done, 0); ctx.Err() != nil {
+		notify.Wait(ctx, l.done, 0)
+		if ctx.Err() != nil {
 			return
 		}
-		if taken = l; l.err == nil {
+		taken = l
+		if l.err == nil {
 			context.AfterFunc(ctx, l.kill)
 		}
 	})
