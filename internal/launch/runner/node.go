@@ -51,7 +51,8 @@ type node struct {
 
 func newNode(request Request, r Reporter) *node {
 	n := &node{Request: request, out: r, result: Result{Job: request.Job}}
-	n.result.threads = cmp.Or(n.Threads, runtime.GOMAXPROCS(0)) // as it is before ReserveProc raises it
+	procs := runtime.GOMAXPROCS(0) // as it is before ReserveProc raises it
+	n.result.threads = scoreThreads{during: cmp.Or(n.Threads, procs), after: procs}
 	n.log, n.flushLog = repeat.Logger(r.Log())
 	return n
 }

@@ -145,7 +145,7 @@ type Result struct {
 	page    *livePage       // may be nil
 	scoring *agent.Scoring  // nil unless the run is finished
 	early   *earlyScores    // nil unless scoring began before the node ended
-	threads int             // that compute the scores; 0 is all
+	threads scoreThreads    // zero unless a node on this machine has trained
 	card    *scorecard.Card // set by helpLeader, in case the node becomes the leader
 }
 

@@ -90,8 +90,18 @@ func (r Result) Scores(ctx context.Context, o ScoreOptions) (card *scorecard.Car
 
 // WithEarlier calls [evaluate.WithEarlier] with the threads of the node. The result must have a saved model.
 func (r Result) WithEarlier(ctx context.Context, card *scorecard.Card, req evaluate.Request) *scorecard.Card {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(r.threads))
+	defer r.threads.apply()()
 	return evaluate.WithEarlier(ctx, r.Saved, card, req)
+}
+
+// scoreThreads are the values of GOMAXPROCS during and after scoring. Zero leaves it unchanged.
+type scoreThreads struct{ during, after int }
+
+// apply sets GOMAXPROCS for scoring. It does not later restore the value that it finds: if scoring begins beside the
+// hash, that value was raised by a node which may have ended by then.
+func (t scoreThreads) apply() (restore func()) {
+	runtime.GOMAXPROCS(t.during)
+	return func() { runtime.GOMAXPROCS(t.after) }
 }
 
 // obtained are the scores that a node has read, computed or copied.
@@ -129,7 +139,7 @@ func (r Result) computeScores(ctx context.Context, o ScoreOptions) (s obtained, 
 	waiting := func(node string) { call(o.Waiting, node) }
 	machines := 1
 	compute := func(ctx context.Context) (*scorecard.Card, error) {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(r.threads))
+		defer r.threads.apply()()
 		call(o.Computing, machines)
 		return evaluate.Final(ctx, r.Saved, r.ModelSHA256, o.Request)
 	}

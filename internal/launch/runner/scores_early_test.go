@@ -1,7 +1,9 @@
 package runner
 
 import (
+	"context"
 	"errors"
+	"runtime"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -39,5 +41,25 @@ func TestScoresThatBeginBeforeTheHashAreTheSame(t *testing.T) {
 		if diff := cmp.Diff(want, got); err != nil || diff != "" || attempts != c.attempts {
 			t.Errorf("%s: %d attempts, error %v\n%s", name, attempts, err, diff)
 		}
+	}
+}
+
+// The default number of threads follows GOMAXPROCS, so a process that serves many runs would gain one with each.
+func TestScoresThatOutlastTheNodeRestoreGOMAXPROCS(t *testing.T) {
+	const usual = 2
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(usual))
+	r := newNode(Request{}, newRecorder()).result
+	runtime.GOMAXPROCS(usual + 1) // as ReserveProc does
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	endNode := func(int) {
+		runtime.GOMAXPROCS(usual)
+		cancel() // there is no model to score
+	}
+	if _, err := r.computeScores(ctx, ScoreOptions{Computing: endNode}); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the error is %v", err)
+	}
+	if got := runtime.GOMAXPROCS(0); got != usual {
+		t.Errorf("GOMAXPROCS is %d, want %d", got, usual)
 	}
 }
