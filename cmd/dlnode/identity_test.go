@@ -68,7 +68,8 @@ func newWorkDir(t *testing.T) workDir {
 
 // setEpochs writes the job.
 func (p workDir) setEpochs(epochs int) {
-	writeFile(p.T, p.dir, "job.yaml", fmt.Sprintf("name: points\nepochs: %d\nbatch: 8\nloss: sparse_categorical_crossentropy\n"+
+	writeFile(p.T, p.dir, "job.yaml", fmt.Sprintf("name: points\nepochs: %d\nbatch: 8\n"+
+		"loss: sparse_categorical_crossentropy\n"+
 		"data: {synthetic: {samples: 32, test_samples: 8, features: 2, classes: 2}}\n"+
 		"model: [dense: {units: 2, activation: softmax}]\n", epochs))
 }
@@ -114,6 +115,9 @@ func (p workDir) wantEpochs(dir string, epochs int) string {
 // continueAdvice matches the remark that names another directory of the run, also within a line of a log.
 var continueAdvice = regexp.MustCompile(`reached step (\d+) in .*; to continue from there instead, use (--dir [^"\n]*)`)
 
+// warnsOfOtherDir matches that remark if it is a warning.
+var warnsOfOtherDir = regexp.MustCompile(`(warning|WARN).*has already reached step`)
+
 // Whichever way has begun a run, the next one continues it, or names it with advice that continues it. A command that
 // reads the first directory then names a newer run inside it.
 func TestARunIsFoundByItsIdentity(t *testing.T) {
@@ -153,6 +157,9 @@ func checkPair(p workDir, first, second starter) {
 	if named == nil || named[1] != fmt.Sprint(stepsPerEpoch) {
 		p.Fatalf("the run started again in %s, without naming %s:\n%s", others[0], begun, out)
 	}
+	if !warnsOfOtherDir.MatchString(out) {
+		p.Errorf("%s is named without a warning:\n%s", begun, out)
+	}
 	if outer, inner := begun, others[0]; filepath.Dir(inner) == outer {
 		for _, out := range []string{p.wantEpochs(outer, 1), p.do("history", outer)} {
 			if !strings.Contains(out, "The one in "+inner+" is newer") {
@@ -176,4 +183,16 @@ func TestARunContinuesUnderAnotherHostName(t *testing.T) {
 		t.Fatalf("the runs are in %q", dirs)
 	}
 	p.wantEpochs(p.runDirs()[0], 2)
+}
+
+func TestANodeOfAClusterIsNotWarnedOfItsPeers(t *testing.T) {
+	t.Parallel()
+	p := newWorkDir(t)
+	p.setEpochs(1)
+	p.do("run", "job.yaml", "--threads", "1", "--name", "a")
+	p.setEpochs(2)
+	out := p.do(strings.Fields("run job.yaml --threads 1 --name b --expect 2 --expect-for 1ms")...)
+	if !continueAdvice.MatchString(out) || warnsOfOtherDir.MatchString(out) {
+		t.Errorf("want the directory of the other node in a plain remark:\n%s", out)
+	}
 }

@@ -20,19 +20,20 @@ import (
 // Each command has its own default directory, so one run may be begun in several. This file finds the others by the
 // run's identity. A directory that can't be read is passed over, since it may belong to anybody.
 
-// nearbyNotes names the other directories that have more of a task's run than its own has.
-func (e Existing) nearbyNotes(t *step.Task) (notes []dataset.Note) {
-	own := rundir.Dir(filepath.Dir(e.store.Dir()))
-	reached := furthestStep(e.same)
+// nearbyNotes names the other directories that have more of a task's run than its own has. For a node with peers, a
+// later checkpoint is no reason for a warning: it is usually that of a peer, which sends its state.
+func (o Origin) nearbyNotes(t *step.Task) (notes []dataset.Note) {
+	own := rundir.Dir(filepath.Dir(o.store.Dir()))
+	reached := furthestStep(o.same)
 	if own.IsInSearch() || reached >= t.TotalSteps() {
 		return nil
 	}
 	var furthest rundir.Dir
 	for _, dir := range own.Nearby() {
 		if isDispatched(dir, t) {
-			text := fmt.Sprintf("this job also has a run in %s, which is on other machines; to stop and fetch that run: %s",
-				dir, advice.Dlnode("stop", string(dir)))
-			notes = append(notes, dataset.Note{Text: text})
+			text := fmt.Sprintf("this job also has a run in %s, which is on other machines; "+
+				"to stop and fetch that run: %s", dir, advice.Dlnode("stop", string(dir)))
+			notes = append(notes, dataset.Note{Text: text, Warning: true})
 		} else if step := furthestStep(continuableIn(dir, t)); step > reached {
 			furthest, reached = dir, step
 		}
@@ -40,7 +41,7 @@ func (e Existing) nearbyNotes(t *step.Task) (notes []dataset.Note) {
 	if furthest != "" {
 		text := fmt.Sprintf("this job has already reached step %d in %s; to continue from there instead, use %s",
 			reached, furthest, advice.Flag("dir", string(furthest)))
-		notes = append(notes, dataset.Note{Text: text})
+		notes = append(notes, dataset.Note{Text: text, Warning: !o.HasPeers})
 	}
 	return notes
 }

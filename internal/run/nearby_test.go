@@ -56,9 +56,9 @@ func TestOnlyARunThatCanBeContinuedIsNamed(t *testing.T) {
 		leave       func(*Prepared, rundir.Dir) error
 		want        string
 	}{
-		"more epochs":        {"epochs: 2", "epochs: 3", saveStep6, "reached step 6"},
+		"more epochs":        {"epochs: 2", "epochs: 3", saveStep6, "warning: this job has already"},
 		"an earlier release": {"epochs: 2\nnumerics: 8", "epochs: 2", saveStep6, "reached step 6"},
-		"on other machines":  {"epochs: 2", "epochs: 2", dispatch, "is on other machines"},
+		"on other machines":  {"epochs: 2", "epochs: 2", dispatch, "warning: this job also has a run"},
 		"past the end":       {"epochs: 2", "epochs: 1", saveStep6, ""},
 		"another seed":       {"epochs: 2\nseed: 7", "epochs: 2", saveStep6, ""},
 		"other data":         {"epochs: 2", "epochs: 2", otherData, ""},
@@ -70,7 +70,7 @@ func TestOnlyARunThatCanBeContinuedIsNamed(t *testing.T) {
 		var named string
 		for _, note := range preparedIn(t, runs.Node("second").Node("host"), c.now).Notes {
 			if strings.Contains(note.Text, string(runs.Node("first"))) {
-				named += note.Text
+				named += NoteText(note)
 			}
 		}
 		if (named == "") != (c.want == "") || !strings.Contains(named, c.want) {

@@ -18,6 +18,8 @@ type Origin struct {
 	Existing
 	From *checkpoint.Snapshot // the initial state; nil if the job determines it
 	Fork string               // the path that From was requested by; "" if there is none
+
+	HasPeers bool // set by a node that may get a later state from other nodes
 }
 
 // FindOrigin returns the origin of a job whose checkpoints are in dir. fork is the path of a checkpoint or a run to
@@ -28,7 +30,7 @@ func (l Loader) FindOrigin(ctx context.Context, j *job.Job, dir, fork string) (O
 		return Origin{}, err
 	}
 	from, err := l.InitialState(existing, fork)
-	return Origin{existing, from, fork}, err
+	return Origin{Existing: existing, From: from, Fork: fork}, err
 }
 
 // Prepared is a run that is ready to train.

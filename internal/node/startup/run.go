@@ -227,6 +227,8 @@ func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origi
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
+	joins := len(n.Gossip.Join) > 0 || n.Gossip.Discover != nil
+	origin.HasPeers = joins || max(n.Expect, n.MinNodes) > 1
 	p, err := l.Prepare(ctx, n.Job, origin)
 	if err != nil {
 		return nil, err
