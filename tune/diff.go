@@ -10,15 +10,6 @@ func (s *Search) Name() string {
 	return ""
 }
 
-// SetName replaces the name of the job, if the search file sets one.
-func (s *Search) SetName(name string) {
-	if n := s.space.field("name"); n != nil {
-		renamed := *n.yaml
-		renamed.Value = name
-		n.yaml = &renamed
-	}
-}
-
 // Changes lists the differences from another search that affect the trials, by field: "5 here, 10 there", where s is "here".
 // The number of trials is ignored.
 func (s *Search) Changes(other *Search) []string {

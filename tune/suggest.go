@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 )
 
 // Methods returns the names of the samplers.
@@ -37,7 +38,7 @@ func (s *Search) Suggest(t int, earlier []Result) Values {
 	}
 	scores := s.scores(t, results)
 	h := &history{taken: map[string]bool{}}
-	for _, v := range s.fixed {
+	for _, v := range bridge.Of(s).Fixed {
 		h.taken[s.key(v)] = true
 	}
 	for i := range t {
@@ -114,8 +115,8 @@ func (s *Search) models() bool { return s.method(0) == "gp" || s.method(0) == "t
 
 // next returns feasible, untried values for trial t, or nil if there are none.
 func (s *Search) next(t int, h *history) Values {
-	if t < len(s.fixed) && s.fixed[t] != nil {
-		return s.fixed[t]
+	if fixed := bridge.Of(s).Fixed; t < len(fixed) && fixed[t] != nil {
+		return fixed[t]
 	}
 	if v := s.defaults(); t == 0 && v != nil {
 		return v

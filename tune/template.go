@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -106,13 +107,26 @@ func (s *Search) JobFile(v Values) ([]byte, error) {
 	if _, err := s.Job(v); err != nil {
 		return nil, err
 	}
+	tree := s.space.tree(s, v)
+	if name := bridge.Of(s).JobName; name != "" {
+		rename(tree, name)
+	}
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)
 	enc.SetIndent(2)
-	if err := cmp.Or(enc.Encode(s.space.tree(s, v)), enc.Close()); err != nil {
+	if err := cmp.Or(enc.Encode(tree), enc.Close()); err != nil {
 		return nil, fmt.Errorf("tune: job file: %w", err)
 	}
 	return text.Bytes(), nil
+}
+
+// rename replaces the value of the field name in the tree of a job, if it has that field.
+func rename(tree *yaml.Node, name string) {
+	for i := 0; i+1 < len(tree.Content); i += 2 {
+		if tree.Content[i].Value == "name" {
+			tree.Content[i+1].SetString(name)
+		}
+	}
 }
 
 // Pin sets the numerics version of all trials, so that a resumed search keeps the version it started with. It does nothing if

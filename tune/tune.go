@@ -10,7 +10,11 @@
 // The package is pure: it uses no clock, file, network or goroutine, and its results are bit-identical on all processors.
 package tune
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/sys/bridge"
+)
 
 // Search is a parsed search file: a job file with ranges, and the search settings.
 type Search struct {
@@ -28,8 +32,22 @@ type Search struct {
 	id          string
 	constraints []constraint // satisfied by every trial
 	space       *node        // the job, with a parameter at each range; nil for a search built in Go
-	fixed       []Values     // of the first trials; see Fix
 	shape       *Shape       // of the samples; nil if unknown
+
+	//lint:ignore U1000 package bridge calls the promoted methods
+	hidden[private] // settings that only dlnode's own packages use; callers can ignore this field
+}
+
+// hidden is embedded in the types that have an internal part for other packages of this module.
+type hidden[T any] = bridge.Hidden[T]
+
+// private is the part of a Search that only this module can set: see package bridge.
+type private struct {
+	// Fixed has the values that the first trials get instead of sampled ones. A nil element leaves its trial to the
+	// sampler. No other trial gets any of these values. All workers of a search must fix the same values.
+	Fixed []Values
+	// JobName, unless it is empty, replaces the name that the search file sets in the result of JobFile.
+	JobName string
 }
 
 // Objective is the metric by which trials are compared.

@@ -52,7 +52,8 @@ func newTuneCommand(m *Main) *cobra.Command {
 		Long: "Train a job with many hyperparameter values, and find the best. The search file is a job file with\n" +
 			"ranges in place of values, and a tune section. The result is the same for any number of workers.\n\n" +
 			"For DATA, a small search around the job of 'dlnode train' is written to NAME-tune.yaml, where you can\n" +
-			"edit it. At the end, the best model is scored on held-out records, and compared with the first trial.\n\n" +
+			"edit it. At the end, the best model is scored on held-out records, and compared with the\n" +
+			"first trial.\n\n" +
 			"With --hosts or --kubernetes, other machines share the trials, and this one gets the result.\n\n" +
 			"The same command resumes a search that was interrupted, killed, or given more trials or choices.",
 		Example: "  dlnode tune houses.csv --target price\n  dlnode tune chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct",
@@ -65,8 +66,8 @@ func newTuneCommand(m *Main) *cobra.Command {
 				return err
 			}
 			if cmd.grpc != "" {
-				cmd.notef("--grpc has no effect on a search: the machines share the trials through the port of --bind, " +
-					"and need all ports only to train one trial together")
+				cmd.notef("--grpc has no effect on a search: the machines share the trials through the port " +
+					"of --bind, and need all ports only to train one trial together")
 			}
 			if !draft.IsJobFile(args[0]) { // writing a search for data may take long
 				likelyDir := rundir.ForJob(rundir.Name(args[0]) + "-tune")
@@ -91,7 +92,8 @@ func newTuneCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, after the job or else the search file)")
 	fl.StringSliceVar(&cmd.join, "join", nil, "`host:port` of other machines that run the same search, comma-separated")
 	fl.StringVar(&cmd.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, the search is local")
-	fl.StringVar(&cmd.grpc, "grpc", "", "`host:port` as for train on hosts; it has no effect, since each trial takes free ports")
+	fl.StringVar(&cmd.grpc, "grpc", "",
+		"`host:port` as for train on hosts; it has no effect, since each trial takes free ports")
 	fl.StringVar(&cmd.advertise, "advertise", "", "`host` or host:port at which other machines reach --bind, if different")
 	fl.StringVar(&cmd.name, "name", host, "`name` of this machine, for messages")
 	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
@@ -223,8 +225,8 @@ func (cmd *tuneCommand) noteKeptTrials(s *tune.Search) error {
 	if err != nil || len(origin.Kept) == 0 {
 		return err
 	}
-	text := "the search keeps " + ui.Plural(len(origin.Kept), "trial") + " from before its ranges were edited"
-	if s.Trials <= len(origin.Kept) {
+	text := "the search keeps " + ui.Plural(origin.NumKept(), "trial") + " from before its ranges were edited"
+	if s.Trials <= origin.NumKept() {
 		text += "; to try the new values, increase tune.trials in " + s.File
 	}
 	cmd.notef("%s", text)
@@ -261,17 +263,16 @@ func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, results 
 	if result.Saved.HeldOut == "validation" && strings.HasPrefix(s.Objective.Name, "val_") {
 		cmd.stderr.messagef("The validation records also chose the trial, so scores on them are optimistic; the data has no test set.\n")
 	}
-	if split := tuner.UnusedSplit(s, result); split != "" && ctx.Err() == nil {
-		cmd.printComparison(ctx, best, results[0], split)
+	first, split := results[0], result.Saved.HeldOut
+	hasReference := first.Trial != best.Trial && first.State == tune.Finished
+	if hasReference && tuner.IsUnused(s, split, best, first) && ctx.Err() == nil {
+		cmd.printComparison(ctx, best, first, split)
 	}
 }
 
 // printComparison prints the scores of the best trial beside those of the first, on a split that has chosen neither.
 func (cmd *tuneCommand) printComparison(ctx context.Context, best, first tune.Result, split string) {
 	dir := tuner.Dir(cmd.dir)
-	if first.Trial == best.Trial || first.State != tune.Finished {
-		return
-	}
 	if !dir.HasModel(first) {
 		cmd.notef("the best trial is not compared with the first, whose model is not in %s", dir)
 		return

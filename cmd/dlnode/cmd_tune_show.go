@@ -212,8 +212,7 @@ func newTuneBestCommand(m *Main) *cobra.Command {
 				return err
 			}
 			s.Pin(origin.Numerics) // without it, a later release would train another model
-			// With the name of the search, the job would use the run directory of the job that the search was made from.
-			s.SetName(fmt.Sprintf("%.48s-trial-%d", s.Name(), ranking[0].Trial))
+			tuner.NameAfterTrial(s, ranking[0].Trial)
 			text, err := s.JobFile(ranking[0].Values)
 			if err != nil {
 				return err

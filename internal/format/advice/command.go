@@ -38,7 +38,8 @@ func Program(name string, words ...string) Command { return Command{}.With(name)
 // Flag returns a flag with its value, for the user to add to a command. The name has no dashes.
 func Flag(name, value string) Command { return Command{}.Flag(name, value) }
 
-// Arg appends positional arguments. A path that starts with a dash gets the prefix ./, so that it is not read as a flag.
+// Arg appends positional arguments. A path that starts with a dash gets the prefix ./, so that it is not read as a
+// flag.
 func (c Command) Arg(args ...string) Command {
 	for _, arg := range args {
 		if strings.HasPrefix(arg, "-") && arg != "-" {

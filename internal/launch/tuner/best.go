@@ -2,6 +2,7 @@ package tuner
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -9,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -63,4 +65,12 @@ func (d Dir) OpenTrial(ctx context.Context, l run.Loader, r tune.Result) (result
 	result.Finished, result.ModelSHA256, result.SavedEpoch, result.RestoredBase = true, r.Model, r.Saved, r.RestoredBase
 	result.Dir, result.Data, result.Saved = string(dir), new(t.Train.Info()), run.SavedBy(t, dir, dir.Checkpoints())
 	return result, dataset.Close(t.Train, t.Test)
+}
+
+// NameAfterTrial makes the job files of a named search carry the number of a trial in their name. With the name of the
+// search, such a job would use the run directory of the job that the search was made from.
+func NameAfterTrial(s *tune.Search, trial int) {
+	if name := s.Name(); name != "" {
+		bridge.Of(s).JobName = fmt.Sprintf("%.48s-trial-%d", name, trial)
+	}
 }

@@ -3,30 +3,35 @@ package tuner
 import (
 	"context"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
-	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/tune"
 )
 
-// UnusedSplit returns the split of a trial's data that has chosen neither trials nor epochs, or "" if there is none.
-func UnusedSplit(s *tune.Search, trial runner.Result) string {
-	split := trial.Saved.HeldOut
-	choseTrials := strings.HasPrefix(s.Objective.Name, "val_")
-	mayChooseEpochs := trial.Job.EarlyStopping != nil || trial.Job.ReduceOnPlateau != nil
-	if split == "validation" && (choseTrials || mayChooseEpochs) {
-		return ""
+// IsUnused reports whether a split has influenced neither the choice among the trials, nor the training of some
+// finished ones.
+func IsUnused(s *tune.Search, split string, trials ...tune.Result) bool {
+	if split != "validation" {
+		return split != ""
 	}
-	return split
+	choseTrials := strings.HasPrefix(s.Objective.Name, "val_")
+	mayChooseEpochs := slices.ContainsFunc(trials, func(r tune.Result) bool {
+		j, err := s.Job(r.Values)
+		return err != nil || j.EarlyStopping != nil || j.ReduceOnPlateau != nil
+	})
+	return !choseTrials && !mayChooseEpochs
 }
 
 // Compare scores the best trial beside the first, on the records of a split. The directory must have both models. The
 // card is stored for later calls; if that fails, it is returned with the error.
-func (d Dir) Compare(ctx context.Context, best, first tune.Result, split string, req evaluate.Request) (*scorecard.Card, error) {
+func (d Dir) Compare(
+	ctx context.Context, best, first tune.Result, split string, req evaluate.Request,
+) (*scorecard.Card, error) {
 	path := rundir.Search(d).Comparison()
 	if stored, err := files.ReadJSON[scorecard.Card](path); err == nil && stored.Model == best.Model {
 		return &stored, nil
@@ -36,7 +41,8 @@ func (d Dir) Compare(ctx context.Context, best, first tune.Result, split string,
 	if req.Model, err = req.Loader.OpenToEvaluate(ctx, string(d.Trial(best.Trial)), nil); err != nil {
 		return nil, err
 	}
-	if req.Against, err = req.Loader.OpenToEvaluate(ctx, string(d.Trial(first.Trial)), req.Model.Snapshot.Model); err != nil {
+	req.Against, err = req.Loader.OpenToEvaluate(ctx, string(d.Trial(first.Trial)), req.Model.Snapshot.Model)
+	if err != nil {
 		return nil, err
 	}
 	req.Against.Name = "first trial"

@@ -13,9 +13,9 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// This file replaces a search by one with edited ranges. Results refer to a choice by its index, which the edit may have
-// changed, so several files must change together. The new search is therefore first stored in one file, from which any
-// later command can complete the replacement.
+// This file replaces a search by one with edited ranges. Results refer to a choice by its index, which the edit may
+// have changed, so several files must change together. The new search is therefore first stored in one file, from
+// which any later command can complete the replacement.
 
 // errOtherTrials reports that an edited search lacks the job of a trial that has begun.
 var errOtherTrials = errors.New("the search has other trials")
@@ -62,7 +62,7 @@ func (d Dir) carryTrials(before, edited *tune.Search) ([]tune.Values, error) {
 	kept := make([]tune.Values, slices.Max(begun)+1)
 	for _, trial := range begun {
 		if v := d.valuesOf(trial, before, &known); v != nil {
-			kept[trial] = edited.Carry(before, v)
+			kept[trial] = carry(before, edited, v)
 		}
 		if kept[trial] == nil {
 			return nil, errOtherTrials
@@ -83,7 +83,8 @@ func (d Dir) valuesOf(trial int, s *tune.Search, known *tune.Facts) tune.Values 
 	if v == nil || !files.Exists(d.Job(trial)) {
 		return v
 	}
-	// The search has not seen its data yet, so it may suggest values that it had skipped because their model does not fit.
+	// The search has not seen its data yet, so it may suggest values that it had skipped because their model does
+	// not fit.
 	suggested, errSuggested := s.Job(v)
 	stored, errStored := job.Load(d.Job(trial))
 	if errSuggested != nil || errStored != nil || !slices.Equal(suggested.Canonical(), stored.Canonical()) {

@@ -83,14 +83,16 @@ func TestAnEditedSearchKeepsItsTrialsOrIsRejected(t *testing.T) {
 			if !errors.As(err, new(MismatchError)) {
 				t.Errorf("%q: the error is %v", c.edit, err)
 			}
-			if after, trained, err = runIn(t, dir, edited()); err != nil || trained != nil || !slices.Equal(after, before) {
+			after, trained, err = runIn(t, dir, edited())
+			if err != nil || trained != nil || !slices.Equal(after, before) {
 				t.Errorf("%q: after the edit is undone, %v are trained, with the error %v", c.edit, trained, err)
 			}
 			continue
 		}
 		check(t, err)
 		distinct := slices.Compact(slices.Sorted(slices.Values(after)))
-		if len(distinct) != c.want || !slices.Equal(after[:len(before)], before) || !slices.Equal(trained, []int{4, 5}) {
+		keepsAll := slices.Equal(after[:len(before)], before)
+		if len(distinct) != c.want || !keepsAll || !slices.Equal(trained, []int{4, 5}) {
 			t.Errorf("%q: trained %v, and has the jobs\n%s", c.edit, trained, strings.Join(after, "\n"))
 		}
 	}
@@ -106,7 +108,13 @@ func TestAnInterruptedSearchCanGrow(t *testing.T) {
 	after, trained, err := runIn(t, dir, edited("[0.01", "[0.003, 0.01", "trials: 4", "trials: 9"))
 	check(t, err)
 	distinct := slices.Compact(slices.Sorted(slices.Values(after)))
-	if len(distinct) != 6 || after[1] != before[1] || after[3] != before[3] || !slices.Equal(trained, []int{1, 2, 4, 5}) {
+	origin, err := dir.Origin()
+	check(t, err)
+	if got := origin.NumKept(); got != 3 {
+		t.Errorf("%d trials count as kept, want the 3 that had begun here", got)
+	}
+	keepsBegun := after[1] == before[1] && after[3] == before[3]
+	if len(distinct) != 6 || !keepsBegun || !slices.Equal(trained, []int{1, 2, 4, 5}) {
 		t.Errorf("trained %v, and has the jobs\n%s", trained, strings.Join(after, "\n"))
 	}
 }

@@ -101,7 +101,7 @@ func (inv *Inventory) LacksResult(trial int, other Holding) bool {
 	return cmp.Or(other.Stage-own.Stage, other.Epochs-own.Epochs) > 0
 }
 
-// LacksCheckpoint reports whether another directory has a later checkpoint of a trial that is unfinished or not obsolete.
+// LacksCheckpoint reports whether another directory has a later checkpoint of a trial that is not obsolete.
 func (inv *Inventory) LacksCheckpoint(s *tune.Search, trial int, other Holding) bool {
 	own := inv.Holdings[trial]
 	if later := other.Version > own.Version || other.Final && !own.Final; !later {
@@ -145,7 +145,8 @@ func kept(s *tune.Search, results []tune.Result) []tune.Result {
 }
 
 // obsolete returns the trials that have ended, and are not among the best. A finished first trial is not obsolete
-// either, since the best is compared with it. Unlike the models of the best, its model is not trained again if it is lost.
+// either, since the best is compared with it. Unlike the models of the best, its model is not trained again if it
+// is lost.
 func obsolete(s *tune.Search, results []tune.Result) (trials []int) {
 	best := kept(s, results)
 	for _, r := range results {

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
@@ -20,14 +21,15 @@ type Origin struct {
 	Numerics int    `json:"numerics"`    // version with which it started, and which it keeps
 	Data     string `json:"data_sha256"` // fingerprint of the data of its first trial
 
-	// Run is the run fingerprint of its first trial. All trials read the same files, so it covers their initial weights.
-	// It is empty in the searches of earlier releases, and if that trial can't be built.
+	// Run is the run fingerprint of its first trial. All trials read the same files, so it covers their initial
+	// weights. It is empty in the searches of earlier releases, and if that trial can't be built.
 	Run string `json:"run,omitempty"`
 	// Base is a hash of the published model that the trials start from, with its system prompt. Unlike Run, it stays
 	// the same if that model is renamed.
 	Base string `json:"base_sha256,omitempty"`
 
-	// Kept has the values of the trials from before the ranges were last edited, as tune.Search.Fix takes them.
+	// Kept has the values of the trials from before the ranges were last edited, by their number. It has nil for
+	// a trial that had not begun.
 	Kept []tune.Values `json:"kept,omitempty"`
 }
 
@@ -38,14 +40,24 @@ func (d Dir) Origin() (Origin, error) {
 
 func (o Origin) exists() bool { return o.Data != "" }
 
+// NumKept returns the number of trials that the search has kept from before its ranges were edited.
+func (o Origin) NumKept() (n int) {
+	for _, v := range o.Kept {
+		if v != nil {
+			n++
+		}
+	}
+	return n
+}
+
 // applyTo makes a search that was parsed from its file continue as it began.
 func (o Origin) applyTo(s *tune.Search) {
 	s.Pin(o.Numerics)
-	s.Fix(o.Kept)
+	bridge.Of(s).Fixed = o.Kept
 }
 
-// label returns a text that is equal for equal origins. For an origin of an earlier release, it is the text by which the
-// workers of that release recognize each other.
+// label returns a text that is equal for equal origins. For an origin of an earlier release, it is the text by which
+// the workers of that release recognize each other.
 func (o Origin) label() string {
 	text := fmt.Sprintf("{Numerics:%d Data:%s}", o.Numerics, o.Data)
 	if o.Run != "" || o.Kept != nil {
@@ -80,7 +92,8 @@ func (d *searchData) identifyRun(ctx context.Context, o *Origin, j *job.Job) err
 		return err
 	}
 	o.Run = fmt.Sprintf("%x", t.Trajectory)
-	if base, err := family.OriginOf(&t.Job.Maths); err == nil && base.Digest != "" { // it fails for a job without a base
+	base, err := family.OriginOf(&t.Job.Maths) // it fails for a job without a base
+	if err == nil && base.Digest != "" {
 		o.Base = fmt.Sprintf("%x", sha256.Sum256([]byte(base.Digest+base.System)))
 	}
 	return nil
