@@ -96,7 +96,7 @@
 //
 // # Adding a layer, an activation, a loss or a metric
 //
-// See registry.go and docs/guides/adding-a-layer.md. Programs can add their own with [RegisterLayer], [RegisterLoss] and
+// See registry.go and docs/design/extending.md. Programs can add their own with [RegisterLayer], [RegisterLoss] and
 // [RegisterMetric]. These write to package-level registries, the only global state of this package, so call them at startup,
 // before any job is read or model is built.
 //

@@ -9,7 +9,7 @@ import (
 
 // The tables below map the names in a job file to their implementations. The exported lists, the validation of job files and the
 // test tables are derived from them. To add an entry, put its code in a new file and add a line here;
-// docs/guides/adding-a-layer.md lists the other steps.
+// docs/design/extending.md lists the other steps.
 
 // layerKinds maps each kind of layer to a function that returns it with its defaults. Required fields (units, kind) hold a value
 // that Validate rejects.

@@ -18,7 +18,7 @@ type Spec interface {
 }
 
 // kinds maps the optimizer names of a job file to specs with Keras' defaults. To add one, put its Spec, which must implement
-// maker, in a new file and add a line here; docs/guides/adding-a-layer.md lists the other steps.
+// maker, in a new file and add a line here; docs/design/extending.md lists the other steps.
 var kinds = map[string]func() Spec{
 	"adagrad": func() Spec { return &Adagrad{Constant(0.001), 0.1, 1e-7} },
 	"adam":    func() Spec { return &Adam{Constant(0.001), 0.9, 0.999, 1e-7} },
