@@ -80,9 +80,20 @@ func findOllama(stores []string, name string) (store, manifest string, err error
 	if unreadable != nil {
 		return "", "", errUnreadableStore(unreadable)
 	}
+	content := "it has " + cmp.Or(field.FirstFew(others), "none")
+	if !slices.ContainsFunc(stores, isOllamaStore) {
+		content = "there is no store, which would have a folder " + strings.Join(ollamaLayouts, " or ")
+	}
 	return "", "", notInStore(fmt.Sprintf(
-		"Ollama has no such model in %s; it has %s ('%v' downloads a model, and OLLAMA_MODELS selects another store)",
-		strings.Join(stores, " or "), cmp.Or(field.FirstFew(others), "none"), pull(name)))
+		"Ollama has no such model in %s; %s ('%v' downloads a model, and OLLAMA_MODELS selects another store)",
+		strings.Join(stores, " or "), content, pull(name)))
+}
+
+// isOllamaStore reports whether a directory has manifests in any layout.
+func isOllamaStore(dir string) bool {
+	return slices.ContainsFunc(ollamaLayouts, func(layout string) bool {
+		return files.Exists(filepath.Join(dir, layout))
+	})
 }
 
 // shortName returns a name as 'ollama list' shows it. Empty parts have their defaults.

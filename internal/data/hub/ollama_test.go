@@ -185,3 +185,17 @@ func TestAnUnreadableStoreIsNotCalledEmpty(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAMistypedStoreIsNotCalledEmpty(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	if err := os.Mkdir(filepath.Join(store, "manifests"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]string{store: "it has none", store + "-typo": "there is no store"} {
+		_, _, err := findOllama([]string{dir}, "shop")
+		if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", dir, err, want)
+		}
+	}
+}

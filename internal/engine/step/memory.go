@@ -245,7 +245,12 @@ func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
 	if data > 0 {
 		err.What += fmt.Sprintf(", beside %.2f GB of data,", float64(data)/1e9)
 	}
-	err.Remedy = "use fewer nodes, a smaller batch.microbatch, shorter samples, frozen layers or LoRA; see 'dlnode job show --summary'"
+	fewerNodes := ""
+	if nodes > 1 {
+		fewerNodes = "fewer nodes, "
+	}
+	err.Remedy = "provide more memory, or use " + fewerNodes + "a smaller batch.microbatch, shorter samples, " +
+		"frozen layers or LoRA; see 'dlnode job show --summary JOB'"
 	return err
 }
 

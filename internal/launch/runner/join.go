@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -146,7 +147,7 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 			err = errors.New("the run there is finished")
 		}
 		if text := fmt.Sprintf("a run at %s (%s)", j.Addr, wire.Reason(err)); waiting.Swap(text) != text {
-			remedy := "; start one there with: dlnode train --listen JOB"
+			remedy := "; start one there with: " + listenCommand(j.Addr).String()
 			if network := socket.Local.ConnectAdvice(wire.Reason(err)); network != "" {
 				remedy = ". " + network
 			}
@@ -315,4 +316,13 @@ func (j *joiner) rejection(err error) error {
 		remedy = "This node's secret is in " + file + ". " + remedy
 	}
 	return access.RejectedError{Err: fmt.Errorf("cannot join %s: %s\n%s", j.Addr, wire.Reason(err), remedy)}
+}
+
+// listenCommand returns the command that starts a run which can be joined at the port of addr.
+func listenCommand(addr string) advice.Command {
+	command := advice.Dlnode("train").Switch("listen")
+	if _, port, err := net.SplitHostPort(addr); err == nil && port != access.GRPCPort {
+		command = command.Flag("grpc", ":"+port)
+	}
+	return command.Arg("JOB")
 }

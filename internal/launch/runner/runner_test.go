@@ -202,3 +202,15 @@ func TestAJoinedRunRemembersTheInviterAndRecentNodes(t *testing.T) {
 		t.Errorf("got %+v (%v), want the seeds %v", got, err, want)
 	}
 }
+
+func TestTheAdviceToStartARunNamesAnUnusualPort(t *testing.T) {
+	t.Parallel()
+	for addr, want := range map[string]string{
+		"a:7947":     "dlnode train --listen JOB",
+		"[::1]:7999": "dlnode train --listen --grpc :7999 JOB",
+	} {
+		if got := strings.Join(listenCommand(addr).Words(), " "); got != want {
+			t.Errorf("%s: got %q, want %q", addr, got, want)
+		}
+	}
+}

@@ -55,7 +55,7 @@ func (e Exit) String() string {
 	case e.Err != nil:
 		return "could not be started: " + e.Err.Error()
 	case e.OutOfMemory:
-		return "was killed by the system: out of memory ('dlnode job show --summary' shows what a node needs)"
+		return "was killed by the system: out of memory ('dlnode job show --summary JOB' shows what a node needs)"
 	case e.Crashed():
 		return "crashed"
 	case e.Signal != "":
