@@ -107,6 +107,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 		defer stop()
 	}
 	result, err := cmd.trainJob(ctx, file)
+	//lint:ignore SA5001 the result must also be closed after an error
 	defer result.Close(ctx)
 	if err != nil && !result.Started {
 		return cmd.explainFailedStart(ctx, file, result, err)

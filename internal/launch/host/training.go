@@ -87,7 +87,8 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 
 		Unjournaled: k.keepUnjournaled,
 	}, k)
-	defer result.Close(ctx) // also after an error
+	//lint:ignore SA5001 the result must also be closed after an error
+	defer result.Close(ctx)
 	switch unsaved := k.keepUnsaved(o, err); {
 	case unsaved != nil && unsaved.Finished: // the client computes the scores
 		return Finished, nil

@@ -18,8 +18,8 @@ func TestScoresThatBeginBeforeTheHashAreTheSame(t *testing.T) {
 	check(t, err)
 	o := Options{Mode: Solo, Name: "host", Dir: t.TempDir(), NoCurves: true}
 	r, err := Run(t.Context(), Request{Options: o, Job: j}, newRecorder())
-	defer r.Close(t.Context())
 	check(t, err)
+	defer r.Close(t.Context())
 	want, err := r.obtainScores(t.Context(), ScoreOptions{})
 	check(t, err)
 
