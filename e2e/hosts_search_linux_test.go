@@ -19,24 +19,39 @@ func (s *site) tune(flags ...string) command { return s.start(slices.Concat(tune
 // activity matches the lines between the scores that depend on the speed and on the cache.
 var activity = regexp.MustCompile(`(?m)^(decoding|generat).*\n`)
 
-// findsTheSame checks that a search has ended with the trials, the model and the scores of another.
-func (c command) findsTheSame(other command) {
+// comparison matches the comparison of the best trial with the first, or the remark that it cannot be made.
+var comparison = regexp.MustCompile(`(?s)(\nThe best trial and the first|dlnode: the best trial is not compared).*`)
+
+// findsTheSame checks that a search has ended with the trials, the model and the scores of another. If a host has
+// failed after the first trial, it may have had the only copy of that trial's model, which the comparison needs.
+func (c command) findsTheSame(other command, mayLackFirst bool) {
 	c.s.t.Helper()
 	c.exits(0)
 	other.exits(0)
 	for _, pattern := range []string{`(?s)trials SHA-256.*model SHA-256 +\w+`, `(?s)Scores on \d+ test records.*`} {
 		got := activity.ReplaceAllString(c.says(pattern), "")
-		if want := activity.ReplaceAllString(other.says(pattern), ""); got != want {
+		want := activity.ReplaceAllString(other.says(pattern), "")
+		if mayLackFirst {
+			got = comparison.ReplaceAllString(got, "")
+			want = comparison.ReplaceAllString(want, "")
+		}
+		if got != want {
 			c.s.t.Errorf("the search ends with\n%s\nbut on one machine with\n%s", got, want)
 		}
 	}
+}
+
+// hasFile reports whether a host has a file of its search.
+func (s *site) hasFile(host, pattern string) bool {
+	found, _ := filepath.Glob(filepath.Join(s.home(host), ".dlnode/runs/*/run/search", pattern)) // the pattern is valid
+	return found != nil
 }
 
 // awaitFile waits until a host has a file of its search.
 func (s *site) awaitFile(host, pattern string) {
 	s.t.Helper()
 	for deadline := time.Now().Add(*timeout); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if found, _ := filepath.Glob(filepath.Join(s.home(host), ".dlnode/runs/*/run/search", pattern)); found != nil { // the pattern is valid
+		if s.hasFile(host, pattern) {
 			return
 		}
 	}
@@ -63,10 +78,12 @@ func TestASearchOnHostsOutlivesItsCommandAndAHost(t *testing.T) {
 	c.exits(0, "The run stays on its machines")
 	s.tune().exits(2, "is on other machines")
 	s.powerOff("a")
+	mayLackFirst := s.hasFile("a", "trials/000/result.json")
+	t.Log("the first trial has a result on the failed host:", mayLackFirst)
 	check(t, s.brake.Release())
 	s.awaitFile("b", "trials/004/result.json")
 
-	s.tune("--hosts", "a,b,c").findsTheSame(s.tune("--dir", "alone"))
+	s.tune("--hosts", "a,b,c").findsTheSame(s.tune("--dir", "alone"), mayLackFirst)
 	s.isClean("b", "c")
 	s.start("export", "runs/chats-tune", "tuned/").exits(0)
 }
@@ -117,7 +134,7 @@ tune: {trials: 18}
 	}
 	three, fast := search("a,b,c")
 	one, slow := search("a")
-	three.findsTheSame(one)
+	three.findsTheSame(one, false)
 	t.Logf("one host: %.1f s, three hosts: %.1f s, speedup %.2f", slow, fast, slow/fast)
 	if slow/fast < 2.4 {
 		t.Errorf("the speedup is below 2.4:\n%s", readFile(t, three.log))
