@@ -370,6 +370,7 @@ func TestAServiceThatFallsSilentIsNamedWithinAMinute(t *testing.T) {
 		c.delay = 15 * time.Second
 		m.Offer(local, run, 1)
 		time.Sleep(time.Hour)
+		synctest.Wait() // orders the upload before the change of the client
 		if strings.Contains(log.String(), "failing") {
 			t.Errorf("a slow service counts as silent:\n%s", log)
 		}

@@ -320,9 +320,9 @@ func (j *joiner) rejection(err error) error {
 
 // listenCommand returns the command that starts a run which can be joined at the port of addr.
 func listenCommand(addr string) advice.Command {
-	command := advice.Dlnode("train").Switch("listen")
+	command := advice.Dlnode("train", "JOB").Switch("listen")
 	if _, port, err := net.SplitHostPort(addr); err == nil && port != access.GRPCPort {
 		command = command.Flag("grpc", ":"+port)
 	}
-	return command.Arg("JOB")
+	return command
 }

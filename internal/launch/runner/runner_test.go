@@ -206,8 +206,8 @@ func TestAJoinedRunRemembersTheInviterAndRecentNodes(t *testing.T) {
 func TestTheAdviceToStartARunNamesAnUnusualPort(t *testing.T) {
 	t.Parallel()
 	for addr, want := range map[string]string{
-		"a:7947":     "dlnode train --listen JOB",
-		"[::1]:7999": "dlnode train --listen --grpc :7999 JOB",
+		"a:7947":     "dlnode train JOB --listen",
+		"[::1]:7999": "dlnode train JOB --listen --grpc :7999",
 	} {
 		if got := strings.Join(listenCommand(addr).Words(), " "); got != want {
 			t.Errorf("%s: got %q, want %q", addr, got, want)
