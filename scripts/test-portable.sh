@@ -7,7 +7,7 @@
 #   - in a network namespace in which only 127.0.0.1 can be bound, as on macOS.
 #
 # The script needs Linux, root and iproute2. The user sees the caller's build and module caches through overlays, so it
-# compiles nothing that they have, and changes nothing in them.
+# compiles nothing that they have, and changes nothing in them. It uses no cached result of a test.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 PATH=$PATH:/usr/sbin:/sbin
@@ -60,5 +60,5 @@ ip address add 127.0.0.1/32 dev lo
 cd "$home/a checkout"
 exec setpriv --reuid="$user" --regid="$group" --clear-groups env -i \
 	PATH="$dir/go/bin:/usr/bin:/bin" HOME="$home" TMPDIR="$home/a link to the tmp folder" USER=nobody \
-	GOCACHE="$dir/cache" GOMODCACHE="$dir/modules" GOPROXY=off GOTOOLCHAIN=local \
+	GOCACHE="$dir/cache" GOMODCACHE="$dir/modules" GOPROXY=off GOTOOLCHAIN=local TESTFLAGS=-count=1 \
 	make "$@"
