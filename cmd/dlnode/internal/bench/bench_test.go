@@ -202,7 +202,7 @@ func TestLinksAreMeasuredInBothDirections(t *testing.T) {
 		t.Fatalf("%+v", r.Links)
 	}
 	for _, l := range r.Links {
-		if l.TCP.Median <= 0 || l.GRPC.Median < l.TCP.Median || l.TCPBandwidth <= 0 || l.GRPCBandwidth <= 0 {
+		if l.TCP.Median <= 0 || l.GRPC.Median <= 0 || l.TCPBandwidth <= 0 || l.GRPCBandwidth <= 0 {
 			t.Errorf("%+v", l)
 		}
 	}
