@@ -95,6 +95,13 @@ func (r *searchResults) fetchLogs(ctx context.Context, from host.Peer, _ rundir.
 	if err := errors.Join(trials.Results(ctx), r.refresh()); err != nil || !last {
 		return err
 	}
+	// The search is final once the models of the best trials are here, and fetch is then no longer called. The model
+	// of the first trial may still be only on the peer.
+	if r.local().Final {
+		if err := errors.Join(trials.All(ctx), r.refresh()); err != nil {
+			return err
+		}
+	}
 	if err := trials.Logs(ctx); err != nil || !r.local().Final { // until then, a former best trial may be the only model here
 		return err
 	}
