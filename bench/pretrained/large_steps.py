@@ -1,38 +1,43 @@
-"""Compares optimizers for LoRA by the validation loss after two passes over some short chats.
+"""Compares the first jobs that dlnode writes for each optimizer, by the loss of their models on held-out chats.
 
-    python large_steps.py DLNODE DATA WORK TASK SETTING... [--samples 416] [--seed 1] [--model NAME]
+    python large_steps.py DLNODE DATA WORK TASK SETTING... [--samples 420] [--epochs N] [--seed 1] [--model NAME]
 
-DATA has nl2bash, stsb and routing. WORK keeps the journal of each run, so a repeated command trains only what is
-missing; use a new WORK for another build. A setting is OPTIMIZER,BATCH,RATE, such as whitened_muon,32,0.0015. All other
-fields are those of dlnode init, but the model is validated only at the end. docs/results.md has the losses.
+DATA has nl2bash, stsb, routing, ncbi-disease and gsm8k. A setting is a value of --optimizer, or "default" for none. A
+factor for the job's learning rate may follow, as in whitened_muon,0.5.
+
+The jobs have a validation set of a few chats, so they keep their last weights, and only these are evaluated. WORK keeps
+each result, so a repeated command trains only what is missing; use a new WORK for another build. docs/results.md has
+the losses.
 """
 import argparse
 import csv
 import json
 import pathlib
+import random
+import re
+import resource
 import subprocess
 import tempfile
 from typing import NamedTuple
 
 import machines
 
-HELD = 128  # validation chats
-PASSES = 2
-SHORT_REQUESTS = 560  # the number of chats that the task "intents" has
+HELD = 160  # chats on which a model is evaluated
+VALIDATED = 2  # of these, during the run
+SHORT_REQUESTS = 600  # the number of chats that the task "intents" has
 
 
 class Setting(NamedTuple):
     optimizer: str
-    batch: int
-    rate: float
+    factor: float
 
     def __str__(self) -> str:
-        return f"{self.optimizer},{self.batch},{self.rate:g}"
+        return f"{self.optimizer},{self.factor:g}"
 
 
 def setting(text: str) -> Setting:
-    optimizer, batch, rate = text.split(",")
-    return Setting(optimizer, int(batch), float(rate))
+    optimizer, _, factor = text.partition(",")
+    return Setting(optimizer, float(factor or 1))
 
 
 def paraphrases(args: argparse.Namespace) -> machines.Records:
@@ -56,39 +61,77 @@ def intents(args: argparse.Namespace) -> machines.Records:
     return records[:SHORT_REQUESTS]
 
 
-TASKS = {"bash": machines.commands, "paraphrases": paraphrases, "intents": intents}
+def diseases(args: argparse.Namespace) -> machines.Records:
+    """Returns the shorter sentences of the NCBI disease corpus, each with the diseases that it names."""
+    records = []
+    for sentence in (args.data / "ncbi-disease" / "train.tsv").read_text().strip().split("\n\n"):
+        tagged = [line.split("\t") for line in sentence.splitlines()]
+        text = " ".join(word for word, _ in tagged)
+        names = "".join(("; " if tag.startswith("B") else " ") + word for word, tag in tagged if tag != "O")
+        if names and len(text) <= 110:
+            records.append({"system": "Diseases", "prompt": text, "completion": names.lstrip("; ")})
+    return records
+
+
+def problems(args: argparse.Namespace) -> machines.Records:
+    """Returns the problems of GSM8K with their solutions, which are long chats."""
+    with open(args.data / "gsm8k" / "chats.jsonl") as file:
+        return [json.loads(line) for line in file]
+
+
+TASKS = {
+    "bash": machines.commands,
+    "paraphrases": paraphrases,
+    "intents": intents,
+    "diseases": diseases,
+    "problems": problems,
+}
+
+
+def write_data(args: argparse.Namespace, work: pathlib.Path) -> None:
+    records = list({record["prompt"]: record for record in TASKS[args.task](args)}.values())
+    if len(records) < args.samples + HELD:
+        raise SystemExit(f"the data has only {len(records) - HELD} chats for training")
+    random.Random(0).shuffle(records)
+    (work / "data").mkdir()
+    parts = {"data/train": records[:args.samples], "data/valid": records[-VALIDATED:], "held": records[-HELD:]}
+    for name, part in parts.items():
+        (work / f"{name}.jsonl").write_text("".join(json.dumps(record) + "\n" for record in part))
+
+
+def dlnode(args: argparse.Namespace, work: pathlib.Path, *words: str) -> str:
+    done = subprocess.run([args.dlnode, *words], cwd=work, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise SystemExit(done.stderr)
+    return done.stdout
 
 
 def job_text(args: argparse.Namespace, work: pathlib.Path, s: Setting) -> str:
-    rate = {"schedule": "linear", "initial": s.rate, "warmup_ratio": 0.1}
-    fields: machines.Fields = {
-        "seed": args.seed,
-        "optimizer": {s.optimizer: {"learning_rate": rate}},
-        "batch": {"global": s.batch, "microbatch": min(s.batch, 8)},
-        "sync": None,
-        "epochs": 1,
-        "steps_per_epoch": PASSES * args.samples // s.batch,
-        "early_stopping": None,
-    }
-    job = machines.Job(TASKS[args.task], args.model, s.rate, args.samples, HELD)
-    return machines.with_fields(machines.first_job(args, work, job), fields)
+    flags = [] if s.optimizer == "default" else ["--optimizer", s.optimizer]
+    if args.epochs:
+        flags += ["--epochs", str(args.epochs)]
+    text = dlnode(args, work, "init", "data", "--from", args.model, "--output", "-", *flags)
+    text = re.sub(r"(?<=initial: )[\d.e-]+", lambda rate: f"{float(rate[0]) * s.factor:.6f}", text)
+    return machines.with_fields(text, {"seed": args.seed})
 
 
-def final_loss(args: argparse.Namespace, s: Setting) -> float:
-    work = args.work / f"{args.task}-{args.model.split('/')[-1]}-{args.samples}"
-    journal = work / f"{s}-seed{args.seed}.jsonl"
-    if not journal.exists():
-        text = job_text(args, work, s)
-        file = journal.with_suffix(".yaml")
-        file.write_text(text)
-        with tempfile.TemporaryDirectory(dir=work) as run:
-            command = [args.dlnode, "run", "--threads", "1", "--dir", run, file]
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            if done.returncode:
-                raise SystemExit(done.stderr)
-            (pathlib.Path(run) / "journal.jsonl").rename(journal)
-    epochs = [record for record in map(json.loads, journal.read_text().splitlines()) if record["t"] == "epoch"]
-    return next(float(value["value"]) for value in epochs[-1]["values"] if value["name"] == "val_loss")
+def cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def measure(args: argparse.Namespace, s: Setting) -> dict[str, object]:
+    with tempfile.TemporaryDirectory(dir=args.work) as name:
+        work = pathlib.Path(name)
+        write_data(args, work)
+        job = job_text(args, work, s)
+        (work / "job.yaml").write_text(job)
+        before = cpu_seconds()
+        dlnode(args, work, "run", "job.yaml", "--dir", "run", "--threads", "1")
+        seconds = cpu_seconds() - before
+        scores = dlnode(args, work, "eval", "run", "--on", "held.jsonl", "--records", "0", "--threads", "1", "--json")
+        loss = next(value["value"] for value in json.loads(scores)["values"] if value["name"] == "loss")
+        return {"job": job, "cpu_seconds": seconds, "loss": loss}
 
 
 def main() -> None:
@@ -97,12 +140,19 @@ def main() -> None:
         parser.add_argument(name, type=lambda path: pathlib.Path(path).resolve())
     parser.add_argument("task", choices=TASKS)
     parser.add_argument("settings", nargs="+", type=setting)
-    parser.add_argument("--samples", type=int, default=416, help="training chats")
+    parser.add_argument("--samples", type=int, default=420, help="training chats")
+    parser.add_argument("--epochs", type=int, default=0, help="instead of those that dlnode chooses")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--model", default=machines.SMOL)
     args = parser.parse_args()
+    args.work.mkdir(parents=True, exist_ok=True)
     for s in args.settings:
-        print(f"{args.task} {s}: {final_loss(args, s):.4f}", flush=True)
+        name = f"{args.task}-{args.model.split('/')[-1]}-{args.samples}-{args.epochs}-{s}-seed{args.seed}"
+        file = args.work / f"{name}.json"
+        if not file.exists():
+            file.write_text(json.dumps(measure(args, s)))
+        result = json.loads(file.read_text())
+        print(f"{name}: loss {result['loss']:.4f}, {result['cpu_seconds']:.0f} CPU-s", flush=True)
 
 
 if __name__ == "__main__":
