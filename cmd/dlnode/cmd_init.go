@@ -49,6 +49,8 @@ type initCommand struct {
 	link     draft.Link     // 0 if it is not given
 	settings draft.Settings // the values of the flags in draft.SettingNames that were given
 
+	optimizer string // as in draft.Request
+
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
 	tested   bool   // likewise
@@ -106,6 +108,8 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
+	fl.StringVar(&cmd.optimizer, "optimizer", "", "`name` of the optimizer for --from: adamw, or for a language model "+
+		"whitened_muon, whose larger batch has work for more machines (default adamw)")
 	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")
 	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines; for retrieval, on each")
 	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")
@@ -150,6 +154,7 @@ func (cmd *initCommand) flags() (args []string) {
 	add("target", strings.Join(cmd.target, ","), "")
 	add("where", strings.Join(cmd.where, "; "), "")
 	add("encoding", cmd.encoding, "")
+	add("optimizer", cmd.optimizer, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
 	add("link", strings.ReplaceAll(cmp.Or(cmd.link, draft.Gigabit).String(), " ", ""), "1Gbit/s")
 	return args
@@ -199,7 +204,7 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 	if cmd.link != 0 && cmd.machines == 1 {
 		return "", usage("--link needs --machines with a number above 1")
 	}
-	if err := cmd.checkTask(); err != nil {
+	if err := cmp.Or(cmd.checkTask(), cmd.checkOptimizer()); err != nil {
 		return "", err
 	}
 	makeJob, err := cmd.findSource(data)
@@ -234,6 +239,16 @@ func (cmd *initCommand) checkTask() error {
 		return usage("--task %s needs a published model to fine-tune, such as --from %s", cmd.task, smallEncoder)
 	}
 	return invalid(field.OneOf("--task", cmd.task, recipe.Tasks()...))
+}
+
+func (cmd *initCommand) checkOptimizer() error {
+	switch {
+	case cmd.optimizer == "":
+		return nil
+	case cmd.from == "":
+		return usage("--optimizer needs --from; for a model that is trained from scratch, edit the job file")
+	}
+	return invalid(field.OneOf("--optimizer", cmd.optimizer, recipe.AdamW, recipe.WhitenedMuon))
 }
 
 const smallEncoder = "sentence-transformers/all-MiniLM-L6-v2"
@@ -280,6 +295,8 @@ func (cmd *initCommand) request(name string) draft.Request {
 		Tested:   cmd.tested,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
 		Opened:   func(train dataset.Dataset) { printReading(cmd.stdout, train) },
+
+		Optimizer: cmd.optimizer,
 	}
 	if cmd.opened != nil {
 		r.Opened, r.Notify = cmd.opened, cmd.notify

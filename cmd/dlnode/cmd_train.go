@@ -27,7 +27,7 @@ type trainCommand struct {
 
 // trainInitFlags are the flags that train shares with init.
 var trainInitFlags = slices.Concat(
-	strings.Fields("from task target where prompt encoding machines link output"),
+	strings.Fields("from task target where prompt encoding optimizer machines link output"),
 	draft.SettingNames,
 )
 

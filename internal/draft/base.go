@@ -22,6 +22,8 @@ type baseModel struct {
 	advice     string        // on the length of the detected chats; may be empty
 	maxLength  int           // see recipe.Base
 	epochs     int           // likewise
+	batch      int           // likewise
+	optimizer  string        // likewise
 	task       string        // likewise
 }
 
@@ -79,6 +81,7 @@ func (b *baseModel) describe() *recipe.Base {
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
 		Tags: b.Head == family.Tagger, Epochs: b.epochs, Projections: b.Projections,
+		Batch: b.batch, Optimizer: b.optimizer,
 	}
 }
 

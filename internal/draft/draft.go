@@ -82,7 +82,8 @@ func (b *writer) batch(f firstJob) {
 		remark = "the negatives of a query are the other documents of its microbatch"
 	}
 	b.line("batch: {global: %d, microbatch: %d} # %s", f.Batch.Global, f.Batch.Microbatch, remark)
-	if f.Plan.Method.Quantized && !f.Shared { // if shared, few machines have work, and their exchange is short beside a large microbatch
+	// If a shared prefix leaves work for only a few machines, their exchange is short beside their large microbatches.
+	if f.Plan.Method.Quantized && f.Batch.Microbatches() >= recipe.DealtUnits/2 {
 		b.line("%s", quantizedSync)
 	}
 }

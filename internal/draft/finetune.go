@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/data/hub"
@@ -52,7 +53,8 @@ func (b *writer) tuningJob(f firstJob) {
 	if f.Lowered {
 		m.Rate = m.RateInRounds
 	}
-	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", m.Rate)
+	optimizer := cmp.Or(m.Optimizer, recipe.AdamW)
+	b.line("optimizer: {%s: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", optimizer, m.Rate)
 	b.batch(f)
 	b.line("epochs: %d", m.Epochs)
 	if m.StepsPerEpoch > 0 {

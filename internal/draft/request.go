@@ -27,6 +27,8 @@ type Request struct {
 	Timer    Timer
 	Tested   bool // the job needs a test set, because its validation set will choose among trials
 
+	// Optimizer is recipe.AdamW or recipe.WhitenedMuon, for a published model. "" leaves it to the task.
+	Optimizer string
 	// Override, if set, rejects a job that would leave out much of the data. It is the advice on how to train such a job anyway.
 	Override string
 	// Notify receives the assumptions that the user should check.
@@ -129,6 +131,10 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		return "", err
 	}
 	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
+	base.batch, base.optimizer = r.Settings.count(BatchSize), r.Optimizer
+	if r.Optimizer == recipe.WhitenedMuon && base.input() != recipe.Language {
+		return "", SettingError{fmt.Errorf("--optimizer %s needs a language model, and %s is not one", r.Optimizer, r.From)}
+	}
 	if base.Length > 0 && base.maxLength > base.Length {
 		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}
 	}

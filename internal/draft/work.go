@@ -107,6 +107,9 @@ func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task, machines i
 	if r.Settings[BatchSize] == "" {
 		largest = max(largest, t.Train.Len()*t.Job.Epochs/minSharingSteps)
 	}
+	if t.Job.Optimizer.Kind() == recipe.WhitenedMuon { // its batch is larger so that more machines have work
+		largest = min(largest, machines*b.Global/recipe.LargeStep)
+	}
 	sizes := []int{b.Microbatch}
 	for parts := b.Microbatches() / 2; parts > 0; parts /= 2 {
 		if size := (b.Global + parts - 1) / parts; size <= min(maxSharingMicrobatch, largest/machines) {
@@ -121,7 +124,8 @@ func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task, machines i
 		}
 		tokens = append(tokens, mean)
 	}
-	if b.Microbatches() >= recipe.DealtUnits && tokens[0] < worthIdling*slices.Min(tokens) {
+	isLong := t.Train.Len()*t.Job.Epochs >= recipe.LongRun && b.Microbatches() >= recipe.DealtUnits
+	if isLong && tokens[0] < worthIdling*slices.Min(tokens) {
 		return b.Microbatch, nil
 	}
 	enough := worthSharing * slices.Min(tokens)

@@ -88,12 +88,14 @@ const (
 
 // Base describes a published model.
 type Base struct {
-	Task string // one of Tasks, which the user asks for; "" leaves it to the data
+	Task      string // one of Tasks, which the user asks for; "" leaves it to the data
+	Optimizer string // AdamW or WhitenedMuon, which the user asks for; "" leaves it to the task
 
 	Input         Input
 	Length        int   // maximum number of tokens
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
 	Epochs        int   // likewise the number of epochs, on which other defaults depend
+	Batch         int   // likewise the batch size
 	ChatLengths   []int // of the data, as in dataset.Guess
 	Preprocessing *dataset.Preprocessing
 	Pooling       bool // it was published with the pooling of sentence-transformers
@@ -142,6 +144,7 @@ type Method struct {
 	Name          string
 	Pretrained    string // the fields of that section other than from, as indented lines
 	Fields        string // select what is trained
+	Optimizer     string // "" is AdamW
 	Rate          string // learning rate
 	Batch, Micro  int
 	Epochs        int

@@ -1,0 +1,43 @@
+package recipe
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+)
+
+// The optimizers of a first job that fine-tunes a published model, by their names in the job file.
+const (
+	AdamW        = "adamw"
+	WhitenedMuon = "whitened_muon"
+)
+
+// With WhitenedMuon, adapters learn in large steps as much as with AdamW in small ones, so a step has work for more
+// machines. bench/pretrained/large_steps.py measures these constants.
+const (
+	// LargeStep is the batch size for WhitenedMuon, divided by that for AdamW.
+	LargeStep = 4
+
+	fewestLargeSteps = 23   // a shorter run gets a smaller batch
+	largeStepRate    = 1.25 // the learning rate, divided by that for AdamW
+	fullRateBatch    = 32   // a smaller batch has a noisier gradient, and gets a lower rate
+)
+
+// enlargeSteps changes the method for a language model from AdamW to WhitenedMuon.
+func (m *Method) enlargeSteps(d Data, b *Base) {
+	run := m.run(d)
+	m.Optimizer = WhitenedMuon
+	m.Batch *= LargeStep
+	largest := min(m.samples(d), run/fewestLargeSteps)
+	for m.Batch > smallestBatch && float64(m.Batch) > largest {
+		m.Batch /= 2
+	}
+	if d.Info.Padded { // a pair of chats shares the beginning of the template
+		m.Micro = 2
+	}
+	m.Quantized = m.Batch/m.Micro >= DealtUnits
+
+	batch := min(cmp.Or(b.Batch, m.Batch), fullRateBatch)
+	rate := largeStepRate * loraRate(run, b.Width) * math.Sqrt(float64(batch)/fullRateBatch)
+	m.Rate = fmt.Sprintf("%.2g", rate)
+}
