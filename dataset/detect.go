@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/pairs"
@@ -173,7 +174,7 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 	if len(g.losses) > 0 {
 		env.Targets = g.losses
 	}
-	if train, test, err = Open(ctx, g.Spec, env); err == nil || ctx.Err() != nil {
+	if train, test, err = Open(ctx, g.Spec, env); err == nil || ctx.Err() != nil || buffer.IsShortage(err) {
 		return train, test, err
 	}
 	split, was := t.testSplit, *t.testSplit

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -171,9 +172,12 @@ func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
 	if name == "" {
 		return b, nil
 	}
-	whole, err := io.ReadAll(io.LimitReader(b, limit+1))
+	whole, err := buffer.AppendAll(nil, io.LimitReader(b, limit+1))
 	if err == nil && int64(len(whole)) > limit {
 		err = fmt.Errorf("the text is encoded in %s and exceeds %d bytes (convert it to UTF-8)", name, limit)
+	}
+	if err == nil {
+		err = buffer.Check(int64(len(whole)))
 	}
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
@@ -167,6 +168,8 @@ func (p *probe) surveyLabeled(ctx context.Context) (_ *labeledRows, first error)
 				return t, nil
 			case ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported):
 				return nil, err
+			case buffer.IsShortage(err):
+				return nil, cmp.Or(first, err)
 			default:
 				first = cmp.Or(first, err)
 			}

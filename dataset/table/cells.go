@@ -6,6 +6,8 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
 // cellFormat is the text format that workbooks, JSON and Parquet files are converted to, one line per row, so that the rest of the
@@ -15,11 +17,23 @@ var cellFormat = format{sep: '\x1f', quote: '"'}
 // cells is a text in cellFormat.
 type cells struct {
 	text    []byte
-	started bool // the current row has a cell
+	started bool  // the current row has a cell
+	err     error // a lack of memory, after which nothing is appended
+}
+
+// grow makes room for n more bytes, and reports whether it has succeeded.
+func (c *cells) grow(n int) bool {
+	if c.err == nil {
+		c.text, c.err = buffer.Grow(c.text, n)
+	}
+	return c.err == nil
 }
 
 // add appends a cell to the row. Line breaks become spaces, so that line numbers equal row numbers.
 func (c *cells) add(cell []byte) {
+	if !c.grow(2*len(cell) + 3) { // a separator, and a quoted cell that consists of quotes
+		return
+	}
 	if c.started {
 		c.text = append(c.text, cellFormat.sep)
 	}
@@ -45,7 +59,9 @@ func (c *cells) addRow(row [][]byte) {
 }
 
 func (c *cells) endRow() {
-	c.text = append(c.text, '\n')
+	if c.grow(1) {
+		c.text = append(c.text, '\n')
+	}
 	c.started = false
 }
 
@@ -54,10 +70,16 @@ const maxPadding = 1 << 30
 
 // padRows appends empty cells to the rows of a text that have fewer than width. Empty lines stay empty.
 func padRows(text []byte, width int) ([]byte, error) {
-	out := make([]byte, 0, len(text))
+	out, err := buffer.Grow([]byte{}, len(text))
+	if err != nil {
+		return nil, err
+	}
 	var fields [][]byte
 	for row := range bytes.Lines(text) {
 		fields, _, _ = cellFormat.split(row, fields[:0]) // cells.add has quoted them correctly
+		if out, err = buffer.Grow(out, len(row)+max(0, width-len(fields))); err != nil {
+			return nil, err
+		}
 		out = append(out, row[:len(row)-1]...)
 		for n := len(fields); n < width && len(row) > 1; n++ {
 			out = append(out, cellFormat.sep)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/parquet-go/jsonlite"
 
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -99,7 +100,12 @@ func (j *jsonRows) addLines(ctx context.Context, text []byte) error {
 // addDocument adds the objects of an array, or a sequence of indented objects. The line of a row is the one in which its object
 // starts; objects that share a line are numbered consecutively.
 func (j *jsonRows) addDocument(ctx context.Context, text []byte) (err error) {
-	text = withoutNaN(text)
+	if bytes.Contains(text, []byte("NaN")) {
+		if err := buffer.Check(2 * int64(len(text))); err != nil { // the text is copied to a growing buffer
+			return err
+		}
+		text = withoutNaN(text)
+	}
 	d, c := json.NewDecoder(bytes.NewReader(text)), lineCounter{text: text, line: 1}
 	array := bytes.TrimSpace(text)[0] == '['
 	if array {
@@ -121,6 +127,9 @@ func (j *jsonRows) addDocument(ctx context.Context, text []byte) (err error) {
 	if err == nil && end < len(text) {
 		err = errors.New("unexpected text after the last object")
 	}
+	if j.err != nil {
+		return j.err
+	}
 	if err != nil {
 		return &lineError{c.to(end), fmt.Errorf("invalid JSON: %w", err)}
 	}
@@ -141,7 +150,7 @@ func (j *jsonRows) addObject(text []byte) error {
 	}
 	j.addRow(j.row)
 	j.lines++
-	return nil
+	return j.err
 }
 
 // setRow sets j.row to the fields of an object.

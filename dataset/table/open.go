@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/sys/paging"
 )
@@ -89,6 +90,9 @@ func content(f *os.File) (b []byte, unmap func() error, err error) {
 }
 
 func readFile(f *os.File, size int) ([]byte, error) {
+	if err := buffer.Check(int64(size)); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Name(), err)
+	}
 	b := make([]byte, size)
 	n, err := f.ReadAt(b, 0)
 	if n == size || err == io.EOF { // the file may have shrunk

@@ -127,6 +127,9 @@ func (p *parquetFile) read(ctx context.Context, t *Table, size int) (err error) 
 			}
 			out.endRow()
 		}
+		if out.err != nil {
+			return out.err
+		}
 	}
 	t.columns, t.format, t.text = p.names, cellFormat, out.text
 	t.features = p.features

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -145,6 +146,8 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 	}
 	if used == charset.UTF8 {
 		t.text = bytes.TrimPrefix(b, []byte("\ufeff"))
+	} else if err := buffer.Check(decodingBytes(b, used)); err != nil {
+		return err
 	} else if t.text, used, err = charset.Decode(b, used); err != nil {
 		return err
 	} else if encoding == "" {
@@ -163,6 +166,15 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 		t.text = bytes.ReplaceAll(t.text, []byte{'\r'}, []byte{'\n'})
 	}
 	return nil
+}
+
+// decodingBytes estimates the memory that converting a text to UTF-8 takes. The result starts with the size of the
+// input, and grows by half if that is too small.
+func decodingBytes(b []byte, encoding string) int64 {
+	if strings.EqualFold(strings.ReplaceAll(encoding, "-", ""), "utf8") {
+		return 0
+	}
+	return int64(len(b)) * 5 / 2
 }
 
 // returnsEndLines reports whether lines end with \r, as on classic Mac OS. Excel still writes such files, with \n for line breaks
@@ -207,8 +219,11 @@ func (t *Table) separateBy(text []byte, delimiter string, noHeader bool) (l *lay
 	at := 0
 	t.text, candidates = text, []format{cellFormat}
 	if delimiter == Blank {
-		t.text = fromWhitespace(text)
-	} else if candidates, at, err = formats(text, delimiter); err != nil {
+		t.text, err = fromWhitespace(text)
+	} else {
+		candidates, at, err = formats(text, delimiter)
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	l, err = findLayout(t.text, at, 1+bytes.Count(t.text[:at], []byte{'\n'}), candidates, noHeader)

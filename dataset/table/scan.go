@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
@@ -111,7 +112,7 @@ func (t *Table) scan(ctx context.Context, from int) (*found, error) {
 			part = t.scanPart(all.end, limit(k))
 		}
 		parts[k], all.end, rows = part, part.end, rows+len(part.starts)
-		return ctx.Err()
+		return errors.Join(ctx.Err(), buffer.Check(8*int64(rows))) // the offsets are copied below
 	})
 	if err != nil {
 		return nil, err

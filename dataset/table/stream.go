@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -127,13 +128,10 @@ func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
 }
 
 // fill appends a block of input to s.rest.
-func (s *Stream) fill() error {
-	b := bytes.NewBuffer(s.rest)
-	_, err := io.CopyN(b, s.in, int64(s.size))
-	s.rest, s.eof = b.Bytes(), err == io.EOF
-	if s.eof {
-		return nil
-	}
+func (s *Stream) fill() (err error) {
+	block := &io.LimitedReader{R: s.in, N: int64(s.size)}
+	s.rest, err = buffer.AppendAll(s.rest, block)
+	s.eof = err == nil && block.N > 0
 	return err
 }
 

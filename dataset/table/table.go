@@ -4,7 +4,6 @@
 package table
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -142,7 +142,7 @@ func Read(ctx context.Context, r io.Reader, name, tmp string, o Options) (*Table
 	r = archive.Interruptible(ctx, r)
 	b, err := io.ReadAll(io.LimitReader(r, kindBytes))
 	if err = cmp.Or(err, checkHead(b, o)); err == nil {
-		b, err = io.ReadAll(io.MultiReader(bytes.NewReader(b), r))
+		b, err = buffer.AppendAll(b, r)
 	}
 	if err != nil && name != "" {
 		err = fmt.Errorf("%s: %w", name, err)

@@ -12,8 +12,9 @@ import (
 const Blank = "blank"
 
 // fromWhitespace converts a whitespace-separated table to cellFormat, line by line.
-func fromWhitespace(text []byte) []byte {
-	out := cells{text: make([]byte, 0, len(text))}
+func fromWhitespace(text []byte) ([]byte, error) {
+	var out cells
+	out.grow(len(text))
 	var fields [][]byte
 	for whole := range bytes.Lines(text) {
 		row, _ := line(whole)
@@ -23,7 +24,7 @@ func fromWhitespace(text []byte) []byte {
 		}
 		out.addRow(fields)
 	}
-	return out.text
+	return out.text, out.err
 }
 
 // splitWhitespace appends the fields of a line to dst. A quoted field may contain spaces, and quotes that are doubled or escaped

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
 // maxWorkbook is the maximum decompressed size of a workbook, in bytes. Ten megabytes can expand to gigabytes.
@@ -28,7 +30,11 @@ type workbook struct {
 func (t *Table) workbook(ctx context.Context, b []byte, tmp string, o Options) (text []byte, err error) {
 	w := &workbook{verbatim: o.JSONFields}
 	if w.parts, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err == nil {
-		w.File, err = excelize.OpenReader(bytes.NewReader(b), excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: 16 << 20, TmpDir: tmp})
+		err = buffer.Check(libraryBytes(w.parts))
+	}
+	if err == nil {
+		limits := excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: maxLoadedXML, TmpDir: tmp}
+		w.File, err = excelize.OpenReader(bytes.NewReader(b), limits)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading an Excel workbook: %w", err)
@@ -105,7 +111,13 @@ func (w *workbook) read(ctx context.Context, sheet string) ([]byte, *mergedCells
 	}
 	end := footnotesAt(text) // a sheet omits the empty cells at the end of a row
 	rows, err := padRows(text[:end], width)
-	return append(rows, text[end:]...), merged, err
+	if err == nil {
+		rows, err = buffer.Grow(rows, len(text)-end)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return append(rows, text[end:]...), merged, nil
 }
 
 // writeRows writes the stored values of a sheet in cellFormat, after convert has changed the cells of row n in place. width is the
@@ -118,7 +130,7 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 	slices.SortFunc(merged.all, func(a, b mergedCell) int { return a.first - b.first })
 	var out cells
 	var row [][]byte
-	for n := 1; err == nil && rows.Next(); n++ {
+	for n := 1; err == nil && out.err == nil && rows.Next(); n++ {
 		var values []string
 		values, err = rows.Columns(excelize.Options{RawCellValue: true})
 		row = row[:0]
@@ -133,7 +145,7 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 		width = max(width, len(row))
 		out.addRow(row)
 	}
-	return out.text, width, errors.Join(err, rows.Close())
+	return out.text, width, errors.Join(err, out.err, rows.Close())
 }
 
 // footnotesAt returns the offset of the few rows at the end of a text that may be footnotes, since they have only one cell with

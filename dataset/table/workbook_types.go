@@ -19,6 +19,7 @@ import (
 	"github.com/xuri/excelize/v2"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
 // This file finds the types of the cells of a sheet, and its merged cells. The library reports them only after it has loaded the whole
@@ -109,7 +110,10 @@ func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell
 			if attribute(e, "r") != "" {
 				column, _, err = excelize.CellNameToCoordinates(attribute(e, "r"))
 			}
-			if t, ok := w.typeOfCell(e, styles); ok {
+			if t, ok := w.typeOfCell(e, styles); ok && err == nil {
+				if all, err = buffer.Grow(all, 1); err != nil {
+					return nil, nil, err
+				}
 				all = append(all, typedCell{int32(row), int32(column), t})
 			}
 		case "mergeCell":

@@ -5,13 +5,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
@@ -51,7 +51,7 @@ func (s *Table) openConverted(ctx context.Context, file string, r *Records) (*re
 	var notes diag.Log
 	in, err := Gunzip(bufio.NewReader(f))
 	if err == nil {
-		content, err = io.ReadAll(in)
+		content, err = buffer.AppendAll(nil, in)
 	}
 	if err == nil {
 		content, err = s.Conversion.Convert(ctx, content, r.Usage, &notes)

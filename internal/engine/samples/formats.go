@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
@@ -130,8 +131,8 @@ func (r *Reader) inFormat(own trait.Format, path string) error {
 // json reads a sequence of numeric arrays. It skips a value that is not a valid sample, and after a syntax error the rest of the
 // file.
 func (r *Reader) json(path string, b *bufio.Reader) error {
-	var first []int         // shape of the first sample
-	var unread bytes.Buffer // what the decoder has read beyond the previous value
+	var first []int        // shape of the first sample
+	var unread pendingJSON // what the decoder has read beyond the previous value
 	dec := json.NewDecoder(io.TeeReader(b, &unread))
 	for n, line := 0, 1; ; n++ {
 		var v any
@@ -142,6 +143,8 @@ func (r *Reader) json(path string, b *bufio.Reader) error {
 			return r.skipf(path, "the file is empty")
 		case err == io.EOF:
 			return nil
+		case buffer.IsShortage(err):
+			return r.skipf(path, "sample %d is too large (write one array for each sample): %w", n, err)
 		case err != nil:
 			return r.skipf(path, "sample %d: invalid JSON: %w", n, err)
 		}
@@ -163,6 +166,18 @@ func (r *Reader) json(path string, b *bufio.Reader) error {
 			return err
 		}
 	}
+}
+
+// pendingJSON holds text that has been read, but not decoded.
+type pendingJSON struct{ bytes.Buffer }
+
+// Write fails if the memory could not hold the decoded values.
+func (p *pendingJSON) Write(text []byte) (int, error) {
+	const perByte = 24 // a digit and a comma become a float64 and an interface value in a growing slice
+	if err := buffer.Check(perByte * int64(p.Len()+len(text))); err != nil {
+		return 0, err
+	}
+	return p.Buffer.Write(text)
 }
 
 // flatten appends the numbers of a JSON value to x and returns its shape, which is empty for a scalar.
