@@ -59,7 +59,7 @@ func Unmentioned(a *report.Assessment) []report.Comparison {
 }
 
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
-	if s.Start != nil && s.Finished {
+	if s.Start != nil && s.Finished && !weighsClasses(s.Task) {
 		change, err := s.measureTraining(ctx)
 		if err != nil {
 			return err

@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -94,10 +93,9 @@ func (c Course) causeOfSetback(t *task.Task) string {
 		return removeDropout
 	case !lossRose && c.Saved > 0:
 		return ""
-	case excessiveDecay(t) != "":
-		return excessiveDecay(t)
 	case !lossRose:
-		return fmt.Sprintf("the initial weights already fit such data, or the learning rate of %g does not suit them (add other data, or try another rate)", rate)
+		return fmt.Sprintf("the initial weights already fit such data, or the learning rate of %g does not suit them "+
+			"(add other data, or try another rate)", rate) + orDecay(t)
 	case !stable && clearlyWorse("loss", base, last.Train[0]):
 		return rateTooHigh(t, fmt.Sprintf("the training loss, %.4g, is also worse than the loss before training", last.Train[0]))
 	case last.Train[0] < first.Train[0] && last.Validation[0] > first.Validation[0]:
@@ -118,8 +116,8 @@ func (c Course) endsInWarmup(t *task.Task) bool {
 
 // causeOfFailure returns what the losses of the first and the last epoch say about a model that does not beat its baseline, or "".
 func (c Course) causeOfFailure(t *task.Task) string {
-	if decay := excessiveDecay(t); decay != "" || len(c.History) < 2 {
-		return decay
+	if len(c.History) < 2 {
+		return ""
 	}
 	first, last := c.History[0], c.History[len(c.History)-1]
 	switch from, to := first.Train[0], last.Train[0]; {
@@ -127,7 +125,7 @@ func (c Course) causeOfFailure(t *task.Task) string {
 		return fmt.Sprintf("training ended within the warm-up, at a learning rate of %.2g instead of %g (shorten the warm-up)", last.LR, scheduleOf(t).Initial)
 	case math.Abs(float64(to/from)-1) < 0.01:
 		return fmt.Sprintf("the training loss hardly changed in %d epochs, from %.4g to %.4g (the learning rate may be too low, or the "+
-			"inputs may say nothing about the target)", len(c.History), from, to)
+			"inputs may say nothing about the target)", len(c.History), from, to) + orDecay(t)
 	case c.divergence(t) != "":
 		return c.divergence(t)
 	case to < 0.9*from && first.Validation != nil && last.Validation != nil && last.Validation[0] >= first.Validation[0]:
@@ -145,15 +143,14 @@ func (c Course) divergence(t *task.Task) string {
 	if !(from > 0 && to > 1.1*from) {
 		return ""
 	}
-	return cmp.Or(excessiveDecay(t), rateTooHigh(t, fmt.Sprintf("the training loss rose from %.4g to %.4g", from, to)))
+	return rateTooHigh(t, fmt.Sprintf("the training loss rose from %.4g to %.4g", from, to))
 }
 
-// excessiveDecay returns a cause if weight decay has outweighed the gradients, which the losses can't tell from a wrong
-// learning rate. Each step of AdamW moves a weight w by at most about the learning rate, and its decay moves it back by
-// weight_decay·w times that rate. A decay of 1 or more therefore wins against any gradient at ordinary weights.
-func excessiveDecay(t *task.Task) string {
+// orDecay continues a cause that blames the learning rate, since the losses can't tell that from too much weight decay.
+// It returns "" unless the decay clearly changes the weights.
+func orDecay(t *task.Task) string {
 	adamW, ok := t.Job.Optimizer.(*optim.AdamW)
-	if !ok || adamW.WeightDecay < 1 {
+	if !ok {
 		return ""
 	}
 	kept := 1.0
@@ -163,13 +160,14 @@ func excessiveDecay(t *task.Task) string {
 	if kept > 1-minGain {
 		return ""
 	}
-	const text = "the weight decay of %g is too high: on its own, it shrinks the trained weights by %.0f %% " +
+	const text = "; or the weight decay of %g is too high: on its own, it shrinks the trained weights by %.0f %% " +
 		"in this run (try %s)"
-	return fmt.Sprintf(text, adamW.WeightDecay, 100*(1-kept), advice.Set("weight_decay", 0.01))
+	return fmt.Sprintf(text, adamW.WeightDecay, 100*(1-kept), advice.Set("weight_decay", 0))
 }
 
 func rateTooHigh(t *task.Task, evidence string) string {
-	return fmt.Sprintf("the learning rate of %g is too high: %s (try a tenth of the rate, or less)", scheduleOf(t).Initial, evidence)
+	const text = "the learning rate of %g is too high: %s (try a tenth of the rate, or less)"
+	return fmt.Sprintf(text, scheduleOf(t).Initial, evidence) + orDecay(t)
 }
 
 func overfits(first, last report.Epoch) string {

@@ -1,6 +1,7 @@
 package diagnose_test
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -80,10 +81,27 @@ func TestARunWithoutValidationIsComparedOnItsTrainingSamples(t *testing.T) {
 		"its loss on 20 training samples went from 0.000671", "the learning rate of 0.02 is too high")
 }
 
+func TestWeightsMayRaiseTheUnweightedTrainingLoss(t *testing.T) {
+	t.Parallel()
+	rows := table("x,w,y", 20, func(i int) string { return fmt.Sprintf("%d,%d,%d", i, 1+i/15*8, i/15) })
+	for _, data := range []string{
+		"data: {csv: {path: data.csv, target: y, sample_weight: w}}\n",
+		"data: {csv: {path: data.csv, target: y, ignore: [w]}}\nclass_weight: [1, 9]\n",
+	} {
+		// The odds of class 1 are 1:3 without the weights, and 3:1 with them.
+		s := onTrain(taskOf(t, rows, data+sigmoid), 0, 1.1)
+		s.Finished, s.Start = true, func() []float32 { return []float32{0, -1.1} }
+		if got := fmt.Sprint(diagnose.Assess(t.Context(), s).Warnings); strings.Contains(got, "worse than before") {
+			t.Errorf("%s%s", data, got)
+		}
+	}
+}
+
 func TestWeightDecayIsNotTakenForTheLearningRate(t *testing.T) {
 	t.Parallel()
 	for decay, want := range map[string]string{
 		"0.1": "the learning rate may be too low",
+		"0.5": "about the target); or the weight decay of 0.5 is too high",
 		"5":   "the weight decay of 5 is too high: on its own, it shrinks the trained weights by 75 %",
 	} {
 		text := "epochs: 2\nbatch: 20\noptimizer: {adamw: {learning_rate: 0.1, weight_decay: " + decay + "}}"

@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -17,6 +16,16 @@ import (
 type lossChange struct {
 	before, after report.Number
 	samples       int
+}
+
+// weighsClasses reports whether training minimizes another loss than evaluation computes, which may therefore rise.
+func weighsClasses(t *task.Task) bool {
+	for _, o := range t.Objectives() {
+		if len(o.ClassWeight)+len(o.ClassWeightByName) > 0 {
+			return true
+		}
+	}
+	return t.Job.BalanceClasses
 }
 
 // measureTraining computes the losses of some training samples, within the limits that apply to the end token.
@@ -43,8 +52,8 @@ func (s Subject) measureTraining(ctx context.Context) (*lossChange, error) {
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}
-			for _, loss := range w.Losses() {
-				sums[k] += loss
+			for i, loss := range w.Losses() {
+				sums[k] += float64(loss * some.weight(n+i))
 			}
 			flops += batchFLOPs(t, batch)
 		}
@@ -66,7 +75,7 @@ func (c *lossChange) setback(t *task.Task) []string {
 		return nil
 	}
 	const text = "the saved model is worse than before training: its loss on %d training samples went from %.4g to %.4g"
-	cause := cmp.Or(excessiveDecay(t), rateTooHigh(t, "the model has become worse at the samples that it was trained on"))
+	cause := rateTooHigh(t, "the model has become worse at the samples that it was trained on")
 	if addedDropout(t) != "" {
 		cause = removeDropout
 	}
