@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -85,8 +86,9 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 	if sameJob && bytes.Equal(a.Data, b.Data) {
 		return &set{task: first.task, data: first.data}, nil
 	}
-	// Data without preprocessing can't be opened again, but two runs on the same such data read the same samples.
-	if len(a.Data) == 0 && len(b.Data) == 0 && step.DataUseOf(a).Fingerprint == step.DataUseOf(b).Fingerprint {
+	if shared, err := e.readAlike(); err != nil {
+		return nil, err
+	} else if shared {
 		t, err := e.Against.TaskFor(first.data)
 		if err != nil {
 			return nil, err
@@ -113,6 +115,26 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 		return nil, inference.Incompatible(err)
 	}
 	return second, nil
+}
+
+// readAlike reports whether both models read the same samples, although their jobs differ, as those of two trials do.
+func (e *evaluation) readAlike() (bool, error) {
+	a, b := e.Model.Snapshot, e.Against.Snapshot
+	switch {
+	case step.DataUseOf(a).Fingerprint != step.DataUseOf(b).Fingerprint:
+		return false, nil
+	case len(b.Data) == 0: // without its preprocessing, the data can't be opened again
+		return len(a.Data) == 0 || e.set.data.Info().Preprocess.TakesNumbers(), nil
+	case !bytes.Equal(a.Data, b.Data) || e.Model.Checkpoints == nil || e.Against.Checkpoints == nil:
+		return false, nil
+	}
+	own, ownErr := e.Model.Maths()
+	other, otherErr := e.Against.Maths()
+	if err := cmp.Or(ownErr, otherErr); err != nil {
+		return false, err
+	}
+	sameLabels := own.Loss == other.Loss && reflect.DeepEqual(own.Outputs, other.Outputs)
+	return sameLabels && own.Numerics == other.Numerics && reflect.DeepEqual(own.Data, other.Data), nil
 }
 
 // sameTargets returns an error if two models would be scored on different target columns of the same records.
