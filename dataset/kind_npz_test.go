@@ -60,9 +60,9 @@ func TestArraysAreDescribedSinceNumerics9(t *testing.T) {
 		t.Errorf("version 8 has other samples, or the preprocessing %s", PreprocessingOf(released.Info()).Encode())
 	}
 	for want, inputs := range map[string][][]float32{
-		"":             {{0, 0}, {11, 0}, {-200, 500}},
+		"":             {{0, 0}, {34, 0}, {-200, 500}},
 		"far outside":  {{0, 600}, {-300, 0}},
-		"much smaller": {{0.04, 1}, {-9, 0}},
+		"much smaller": {{0.04, 1}, {-33, 0}},
 	} {
 		for _, x := range inputs {
 			got := ""

@@ -114,7 +114,7 @@ func Arrays(ctx context.Context, file, path string, known Known) (*NPZ, error) {
 	if err := c.check(path); err != nil {
 		return nil, err
 	}
-	if spec.Classes == 0 && labels.Width() == 1 {
+	if spec.Classes == 0 {
 		spec.NormalizeTarget = "standard"
 	}
 	if isTable := len(x) == 2 && inputs.Type != "u1"; isTable { // each column may have its own unit

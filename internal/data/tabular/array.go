@@ -65,7 +65,8 @@ func (a *Array) Encode(x []float32, warn func(column.Warning)) error {
 }
 
 // check returns a warning if a value is far outside the range of its feature, as a table's encoder does. Values that
-// were scaled down twice stay inside a range that includes 0, so it also compares the order of magnitude of the peaks.
+// were scaled down twice stay inside a range that includes 0, so it also applies that rule in reverse: it warns if
+// every training sample is far outside the range that the peak of x spans.
 func (a *Array) check(x []float32) *column.Warning {
 	for k, f := range a.Features {
 		seen := column.Range{Low: f.Low, High: f.High}
@@ -76,7 +77,8 @@ func (a *Array) check(x []float32) *column.Warning {
 			}
 		}
 	}
-	if peak := peakOf(x); peak > 0 && 10*peak < a.LeastPeak {
+	peak := peakOf(x)
+	if own := (column.Range{Low: -peak, High: peak}); peak > 0 && own.Far(a.LeastPeak) {
 		const text = "the values are much smaller than in training: they reach %.3g, " +
 			"but those of every training sample reach %.3g"
 		return warning(column.OutOfRange, text, peak, a.LeastPeak)

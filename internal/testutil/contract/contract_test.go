@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -30,6 +31,7 @@ var rules = []struct {
 	{"on_broken", "on_broken", (*contract).brokenRecordsFailOrAreReported},
 	{"copies", "", (*contract).copiesStayOnOneSide},
 	{"stability", "", (*contract).aNewRecordMovesFewOthers},
+	{"statistics", "normalize", (*contract).statisticsOmitOnlyTheTestSet},
 	{"eval", "", (*contract).evaluationEncodesAlike},
 	{"predict", "", (*contract).inferenceEncodesAlike},
 	{"packed", "", (*contract).packedDataEncodesAlike},
@@ -317,6 +319,25 @@ func (c *contract) aNewRecordMovesFewOthers() {
 		if len(moved) > 2 {
 			c.Errorf("%d of %d records have left set %d", len(moved), before[k].Len(), k)
 		}
+	}
+}
+
+// statisticsOmitOnlyTheTestSet checks the mean of the first feature. The validation samples count, so that jobs with
+// any validation split share their decoded data.
+func (c *contract) statisticsOmitOnlyTheTestSet() {
+	d := c.open(variant{}, settings{"test_split": 0.2, "normalize": "standard", "scale": 1.0}).train
+	if table := d.Info().Preprocess.Table; table != nil && len(table.Pictures)+len(table.Texts) > 0 {
+		return // these come first
+	}
+	x, y := make([]float32, d.Info().InputLen()), make([]float32, d.Info().Target)
+	sum := 0.0
+	for i := range d.Len() {
+		_, err := d.Read(i, x, y)
+		check(c.T, err)
+		sum += float64(x[0])
+	}
+	if math.Abs(sum) > 1e-4 {
+		c.Errorf("the normalized values of the training and validation samples have the sum %v, want 0", sum)
 	}
 }
 
