@@ -194,7 +194,7 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 }
 
 // Divisible returns the number of records from which test_split would cut a test set, or 0 if the data has a test set
-// already. It decodes the data only if that has no records, and then counts its samples.
+// already. It decodes nothing, and so also returns 0 for a corpus, which is not divided by records.
 func (g *Guess) Divisible(ctx context.Context, env Env) (n int, err error) {
 	defer env.reading(g.Spec.Kind())()
 	lenient := clone(g.Spec)
@@ -202,15 +202,8 @@ func (g *Guess) Divisible(ctx context.Context, env Env) (n int, err error) {
 		*onBroken = "skip" // invalid records are reported when the data is opened
 	}
 	src, err := sourceOf(ctx, lenient, env)
-	if err != nil {
+	if src == nil || err != nil {
 		return 0, err
-	}
-	if src == nil {
-		train, test, err := g.Open(ctx, env)
-		if err == nil && test == nil {
-			n = train.Len() - HeldOut(train)
-		}
-		return n, errors.Join(err, Close(train, test))
 	}
 	defer src.Close() // only read from
 	err = src.With(ctx, func(r *source.Records) error {

@@ -69,13 +69,8 @@ func (r Request) openWithTestSet(ctx context.Context, g *dataset.Guess, env data
 	if traits.TestSplit == nil || *traits.TestSplit > 0 {
 		return r.openSplits(ctx, g, env)
 	}
-	records, err := g.Divisible(ctx, env)
-	if err != nil || records < fewestToTest {
-		return r.openSplits(ctx, g, env) // it reports the error
-	}
-	*traits.TestSplit = usualSplit
-	if traits.Samples == trait.Chats {
-		*traits.TestSplit = min(usualSplit, twoDigits(enoughChats/float64(records)))
+	if *traits.TestSplit = testSplitFor(ctx, g, env); *traits.TestSplit == 0 {
+		return r.openSplits(ctx, g, env)
 	}
 	s, err := r.openSplits(ctx, g, env)
 	if ctx.Err() != nil {
@@ -87,6 +82,8 @@ func (r Request) openWithTestSet(ctx context.Context, g *dataset.Guess, env data
 		obstacle, _, _ = strings.Cut(err.Error(), "\n")
 	case s.test == nil || *traits.TestSplit == 0: // opening has withdrawn the split
 		return s, nil
+	case traits.Samples == trait.Corpus && s.Samples+s.test.Len() < fewestToTest:
+		obstacle = fmt.Sprintf("the text has only %d samples", s.Samples+s.test.Len())
 	case s.testTakesValidation():
 		obstacle = fmt.Sprintf("the samples that %s was not trained on are needed for validation", r.From)
 	default:
@@ -100,6 +97,21 @@ func (r Request) openWithTestSet(ctx context.Context, g *dataset.Guess, env data
 	g.Notes = append(g.Notes, "no test set can be split off: "+obstacle)
 	*traits.TestSplit = 0
 	return r.openSplits(ctx, g, env)
+}
+
+// testSplitFor returns the fraction to try as a test set, or 0. It does not decode the data.
+func testSplitFor(ctx context.Context, g *dataset.Guess, env dataset.Env) float64 {
+	samples := trait.Of(g.Spec).Samples
+	if samples == trait.Corpus { // only its tokens tell whether it is long enough
+		return usualSplit
+	}
+	switch records, err := g.Divisible(ctx, env); {
+	case err != nil || records < fewestToTest: // opening the data reports the error
+		return 0
+	case samples == trait.Chats:
+		return min(usualSplit, twoDigits(enoughChats/float64(records)))
+	}
+	return usualSplit
 }
 
 // testTakesValidation reports whether too few validation samples are new to the initial weights. The test set is cut

@@ -66,12 +66,13 @@ func (c *contract) aValidationSetDoesNotChangeThePlan() {
 
 func (c *contract) dataIsDecodedOnce() {
 	for _, search := range []bool{false, true} {
-		if search && c.excepts("once for a search") {
-			continue
-		}
 		r := c.request()
 		r.Env.CacheDir, r.Tested = c.TempDir(), search
-		c.prepare(r, c.plain.dir, c.get("path"))
+		_, t := c.prepare(r, c.plain.dir, c.get("path"))
+		canSpareTestSet := fieldOf(c.plain.spec, "test_split").IsValid() && c.plain.train.Len() >= inputs/2
+		if search && canSpareTestSet && t.Test == nil {
+			c.Error("the search has no test set")
+		}
 		copies, err := filepath.Glob(filepath.Join(r.Env.CacheDir, "decoded", c.kind+"-*"))
 		check(c.T, err)
 		if len(copies) > 1 {
