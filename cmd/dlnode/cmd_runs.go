@@ -25,9 +25,16 @@ type runsCommand struct {
 
 func newRunsCommand(m *Main) *cobra.Command {
 	cmd := &runsCommand{Main: m}
-	list := &cobra.Command{Use: "list", Short: "List the runs on some hosts or in a namespace", RunE: untilCtrlC(cmd.list)}
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "List the runs on this machine, on hosts or on pods",
+		Long: "List the runs and searches in the directory " + rundir.Parent + ". Each has one of these states:\n\n" +
+			localStatesHelp + "\n\n" +
+			"With --hosts or --kubernetes, list the runs on those machines instead, with their IDs and owners.",
+		RunE: untilCtrlC(cmd.list),
+	}
 	list.Flags().BoolVar(&cmd.json, "json", false, "print the runs as JSON")
-	adopt := &cobra.Command{Use: "adopt ID", Short: "Give a run whose directory is lost a new one", RunE: untilCtrlC(cmd.adopt)}
+	adopt := &cobra.Command{Use: "adopt ID", Short: "Recreate the lost directory of a run", RunE: untilCtrlC(cmd.adopt)}
 	adopt.Flags().StringVar(&cmd.dir, "dir", "", "new run `directory` (default runs/NAME)")
 	remove := &cobra.Command{
 		Use:   "remove RUN|ID",
@@ -47,12 +54,17 @@ func newRunsCommand(m *Main) *cobra.Command {
 			fl.StringVar(&cmd.owner, "owner", "", "`name` of the run's owner, if you started it under another name")
 		}
 	}
-	c := group("runs", "List, adopt and remove the runs on hosts or pods", list, adopt, remove)
-	c.Long = "List, adopt and remove the runs of --hosts and --kubernetes, also without their run directories.\n\n" +
+	c := group("runs", "List runs; adopt and remove those on hosts or pods", list, adopt, remove)
+	c.Long = "List runs. Adopt and remove those of --hosts and --kubernetes, also without their run directories.\n\n" +
 		"A run stays on its machines while one of them may have steps that are not fetched. If that machine will\n" +
 		"never return, fetch the rest with 'dlnode stop RUN', and then use 'dlnode runs remove RUN'. That\n" +
 		"command also frees the directory of a run whose cluster is gone."
 	return c
+}
+
+// namesMachines reports whether a flag names other machines.
+func (cmd *runsCommand) namesMachines() bool {
+	return cmd.hosts != nil || cmd.hostfile != "" || cmd.kubernetes
 }
 
 // options returns the machines that the flags name.
@@ -71,6 +83,9 @@ func (cmd *runsCommand) options() (o dispatch.Options, err error) {
 }
 
 func (cmd *runsCommand) list(ctx context.Context, _ []string) error {
+	if !cmd.namesMachines() {
+		return cmd.listLocal(ctx)
+	}
 	o, err := cmd.options()
 	if err != nil {
 		return err
@@ -117,7 +132,7 @@ func (cmd *runsCommand) adopt(ctx context.Context, args []string) error {
 func (cmd *runsCommand) remove(ctx context.Context, args []string) (err error) {
 	o := dispatch.Options{Release: release(), Programs: cmd.programs}
 	isDir := dispatch.IsDispatched(args[0])
-	if namesMachines := cmd.hosts != nil || cmd.hostfile != "" || cmd.kubernetes; namesMachines || !isDir {
+	if cmd.namesMachines() || !isDir {
 		o, err = cmd.options()
 	}
 	if err != nil && !isDir {

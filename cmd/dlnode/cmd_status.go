@@ -6,7 +6,6 @@ import (
 	_ "embed" // for the schema
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -45,7 +43,7 @@ var statusSchema []byte
 func newStatusCommand(m *Main) *cobra.Command {
 	cmd := &statusCommand{Main: m}
 	c := &cobra.Command{
-		Use:   "status [RUN | ADDRESS]",
+		Use:   "status [RUN|ADDRESS]",
 		Short: "Show the state of a run that is in progress",
 		Long: "Query a node for the state of its run: progress, members, speedup over one node, a breakdown of\n" +
 			"the step time, and recent events. Any node can report all of this.\n\n" +
@@ -77,15 +75,8 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 	if addr, ok := asNodeAddress(ctx, run); ok {
 		cmd.addr = addr
 		cmd.access, _ = cmd.access.OrUsers() // on its own machine, a node needs none
-	} else if cmd.addr == "" {
-		cmd.access, _ = cmd.access.OrShared(cmp.Or(run, string(rundir.NewestRunning()))) // most directories are not shared
 	}
-	client, err := cmd.access.Client()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	s, err := cmd.findStatus(ctx, run, cmd.addr, client)
+	s, err := cmd.findStatus(ctx, run)
 	switch {
 	case cmd.json && s != nil: // the hosts of a run have a status also if no node answers
 		cmd.stdout.json(s)
@@ -105,34 +96,26 @@ func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
 	return addr, err == nil || strings.Contains(arg, ":")
 }
 
-// findStatus asks the node at an address, or else a node that uses a run directory; "" stands for the newest run.
-func (m *Main) findStatus(ctx context.Context, run, addr string, client access.Client) (*train.Status, error) {
-	if addr != "" {
-		return client.NodeStatus(ctx, addr)
+// findStatus asks the node at --addr, or else a node that uses a run directory; "" stands for the newest run.
+func (cmd *statusCommand) findStatus(ctx context.Context, run string) (_ *train.Status, err error) {
+	var node *calledNode
+	switch dir := cmp.Or(rundir.Dir(run), rundir.NewestRunning()); {
+	case cmd.addr != "":
+		node, err = callNode(ctx, cmd.addr, cmd.access, asOwner)
+	case dir == "":
+		err = errNoNode
+	case dispatch.IsDispatched(string(dir)):
+		return dispatch.Status(ctx, dir, dispatch.Options{Release: release()}, cmd.quietReporter())
+	default:
+		node, err = callRun(ctx, dir, cmd.access, asOwner)
 	}
-	dir := cmp.Or(run, string(rundir.NewestRunning()))
-	if dir == "" {
+	if errors.Is(err, errNoNode) {
 		return nil, notRunning(run)
-	}
-	if dispatch.IsDispatched(dir) {
-		return dispatch.Status(ctx, rundir.Dir(dir), dispatch.Options{Release: release()}, m.quietReporter())
-	}
-	r, err := fleet.ReadRoster(rundir.Dir(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, notRunning(run)
-	}
-	if err != nil {
+	} else if err != nil {
 		return nil, err
 	}
-	failed := fmt.Errorf("the nodes of the run in %s are still starting: try again", dir)
-	for _, n := range r.Nodes {
-		s, err := client.NodeStatus(ctx, n.GRPC)
-		if err == nil {
-			return s, nil
-		}
-		failed = fmt.Errorf("%s of the run in %s: %w", n.Node, dir, err)
-	}
-	return nil, failed
+	node.client.Close()
+	return node.status, nil
 }
 
 // notRunning returns the error that no node is training in a run directory, or in any if run is "", and says where to look instead.
@@ -146,6 +129,9 @@ func notRunning(run string) error {
 	}
 	if files.Exists(rundir.Search(run).File()) {
 		return usage("%s is a search. %s", run, advice.To("To list its trials", advice.Dlnode("tune show", run)))
+	}
+	if err := suggestSubdirectory(rundir.Dir(run), "status"); err != nil {
+		return err
 	}
 	return usage("no node is training in the directory %s: %s. %s",
 		run, byAddress, advice.To("To see what happened", advice.Dlnode("explain", run)))

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -36,7 +37,7 @@ func newStopCommand(m *Main) *cobra.Command {
 		Short: "Stop a run on all its machines, at a checkpoint",
 		Long: "Stop a whole run, and wait until all its nodes have the same checkpoint. ADDRESS is the host, or the\n" +
 			"host:port of --grpc, of any node. The cluster secret is needed, and is found as by 'dlnode join'.\n\n" +
-			"RUN is the run directory of train with --hosts or --kubernetes. The checkpoint is then fetched, and the\n" +
+			"RUN is a run directory. For a run with --hosts or --kubernetes, the checkpoint is then fetched, and the\n" +
 			"run is removed from its machines, unless one that does not answer may have a later checkpoint.\n\n" +
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
@@ -52,35 +53,19 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 	if dispatch.IsDispatched(args[0]) {
 		return cmd.stopDispatched(ctx, rundir.Dir(args[0]))
 	}
-	if info, err := os.Stat(args[0]); err == nil && info.IsDir() && strings.ContainsAny(args[0], `/\`) {
-		return usage("the run in %s is not on other machines, or is already fetched; stop a run on this one with Ctrl-C, or specify the address of a node", args[0])
-	}
-	if dir := string(rundir.ForJob(args[0])); dispatch.IsDispatched(dir) {
-		cmd.notef("%s is taken as a host; to stop the run of that name: %s", args[0], advice.Dlnode("stop", dir))
-	}
-	addr, err := access.NodeAddress(args[0])
+	node, err := cmd.findNode(ctx, args[0])
 	if err != nil {
 		return err
 	}
-	cmd.access, _ = cmd.access.OrUsers() // a cluster may have none
-	config, err := cmd.access.ClientConfig()
-	if err != nil {
-		return err
-	}
-	config.TrustUser = false // owning one node doesn't entitle a user to stop the others
-	client := access.Client{Client: rpc.NewClient(config)}
+	client, s := node.client, node.status
 	defer client.Close()
-	s, err := client.NodeStatus(ctx, addr)
-	if err != nil {
-		return err
-	}
 	run, err := hex.DecodeString(s.Trajectory)
 	switch {
 	case s.State == "finished" || s.State == "stopped":
 		cmd.stdout.printf("%s: the run is already %s\n", ui.Clean(s.Job), s.State)
 		return nil
 	case err != nil || len(run) != 32:
-		return fmt.Errorf("the node at %s is %s, and in no run: specify a node that trains", addr, s.State)
+		return fmt.Errorf("the node at %s is %s, and in no run: specify a node that trains", node.addr, s.State)
 	}
 	nodes := slices.Concat(s.Members, s.Others)
 	if s.State == "stopping" { // it waits for the others
@@ -93,7 +78,7 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 	var requests sync.WaitGroup
 	for i, n := range nodes {
 		if n.Self {
-			n.Addr = addr // it may be a forwarded port
+			n.Addr = node.addr // it may be a forwarded port
 		}
 		remind := func(text string) { cmd.notef("%s is %s", ui.Clean(n.Node), ui.Clean(text)) }
 		requests.Go(func() { replies[i], failures[i] = agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run), remind) })
@@ -109,6 +94,41 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		}
 	}
 	return errors.Join(failures...)
+}
+
+// findNode calls the node that the argument names: by its run directory, or by its address.
+func (cmd *stopCommand) findNode(ctx context.Context, arg string) (*calledNode, error) {
+	if dir := rundir.Dir(arg); strings.ContainsAny(arg, `/\`) || locate.IsRunDir(dir) {
+		node, err := callRun(ctx, dir, cmd.access, asMember)
+		if errors.Is(err, errNoNode) {
+			err = nothingToStop(dir)
+		}
+		return node, err
+	}
+	if dir := rundir.ForJob(arg); locate.IsRunDir(dir) {
+		cmd.notef("%s is taken as a host; to stop the run of that name: %s", arg, advice.Dlnode("stop", string(dir)))
+	}
+	addr, err := access.NodeAddress(arg)
+	if err != nil {
+		return nil, err
+	}
+	credentials, _ := cmd.access.OrUsers() // a cluster may have none
+	return callNode(ctx, addr, credentials, asMember)
+}
+
+// nothingToStop returns the error for a directory that lists no nodes.
+func nothingToStop(dir rundir.Dir) error {
+	if _, err := os.Stat(string(dir)); err != nil {
+		return usage("no node is training there: %w", err)
+	}
+	if files.Exists(rundir.Search(dir).File()) {
+		return usage("%s is a search that is not on other machines; if it is running, stop it with Ctrl-C", dir)
+	}
+	if err := suggestSubdirectory(dir, "stop"); err != nil {
+		return err
+	}
+	return usage("no node is training in %s: the run has ended, is already fetched, or is still loading its data. "+
+		"If machines that joined it are still training, specify the address of one", dir)
 }
 
 // stopDispatched stops the run of dlnode train --hosts or --kubernetes.

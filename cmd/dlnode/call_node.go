@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/train"
+)
+
+// A calledNode is a node that has reported its status. The caller closes the client.
+type calledNode struct {
+	addr   string
+	client access.Client
+	status *train.Status
+}
+
+// An authority is what entitles a command to call a node.
+type authority int
+
+const (
+	asOwner  authority = iota // the cluster secret, or being the node's user on its machine
+	asMember                  // only the secret: owning one node doesn't entitle a user to stop the others
+)
+
+// callNode asks the node at an address for its status.
+func callNode(ctx context.Context, addr string, c access.Credentials, as authority) (*calledNode, error) {
+	config, err := c.ClientConfig()
+	if err != nil {
+		return nil, err
+	}
+	config.TrustUser = as == asOwner
+	client := access.Client{Client: rpc.NewClient(config)}
+	s, err := client.NodeStatus(ctx, addr)
+	if err != nil {
+		client.Close()
+		return nil, err
+	}
+	return &calledNode{addr, client, s}, nil
+}
+
+// errNoNode reports that a run directory lists no nodes.
+var errNoNode = errors.New("no node is training")
+
+// callRun returns the first node of a run directory that answers. If c has no secret, it finds the one that the run
+// took by default.
+func callRun(ctx context.Context, dir rundir.Dir, c access.Credentials, as authority) (*calledNode, error) {
+	roster, err := fleet.ReadRoster(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errNoNode
+	} else if err != nil {
+		return nil, err
+	}
+	c, _ = c.OrShared(string(dir)) // most directories are not shared
+	users, _ := c.OrUsers()        // only --listen and join take the user's secret
+	failed := fmt.Errorf("the nodes of the run in %s are still starting: try again", dir)
+	for _, n := range roster.Nodes {
+		// A node warns of a caller with the wrong secret, so the likelier credentials come first.
+		first, second := c, users
+		if as == asMember && !net.ParseIP(access.HostOf(n.GRPC)).IsLoopback() {
+			first, second = users, c
+		}
+		node, err := callNode(ctx, n.GRPC, first, as)
+		if is[access.RejectedError](err) && first.SecretFile != second.SecretFile {
+			node, err = callNode(ctx, n.GRPC, second, as)
+		}
+		if err == nil && node.status.Incarnation == n.Incarnation {
+			return node, nil
+		}
+		if err == nil { // a killed node leaves its address behind
+			node.client.Close()
+			err = fmt.Errorf("it has ended, and another node now has its address %s", n.GRPC)
+		}
+		failed = fmt.Errorf("%s of the run in %s: %w", n.Node, dir, err)
+	}
+	return nil, failed
+}
+
+// suggestSubdirectory returns an error with the command for a subdirectory in which a node trains, or nil if there is
+// none. By default, dlnode run trains in runs/JOB/NAME.
+func suggestSubdirectory(dir rundir.Dir, command string) error {
+	below, _ := dir.Subdirs() // the caller has an error of its own
+	for _, sub := range below {
+		if files.Exists(sub.Roster()) {
+			return usage("no node is training in %s itself. %s",
+				dir, advice.To("For the run in its subdirectory", advice.Dlnode(command, string(sub))))
+		}
+	}
+	return nil
+}
