@@ -32,7 +32,7 @@ func newCheckpointLsCommand(m *Main) *cobra.Command {
 		Use:     "ls DIR",
 		Aliases: []string{"list"},
 		Short:   "List checkpoints and report corrupt ones",
-		Long:    "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
+		Long:    "List checkpoints, after verifying every byte of them.\n\n" + checkpointDirHelp,
 		RunE: func(_ *cobra.Command, args []string) error {
 			rows, err := listCheckpoints(m, args[0], quick)
 			if err != nil {
@@ -122,7 +122,7 @@ func newCheckpointVerifyCommand(m *Main) *cobra.Command {
 		Use:   "verify DIR",
 		Short: "Verify every byte of checkpoints",
 		Long: "Compare the size and SHA-256 of every file with the manifest, and check the run's ledger of trained\n" +
-			"records. The exit code is 1 if any is corrupt.\n" + checkpointDirHelp,
+			"records. The exit code is 1 if any is corrupt.\n\n" + checkpointDirHelp,
 		RunE: func(_ *cobra.Command, args []string) error { return verifyCheckpoints(m, args[0]) },
 	}
 }
@@ -170,7 +170,7 @@ type pullCommand struct {
 func newCheckpointPullCommand(m *Main) *cobra.Command {
 	cmd := &pullCommand{Main: m}
 	c := &cobra.Command{
-		Use:   "pull --from HOST:PORT DIR",
+		Use:   "pull --addr HOST:PORT DIR",
 		Short: "Copy the newest checkpoint of a running node",
 		Long: "Copy the newest checkpoint of a node to the directory DIR, and verify it. For a finished run that is\n" +
 			"the final one, as long as a node is still up (dlnode run --after-end stay). DIR works with 'dlnode\n" +
@@ -178,14 +178,15 @@ func newCheckpointPullCommand(m *Main) *cobra.Command {
 		Args: takes("DIR"),
 		RunE: untilCtrlC(cmd.run),
 	}
-	c.Flags().StringVar(&cmd.from, "from", "", "`host:port` of a node's gRPC server, which it logs at startup")
+	c.Flags().StringVar(&cmd.from, "addr", "", "`host:port` of a node's gRPC server, which it logs at startup")
+	alias(c.Flags(), "addr", "from")
 	m.addAccessFlags(c, &cmd.access)
 	return c
 }
 
 func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 	if cmd.from == "" {
-		return usage("checkpoint pull: --from is required: the host:port of a node's gRPC server, which it logs at startup")
+		return usage("checkpoint pull: --addr is required: the host:port of a node's gRPC server, which it logs at startup")
 	}
 	client, err := cmd.access.Client()
 	if err != nil {

@@ -41,7 +41,7 @@ func newEmbedCommand(m *Main) *cobra.Command {
 	}
 	c.Flags().StringVar(&cmd.as, "as", "", "`role` of the texts in a search, query or document, which selects the model's prompt")
 	addEncodingFlag(c, &cmd.encoding)
-	return c
+	return withThreads(c)
 }
 
 // loadEncoder loads an encoder, and shows the progress of its download.

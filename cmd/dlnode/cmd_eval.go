@@ -1,14 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +19,6 @@ import (
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/run"
-	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -38,7 +35,7 @@ func newEvalCommand(m *Main) *cobra.Command {
 			"two models of any task on the same records, and says whether the difference may be chance.\n\n" +
 			"--on evaluates on other labeled data: a directory or an archive with one folder per class, a table\n" +
 			"with the columns of the training table, or a dataset as written in a job file. The data is preprocessed\n" +
-			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
+			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n\n" +
 			modelHelp + " This requires --on.",
 		RunE: untilCtrlC(cmd.run),
 	}
@@ -53,12 +50,11 @@ func newEvalCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.against, "against", "", "compare with this `model`, in any form that CHECKPOINT can have")
 	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none (default 200 for a language model or a custom loss, or else all)")
 	fl.StringVar(&cmd.answersFile, "answers", "", "write the scored records with their expected and given answers to this new .csv or .jsonl `file`")
-	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
 	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
 	alias(fl, "split", "data")
 	alias(fl, "plots", "pictures")
 	fl.BoolVar(&cmd.json, "json", false, "print a JSON object")
-	return c
+	return withThreads(c)
 }
 
 // evalCommand is dlnode eval.
@@ -68,7 +64,7 @@ type evalCommand struct {
 	against, answersFile        string
 	where                       []string
 	records                     recordCount
-	worst, threads              int
+	worst                       int
 	threshold                   float64 // 0 if not given
 	json                        bool
 	given                       func(flag string) bool
@@ -106,7 +102,7 @@ func (cmd *evalCommand) checkFlags(model string) error {
 		return usage("--records 0 leaves no records for --against, --answers or --worst")
 	}
 	err := invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.split, run.Splits...),
-		field.AtLeast("--worst", cmd.worst, 0), field.AtLeast("--threads", cmd.threads, 0))
+		field.AtLeast("--worst", cmd.worst, 0))
 	if err != nil {
 		return err
 	}
@@ -123,7 +119,6 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	if err := cmd.checkFlags(args[0]); err != nil {
 		return err
 	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmp.Or(cmd.threads, cores.Threads())))
 	loaded := cmd.meter.loading()
 	defer loaded()
 	req, err := cmd.request(ctx, args[0])

@@ -46,7 +46,7 @@ func newExportCommand(m *Main) *cobra.Command {
 			"  DIR/              a fine-tuned published model (a job with pretrained), in the format in which\n" +
 			"                    transformers, sentence-transformers or timm loads it\n\n" +
 			"Except in GGUF, the weights of a published model keep their original names and layouts. Other files store the\n" +
-			"preprocessing in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
+			"preprocessing in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n\n" +
 			checkpointHelp,
 		RunE: does(cmd.run),
 	}
@@ -57,7 +57,7 @@ func newExportCommand(m *Main) *cobra.Command {
 	c.Flags().BoolVar(&cmd.eval, "eval", false, "also compute the held-out loss of FILE.gguf, beside that of the run and its base")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
-	return c
+	return withThreads(c)
 }
 
 func (cmd *exportCommand) run(ctx context.Context, args []string) error {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // generateCommand is dlnode generate.
@@ -27,12 +25,11 @@ type generateCommand struct {
 	tools                        string
 	noThinking                   bool
 	sampling                     infer.Sampling
-	threads                      int
 	given                        func(flag string) bool
 }
 
 func newGenerateCommand(m *Main) *cobra.Command {
-	cmd := &generateCommand{Main: m}
+	cmd := &generateCommand{Main: m, format: "text"}
 	c := &cobra.Command{
 		Use:   "generate CHECKPOINT",
 		Short: "Generate text from a prompt",
@@ -40,8 +37,7 @@ func newGenerateCommand(m *Main) *cobra.Command {
 			"--prompt continues a text. --chat prints the answer to a message, which is formatted with the model's chat template.\n" +
 			"For a pretrained model, its generation_config.json sets the defaults of the sampling flags.\n" +
 			"The same flags give the same text on every machine.\n\n" + modelHelp,
-		Example: "  dlnode generate runs/shakespeare --prompt \"ROMEO:\" --temperature 0.8\n  dlnode generate runs/support --chat \"Where is my parcel?\"",
-		RunE:    does(cmd.run),
+		RunE: does(cmd.run),
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
@@ -56,9 +52,9 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
 	fl.IntVar(&cmd.sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens to generate; 0 is no limit")
 	fl.Uint64Var(&cmd.sampling.Seed, "seed", 1, "random `seed` for sampling")
-	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
-	fl.StringVar(&cmd.format, "format", "text", "output `format`: text, or json for an object with prompt, text and finish_reason (stop or length)")
-	return c
+	return withFormats(withThreads(c), &cmd.format, map[string]string{
+		"json": "print a JSON object with prompt, text and finish_reason (stop or length)",
+	})
 }
 
 const repetitionHelp = "`factor` that lowers the logits of tokens in the prompt and the text so far, such as 1.1"
@@ -71,8 +67,6 @@ func (cmd *generateCommand) check() error {
 		return usage("%v", strings.ReplaceAll(err.Error(), "_", "-"))
 	case cmd.sampling.TopP == 0: // other frameworks treat 0 as greedy decoding, but Sampling treats it as no limit
 		return usage("--top-p: 0 is not allowed (want above 0 and at most 1, or --temperature 0 for the most probable token)")
-	case cmd.threads < 0:
-		return usage("--threads: %d is not allowed (want at least 1)", cmd.threads)
 	case cmd.given("chat") && cmd.given("prompt"):
 		return usage("--chat and --prompt cannot be combined")
 	case cmd.given("system") && !cmd.given("chat"):
@@ -154,7 +148,6 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	if err := cmd.check(); err != nil {
 		return err
 	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmp.Or(cmd.threads, cores.Threads()))) // loading and generation use all that the runtime has
 	prompt := cmp.Or(cmd.chat, cmd.prompt)
 	if prompt == "-" {
 		text, err := io.ReadAll(cmd.stdin)
@@ -216,7 +209,7 @@ func (cmd *generateCommand) print(ctx context.Context, model *infer.Model, promp
 	return nil
 }
 
-// generateResult is the output of --format json.
+// generateResult is the output of --json.
 type generateResult struct {
 	Prompt string             `json:"prompt"`
 	Text   string             `json:"text"`

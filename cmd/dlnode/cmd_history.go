@@ -26,7 +26,7 @@ func newHistoryCommand(m *Main) *cobra.Command {
 		Short: "Print loss and metrics of each epoch",
 		Long: "Print one row per epoch of one or more runs: end time, number of nodes, learning rate, loss and\n" +
 			"metrics. Each epoch appears once, even if it was repeated after a failure. The run may still be in\n" +
-			"progress. For a search (dlnode tune), print one row per trial, the best first.\n" +
+			"progress. For a search (dlnode tune), print one row per trial, the best first.\n\n" +
 			runHelp,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := f.check(); err != nil {

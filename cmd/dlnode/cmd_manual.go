@@ -43,24 +43,14 @@ func writeManual(c *cobra.Command, dir string) error {
 
 func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// listed returns the subcommands that --help lists.
-func listed(c *cobra.Command) []*cobra.Command {
-	return slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return !sub.IsAvailableCommand() })
-}
-
 // manualPage returns the page of a command in the language of man(7).
 func manualPage(c *cobra.Command) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line(`.TH "%s" "1" "" "dlnode %s" "dlnode"`, roff(strings.ToUpper(pageName(c))), roff(release()))
 	line(".SH NAME\n%s \\- %s", roff(pageName(c)), roff(lowerFirst(c.Short)))
-	line(".SH SYNOPSIS\n.nf")
-	if c.Runnable() && len(listed(c)) == 0 {
-		line("%s", roff(c.UseLine()))
-	} else {
-		line("%s COMMAND", roff(c.CommandPath()))
-	}
-	line(".fi\n.SH DESCRIPTION")
+	line(".SH SYNOPSIS\n.nf\n%s\n.fi", roff(strings.Join(usageLines(c), "\n")))
+	line(".SH DESCRIPTION")
 	b.WriteString(paragraphs(cmp.Or(c.Long, c.Short+".")))
 	if subs := listed(c); len(subs) > 0 {
 		line(".SH COMMANDS")
@@ -68,13 +58,18 @@ func manualPage(c *cobra.Command) string {
 			line(".TP\n.BR %s (1)\n%s", roff(pageName(sub)), roff(sub.Short))
 		}
 	}
-	if c.Flags().HasAvailableFlags() {
-		line(".SH OPTIONS")
-		c.Flags().VisitAll(func(f *pflag.Flag) {
-			if !f.Hidden && f.Name != "help" {
-				b.WriteString(option(f))
-			}
-		})
+	for _, section := range flagSections(c) {
+		if section.title == usualTitle {
+			line(".SH OPTIONS")
+		} else {
+			line(".SS %s", roff(section.title))
+		}
+		for _, f := range section.flags {
+			b.WriteString(option(f))
+		}
+	}
+	if footer := c.Annotations[footerKey]; footer != "" {
+		b.WriteString(".SH NOTES\n" + paragraphs(footer))
 	}
 	if c.Example != "" {
 		line(".SH EXAMPLES\n.nf\n%s\n.fi", roff(c.Example))
@@ -85,9 +80,9 @@ func manualPage(c *cobra.Command) string {
 	return b.String()
 }
 
-// option returns the entry of a flag. The default that is this machine's name must not get into a page for all machines.
+// option returns the entry of a flag.
 func option(f *pflag.Flag) string {
-	value, text := pflag.UnquoteUsage(f)
+	value, text := describeFlag(f)
 	name := `\fB` + roff("--"+f.Name) + `\fR`
 	if f.Shorthand != "" {
 		name = `\fB` + roff("-"+f.Shorthand) + `\fR, ` + name
@@ -95,15 +90,22 @@ func option(f *pflag.Flag) string {
 	if value != "" {
 		name += ` \fI` + roff(value) + `\fR`
 	}
+	return ".TP\n" + name + "\n" + roff(text) + "\n"
+}
+
+// describeFlag returns the name of a flag's value, and its description with its default. The default that is this
+// machine's name must not get into a page for all machines.
+func describeFlag(f *pflag.Flag) (value, text string) {
+	value, text = pflag.UnquoteUsage(f)
 	host, _ := os.Hostname()
 	switch {
 	case slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue):
 	case f.DefValue == host && f.Name == "name":
 		text += " (default the host name)"
 	default:
-		text += " (default " + f.DefValue + ")"
+		text += " (default " + strings.Trim(f.DefValue, "[]") + ")"
 	}
-	return ".TP\n" + name + "\n" + roff(text) + "\n"
+	return value, text
 }
 
 // paragraphs returns a text of --help: lines that begin with a space are kept as they are, others fill the page's width.

@@ -23,11 +23,12 @@ func newPlotCommand(m *Main) *cobra.Command {
 		Long: "Plot one or more runs in one figure, from their journals: loss, metrics and learning rate by\n" +
 			"epoch; throughput and number of nodes by time, with the nodes that were lost, joined or left.\n" +
 			"Pauses between two starts of a run are not shown. The run may still be in progress.\n" +
-			"For a search (dlnode tune): its trials and the effect of each parameter.\n" +
+			"For a search (dlnode tune): its trials and the effect of each parameter.\n\n" +
 			runHelp,
 		RunE: func(_ *cobra.Command, args []string) error { return plot(m, args, out) },
 	}
-	c.Flags().StringVarP(&out, "out", "o", "", "`file` to write, with the extension .svg or .png, or without one for both (default curves in RUN, or in the working directory for several runs)")
+	c.Flags().StringVarP(&out, "output", "o", "", "`file` to write, with the extension .svg or .png, or without one for both (default curves in RUN, or in the working directory for several runs)")
+	alias(c.Flags(), "output", "out")
 	return c
 }
 
@@ -37,7 +38,7 @@ func plot(m *Main, dirs []string, out string) error {
 			return err
 		}
 		if out != "" {
-			return usage("--out is not allowed for a search: its plots are written to its directory %s", dirs[0])
+			return usage("--output is not allowed for a search: its plots are written to its directory %s", dirs[0])
 		}
 		paths, err := chart.SaveSearch(dirs[0], s, results)
 		m.stdout.lines(paths...)
@@ -45,7 +46,7 @@ func plot(m *Main, dirs []string, out string) error {
 	}
 	switch ext := filepath.Ext(out); {
 	case ext != "" && ext != "." && !slices.Contains(chart.Formats, ext):
-		return usage("--out: the extension %q is not allowed (want .svg, .png, or none for both)", ext)
+		return usage("--output: the extension %q is not allowed (want .svg, .png, or none for both)", ext)
 	case out == "" && len(dirs) == 1:
 		out = rundir.Dir(dirs[0]).Curves()
 	}

@@ -36,7 +36,7 @@ type predictCommand struct {
 }
 
 func newPredictCommand(m *Main) *cobra.Command {
-	cmd := &predictCommand{Main: m}
+	cmd := &predictCommand{Main: m, format: "table"}
 	c := &cobra.Command{
 		Use:        "predict CHECKPOINT FILE...",
 		SuggestFor: []string{"infer", "classify"},
@@ -54,13 +54,12 @@ func newPredictCommand(m *Main) *cobra.Command {
 			"A language model answers prompts by greedy decoding: each line of a text file, or each record of a table\n" +
 			"of chats as for training. A record's last answer is optional and is ignored.\n\n" +
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
-			"output, they and blank lines keep their place as rows without a prediction.\n" +
+			"output, they and blank lines keep their place as rows without a prediction.\n\n" +
 			modelHelp,
 		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
-	fl.StringVar(&cmd.format, "format", "table", "output `format`: table, csv, or json for one object per line")
 	fl.StringSliceVar(&cmd.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
 	fl.Float64Var(&cmd.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
 	fl.StringVar(&cmd.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
@@ -76,7 +75,10 @@ func newPredictCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.Sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
 	fl.StringVar(&cmd.tools, "tools", "", "JSON `file` with the definitions of tools for all prompts")
 	fl.BoolVar(&cmd.NoThinking, "no-thinking", false, "answer without reasoning first, if the model thinks")
-	return c
+	return withFormats(withThreads(c), &cmd.format, map[string]string{
+		"csv":  "print comma-separated values, with one row for each line of the input",
+		"json": "print one JSON object per line",
+	})
 }
 
 // maxReported is the number of skipped samples that are reported individually.
@@ -88,7 +90,7 @@ var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOp
 
 func (cmd *predictCommand) check() error {
 	if cmd.TopK > 1 && cmd.format == "csv" {
-		return usage("--top-k doesn't apply to --format csv, which has the probabilities of all classes")
+		return usage("--top-k doesn't apply to --csv, which has the probabilities of all classes")
 	}
 	return invalid(
 		checkThreshold(cmd.Threshold, cmd.given("threshold")),
@@ -176,7 +178,7 @@ func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 		})
 	case !hasResult(one) && cmd.format == "table":
 		cmd.warnings.add("blank", at, func() string {
-			return fmt.Sprintf("%s: line %d has no sample and is skipped (--format csv keeps its place)", one.File, one.Line)
+			return fmt.Sprintf("%s: line %d has no sample and is skipped (--csv keeps its place)", one.File, one.Line)
 		})
 	}
 }

@@ -53,7 +53,7 @@ func newServiceCommand(m *Main) *cobra.Command {
 // addServiceFlags adds the flags of the command that a unit runs. defaults are the values that the unit sets.
 func addServiceFlags(c, run *cobra.Command, defaults map[string]string) {
 	run.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name == "supervised" || f.Name == "events" || f.Name == "stay" || f.Name == "shared" {
+		if f.Name == "supervised" || f.Name == "events" || f.Name == "shared" {
 			return // the first two are for programs that start a node
 		}
 		if value, ok := defaults[f.Name]; ok {
@@ -320,7 +320,7 @@ func newServiceJoinCommand(m *Main) *cobra.Command {
 			})
 		},
 	}
-	addServiceFlags(c, newJoinCommand(m), map[string]string{"dir": joinRuns})
+	addServiceFlags(c, newJoinCommand(m), map[string]string{"dir": joinRuns, "stay": "true"})
 	return c
 }
 

@@ -41,7 +41,8 @@ func newTokenizerTrainCommand(m *Main) *cobra.Command {
 	c.Flags().StringSliceVar(&o.SpecialTokens, "special-tokens", nil, "special `tokens`, which get the first ids (default <|endoftext|>, or those of BERT)")
 	c.Flags().BoolVar(&cased, "cased", false, "wordpiece: preserve case and accents")
 	addEncodingFlag(c, &encoding)
-	c.Flags().StringVarP(&out, "out", "o", "tokenizer.json", "`file` to write")
+	c.Flags().StringVarP(&out, "output", "o", "tokenizer.json", "`file` to write")
+	alias(c.Flags(), "output", "out")
 	return c
 }
 

@@ -56,7 +56,6 @@ func newTuneCommand(m *Main) *cobra.Command {
 			"first trial.\n\n" +
 			"With --hosts or --kubernetes, other machines share the trials, and this one gets the result.\n\n" +
 			"The same command resumes a search that was interrupted, killed, or given more trials or choices.",
-		Example: "  dlnode tune houses.csv --target price\n  dlnode tune chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
 			if err := invalid(checkCount("--workers", cmd.workers, "the number of CPUs"), checkCount("--threads", cmd.threads, "a share of the CPUs")); err != nil {

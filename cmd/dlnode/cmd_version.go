@@ -26,6 +26,18 @@ func newVersionCommand(m *Main) *cobra.Command {
 	}
 }
 
+// withVersionFlag makes dlnode --version run the command c, which it returns.
+func withVersionFlag(root, c *cobra.Command) *cobra.Command {
+	given := root.Flags().Bool("version", false, "print the version, as 'dlnode version' does")
+	root.RunE = func(*cobra.Command, []string) error {
+		if *given {
+			return c.RunE(c, nil)
+		}
+		return root.Help()
+	}
+	return c
+}
+
 // version is set by the linker: -ldflags "-X main.version=$(scripts/version.sh)", as make build does.
 var version string
 

@@ -35,7 +35,7 @@ func newViewCommand(m *Main) *cobra.Command {
 		Use:   "view RUN...",
 		Short: "Show runs or a search in a browser",
 		Long: "Serve a dashboard with the curves, nodes and results of one run, or of several overlaid, until\n" +
-			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n" +
+			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n\n" +
 			runHelp,
 		RunE: untilCtrlC(cmd.run),
 	}

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // addDataFlags adds --data and --data-cache to a command. If peers is not empty, the command accepts --data peers, and
@@ -35,6 +38,22 @@ func addAllReduceFlag(c *cobra.Command, to *allreduce.Algorithm) {
 	const usage = "`schedule` of the all-reduce: auto, ring, direct, exchange, binomial or two-level; " +
 		"auto is the fastest for the measured links, and all give the same model"
 	c.Flags().Var((*schedule)(to), "all-reduce", usage)
+}
+
+// withThreads adds --threads to a command that computes with a trained model. Loading and inference use as many threads
+// as the runtime has.
+func withThreads(c *cobra.Command) *cobra.Command {
+	threads := c.Flags().Int("threads", 0, "`number` of compute threads (default the number of physical cores)")
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := invalid(checkCount("--threads", *threads, "the default")); err != nil {
+			return err
+		}
+		before := runtime.GOMAXPROCS(cmp.Or(*threads, cores.Threads()))
+		defer runtime.GOMAXPROCS(before)
+		return run(c, args)
+	}
+	return c
 }
 
 // schedule is an algorithm of the all-reduce as a flag.

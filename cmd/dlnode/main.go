@@ -12,6 +12,10 @@
 //	NO_COLOR       disables color on terminals
 //	SLURM_*        the tasks, CPUs and memory of a Slurm job, for train and run
 //
+// Three tables describe all commands: help_examples.go has their examples, help_flags.go groups their flags, and
+// completion.go has the values of flags. The help, the manual pages and docs/reference/commands.md are generated from
+// the same commands; 'go test ./cmd/dlnode -run CommandReference -update' rewrites that page.
+//
 // Exit codes. A supervisor may restart a node that exited with 1; after 2 to 6 a restart fails
 // in the same way:
 //
@@ -98,6 +102,11 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 			return run(c, args)
 		}
 	})
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) { // a shell asks for completions
+		if err := addCompletion(root); err != nil {
+			return m.fail(err)
+		}
+	}
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
 	m.meter.end()

@@ -21,7 +21,7 @@ import (
 
 // Help on the argument of the commands that open a run.
 const (
-	runHelp           = "RUN is the run directory of a launch or of a node."
+	runHelp           = "RUN is the run directory of train, of launch or of a node."
 	checkpointDirHelp = "DIR is a checkpoint, a directory of checkpoints, a run directory, or a bucket URL,\n" +
 		"s3://BUCKET/PREFIX."
 	checkpointHelp = "CHECKPOINT is a checkpoint, a run directory (its newest intact checkpoint is used), the directory\n" +

@@ -65,8 +65,8 @@ func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 				line += " -" + f.Shorthand
 			}
 			offered = append(offered, line+" "+f.Value.Type())
-			if _, rest, ok := strings.Cut(f.Usage, "\n--"); ok { // see alias
-				if old := strings.Fields(rest)[0]; c.Flags().Lookup(old) == f {
+			for _, old := range f.Annotations[olderKey] {
+				if c.Flags().Lookup(old) == f {
 					offered = append(offered, strings.Replace(line, "--"+f.Name, "--"+old, 1)+" "+f.Value.Type())
 				}
 			}
@@ -96,6 +96,7 @@ func TestReleasedJSONFieldsStay(t *testing.T) {
 		"predict --format json":  prediction{},
 		"replay --json":          replayResult{},
 		"run --events":           train.Line{},
+		"local runs --json":      []localRun{},
 		"status --json":          train.Status{},
 		"tune show --json":       searchResult{},
 	} {

@@ -5,49 +5,63 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/interrupt"
 )
 
+const rootHelp = "dlnode trains a neural network on one machine or many. Nodes may fail, join and leave at any\n" +
+	"time; the final model is bit-identical to the one that a single node trains.\n\n" +
+	"Three commands train, and they give the same model for the same job:\n\n" +
+	"  train   Start here. It takes data or a job file, trains on this\n" +
+	"          machine or on others, and scores the model.\n" +
+	"  run     Use it if you or a scheduler start each node of a cluster.\n" +
+	"          It takes a job file, and has all settings of a node.\n" +
+	"  launch  Use it to try a cluster on one machine. It starts several\n" +
+	"          nodes as local processes, and restarts those that die."
+
+const rootFooter = "Environment:\n" +
+	"  DLNODE_DATA    cache directory for downloaded datasets\n" +
+	"  DLNODE_SECRET  cluster secret, unless --secret-file is given\n" +
+	"  DLNODE_CPU     kernels: avx512, avx2, neon or generic (default the fastest; all are bit-identical)\n" +
+	"  NO_COLOR       disables color on terminals\n\n" +
+	"Exit codes:\n" +
+	"  0  success, or the node stopped on request\n" +
+	"  1  transient failure (try again), or a check found a difference\n" +
+	"  2  invalid flag, argument or job file\n" +
+	"  3  the data or a checkpoint is missing or corrupt\n" +
+	"  4  the job, data or secret does not match that of the cluster or directory\n" +
+	"  5  the run failed on all nodes\n" +
+	"  6  the other nodes found that this machine computes incorrect results\n\n" +
+	"A crash or a failed allocation ends the process by SIGABRT (134 in a shell).\n\n" +
+	"'dlnode COMMAND --help' describes a command. 'dlnode completion SHELL' prints a script that completes\n" +
+	"commands, flags and runs in bash, zsh, fish or powershell."
+
 // newRootCommand returns the tree of commands.
 func newRootCommand(m *Main) *cobra.Command {
 	root := &cobra.Command{
-		Use:   "dlnode",
-		Short: "Fault-tolerant, data-parallel, reproducible deep learning on CPUs",
-		Long: "dlnode: fault-tolerant, data-parallel, reproducible deep learning on CPUs.\n\n" +
-			"It trains a neural network on one machine or many. Nodes may fail, join and leave at any time;\n" +
-			"the final model is bit-identical to the one that a single node trains.\n\n" +
-			"Environment:\n" +
-			"  DLNODE_DATA    cache directory for downloaded datasets\n" +
-			"  DLNODE_SECRET  cluster secret, unless --secret-file is given\n" +
-			"  DLNODE_CPU     kernels: avx512, avx2, neon or generic (default the fastest; all are bit-identical)\n" +
-			"  NO_COLOR       disables color on terminals\n\n" +
-			"Exit codes:\n" +
-			"  0  success, or the node stopped on request\n" +
-			"  1  transient failure (try again), or a check found a difference\n" +
-			"  2  invalid flag, argument or job file\n" +
-			"  3  the data or a checkpoint is missing or corrupt\n" +
-			"  4  the job, data or secret does not match that of the cluster or directory\n" +
-			"  5  the run failed on all nodes\n" +
-			"  6  the other nodes found that this machine computes incorrect results\n\n" +
-			"A crash or a failed allocation ends the process by SIGABRT (134 in a shell).",
+		Use:           "dlnode",
+		Short:         "Fault-tolerant, data-parallel, reproducible deep learning on CPUs",
+		Long:          rootHelp,
+		Annotations:   map[string]string{footerKey: rootFooter},
 		SilenceErrors: true, // Run prints them
 		SilenceUsage:  true,
 	}
 	root.SetIn(m.stdin)
 	root.SetOut(m.stdout)
 	root.SetErr(m.stderr)
-	root.SetHelpFunc(func(c *cobra.Command, _ []string) { printHelp(m.stdout, c) })
+	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
+		width := min(cmp.Or(m.stdout.style().Width, maxHelpWidth), maxHelpWidth)
+		m.stdout.printf("%s", helpText(c, width))
+	})
+	root.SetFlagErrorFunc(suggestFlag)
 	root.CompletionOptions.HiddenDefaultCmd = true
 	section := func(title string, commands ...*cobra.Command) {
-		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		root.AddGroup(&cobra.Group{ID: title, Title: title})
 		for _, c := range commands {
 			c.GroupID = title
 			root.AddCommand(c)
@@ -62,8 +76,11 @@ func newRootCommand(m *Main) *cobra.Command {
 		newEvalCommand(m), newPredictCommand(m), newGenerateCommand(m), newEmbedCommand(m), newExportCommand(m))
 	section("Verify runs", newCheckpointCommand(m), newReplayCommand(m), newAuditCommand(m))
 	section("Operate a cluster", newSecretCommand(m), newServiceCommand(m), newBenchCommand(m))
-	root.AddCommand(newVersionCommand(m), newManualCommand(m), newHostCommand(m))
+	section("About dlnode", withVersionFlag(root, newVersionCommand(m)))
+	root.AddCommand(newManualCommand(m), newHostCommand(m))
+	root.Example = indented(examplesOf(root))
 	eachCommand(root, func(c *cobra.Command) {
+		c.Example = indented(examplesOf(c))
 		if c.Args == nil { // it takes what its usage line names
 			c.Args = takes(strings.Fields(c.Use)[1:]...)
 		}
@@ -77,18 +94,6 @@ func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 		f(sub)
 		eachCommand(sub, f)
 	}
-}
-
-// softBreak matches a line break within a paragraph of a help text.
-var softBreak = regexp.MustCompile(`(\S)\n(\S)`)
-
-// printHelp prints the help of a command, fitted to the width of the terminal, up to 110 columns. It uses none of cobra's templates:
-// package text/template calls methods by name, which makes the linker keep all exported methods of the program.
-func printHelp(out *printer, c *cobra.Command) {
-	width, flags := min(cmp.Or(out.style().Width, 110), 110), c.LocalFlags()
-	about := ui.Style{Width: width}.Format(softBreak.ReplaceAllString(c.Long, "$1 $2"))
-	usage := strings.Replace(c.UsageString(), flags.FlagUsages(), flags.FlagUsagesWrapped(width), 1)
-	out.printf("%s\n\n%s", strings.TrimSpace(cmp.Or(about, c.Short)), usage)
 }
 
 // An action is what a command does with its arguments.
@@ -105,18 +110,6 @@ func untilCtrlC(do action) func(*cobra.Command, []string) error {
 		ctx, stop := interruptible(ctx)
 		defer stop()
 		return do(ctx, args)
-	})
-}
-
-// alias keeps old working as another name of a flag, and mentions it in the flag's help.
-func alias(fl *pflag.FlagSet, name, old string) {
-	fl.Lookup(name).Usage += "\n--" + old + " is an alias"
-	next := fl.GetNormalizeFunc()
-	fl.SetNormalizeFunc(func(fl *pflag.FlagSet, given string) pflag.NormalizedName {
-		if given == old {
-			given = name
-		}
-		return next(fl, given)
 	})
 }
 
