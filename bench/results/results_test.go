@@ -29,6 +29,16 @@ func TestEachTableHasAPlaceInItsPage(t *testing.T) {
 	}
 }
 
+func TestAnAbridgedTableHasTheFirstRowOfEachName(t *testing.T) {
+	full := pageTable{measure: func(context.Context) (*table.Table, error) {
+		return &table.Table{Head: []string{"net", "threads"}, Rows: [][]string{{"a", "1"}, {"a", "2"}, {"b", "1"}}}, nil
+	}}
+	got, err := abridged(full, resultsPage).measure(t.Context())
+	if err != nil || !strings.HasSuffix(got.String(), "--:|\n| a | 1 |\n| b | 1 |\n\n") {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
 func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
 	r := &runner{dir: t.TempDir()}
 	write := func(name string, text []byte, err error) {

@@ -3,6 +3,7 @@ package results
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/bench/allreduce"
@@ -19,6 +20,7 @@ import (
 const (
 	resultsPage = "results.md"
 	scalingPage = "design/scaling.md"
+	speedPage   = "../bench/speed.md"
 )
 
 // pageTable is a table of a page.
@@ -29,6 +31,8 @@ type pageTable struct {
 
 // tables lists the speed tables in the order of their measurement.
 func (r *runner) tables() []pageTable {
+	oneProcess := firstTable(r, speedPage, "one-process", training.Command,
+		"-python", r.python, "-jax", r.python, "-beside", "fit,int8", "-rounds", "1", "-seconds", "3")
 	return []pageTable{
 		{resultsPage, "time-to-score", r.timeToScore},
 		{scalingPage, "peer-steps", r.peerSteps},
@@ -36,8 +40,8 @@ func (r *runner) tables() []pageTable {
 		{scalingPage, "two-nodes", r.twoNodes},
 		firstTable(r, scalingPage, "many-nodes", nodes.Command),
 		firstTable(r, resultsPage, "all-reduce", allreduce.Command, "-python", r.python),
-		firstTable(r, resultsPage, "one-process", training.Command,
-			"-python", r.python, "-jax", r.python, "-beside", "fit,int8", "-rounds", "1", "-seconds", "3"),
+		oneProcess,
+		abridged(oneProcess, resultsPage),
 		firstTable(r, resultsPage, "lora", lora.Command, "-python", r.python, "-steps", "10", "-rounds", "3"),
 		firstTable(r, resultsPage, "memory", memory.Command),
 		firstTable(r, resultsPage, "recovery", nodes.Recovery),
@@ -52,6 +56,18 @@ func firstTable[R harness.Result](r *runner, page, name string, c harness.Comman
 			return nil, err
 		}
 		return result.Tables()[0], nil
+	}}
+}
+
+// abridged returns a table for another page. Of consecutive rows with the same name, it has only the first.
+func abridged(full pageTable, page string) pageTable {
+	return pageTable{page, full.name, func(ctx context.Context) (*table.Table, error) {
+		t, err := full.measure(ctx)
+		if err != nil {
+			return nil, err
+		}
+		t.Rows = slices.CompactFunc(t.Rows, func(a, b []string) bool { return a[0] == b[0] })
+		return t, nil
 	}}
 }
 

@@ -16,7 +16,7 @@ import (
 // modulesFile lists the modules that the program links on any system, one per line.
 const modulesFile = "testdata/modules.txt"
 
-var update = flag.Bool("update", false, "rewrite "+modulesFile+", or the table of rules in docs/design/numerics.md")
+var update = flag.Bool("update", false, "rewrite "+modulesFile)
 
 func TestTheLinkedModulesAreListed(t *testing.T) {
 	if !*update {

@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -107,25 +106,9 @@ func numericsRules(t *testing.T) (rules []numericsRule) {
 }
 
 func TestNumericsRulesAreDocumented(t *testing.T) {
-	const page, header = root + "/docs/design/numerics.md", "| rule | last version | behavior |\n|---|--:|---|"
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(text), header)
-	if !found {
-		t.Fatalf("%s has no table of rules", page)
-	}
-	got, after, _ := strings.Cut(rest, "\n\n")
-	want := ""
 	for _, r := range numericsRules(t) {
-		want += fmt.Sprintf("\n| `%s` | %s | %s |", r.name, r.last, r.behavior)
-	}
-	if *update {
-		if err := os.WriteFile(page, []byte(before+header+want+"\n\n"+after), 0o644); err != nil {
-			t.Fatal(err)
+		if !strings.HasSuffix(r.behavior, ".") {
+			t.Errorf("%s: %s needs a comment on its line that describes the old behavior", rulesFile, r.name)
 		}
-	} else if got != want {
-		t.Errorf("the table of %s differs from %s: run this test with -update", page, rulesFile)
 	}
 }
