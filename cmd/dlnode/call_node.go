@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,8 @@ func callRun(ctx context.Context, dir rundir.Dir, c access.Credentials, as autho
 		if is[access.RejectedError](err) && first.SecretFile != second.SecretFile {
 			node, err = callNode(ctx, n.GRPC, second, as)
 		}
-		if err == nil && node.status.Incarnation == n.Incarnation {
+		// A node that has not published a status yet reports no incarnation.
+		if err == nil && cmp.Or(node.status.Incarnation, n.Incarnation) == n.Incarnation {
 			return node, nil
 		}
 		if err == nil { // a killed node leaves its address behind

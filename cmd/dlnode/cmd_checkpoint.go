@@ -186,7 +186,8 @@ func newCheckpointPullCommand(m *Main) *cobra.Command {
 
 func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 	if cmd.from == "" {
-		return usage("checkpoint pull: --addr is required: the host:port of a node's gRPC server, which it logs at startup")
+		return usage("checkpoint pull: --addr is required: " +
+			"the host:port of a node's gRPC server, which it logs at startup")
 	}
 	client, err := cmd.access.Client()
 	if err != nil {

@@ -46,7 +46,8 @@ func newExportCommand(m *Main) *cobra.Command {
 			"  DIR/              a fine-tuned published model (a job with pretrained), in the format in which\n" +
 			"                    transformers, sentence-transformers or timm loads it\n\n" +
 			"Except in GGUF, the weights of a published model keep their original names and layouts. Other files store the\n" +
-			"preprocessing in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n\n" +
+			"preprocessing in their metadata. LoRA adapters are merged into their base weights.\n" +
+			"Existing files are replaced.\n\n" +
 			checkpointHelp,
 		RunE: does(cmd.run),
 	}

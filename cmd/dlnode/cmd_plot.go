@@ -27,7 +27,8 @@ func newPlotCommand(m *Main) *cobra.Command {
 			runHelp,
 		RunE: func(_ *cobra.Command, args []string) error { return plot(m, args, out) },
 	}
-	c.Flags().StringVarP(&out, "output", "o", "", "`file` to write, with the extension .svg or .png, or without one for both (default curves in RUN, or in the working directory for several runs)")
+	c.Flags().StringVarP(&out, "output", "o", "", "`file` to write, with the extension .svg or .png, "+
+		"or without one for both (default curves in RUN, or in the working directory for several runs)")
 	alias(c.Flags(), "output", "out")
 	return c
 }

@@ -37,8 +37,9 @@ func newStopCommand(m *Main) *cobra.Command {
 		Short: "Stop a run on all its machines, at a checkpoint",
 		Long: "Stop a whole run, and wait until all its nodes have the same checkpoint. ADDRESS is the host, or the\n" +
 			"host:port of --grpc, of any node. The cluster secret is needed, and is found as by 'dlnode join'.\n\n" +
-			"RUN is a run directory. For a run with --hosts or --kubernetes, the checkpoint is then fetched, and the\n" +
-			"run is removed from its machines, unless one that does not answer may have a later checkpoint.\n\n" +
+			"RUN is a run directory. For a run with --hosts or --kubernetes, the checkpoint is then fetched,\n" +
+			"and the run is removed from its machines, unless one that does not answer may have a\n" +
+			"later checkpoint.\n\n" +
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
 			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +

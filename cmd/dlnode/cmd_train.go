@@ -48,8 +48,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 			"Flags such as --epochs are written into the job, so the run resumes without them. Another value changes\n" +
 			"the job, unless you have edited that field. If the job, the data or the base model have changed, train\n" +
 			"lists the changes and the commands that continue.",
-		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --hosts a,b,c",
-		RunE:    func(c *cobra.Command, args []string) error { return cmd.exit(cmd.run(c, args[0])) },
+		RunE: func(c *cobra.Command, args []string) error { return cmd.exit(cmd.run(c, args[0])) },
 	}
 	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
 	cmd.init.add(all)

@@ -42,7 +42,8 @@ func (w *csvWriter) write(p *infer.Prediction) error {
 	}
 	switch {
 	case w.cells > 0 && w.cells != len(w.columns):
-		return exit(codeData, fmt.Errorf("%s: the predictions have %d columns, but the previous ones have %d (use --json)", p.File, w.cells, len(w.columns)))
+		return exit(codeData, fmt.Errorf("%s: the predictions have %d columns, "+
+			"but the previous ones have %d (use --json)", p.File, w.cells, len(w.columns)))
 	case w.cells > 0:
 		w.start()
 		w.text = append(append(w.appendOrigin(w.text, p), w.results...), '\n')

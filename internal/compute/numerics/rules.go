@@ -6,7 +6,7 @@ type Rule int
 // In reports whether the rule applies in a version. 0 means the newest, in which no rule applies.
 func (r Rule) In(version int) bool { return Of(version) <= int(r) }
 
-// The rules. The table in docs/design/numerics.md is generated from these lines, and internal/testutil/arch names a test for each.
+// The rules. docs/design/numerics.md refers its readers to these lines. internal/testutil/arch names a test for each.
 const (
 	PlainTables         Rule = 2 // Tables are UTF-8 with commas or tabs; their format is not detected.
 	PlainColumns        Rule = 2 // Columns hold plain numbers or exactly spelled categories, and targets are not normalized.
