@@ -10,7 +10,10 @@ import (
 )
 
 // tuneInitFlags are the flags that tune shares with init.
-var tuneInitFlags = slices.Concat([]string{"from", "task", "target", "where", "prompt", "encoding", "output"}, draft.SettingNames)
+var tuneInitFlags = slices.Concat(
+	[]string{"from", "task", "target", "where", "prompt", "encoding", "optimizer", "output"},
+	draft.SettingNames,
+)
 
 func (cmd *tuneCommand) addInitFlags(c *cobra.Command) {
 	all := &cobra.Command{} // the flags that tune omits keep their defaults

@@ -30,6 +30,7 @@ func flagValues() map[string][]string {
 		"--log-format": {"text", "json"},
 		"--log-level":  {"debug", "info", "warn", "error"},
 		"--missing":    {"error", "median"},
+		"--optimizer":  {recipe.AdamW, recipe.WhitenedMuon},
 		"--split":      run.Splits,
 		"--task":       recipe.Tasks(),
 		"--transport":  {"memory", "unix", "tcp"},
