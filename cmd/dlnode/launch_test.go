@@ -47,10 +47,12 @@ func until(ts *testscript.TestScript, args []string) {
 	awaitStatus(ts, args[0], "step "+args[1], func(s *train.Status) bool { return s.Progress.Step >= step && (!saved || s.Checkpoint != "") })
 }
 
-// training DIR NODE... waits until each node reports a completed step. Nodes renew their status at different times.
+// training DIR NODE... waits until each node reports its second step, which is the first that follows --all-reduce.
+// Nodes renew their status at different times.
 func awaitTraining(ts *testscript.TestScript, args []string) {
 	for _, node := range args[1:] {
-		awaitStatus(ts, args[0], node+" to train", func(s *train.Status) bool { return s.Node == node && s.Progress.Step > 0 })
+		trains := func(s *train.Status) bool { return s.Node == node && s.Progress.Step >= 2 }
+		awaitStatus(ts, args[0], node+" to train", trains)
 	}
 }
 
