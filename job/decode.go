@@ -28,7 +28,11 @@ type decoder struct {
 	balanced *yaml.Node
 	// octal reads 010 as eight, as numerics version 2 does. zeros records that a number had leading zeros.
 	octal, zeros bool
+	withoutData  bool // the value of data is noData
 }
+
+// noData is how a file says that a Go program provides the samples.
+const noData = "none"
 
 // Limits on expansion: nested or recursive YAML aliases can turn a small file into a huge job.
 const (
@@ -98,6 +102,8 @@ func (d *decoder) value(path string, n *yaml.Node, v reflect.Value) {
 		if v.Elem().Len() == 0 {
 			v.SetZero()
 		}
+	case v.Kind() == reflect.Array, v.Kind() == reflect.Pointer && v.Type().Elem().Kind() != reflect.Struct:
+		d.fromJSON(path, n, v)
 	case v.Kind() == reflect.Pointer:
 		d.optional(path, n, v)
 	case v.Kind() == reflect.Struct:
@@ -179,7 +185,13 @@ func (d *decoder) set(path string, key, value *yaml.Node, f *entry) {
 		return
 	}
 	d.lines[at] = key.Line
-	d.value(at, value, f.value)
+	switch {
+	case !f.value.CanSet(): // Complete names an unexported field
+	case f.json:
+		d.fromJSON(at, value, f.value)
+	default:
+		d.value(at, value, f.value)
+	}
 }
 
 func join(path, name string) string {
@@ -318,6 +330,10 @@ func (d *decoder) optional(path string, n *yaml.Node, v reflect.Value) {
 
 // section decodes `kind: {fields}` or a bare kind; v stays nil on an error.
 func (d *decoder) section(path string, n *yaml.Node, v reflect.Value) {
+	if path == "data" && n.Value == noData {
+		d.withoutData = true
+		return
+	}
 	family := d.reg.family(path)
 	kind, body := d.kind(path, n, family)
 	if kind == nil {

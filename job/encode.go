@@ -19,7 +19,7 @@ import (
 
 // Show writes the whole job, with all defaults, as YAML that parses to an equal job.
 func (j *Job) Show(w io.Writer) error {
-	doc := encode(reflect.ValueOf(j).Elem(), false)
+	doc := encode(reflect.ValueOf(j).Elem(), forShow)
 	for i := 0; i < len(doc.Content); i += 2 {
 		if doc.Content[i].Value == "checkpoint" {
 			doc.Content[i].HeadComment = "The result does not depend on the fields below: they may differ\nbetween nodes and change at a restart."
@@ -38,7 +38,7 @@ func (j *Job) Show(w io.Writer) error {
 func (m *Maths) Canonical() []byte {
 	versioned := *m
 	versioned.Numerics = numerics.Of(m.Numerics)
-	doc := encode(reflect.ValueOf(&versioned).Elem(), true)
+	doc := encode(reflect.ValueOf(&versioned).Elem(), canonicalForm(m.Numerics))
 	if m.Numerics == numerics.V2 { // its canonical form has no such field
 		at := slices.IndexFunc(doc.Content, func(n *yaml.Node) bool { return n.Value == "numerics" })
 		doc.Content = slices.Delete(doc.Content, at, at+2)
@@ -55,16 +55,32 @@ func NumericsOf(canonical []byte) int {
 	return m.Numerics
 }
 
+// A form selects the fields that encode writes.
+type form int
+
+const (
+	forShow         form = iota
+	canonicalAll         // all that affect the result
+	canonicalTagged      // of these, only those with a yaml tag
+)
+
+func canonicalForm(version int) form {
+	if numerics.TaggedFieldsOnly.In(version) {
+		return canonicalTagged
+	}
+	return canonicalAll
+}
+
 // encode converts a Go value to a YAML tree. For Canonical it omits fields tagged json:"-" and fields tagged later that
 // have their default; for Show it omits empty fields tagged omitempty.
-func encode(v reflect.Value, canonical bool) *yaml.Node {
+func encode(v reflect.Value, as form) *yaml.Node {
 	switch {
 	case isSection(v.Type()):
-		return encodeSection(v, canonical)
+		return encodeSection(v, as)
 	case v.Type() == scheduleType:
-		return encodeSchedule(v, canonical)
+		return encodeSchedule(v, as)
 	case v.Type() == layerNamesType:
-		return encodeList(reflect.ValueOf(v.Interface().(nn.Names).List()), true)
+		return encodeList(reflect.ValueOf(v.Interface().(nn.Names).List()), canonicalAll)
 	case v.Type() == naValuesType:
 		return encodeNAValues(v)
 	case v.Type() == renamesType:
@@ -74,62 +90,79 @@ func encode(v reflect.Value, canonical bool) *yaml.Node {
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		return encodeOptional(v, canonical)
+		return encodeOptional(v, as)
 	case reflect.Struct:
-		return encodeStruct(v, canonical)
+		return encodeStruct(v, as)
 	case reflect.Slice, reflect.Array:
-		return encodeList(v, canonical)
+		return encodeList(v, as)
 	}
 	return encodeScalar(v)
 }
 
-func encodeStruct(v reflect.Value, canonical bool) *yaml.Node {
+func encodeStruct(v reflect.Value, as form) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 	for _, f := range fieldsOf(v) {
-		skip := f.omitEmpty
-		if canonical {
-			skip = f.free || f.unchanged
+		var value *yaml.Node
+		switch {
+		case as == forShow && f.omitEmpty:
+		case as != forShow && (f.free || f.unchanged):
+		case as == canonicalTagged && f.untagged:
+		case f.json:
+			value = encodeJSON(f.value) // Complete names a field that is left out
+		default:
+			value = encode(f.value, as)
 		}
-		if !skip {
-			n.Content = append(n.Content, text(f.name), encode(f.value, canonical))
+		if value != nil {
+			n.Content = append(n.Content, text(f.name), value)
 		}
 	}
 	return n
 }
 
 // encodeSection writes a bare kind if it has no fields to show.
-func encodeSection(v reflect.Value, canonical bool) *yaml.Node {
+func encodeSection(v reflect.Value, as form) *yaml.Node {
+	if v.IsNil() && as == forShow {
+		return text(noData)
+	}
 	if v.IsNil() {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Value: "null"}
 	}
 	s := v.Interface().(Section)
-	body := encodeStruct(indirect(s), canonical)
+	if as == canonicalAll && !isCustom(s) && !isContainer(s) { // a program's own dataset type may hold its samples
+		as = canonicalTagged
+	}
+	body := encodeStruct(indirect(s), as)
 	if _, long := s.(*nn.Block); !long {
 		body.Style = yaml.FlowStyle
 	}
-	if len(body.Content) == 0 && !canonical {
+	if len(body.Content) == 0 && as == forShow {
 		return text(s.Kind())
 	}
 	return &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{text(s.Kind()), body}}
 }
 
-func encodeOptional(v reflect.Value, canonical bool) *yaml.Node {
+func isContainer(s Section) bool {
+	_, ok := s.(nn.Container)
+	return ok
+}
+
+func encodeOptional(v reflect.Value, as form) *yaml.Node {
 	switch {
 	case !v.IsNil():
-		return encode(v.Elem(), canonical)
-	case canonical:
+		return encode(v.Elem(), as)
+	case as != forShow:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Value: "null"}
 	}
 	return text("none")
 }
 
-func encodeList(v reflect.Value, canonical bool) *yaml.Node {
+func encodeList(v reflect.Value, as form) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq"}
 	if !isSection(v.Type().Elem()) {
 		n.Style = yaml.FlowStyle
 	}
 	for i := range v.Len() {
-		n.Content = append(n.Content, encode(v.Index(i), canonical))
+		n.Content = append(n.Content, encode(v.Index(i), as))
 	}
 	return n
 }

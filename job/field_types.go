@@ -111,7 +111,7 @@ func (d *decoder) naValues(path string, n *yaml.Node, v reflect.Value) {
 func encodeNAValues(v reflect.Value) *yaml.Node {
 	list, byColumn := v.Interface().(dataset.NAValues).Strings()
 	if byColumn == nil {
-		return encodeList(reflect.ValueOf(list), true)
+		return encodeList(reflect.ValueOf(list), canonicalAll)
 	}
 	return encodeMap(byColumn)
 }
@@ -135,7 +135,7 @@ func (d *decoder) namedWeights(path string, n *yaml.Node, v reflect.Value) {
 func encodeMap[V any](m map[string]V) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: yaml.FlowStyle}
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		n.Content = append(n.Content, text(key), encode(reflect.ValueOf(m[key]), true))
+		n.Content = append(n.Content, text(key), encode(reflect.ValueOf(m[key]), canonicalAll))
 	}
 	return n
 }
@@ -155,10 +155,10 @@ func (d *decoder) schedule(path string, n *yaml.Node, v reflect.Value) {
 }
 
 // encodeSchedule writes a number if the schedule is constant.
-func encodeSchedule(v reflect.Value, canonical bool) *yaml.Node {
+func encodeSchedule(v reflect.Value, as form) *yaml.Node {
 	s := v.Interface().(optim.Schedule)
 	if s.IsConstant() {
 		return encodeScalar(reflect.ValueOf(s.Initial))
 	}
-	return encodeStruct(v, canonical)
+	return encodeStruct(v, as)
 }

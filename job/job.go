@@ -1,6 +1,34 @@
 // Package job parses, validates and writes job files. A job file describes one training run.
 // Its reference, docs/reference/job-file.md, is generated from the comments of the fields below and of the sections.
 //
+// # Jobs in Go
+//
+// Start from [Default], and set the fields of [Maths]. Leave Data nil if the samples are in memory:
+//
+//	j := job.Default()
+//	j.Model = []job.Section{nn.NewDense(32, "relu"), nn.NewDropout(0.2), nn.NewDense(2, "softmax")}
+//	j.Loss = "sparse_categorical_crossentropy"
+//	j.Metrics = []string{"accuracy"}
+//	j.Optimizer = optim.NewAdam(0.01)
+//	j.Batch = job.Batch{Global: 32, Microbatch: 8}
+//	j.Epochs = 50
+//	j.Validation = &job.Validation{Split: 0.2}
+//	j.EarlyStopping = &job.EarlyStopping{Monitor: "val_loss", Patience: 3, RestoreBest: true}
+//
+// Package train gives such a job the defaults and the validation of a job file, as [Job.Complete] describes.
+// [ParseWithoutData] reads the same job from text:
+//
+//	model: [dense: {units: 32, activation: relu}, dropout: 0.2, dense: {units: 2, activation: softmax}]
+//	loss: sparse_categorical_crossentropy
+//	metrics: [accuracy]
+//	optimizer: {adam: {learning_rate: 0.01}}
+//	batch: {global: 32, microbatch: 8}
+//	epochs: 50
+//	validation: {split: 0.2}
+//	early_stopping: {monitor: val_loss, patience: 3, restore_best: true}
+//
+// # Job files
+//
 // A job file is YAML and is parsed strictly. The error for an unknown field, a duplicate field, a wrong type or a value out
 // of range names the file, the line, the field, the value and the allowed values. All errors in a file are returned
 // together, sorted by line:
@@ -49,7 +77,8 @@ type Section interface {
 	Validate() error
 }
 
-// Job is a parsed job file. The zero value is not valid; start from [Default] or [Parse].
+// Job describes a training run. Its fields, such as Model, Loss and Epochs, are those of [Maths] and [Running]. Start
+// from [Default] or [Parse].
 type Job struct {
 	Maths   `yaml:",inline"`
 	Running `yaml:",inline"`
@@ -64,6 +93,8 @@ type source struct {
 
 	// The two interpretations of a file with numbers such as 010, which numerics version 2 reads as octal. Otherwise nil.
 	decimal, octal *Maths
+
+	filled []filledField // by Complete
 }
 
 // Blame wraps an error that was found after parsing (incompatible layers, a corrupt data file) in an [Error] at the line
@@ -101,6 +132,7 @@ func (j *Job) Resume(version int) {
 		j.Maths = *j.source.decimal
 	}
 	j.Numerics = version
+	j.applyDefaults()
 }
 
 // CanResume reports whether Resume would switch the job to a different numerics version that this program supports.
@@ -127,7 +159,7 @@ type Maths struct {
 	Name string `yaml:"name"`
 	// The random seed of the run.
 	Seed uint64 `yaml:"seed"`
-	// The dataset to train and test on.
+	// The dataset to train and test on. With "none", or nil in Go, a Go program provides the samples.
 	Data Section `yaml:"data"`
 	// Random augmentation of the training images. New transformations are sampled in each epoch.
 	Augment *augment.Spec `yaml:"augment,later"`

@@ -151,7 +151,7 @@ func TestNewFieldsDoNotChangeOldCanonicalForms(t *testing.T) {
 		{section{Trainable: true, Rate: nn.Pair{1, 1}}, `{"old":0}`},
 		{section{Trainable: true, Rate: nn.Pair{1, 2}}, `{"old":0,"rate":[1,2]}`},
 	} {
-		if got := string(appendJSON(nil, encode(reflect.ValueOf(c.in), true))); got != c.want {
+		if got := string(appendJSON(nil, encode(reflect.ValueOf(c.in), canonicalAll))); got != c.want {
 			t.Errorf("%+v is %s, want %s", c.in, got, c.want)
 		}
 	}

@@ -314,7 +314,7 @@ func defaultText(v reflect.Value) string {
 		return "see its section"
 	default:
 		if k := v.Kind(); !v.IsZero() || k == reflect.Bool || v.CanInt() || v.CanFloat() || v.CanUint() {
-			n := encode(v, false)
+			n := encode(v, forShow)
 			n.Style = yaml.FlowStyle
 			out, err := yaml.Marshal(n)
 			if err != nil {

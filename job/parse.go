@@ -23,7 +23,14 @@ func Load(path string) (*Job, error) {
 }
 
 // Parse parses and validates a job; file is its name in error messages. The error is an [Errors] that lists every problem.
+// The job must name its data; for data in memory, use [ParseWithoutData].
 func Parse(file string, data []byte) (*Job, error) { return Standard().Parse(file, data) }
+
+// ParseWithoutData is like [Parse] for a program that passes its own samples to train.NewTask. The job needs no data
+// section.
+func ParseWithoutData(file string, text []byte) (*Job, error) {
+	return Standard().parse(file, text, numerics.Newest, func(field string) bool { return field == "data" })
+}
 
 // Parse parses and validates a job, using the registry's kinds.
 func (r Registry) Parse(file string, data []byte) (*Job, error) {
@@ -39,7 +46,10 @@ func (r Registry) Restore(canonical []byte) (*Maths, error) {
 		return nil, err
 	}
 	withoutNull(root, "data")
-	j, err := r.parseTree(file, root, numerics.V2, func(field string) bool { return within(field, "data") || within(field, "weights") })
+	version := NumericsOf(canonical)
+	j, err := r.parseTree(file, root, numerics.V2, func(field string) bool {
+		return within(field, "data") || within(field, "weights") || mayBeIncomplete(version, field)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -107,16 +117,23 @@ func (r Registry) read(file string, root *yaml.Node, version int, exempt func(fi
 	return j, d.zeros, nil
 }
 
+// deriveSizes sets the microbatch size and the number of virtual workers, unless the job has them.
+func (m *Maths) deriveSizes(hasMicrobatch, hasWorkers bool) {
+	if !hasMicrobatch && m.Batch.Global > 0 {
+		m.Batch.Microbatch = m.Sync.microbatch(m.Batch.Global, min(defaultMicrobatch, m.Batch.Global))
+	}
+	if !hasWorkers && m.Sync != nil && m.Sync.LocalSteps == 1 && m.Batch.Microbatch > 0 {
+		m.Sync.VirtualWorkers = m.Batch.Microbatches()
+	}
+}
+
 // validate fills in dependent defaults, validates the job and adds line numbers to the errors. Fields that could not be
 // decoded are skipped.
 func (d *decoder) validate(j *Job, exempt func(field string) bool) {
 	broken := d.errs
-	if _, given := d.lines["batch.microbatch"]; !given && j.Batch.Global > 0 {
-		j.Batch.Microbatch = j.Sync.microbatch(j.Batch.Global, min(j.Batch.Microbatch, j.Batch.Global))
-	}
-	if _, given := d.lines["sync.virtual_workers"]; !given && j.Sync != nil && j.Sync.LocalSteps == 1 && j.Batch.Microbatch > 0 {
-		j.Sync.VirtualWorkers = j.Batch.Microbatches()
-	}
+	_, hasMicrobatch := d.lines["batch.microbatch"]
+	_, hasWorkers := d.lines["sync.virtual_workers"]
+	j.deriveSizes(hasMicrobatch, hasWorkers)
 	if d.lines["checkpoint.every_steps"] > 0 && d.lines["checkpoint.every_minutes"] == 0 {
 		j.Checkpoint.EveryMinutes = 0
 	}
@@ -125,6 +142,9 @@ func (d *decoder) validate(j *Job, exempt func(field string) bool) {
 			if within(e.Field, path) || within(path, e.Field) && e.Field != "" {
 				return true
 			}
+		}
+		if path == "data" && d.withoutData {
+			return true
 		}
 		return exempt(path)
 	}}

@@ -3,6 +3,8 @@ package job
 import (
 	"fmt"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -12,25 +14,55 @@ type entry struct {
 	omitEmpty bool // Show omits it: tagged omitempty or omitempty=VALUE, and zero or VALUE
 	free      bool // it does not affect the result: tagged json:"-"
 	unchanged bool // Canonical omits it: tagged later or later=VALUE, and zero or VALUE
+	untagged  bool // it has no yaml tag, or is part of an embedded struct without one
+	json      bool // see encodeJSON
 	value     reflect.Value
 }
 
-// fieldsOf returns the tagged fields of a struct and of structs embedded in it.
+// fieldsOf returns the fields of a struct and of structs embedded in it. Exported fields without a yaml tag, which only
+// custom sections have, come last. They are left out if their name is taken.
 func fieldsOf(v reflect.Value) []entry {
-	var out []entry
-	for i := range v.NumField() {
-		tag := v.Type().Field(i).Tag
-		name, opts, _ := strings.Cut(tag.Get("yaml"), ",")
-		switch {
-		case opts == "inline":
-			out = append(out, fieldsOf(v.Field(i))...)
-		case name != "" && name != "-":
-			out = append(out, entry{name: name, omitEmpty: hasDefault(opts, "omitempty", v.Field(i)), free: tag.Get("json") == "-",
-				unchanged: hasDefault(opts, "later", v.Field(i)), value: v.Field(i)})
+	all := declaredFields(v)
+	out := slices.DeleteFunc(slices.Clone(all), func(f entry) bool { return f.untagged })
+	for _, f := range all {
+		if f.untagged && find(out, f.name) == nil {
+			out = append(out, f)
 		}
 	}
 	return out
 }
+
+func declaredFields(v reflect.Value) (out []entry) {
+	for i := range v.NumField() {
+		f := v.Type().Field(i)
+		name, opts, _ := strings.Cut(f.Tag.Get("yaml"), ",")
+		e := entry{name: name, free: f.Tag.Get("json") == "-", value: v.Field(i)}
+		inline := opts == "inline"
+		embedded := f.Anonymous && name == ""
+		switch {
+		case name == "-":
+		case f.Type.Kind() == reflect.Struct && (inline || embedded):
+			for _, inner := range declaredFields(e.value) {
+				inner.untagged = inner.untagged || !inline
+				out = append(out, inner)
+			}
+		case name != "":
+			e.omitEmpty = hasDefault(opts, "omitempty", e.value)
+			e.unchanged = hasDefault(opts, "later", e.value)
+			e.json = needsJSON(f.Type)
+			out = append(out, e)
+		case f.IsExported():
+			e.name = strings.ToLower(wordBoundary.ReplaceAllString(f.Name, "${1}_$2"))
+			e.untagged = true
+			e.json = f.Type != scheduleType
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// wordBoundary matches where a name such as LearningRate gets an underscore.
+var wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 
 // hasDefault reports whether opts contains option and v is zero, or option=VALUE and v equals VALUE. A tag may contain
 // both forms.

@@ -21,6 +21,8 @@ type FieldError = field.Error
 
 // Validate checks a job built in Go against the [Standard] registry. The error is an [Errors] without file names and line
 // numbers. Jobs returned by Parse are already validated.
+//
+// Validate fills in no defaults, and requires Data. To check a job as package train does, use [Job.Complete].
 func (j *Job) Validate() error { return Standard().Validate(j) }
 
 // Validate checks a job against the registry.
@@ -175,7 +177,8 @@ func (c *checker) monitor(j *Job, name string) error {
 		validation = append(validation, "val_"+m)
 	}
 	allowed := training
-	if j.Validation != nil || dataset.MayHoldOut(j.Data) { // the task is rejected later if the dataset has no validation set
+	ownSamples := j.Data == nil && c.skip("data")
+	if j.Validation != nil || ownSamples || dataset.MayHoldOut(j.Data) { // the task checks that there is such a set
 		allowed = append(validation, training...)
 	}
 	metric, needs := strings.TrimPrefix(name, "val_"), ""

@@ -9,8 +9,12 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// CustomLayer is a user-defined layer: a pointer to a struct that embeds [Custom]. Its other fields need yaml tags, so that a job
-// file can set them.
+// CustomLayer is a user-defined layer: a pointer to a struct that embeds [Custom], which [NewCustom] initializes.
+//
+// Its exported fields are saved in checkpoints, are part of the run fingerprint, and can be set in a job file, so they
+// must not change during training. A field is named by its yaml tag, or else by its Go name in snake case. Unexported
+// fields, functions and untagged values above 64 KiB cannot be saved; train.Task.Warnings names them. Tag a field
+// yaml:"-" if it does not affect the result.
 type CustomLayer interface {
 	LayerSpec
 	// Function returns the layer's computation for inputs of the given shape, or an error if it does not support that shape.
@@ -102,6 +106,9 @@ func (b *builder) addCustom(l CustomLayer) error {
 	f, err := l.Function(slices.Clone(b.shape))
 	if err != nil {
 		return err
+	}
+	if f == nil || f.Forward == nil {
+		return errors.New("its Function has no Forward")
 	}
 	out, err := volume(f.Output)
 	if err != nil {

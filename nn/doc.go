@@ -1,6 +1,25 @@
 // Package nn implements neural network layers, losses and metrics, with their forward and backward passes over flat float32
 // vectors.
 //
+// # Layers for a job
+//
+// Create layers with their constructors, which set Keras' defaults, and then change fields as needed. In a struct
+// literal, an omitted Trainable or UseBias is false. The input shape comes from the data.
+//
+//	hidden := nn.NewDense(64, "relu")
+//	hidden.KernelRegularizer.L2 = 1e-4
+//	j.Model = []job.Section{hidden, nn.NewDropout(0.2), nn.NewDense(10, "softmax")}
+//
+// The last layer must suit the loss:
+//
+//	task        last layer                 loss                               usual metric
+//	n classes   nn.NewDense(n, "softmax")  "sparse_categorical_crossentropy"  "accuracy"
+//	2 classes   nn.NewDense(1, "sigmoid")  "binary_crossentropy"              "accuracy", "auc"
+//	regression  nn.NewDense(1, "linear")   "mean_squared_error"               "mean_absolute_error"
+//
+// [Activations], [Losses] and [Metrics] return all names. [RegisterLayer], [RegisterLoss] and [RegisterMetric] add
+// custom ones. Package train trains the job; the sections below are for training loops of your own.
+//
 // # Models, parameters and workspaces
 //
 // A [Spec] describes a model in Keras' vocabulary. [Build] checks it against the shape of the data and returns a [Model]: an

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Custom is a user-defined optimizer. Its fields need yaml tags, so that a job file can set them.
+// Custom is a user-defined optimizer: a pointer to a struct, whose fields are saved like those of an nn.CustomLayer.
 type Custom interface {
 	Spec
 	// Rate returns the learning rate schedule.

@@ -20,14 +20,44 @@ type Spec interface {
 // kinds maps the optimizer names of a job file to specs with Keras' defaults. To add one, put its Spec, which must implement
 // maker, in a new file and add a line here; docs/design/extending.md lists the other steps.
 var kinds = map[string]func() Spec{
-	"adagrad": func() Spec { return &Adagrad{Constant(0.001), 0.1, 1e-7} },
-	"adam":    func() Spec { return &Adam{Constant(0.001), 0.9, 0.999, 1e-7} },
-	"adamw":   func() Spec { return &AdamW{Constant(0.001), 0.004, 0.9, 0.999, 1e-7, nil} },
-	"lamb":    func() Spec { return &Lamb{Constant(0.001), 0, 0.9, 0.999, 1e-7, nil} },
-	"rmsprop": func() Spec { return &RMSprop{Constant(0.001), 0.9, 0, 1e-7} },
-	"sgd":     func() Spec { return &SGD{Constant(0.01), 0, false} },
+	"adagrad": func() Spec { return NewAdagrad(0.001) },
+	"adam":    func() Spec { return NewAdam(0.001) },
+	"adamw":   func() Spec { return NewAdamW(0.001) },
+	"lamb":    func() Spec { return NewLamb(0.001) },
+	"rmsprop": func() Spec { return NewRMSprop(0.001) },
+	"sgd":     func() Spec { return NewSGD(0.01) },
 
-	"whitened_muon": func() Spec { return &WhitenedMuon{Constant(0.0015), 0.7, 0.95, 1e-12} }, // not in Keras
+	"whitened_muon": func() Spec { return NewWhitenedMuon(0.0015) }, // not in Keras
+}
+
+// NewAdagrad returns [Adagrad] with a constant learning rate and the other defaults.
+// The usual rate is 0.001.
+func NewAdagrad(rate float64) *Adagrad { return &Adagrad{Constant(rate), 0.1, 1e-7} }
+
+// NewAdam returns [Adam] with a constant learning rate and the other defaults.
+// The usual rate is 0.001.
+func NewAdam(rate float64) *Adam { return &Adam{Constant(rate), 0.9, 0.999, 1e-7} }
+
+// NewAdamW returns [AdamW] with a constant learning rate and the other defaults.
+// The usual rate is 0.001.
+func NewAdamW(rate float64) *AdamW { return &AdamW{Constant(rate), 0.004, 0.9, 0.999, 1e-7, nil} }
+
+// NewLamb returns [Lamb] with a constant learning rate and the other defaults.
+// The usual rate is 0.001.
+func NewLamb(rate float64) *Lamb { return &Lamb{Constant(rate), 0, 0.9, 0.999, 1e-7, nil} }
+
+// NewRMSprop returns [RMSprop] with a constant learning rate and the other defaults.
+// The usual rate is 0.001.
+func NewRMSprop(rate float64) *RMSprop { return &RMSprop{Constant(rate), 0.9, 0, 1e-7} }
+
+// NewSGD returns [SGD] with a constant learning rate and the other defaults.
+// The usual rate is 0.01.
+func NewSGD(rate float64) *SGD { return &SGD{Constant(rate), 0, false} }
+
+// NewWhitenedMuon returns [WhitenedMuon] with a constant learning rate and the other defaults.
+// The usual rate is 0.0015.
+func NewWhitenedMuon(rate float64) *WhitenedMuon {
+	return &WhitenedMuon{Constant(rate), 0.7, 0.95, 1e-12}
 }
 
 // maker is the Spec of a built-in optimizer.

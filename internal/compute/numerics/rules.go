@@ -91,4 +91,7 @@ const (
 	DecomposedClasses Rule = 8 // The names of class folders are not normalized to NFC.
 	ConvertedGemma    Rule = 8 // Ollama's Gemma 3 keeps Gemma 2's template, and gets RoPE scaling only with vision.
 	UndescribedArrays Rule = 8 // `npz` has no `normalize`, and checkpoints store neither the shape nor the statistics of its samples.
+
+	IncompleteLiterals Rule = 8 // A job built in Go is fingerprinted without defaults, and an empty `mode` minimizes.
+	TaggedFieldsOnly   Rule = 8 // Fields of custom components without a `yaml` tag are neither saved nor fingerprinted.
 )

@@ -27,6 +27,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
 	{"dataset", "ArraysAreDescribed", "UndescribedArrays"},
+	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},
 	{"internal/engine/step", "TheBaseIsACandidate", "UnrankedStart"},
