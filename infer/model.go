@@ -7,6 +7,12 @@
 //	...
 //	fmt.Println(p.Values[0]) // the price; a classifier's answer is p.Classes[0]
 //
+// A model that was trained on data in memory takes the features of one sample as [Values]:
+//
+//	p, err := model.Predict(ctx, infer.Values([]float32{0.3, 0.8}))
+//	...
+//	fmt.Println(p.Classes[0].ID, p.Values) // the most probable class, and the model's outputs
+//
 // A checkpoint stores the architecture, the weights, the preprocessing and the class names, so neither the job file nor the
 // training data are needed. [Model.Predict], [Model.PredictBatch] and [Model.PredictFiles] serve classifiers and regression
 // models, [Model.Generate], [Model.Stream] and [Model.ChatBatch] language models, [Model.Evaluate] computes metrics on labeled data, and
@@ -31,6 +37,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
@@ -50,6 +57,7 @@ type Model struct {
 	// outputs, and if the training data didn't name their classes.
 	ClassNames []string
 	// Warnings describes each newer checkpoint that [Load] skipped because it is corrupt, and the unused tensors of a published model.
+	// If the directory has other runs in subdirectories, it says which run was loaded, and names a newer one.
 	Warnings []string
 
 	run *run.Run // without optimizer state
@@ -106,6 +114,9 @@ func LoadContext(ctx context.Context, path string) (*Model, error) {
 	m, err := FromSnapshot(opened.Snapshot, opened.Path)
 	if err != nil {
 		return nil, err
+	}
+	if others := locate.OtherRuns(path); others != "" {
+		l.Notify(others)
 	}
 	m.Warnings, m.run.Name, m.run.Checkpoints = warnings, opened.Name, opened.Checkpoints
 	return m, nil

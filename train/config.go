@@ -31,7 +31,7 @@ type Config struct {
 	// needed to resume that run.
 	Fork string
 
-	// Task replaces Job for a program that provides its own datasets. Gossip.Name and Checkpoints then have no defaults.
+	// Task replaces Job for a program that provides its own datasets: see [NewTask].
 	Task *Task
 	// FromPeers replaces Job for a program that builds its own task from the dataset of other nodes.
 	FromPeers *FromPeers
@@ -99,7 +99,7 @@ type Config struct {
 	WithoutGradient bool
 	// Status is shorthand for [Observer.Status].
 	Status func(*Status)
-	// Log receives the node's log; nil disables logging.
+	// Log receives the node's log; nil disables logging. See also [Observer.Warning].
 	Log *slog.Logger
 	// Health, if not nil, receives the node's liveness and readiness.
 	Health *Health

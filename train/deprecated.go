@@ -126,12 +126,12 @@ func (t *Task) ForkStart() *checkpoint.Snapshot { return t.engine().ForkStart().
 
 // Deprecated: Use [Fork] or [Config.Fork].
 func (t *Task) WithStart(start *checkpoint.Snapshot) (*Task, error) {
-	return taskOrError(t.engine().WithStart(ownModel(start)))
+	return t.derive(t.engine().WithStart(ownModel(start)))
 }
 
 // Deprecated: Use [Config.Job], which adopts the numerics version of a run.
 func (t *Task) WithNumerics(version int) (*Task, error) {
-	return taskOrError(t.engine().WithNumerics(version))
+	return t.derive(t.engine().WithNumerics(version))
 }
 
 // Deprecated: [Task.LoadWeights] loads weights, and [Task.Notes] reports how they were matched.

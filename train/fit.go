@@ -1,15 +1,20 @@
 package train
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Fit trains a task in this process, without network or files, on the given number of threads (0 means one for each physical core). If epoch is not
 // nil, it is called after each epoch. The model is the same as with [Run], which also writes checkpoints and resumes from them.
 func Fit(ctx context.Context, t *Task, threads int, epoch func(Epoch)) (*Fitted, error) {
+	if err := cmp.Or(t.check(), field.AtLeast("threads", threads, 0)); err != nil {
+		return nil, err
+	}
 	return publicFitted(step.Fit(ctx, t.engine(), threads, epoch))
 }
 
@@ -17,6 +22,9 @@ func Fit(ctx context.Context, t *Task, threads int, epoch func(Epoch)) (*Fitted,
 func FitStates(ctx context.Context, t *Task, threads int, epoch func(EpochState)) (*Fitted, error) {
 	if epoch == nil {
 		return Fit(ctx, t, threads, nil)
+	}
+	if err := cmp.Or(t.check(), field.AtLeast("threads", threads, 0)); err != nil {
+		return nil, err
 	}
 	return publicFitted(step.FitStates(ctx, t.engine(), threads, func(e step.EpochState) { epoch(publicEpoch(e, t)) }))
 }

@@ -20,6 +20,10 @@ type Observer struct {
 	// datasets are valid until Run returns.
 	Task func(*Task)
 
+	// Warning is called before training with each likely mistake: those of [Task.Warnings], another directory in which
+	// the same job has got further, and the warnings on a dataset that Run has opened. Config.Log receives them too.
+	Warning func(string)
+
 	// Line receives each report of the node: progress, epoch results and events. It may block without stalling training.
 	Line func(Line)
 
@@ -57,6 +61,7 @@ func fanOut[T any](observers []Observer, hook func(Observer) func(T)) func(T) {
 // contained returns the observer with functions that log a panic and then do nothing. The node itself does that for Epoch.
 func (o Observer) contained(log *slog.Logger) Observer {
 	o.Task, o.Line, o.Status = untilPanic(o.Task, log), untilPanic(o.Line, log), untilPanic(o.Status, log)
+	o.Warning = untilPanic(o.Warning, log)
 	return o
 }
 

@@ -23,6 +23,9 @@ type Loader struct {
 	Opened func()            // called after opening a dataset, which ends the calls of Env.Progress
 	Notify func(text string) // receives remarks for the user, such as the checkpoint that a fork starts from
 
+	// Train holds the samples of a job without a data section. The program that provides them also closes them.
+	Train dataset.Dataset
+
 	// Fits returns an error if a job can't be trained on this machine. It is called before the data is read.
 	Fits func(*job.Job) error
 	// Find replaces locate.FindRun, for a caller that also knows buckets.
@@ -72,7 +75,9 @@ func (l Loader) OpenData(ctx context.Context, j *job.Job) (train, test dataset.D
 	if err := l.checkFits(ctx, *j); err != nil {
 		return nil, nil, DataError{Err: err}
 	}
-	if l.copied != "" {
+	if j.Data == nil && l.Train != nil {
+		train, test, err = task.WithLabels(j, l.Train, nil)
+	} else if l.copied != "" {
 		train, test, err = dataset.OpenPeers(ctx, j.Data.(dataset.Spec), dataset.Env{Peers: noPeers{}, KeepDir: l.copied, KeepBytes: l.copiedLimit()})
 		if err == nil {
 			train, test, err = task.WithLabels(j, train, test)

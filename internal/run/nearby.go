@@ -20,9 +20,9 @@ import (
 // Each command has its own default directory, so one run may be begun in several. This file finds the others by the
 // run's identity. A directory that can't be read is passed over, since it may belong to anybody.
 
-// nearbyNotes names the other directories that have more of a task's run than its own has. For a node with peers, a
+// NearbyNotes names the other directories that have more of a task's run than its own has. For a node with peers, a
 // later checkpoint is no reason for a warning: it is usually that of a peer, which sends its state.
-func (o Origin) nearbyNotes(t *step.Task) (notes []dataset.Note) {
+func (o Origin) NearbyNotes(t *step.Task) (notes []dataset.Note) {
 	own := rundir.Dir(filepath.Dir(o.store.Dir()))
 	reached := furthestStep(o.same)
 	if own.IsInSearch() || reached >= t.TotalSteps() {
@@ -96,6 +96,13 @@ func isDispatched(dir rundir.Dir, t *step.Task) bool {
 	}
 	r, err := files.ReadJSON[record](dir.Machines())
 	return err == nil && r.Kind == "" && isRunOf(t, r.Invitation.Run, []byte(r.Invitation.Job))
+}
+
+// HasRun reports whether a checkpoint directory can be read, and has a run of a job. It reads no data.
+func (l Loader) HasRun(ctx context.Context, j *job.Job, dir string) bool {
+	l.Remote = nil
+	e, err := l.FindRun(ctx, new(*j), dir)
+	return err == nil && len(e.same) > 0
 }
 
 // DirsWithRun returns those of some run directories that have checkpoints of a job, the one that got furthest first.

@@ -54,7 +54,7 @@ func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (*Prepared, e
 		closeData(t)
 		return nil, DataError{Err: err}
 	}
-	notes = append(notes, o.nearbyNotes(t)...)
+	notes = append(notes, o.NearbyNotes(t)...)
 	return &Prepared{o.Existing, t, records, notes}, nil
 }
 

@@ -34,6 +34,9 @@ type Result struct {
 	Speedup     *Speedup    `json:"speedup,omitempty"`     // of the whole run if it is finished, else the last measurement; nil for a single node
 	SavedEpoch  int         `json:"saved_epoch,omitempty"` // the epoch whose weights the final model has; 0 if the run is not finished
 
+	// Warnings lists what train.Observer.Warning has received. Only train.Run sets it, also if it fails.
+	Warnings []string `json:"-"`
+
 	// RestoredBase reports that the final model has the initial weights, because they are better than the best epoch. SavedEpoch is then 0.
 	RestoredBase bool `json:"restored_base,omitempty"`
 

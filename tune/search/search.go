@@ -1,9 +1,33 @@
 // Package search runs a hyperparameter search in the calling process, without the dlnode command.
 //
-//	result, err := search.Run(ctx, "search.yaml", search.Config{Dir: "runs/houses-tune"})
+// A search is a job in YAML (see package job) with a tune section, and ranges in place of some values. [Run] reads it
+// from a file. [RunText] takes it as text, here for data in memory:
+//
+//	const text = `
+//	model:
+//	  - dense: {units: {choice: [8, 16, 32]}, activation: relu}
+//	  - dropout: {rate: {min: 0, max: 0.5}}
+//	  - dense: {units: 2, activation: softmax}
+//	loss: sparse_categorical_crossentropy
+//	metrics: [accuracy]
+//	optimizer: {adam: {learning_rate: {min: 0.001, max: 0.1, log: true}}}
+//	batch: 32
+//	epochs: 5
+//	validation: {split: 0.2}
+//	tune: {objective: val_accuracy, trials: 4}
+//	`
+//	data, err := dataset.FromSlices(x, y, 2) // or dataset.FromMatrix
 //	...
-//	best := result.Ranking[0]
-//	model, err := infer.Load("runs/houses-tune") // the model of the best trial
+//	found, err := search.RunText(ctx, text, search.Config{Dir: "runs/search", Train: data})
+//	...
+//	best := found.Ranking[0]
+//	fmt.Println("trial", best.Trial, "has the score", best.Score)
+//	for _, p := range found.Search.Params {
+//		fmt.Println(p.Name, p.Text(best.Values[p.Name]))
+//	}
+//	model, err := infer.Load("runs/search") // the model of the best trial
+//
+// Indent the text with spaces, since YAML allows no tabs. docs/guides/tune.md describes all ranges and settings.
 //
 // The results are bit-identical to those of "dlnode tune", for any number of workers, and each can resume a search of the other. Trials
 // can use the program's custom layers, losses and optimizers. Unlike the command, a search uses only this machine, and a trial that runs
@@ -11,15 +35,20 @@
 package search
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -31,6 +60,9 @@ type Config struct {
 	Data    dataset.Env       // how the dataset is opened; the zero value uses the default cache directory
 	Ended   func(tune.Result) // called serially with each trial that ends; the workers wait for it
 	Log     *slog.Logger      // receives warnings; nil disables logging
+
+	// Train holds the samples of a search without a data section. The validation split is held out from its end.
+	Train dataset.Dataset
 }
 
 // Result is the outcome of a search.
@@ -47,12 +79,53 @@ type Result struct {
 // When ctx is canceled, the running trials save a checkpoint, and Run returns the results so far; canceling before the dataset is open
 // is an error. A trial that fails, for example because its loss is not finite, is a result and not an error.
 func Run(ctx context.Context, file string, cfg Config) (Result, error) {
-	if cfg.Dir == "" || cfg.Workers < 0 || cfg.Threads < 0 {
-		return Result{}, errors.New("search: Dir must be set, and Workers and Threads must not be negative")
-	}
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return Result{}, err
+	}
+	return runSearch(ctx, file, text, cfg)
+}
+
+// RunText is like [Run] for the contents of a search file.
+func RunText(ctx context.Context, text string, cfg Config) (Result, error) {
+	return runSearch(ctx, "search", []byte(text), cfg)
+}
+
+// withoutData adds "data: none" to a search, so that the files in its run directory are valid on their own.
+func withoutData(file string, text []byte) ([]byte, error) {
+	root, err := job.Tree(file, text)
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; i+1 < len(root.Content); i += 2 {
+		switch key := root.Content[i]; {
+		case key.Value != "data":
+		case root.Content[i+1].Value == "none":
+			return text, nil
+		default:
+			const problem = "cannot be combined with Config.Train"
+			return nil, &job.Error{File: file, Line: key.Line, Field: "data", Problem: problem}
+		}
+	}
+	if root.Style != yaml.FlowStyle { // appending keeps the line numbers of errors
+		return fmt.Appendf(nil, "%s\n%*sdata: none\n", bytes.TrimRight(text, " \t\n"), root.Column-1, ""), nil
+	}
+	for _, word := range []string{"data", "none"} {
+		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: word})
+	}
+	root.Style = 0
+	return yaml.Marshal(root)
+}
+
+func runSearch(ctx context.Context, file string, text []byte, cfg Config) (Result, error) {
+	if cfg.Dir == "" || cfg.Workers < 0 || cfg.Threads < 0 {
+		return Result{}, errors.New("search: Dir must be set, and Workers and Threads must not be negative")
+	}
+	if cfg.Train != nil {
+		var err error
+		if text, err = withoutData(file, text); err != nil {
+			return Result{}, err
+		}
 	}
 	s, err := tune.Parse(file, text)
 	if err != nil {
@@ -60,6 +133,7 @@ func Run(ctx context.Context, file string, cfg Config) (Result, error) {
 	}
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	run := tuner.Config{Search: s, Dir: tuner.Dir(cfg.Dir), Data: run.Loader{Env: cfg.Data}, Warn: func(err error) { log.Warn(err.Error()) }}
+	run.Data.Train = cfg.Train
 	run.Workers, run.Threads = cfg.Workers, cfg.Threads
 	run.Ended = func(e tuner.Ended) {
 		if cfg.Ended != nil {

@@ -13,6 +13,10 @@ import (
 
 // openData is [OpenData] for a job that has its layers.
 func openData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
+	if j.Data == nil {
+		return nil, nil, j.Blame("data", errors.New("the job has none (name a dataset, or in Go, "+
+			"pass the samples to train.NewTask or in search.Config.Train)"))
+	}
 	j = j.Named()
 	spec, ok := j.Data.(dataset.Spec)
 	if !ok {

@@ -67,7 +67,7 @@ func (n *node) setJoinedTask() error {
 			if err != nil {
 				return nil, run.DataError{Err: err}
 			}
-			n.announce(ctx, t, notes)
+			n.announce(t, notes)
 			return t, nil
 		},
 	}

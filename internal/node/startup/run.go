@@ -38,6 +38,10 @@ type Config struct {
 	LabelByRun    bool             // the label of the cluster is the run fingerprint
 	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
 	Built         func(*step.Task) // called with each task that is built from Job
+	Warn          func(string)     // if not nil, receives the warnings on the task, as Log does
+
+	// EarlierCheckpoints, if not empty, is where earlier releases have put the checkpoints of Job by default.
+	EarlierCheckpoints string
 }
 
 // Private is the part of a train.Config that only this module can set: see package bridge.
@@ -62,7 +66,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	defer flush()
 	cfg.Log = log
 	if cfg.Job == nil {
-		return agent.Run(ctx, cfg.Config)
+		return (&node{Config: cfg}).runOwnTask(ctx)
 	}
 	cfg.Job = new(*cfg.Job) // opening a job modifies it
 	n := &node{Config: cfg}
@@ -81,6 +85,9 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	if err := n.setDefaults(); err != nil {
 		return result, &run.ConfigError{Err: err}
 	}
+	if cfg.Checkpoints == "" && n.EarlierCheckpoints != "" {
+		n.preferStarted(ctx, n.Job, n.EarlierCheckpoints)
+	}
 	if err := n.setFirstTask(ctx); err != nil {
 		return result, err
 	}
@@ -96,6 +103,11 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		}
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
+	return n.renameIfTaken(ctx, result, err)
+}
+
+// renameIfTaken takes the outcome of agent.Run, and restarts the node for as long as its default name is taken.
+func (n *node) renameIfTaken(ctx context.Context, result report.Result, err error) (report.Result, error) {
 	for i := 2; n.BaseName != "" && errors.As(err, new(*agent.NameTakenError)); i++ {
 		n.Gossip.Name = rundir.Numbered(n.BaseName, i)
 		n.Log.Info("another node has the same name; restarting with a numbered name", "name", n.Gossip.Name)
@@ -121,10 +133,7 @@ func (n *node) setDefaults() error {
 			return fmt.Errorf("checkpoint.dir is the bucket %s: set Mirror to upload checkpoints, or Checkpoints to keep them locally", url)
 		}
 	}
-	if n.Gossip.Name == "" {
-		n.Gossip.Name, _ = os.Hostname() // agent.Run rejects an empty name
-		n.BaseName = n.Gossip.Name
-	}
+	n.setDefaultName()
 	if n.Loader.Notify == nil {
 		n.Loader.Notify = func(text string) { n.Log.Info(text) }
 	}
@@ -139,6 +148,18 @@ func (n *node) setDefaults() error {
 		n.Log.Warn("cannot use the data that an earlier release has cached", "error", err)
 	}
 	return nil
+}
+
+func (n *node) setDefaultName() {
+	if n.Gossip.Name == "" {
+		n.Gossip.Name, _ = os.Hostname() // agent.Run rejects an empty name
+		n.BaseName = n.Gossip.Name
+	}
+}
+
+func (n *node) hasPeers() bool {
+	joins := len(n.Gossip.Join) > 0 || n.Gossip.Discover != nil
+	return joins || max(n.Expect, n.MinNodes) > 1
 }
 
 // setLabel applies LabelByRun. Joined nodes keep training, and keep contacting the address of the first node, after that has ended.
@@ -227,30 +248,40 @@ func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origi
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
-	joins := len(n.Gossip.Join) > 0 || n.Gossip.Discover != nil
-	origin.HasPeers = joins || max(n.Expect, n.MinNodes) > 1
+	origin.HasPeers = n.hasPeers()
 	p, err := l.Prepare(ctx, n.Job, origin)
 	if err != nil {
 		return nil, err
 	}
 	n.ledger = p.Ledger
 	n.opened = append(n.opened, p.Task.Train, p.Task.Test)
-	n.announce(ctx, p.Task, p.Notes)
+	n.announce(p.Task, p.Notes)
 	return p.Task, nil
 }
 
 // announce passes a task to Built, and logs the notes on it.
-func (n *node) announce(ctx context.Context, t *step.Task, notes []dataset.Note) {
+func (n *node) announce(t *step.Task, notes []dataset.Note) {
 	if n.Built != nil {
 		n.Built(t)
 	}
+	n.logNotes(notes)
+}
+
+func (n *node) warn(text string) {
+	n.Log.Warn(text)
+	if n.Warn != nil {
+		n.Warn(text)
+	}
+}
+
+func (n *node) logNotes(notes []dataset.Note) {
 	summary, details := diag.Summary(notes)
 	for _, note := range summary {
-		level := slog.LevelInfo
 		if note.Warning {
-			level = slog.LevelWarn
+			n.warn(note.Text)
+		} else {
+			n.Log.Info(note.Text)
 		}
-		n.Log.Log(ctx, level, note.Text)
 	}
 	for _, note := range details {
 		n.Log.Info(note.Text, "event", diag.Detail) // a terminal omits it
