@@ -42,4 +42,12 @@
 // checkpoint is skipped and reported, with the file and the reason.
 //
 // Architecture invariant: this package depends on nothing that defines models, optimizers or data. It does not interpret the tensors.
+//
+// # Usage
+//
+// train.Run writes checkpoints itself. This saves the result of train.Fit, for infer.Load("model"):
+//
+//	store, err := checkpoint.Open(checkpoint.OS(), "model")
+//	...
+//	saved, err := store.Save(fit.Snapshot())
 package checkpoint

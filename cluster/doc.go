@@ -20,4 +20,12 @@
 //     so that both sides of a network partition reconnect.
 //
 // Architecture invariant: only gossip.go and gossip_transport.go import memberlist.
+//
+// # Usage
+//
+// For training, set train.Config.Gossip on each machine. Any address other than loopback needs a secret:
+//
+//	cfg.Gossip = cluster.Config{Name: "b", Bind: ":7946", Join: []string{"10.0.0.1:7946"}, Secret: secret}
+//
+// The documentation of package train shows a whole cluster. [Start] runs gossip alone.
 package cluster

@@ -23,8 +23,8 @@ func TestProgramsInTheDocsPrintWhatTheDocsShow(t *testing.T) {
 	longtest.Only(t) // links each program
 	page := read(t, "../docs/guides/use-from-go.md")
 	programs := program.FindAllSubmatch([]byte(page), -1)
-	if len(programs) != 3 {
-		t.Fatalf("%d programs in docs/guides/use-from-go.md, want 3", len(programs))
+	if len(programs) != 1 {
+		t.Fatalf("%d programs in docs/guides/use-from-go.md, want 1", len(programs))
 	}
 	dir, table := t.TempDir(), "rooms,town,price\n"
 	for i := range 200 {

@@ -15,6 +15,16 @@
 //
 // Architecture invariant: this package does not know what a sample is. The caller reports the IDs of the records that it actually
 // read, so that IDSum compares the plan with them and not with itself.
+//
+// # Usage
+//
+// Each rank finds the samples of its microbatches like this:
+//
+//	plan := shard.Plan{N: 1000, Global: 32, Micro: 8, Seed: 1}
+//	own := shard.NewPace(world).Assign(plan.Microbatches(step), 0)[rank]
+//	for mb := own.Lo; mb < own.Hi; mb++ {
+//		fmt.Println(plan.Samples(step, mb, nil))
+//	}
 package shard
 
 import (

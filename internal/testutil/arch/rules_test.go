@@ -40,6 +40,7 @@ var layers = map[string]string{
 	"internal/family": bottom + "nn checkpoint dataset job internal/recipe exchange/weights internal/data",
 	"tune":            bottom + "nn job",
 	"gonumblas":       bottom + "allreduce/packing",
+	".":               "", // the overview
 	"examples":        "",
 	"deploy/k8s":      "",
 
