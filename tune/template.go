@@ -108,6 +108,7 @@ func (s *Search) JobFile(v Values) ([]byte, error) {
 		return nil, err
 	}
 	tree := s.space.tree(s, v)
+	tree.Style = 0 // without braces, so that fields can be appended
 	if name := bridge.Of(s).JobName; name != "" {
 		rename(tree, name)
 	}

@@ -113,7 +113,6 @@ func withoutData(file string, text []byte) ([]byte, error) {
 	for _, word := range []string{"data", "none"} {
 		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: word})
 	}
-	root.Style = 0
 	return yaml.Marshal(root)
 }
 
