@@ -1,6 +1,7 @@
 // Package dataset loads training data: built-in datasets, folders of images or texts, tables, NumPy arrays, text corpora and
 // synthetic data. A [Spec] describes the data, [Open] returns it as a [Dataset], and a [Preprocessing] applies the same
-// transformation to raw input at inference time. To train on your own data, use [NewMemory] or implement Dataset.
+// transformation to raw input at inference time. For data in memory, use [FromSlices], [FromMatrix] (gonum) or
+// [NewMemory], or implement Dataset.
 //
 //	cache, Go module, mirrors ─► Get ─► verified files ─┐
 //	              local folders, archives and tables ───┴─► decoded once, cached ─┐
@@ -23,7 +24,7 @@
 //
 //	dataset.go, spec.go, env.go           Dataset and Open; what to open; where the cache is
 //	info.go, labels.go, targets.go        the shapes of samples, and the meaning of their labels
-//	memory.go, subset.go, prefetch.go     datasets in memory; views of a dataset; reading ahead
+//	memory*, subset.go, prefetch.go       datasets in memory; views of a dataset; reading ahead
 //	fingerprint.go, outline.go            the hash of a dataset; how two datasets differ
 //	notes.go, fields.go, class_counts.go  what a user is told about the data
 //	kind.go, kind_*                       the kinds of data, such as CSV and Chats, with a file for each

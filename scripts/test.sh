@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The tests of these packages wait for networks, sweep over many inputs, or link the large libraries of file formats,
 # gRPC and S3, which takes seconds for each package.
 slow='
-	allreduce/rpc chaos cluster cmd/dlnode/internal/bench e2e
+	. allreduce/rpc chaos cluster cmd/dlnode/internal/bench e2e
 	dataset dataset/pack dataset/table
 	exchange/onnx exchange/transformers gonumblas
 	internal/data/download internal/data/guess internal/data/hub internal/data/source internal/data/tabular
@@ -47,6 +47,7 @@ module=$(go list -m)
 whole=() partly=() omitted=0
 for package in $packages; do
 	package=${package#"$module"/}
+	[ "$package" != "$module" ] || package=.
 	if has_word "$changed" "$package" || ! has_word "$slow $core" "$package"; then
 		whole+=("./$package")
 	elif has_word "$core" "$package"; then

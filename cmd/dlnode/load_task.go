@@ -18,6 +18,9 @@ import (
 // loadJob reads a job file. Its errors are usage errors.
 func loadJob(path string) (*job.Job, error) {
 	j, err := job.Load(path)
+	if err == nil && j.Data == nil {
+		err = j.Blame("data", errors.New("none is only for Go programs that provide the samples; name a dataset"))
+	}
 	if err == nil {
 		if wrong := bucket.CheckPath(j.Checkpoint.Dir); wrong != nil {
 			err = fmt.Errorf("%s: checkpoint.dir: %w", path, wrong)

@@ -170,7 +170,7 @@ func (d *searchData) need(t *step.Task) int64 { return d.bytes + t.LeastResident
 
 // close closes the datasets. The caller holds mu, or the workers have ended.
 func (d *searchData) close() error {
-	if d.job == nil {
+	if d.job == nil || d.loader.Train != nil { // a program closes its own samples
 		return nil
 	}
 	d.job = nil

@@ -333,14 +333,25 @@ func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
 		return fleet.Outcome{}, err
 	}
 	dir := cfg.Dir.Trial(r.number)
-	result, err := train.Run(ctx, train.Config{
+	node := train.Config{
 		Job: j, Data: cfg.Data.Env, Dir: string(dir.Node(id)), Checkpoints: dir.Checkpoints(), Threads: r.t.budget.Threads, Gossip: cluster.Config{Name: id},
 		Line: func(l train.Line) {
 			if l.Epoch != nil {
 				r.EndEpoch(*l.Epoch)
 			}
 		},
-	})
+	}
+	if cfg.Data.Train != nil {
+		node.Job = nil
+		node.Task, err = train.NewTask(j, cfg.Data.Train, nil)
+		if err == nil && node.Task.LacksWeights() {
+			node.Task, err = node.Task.LoadWeights(j.Weights.From)
+		}
+		if err != nil {
+			return fleet.Outcome{}, err
+		}
+	}
+	result, err := train.Run(ctx, node)
 	if errors.As(err, new(*train.FatalError)) {
 		err = &fleet.Failure{Status: 5, Text: err.Error()}
 	}
