@@ -171,8 +171,11 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 // decodingBytes estimates the memory that converting a text to UTF-8 takes. The result starts with the size of the
 // input, and grows by half if that is too small.
 func decodingBytes(b []byte, encoding string) int64 {
-	if strings.EqualFold(strings.ReplaceAll(encoding, "-", ""), "utf8") {
+	switch name := strings.ToLower(strings.ReplaceAll(encoding, "-", "")); {
+	case name == "utf8":
 		return 0
+	case strings.HasPrefix(name, "utf") && bytes.Count(b, []byte{0}) >= len(b)/4:
+		return int64(len(b)) // UTF-16 does not grow if half of its characters are ASCII, and UTF-32 never does
 	}
 	return int64(len(b)) * 5 / 2
 }

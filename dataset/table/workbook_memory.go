@@ -3,6 +3,7 @@ package table
 import (
 	"archive/zip"
 	"encoding/xml"
+	"io"
 	"strconv"
 	"strings"
 )
@@ -34,7 +35,7 @@ func libraryBytes(parts *zip.Reader) (need int64) {
 	return need
 }
 
-// countStrings returns the number of shared strings that their part declares, or else the most that its size allows.
+// countStrings returns the number of shared strings that their part declares, or else counts them.
 func countStrings(part *zip.File, size int64) int64 {
 	most := size / int64(len("<si><t>a</t></si>"))
 	in, err := part.Open()
@@ -42,16 +43,20 @@ func countStrings(part *zip.File, size int64) int64 {
 		return most // the library reports the error
 	}
 	defer in.Close() // only read from
-	for d := xml.NewDecoder(in); ; {
+	var counted int64
+	for d := xml.NewDecoder(io.LimitReader(in, size)); ; {
 		token, err := d.RawToken()
 		if err != nil {
-			return most
+			return counted // the part has ended, or the library reports the error
 		}
-		if root, ok := token.(xml.StartElement); ok {
-			if n, err := strconv.ParseUint(attribute(root, "uniqueCount"), 10, 32); err == nil {
+		element, _ := token.(xml.StartElement)
+		switch element.Name.Local {
+		case "sst":
+			if n, err := strconv.ParseUint(attribute(element, "uniqueCount"), 10, 32); err == nil {
 				return min(most, int64(n))
 			}
-			return most
+		case "si":
+			counted++
 		}
 	}
 }

@@ -173,8 +173,14 @@ type pendingJSON struct{ bytes.Buffer }
 
 // Write fails if the memory could not hold the decoded values.
 func (p *pendingJSON) Write(text []byte) (int, error) {
-	const perByte = 24 // a digit and a comma become a float64 and an interface value in a growing slice
-	if err := buffer.Check(perByte * int64(p.Len()+len(text))); err != nil {
+	const (
+		perByte   = 3  // the decoder and p both hold the text in growing buffers
+		perNumber = 42 // a float64, and an interface value in a growing slice
+	)
+	// Only the new text is counted, so that the time stays linear. Earlier numbers are assumed to be as long.
+	density := float64(bytes.Count(text, []byte{','})) / float64(max(1, len(text)))
+	size := p.Len() + len(text)
+	if err := buffer.Check(perByte*int64(size) + perNumber*int64(density*float64(size))); err != nil {
 		return 0, err
 	}
 	return p.Buffer.Write(text)
