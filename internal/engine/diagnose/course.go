@@ -37,7 +37,7 @@ func (c Course) SavedResults() []report.Number {
 // Without validation, it judges by the training loss.
 func (c Course) setback(t *task.Task) []string {
 	if c.training != nil {
-		return c.training.setback(t)
+		return c.trainingSetback(t)
 	}
 	if c.Base == nil || !c.Finished {
 		return nil
@@ -95,9 +95,9 @@ func (c Course) causeOfSetback(t *task.Task) string {
 		return ""
 	case !lossRose:
 		return fmt.Sprintf("the initial weights already fit such data, or the learning rate of %g does not suit them "+
-			"(add other data, or try another rate)", rate) + orDecay(t)
+			"(add other data, or try another rate)", rate) + c.orDecay(t)
 	case !stable && clearlyWorse("loss", base, last.Train[0]):
-		return rateTooHigh(t, fmt.Sprintf("the training loss, %.4g, is also worse than the loss before training", last.Train[0]))
+		return c.rateTooHigh(t, fmt.Sprintf("the training loss, %.4g, is also worse than the loss before training", last.Train[0]))
 	case last.Train[0] < first.Train[0] && last.Validation[0] > first.Validation[0]:
 		remedy := "a lower learning rate or more samples"
 		if c.Saved > 0 && first.Validation[0] < base {
@@ -125,7 +125,7 @@ func (c Course) causeOfFailure(t *task.Task) string {
 		return fmt.Sprintf("training ended within the warm-up, at a learning rate of %.2g instead of %g (shorten the warm-up)", last.LR, scheduleOf(t).Initial)
 	case math.Abs(float64(to/from)-1) < 0.01:
 		return fmt.Sprintf("the training loss hardly changed in %d epochs, from %.4g to %.4g (the learning rate may be too low, or the "+
-			"inputs may say nothing about the target)", len(c.History), from, to) + orDecay(t)
+			"inputs may say nothing about the target)", len(c.History), from, to) + c.orDecay(t)
 	case c.divergence(t) != "":
 		return c.divergence(t)
 	case to < 0.9*from && first.Validation != nil && last.Validation != nil && last.Validation[0] >= first.Validation[0]:
@@ -143,31 +143,31 @@ func (c Course) divergence(t *task.Task) string {
 	if !(from > 0 && to > 1.1*from) {
 		return ""
 	}
-	return rateTooHigh(t, fmt.Sprintf("the training loss rose from %.4g to %.4g", from, to))
+	return c.rateTooHigh(t, fmt.Sprintf("the training loss rose from %.4g to %.4g", from, to))
 }
 
 // orDecay continues a cause that blames the learning rate, since the losses can't tell that from too much weight decay.
 // It returns "" unless the decay clearly changes the weights.
-func orDecay(t *task.Task) string {
+func (c Course) orDecay(t *task.Task) string {
 	adamW, ok := t.Job.Optimizer.(*optim.AdamW)
-	if !ok {
+	if !ok || len(c.History) == 0 {
 		return ""
 	}
 	kept := 1.0
-	for step := range t.TotalSteps() {
+	for step := range c.History[len(c.History)-1].Step {
 		kept *= max(0, 1-float64(t.Optimizer.LR(step, t.StepsPerEpoch())*adamW.WeightDecay))
 	}
 	if kept > 1-minGain {
 		return ""
 	}
-	const text = "; or the weight decay of %g is too high: on its own, it shrinks the trained weights by %.0f %% " +
+	const text = "; or the weight decay of %g may be too high: on its own, it shrinks the trained weights by %.0f %% " +
 		"in this run (try %s)"
 	return fmt.Sprintf(text, adamW.WeightDecay, 100*(1-kept), advice.Set("weight_decay", 0))
 }
 
-func rateTooHigh(t *task.Task, evidence string) string {
+func (c Course) rateTooHigh(t *task.Task, evidence string) string {
 	const text = "the learning rate of %g is too high: %s (try a tenth of the rate, or less)"
-	return fmt.Sprintf(text, scheduleOf(t).Initial, evidence) + orDecay(t)
+	return fmt.Sprintf(text, scheduleOf(t).Initial, evidence) + c.orDecay(t)
 }
 
 func overfits(first, last report.Epoch) string {

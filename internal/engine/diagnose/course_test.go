@@ -101,10 +101,11 @@ func TestWeightDecayIsNotTakenForTheLearningRate(t *testing.T) {
 	t.Parallel()
 	for decay, want := range map[string]string{
 		"0.1": "the learning rate may be too low",
-		"0.5": "about the target); or the weight decay of 0.5 is too high",
-		"5":   "the weight decay of 5 is too high: on its own, it shrinks the trained weights by 75 %",
+		"0.5": "about the target); or the weight decay of 0.5 may be too high",
+		"5":   "the weight decay of 5 may be too high: on its own, it shrinks the trained weights by 75 %",
 	} {
-		text := "epochs: 2\nbatch: 20\noptimizer: {adamw: {learning_rate: 0.1, weight_decay: " + decay + "}}"
+		// Only the two steps that were taken count.
+		text := "epochs: 9\nbatch: 20\noptimizer: {adamw: {learning_rate: 0.1, weight_decay: " + decay + "}}"
 		s := onTrain(taskOf(t, rare, raw+sigmoid+text))
 		s.History = []report.Epoch{{Step: 1, Train: []report.Number{1}}, {Step: 2, Train: []report.Number{1}}}
 		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline", want)

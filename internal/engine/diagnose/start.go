@@ -69,15 +69,17 @@ func batchFLOPs(t *task.Task, b *nn.Batch) int64 {
 	return sampleFLOPs(t) / int64(t.Model.InputLen()) * int64(t.Model.ComputedTokens(b))
 }
 
-// setback returns a warning and its likely cause if the loss has clearly risen. Overfitting can't explain that.
-func (c *lossChange) setback(t *task.Task) []string {
-	if !clearlyWorse("loss", c.before, c.after) {
+// trainingSetback returns a warning and its likely cause if the training loss has clearly risen. Overfitting can't
+// explain that.
+func (c Course) trainingSetback(t *task.Task) []string {
+	loss := c.training
+	if !clearlyWorse("loss", loss.before, loss.after) {
 		return nil
 	}
 	const text = "the saved model is worse than before training: its loss on %d training samples went from %.4g to %.4g"
-	cause := rateTooHigh(t, "the model has become worse at the samples that it was trained on")
+	cause := c.rateTooHigh(t, "the model has become worse at the samples that it was trained on")
 	if addedDropout(t) != "" {
 		cause = removeDropout
 	}
-	return []string{fmt.Sprintf(text, c.samples, c.before, c.after), likelyCause + cause}
+	return []string{fmt.Sprintf(text, loss.samples, loss.before, loss.after), likelyCause + cause}
 }
