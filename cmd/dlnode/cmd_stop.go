@@ -99,12 +99,17 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 
 // findNode calls the node that the argument names: by its run directory, or by its address.
 func (cmd *stopCommand) findNode(ctx context.Context, arg string) (*calledNode, error) {
-	if dir := rundir.Dir(arg); strings.ContainsAny(arg, `/\`) || locate.IsRunDir(dir) {
+	isPath := strings.ContainsAny(arg, `/\`) || arg == "."
+	if dir := rundir.Dir(arg); isPath || locate.IsRunDir(dir) {
 		node, err := callRun(ctx, dir, cmd.access, asMember)
 		if errors.Is(err, errNoNode) {
 			err = nothingToStop(dir)
 		}
-		return node, err
+		if isPath || err == nil {
+			return node, err
+		}
+		// By default, dlnode run names its directory after its host.
+		cmd.notef("%s is taken as a host, since no node of the directory with that name answers", arg)
 	}
 	if dir := rundir.ForJob(arg); locate.IsRunDir(dir) {
 		cmd.notef("%s is taken as a host; to stop the run of that name: %s", arg, advice.Dlnode("stop", string(dir)))
@@ -128,7 +133,7 @@ func nothingToStop(dir rundir.Dir) error {
 	if err := suggestSubdirectory(dir, "stop"); err != nil {
 		return err
 	}
-	return usage("no node is training in %s: the run has ended, is already fetched, or is still loading its data. "+
+	return usage("no node is training in %s: the run has stopped or finished, or is still loading its data. "+
 		"If machines that joined it are still training, specify the address of one", dir)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -11,9 +12,11 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -35,7 +38,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 	cmd := &trainCommand{nodeFlags: nodeFlags{Main: m, node: runner.Options{Mode: runner.Solo}}}
 	c := &cobra.Command{
 		Use:        "train DATA|job.yaml",
-		SuggestFor: []string{"fit", "start", "finetune"},
+		SuggestFor: []string{"fit", "start", "finetune", "resume"},
 		Short:      "Train or fine-tune a model on your data",
 		Long: "Train a model on all cores of this machine. DATA is anything that 'dlnode init' accepts, such as chats,\n" +
 			"a table or a folder of images. The job for it is written to NAME.yaml, where you can edit it, and the run\n" +
@@ -170,7 +173,12 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 		in.override = override
 		return cmd.draftJob(ctx, in, arg)
 	}
-	return cmd.jobCommand(c, arg).Open(ctx, write, cmd.group.Leads)
+	file, err := cmd.jobCommand(c, arg).Open(ctx, write, cmd.group.Leads)
+	if err != nil && locate.IsRunDir(rundir.Dir(arg)) {
+		const hint = "%w\n%s is a run directory. To resume its run, give train the run's data or job file instead"
+		err = fmt.Errorf(hint, err, arg)
+	}
+	return file, err
 }
 
 // draftJob returns the text of the first job for some data, as dlnode init writes it.

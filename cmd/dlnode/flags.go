@@ -49,7 +49,7 @@ func withThreads(c *cobra.Command) *cobra.Command {
 		if err := invalid(checkCount("--threads", *threads, "the default")); err != nil {
 			return err
 		}
-		before := runtime.GOMAXPROCS(cmp.Or(*threads, cores.Threads()))
+		before := runtime.GOMAXPROCS(min(cmp.Or(*threads, cores.Threads()), cores.CPUs()))
 		defer runtime.GOMAXPROCS(before)
 		return run(c, args)
 	}
