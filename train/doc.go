@@ -58,7 +58,9 @@
 //	...
 //	fmt.Printf("%.2f from the model %x\n", probabilities, fit.Model)
 //
-// For checkpoints, call Run with Config{Task: task, Dir: "runs/points"} instead.
+// With RestoreBest, the result has the weights of the best epoch. To save it for infer.Load, open a store with
+// checkpoint.Open(checkpoint.OS(), "model"), and call its Save with [Fitted.Snapshot]. For checkpoints during training,
+// call Run with Config{Task: task, Dir: "runs/points"} instead of Fit.
 //
 // # A cluster
 //

@@ -23,11 +23,12 @@
 //	best := found.Ranking[0]
 //	fmt.Println("trial", best.Trial, "has the score", best.Score)
 //	for _, p := range found.Search.Params {
-//		fmt.Println(p.Name, p.Text(best.Values[p.Name]))
+//		fmt.Println(p.Name, p.Text(best.Values[p.Name])) // Values holds only the index of a choice
 //	}
 //	model, err := infer.Load("runs/search") // the model of the best trial
 //
-// Indent the text with spaces, since YAML allows no tabs. docs/guides/tune.md describes all ranges and settings.
+// Indent the text with spaces, since YAML allows no tabs. A range with min and max may also have a step, and any range
+// may have a name and a default. docs/guides/tune.md describes the methods and pruning rules of the tune section.
 //
 // The results are bit-identical to those of "dlnode tune", for any number of workers, and each can resume a search of the other. Trials
 // can use the program's custom layers, losses and optimizers. Unlike the command, a search uses only this machine, and a trial that runs
