@@ -27,7 +27,9 @@ type remoteTrial struct {
 
 func newRemoteTrial(t *testing.T) *remoteTrial {
 	r := &remoteTrial{T: t, dir: tuner.Dir(t.TempDir())}
-	spec, err := json.Marshal(tuner.Spec{Text: []byte("data: mnist\nmodel: [{dense: {units: {min: 1, max: 9}}}]\nloss: mean_squared_error\n")})
+	const search = "data: mnist\nmodel: [{dense: {units: {min: 1, max: 9}}}]\nloss: mean_squared_error\n" +
+		"tune: {trials: 2}\n"
+	spec, err := json.Marshal(tuner.Spec{Text: []byte(search)})
 	must(t, err)
 	fetched, err := openSearchResults(rundir.Dir(t.TempDir()), &record{Spec: spec}, quiet)
 	must(t, err)
@@ -94,5 +96,33 @@ func TestAFetchedCheckpointOfATrialIsNotReplaced(t *testing.T) {
 	must(t, files.WriteJSON(r.dir.Trial(0).TrialResult(), result))
 	if got, err := r.fetch(func() { t.Error("the checkpoint is copied again") }); got.Version != 20 || err == nil {
 		t.Errorf("got %+v and the error %v", got, err)
+	}
+}
+
+// finishTrial gives a trial its final model and its result.
+func finishTrial(t *testing.T, dir tuner.Dir, trial int, loss float64) {
+	store, err := checkpoint.Open(checkpoint.OS(), dir.Trial(trial).Checkpoints())
+	must(t, err)
+	_, err = store.Save(&checkpoint.Snapshot{Transition: 30, Step: 30, Meta: []byte("{}"), Job: []byte("{}")})
+	must(t, err)
+	result := tune.Result{Trial: trial, Epochs: 1, Curve: []float64{loss}, Score: loss}
+	result.Model = checkpoint.Hash(store.Find([32]byte{}, 30).Manifest.ModelDigest()).String()
+	must(t, files.WriteJSON(dir.Trial(trial).TrialResult(), result))
+}
+
+// The client has the best model, so the result of the first trial makes the search final, and no fetch follows.
+func TestTheModelOfAFirstTrialThatEndsLastArrivesWithTheLogs(t *testing.T) {
+	t.Parallel()
+	r := newRemoteTrial(t)
+	finishTrial(t, r.fetched.dir, 1, 0.3)
+	finishTrial(t, r.dir, 0, 0.7)
+	peer := host.WithSums(func(_ context.Context, request pipe.Request) ([]byte, error) {
+		return host.AnswerTrials(r.dir, request)
+	})
+	for _, last := range []bool{false, true} {
+		must(t, r.fetched.fetchLogs(t.Context(), host.Peer(peer), "", last, func(host.Transfer) {}))
+		if got := r.fetched.newest.Load(); !got.Final || got.Holdings[0].Final != last {
+			t.Errorf("last copy: %t; got %+v, with the first trial %+v", last, got.Local, got.Holdings[0])
+		}
 	}
 }
