@@ -34,6 +34,9 @@ func (c *client) drive(ctx context.Context, goal steer.Goal, tick func(context.C
 		return c.abandon(ctx, err)
 	case last.Verb == steer.Remove:
 		return errors.Join(failure, c.losses(), c.cleanUp(ctx))
+	case last.Success:
+		c.log.Warn(c.keptText(last.Text))
+		return failure
 	case last.Text == "":
 		return c.abandon(ctx, failure)
 	}

@@ -85,7 +85,7 @@ func (c *client) removeAll(ctx context.Context, discard bool) (left []string, er
 	if ctx.Err() != nil {
 		return nil, c.staysError(ctx, nil)
 	}
-	if pods := c.rec.Pods; pods != nil && pods.Created != nil && !c.sharesPods(ctx) {
+	if c.ownsObjects() && !c.sharesPods(ctx) {
 		return nil, c.removeObjects(ctx)
 	}
 	if failed {
@@ -100,6 +100,17 @@ func (c *client) removeAll(ctx context.Context, discard bool) (left []string, er
 func (c *client) leftoverText(reasons string, machines []string) string {
 	return "a node and a copy of the data may be left:" + reasons + "\nTo remove them:\n  " +
 		on(advice.Dlnode("runs remove", c.rec.ID), c.rec.Pods, machines).Switch("discard").String()
+}
+
+// ownsObjects reports whether the run has Kubernetes objects that are deleted with it.
+func (c *client) ownsObjects() bool { return c.rec.Pods != nil && c.rec.Pods.Created != nil }
+
+// keptText says what to do about a finished run whose pods stay. reasons has a line for each silent pod.
+func (c *client) keptText(reasons string) string {
+	return "the result has arrived, but the pods and their volumes stay:\n  " +
+		strings.ReplaceAll(reasons, "\n", "\n  ") + "\n" +
+		advice.To("To fetch the rest and then delete them", stopCommand(c.dir)) + "\n" +
+		advice.To("To delete them now", advice.Dlnode("runs remove", string(c.dir)).Switch("discard"))
 }
 
 // removeObjects deletes the Kubernetes objects of the run, and then the record.
@@ -139,8 +150,8 @@ func (c *client) sharesPods(ctx context.Context) bool {
 // removes the run.
 func (c *client) abandon(ctx context.Context, err error) error {
 	unused := !c.rec.Seeded && len(c.filter(func(m *machine) bool { return m.Used })) == 0
-	hasObjects := c.rec.Pods != nil && c.rec.Pods.Created != nil // deleting them takes too long after a signal
-	if unused && (ctx.Err() == nil || !hasObjects) {
+	takesTooLong := c.ownsObjects() && ctx.Err() != nil // after a signal
+	if unused && !takesTooLong {
 		return errors.Join(err, c.cleanUp(context.WithoutCancel(ctx)))
 	}
 	return c.staysError(ctx, err)

@@ -89,7 +89,7 @@ func (s *site) reconcileSearch(ctx context.Context, source *searchSource) (*reco
 			"To stop and fetch their work:\n  %s", dir, stopCommand(dir))
 	case !spec.Equal(source.spec):
 		s.log.Info("the search file has changed; the search is stopped and fetched first, and then continues")
-		return nil, s.collect(ctx, dir, rec)
+		return nil, s.collectToExtend(ctx, dir, rec)
 	case rec.Stopping:
 		return s.completeStop(ctx, dir, rec)
 	}

@@ -109,6 +109,7 @@ type simCommand struct {
 	user    *simUser
 	resumes bool // it is the completeStop of dlnode train
 	ends    map[*connection]simEnd
+	hasRest []string        // the machines whose logs it has fetched
 	tasks   []*doneTask     // in progress
 	leftOut map[string]bool // the machines that it has dropped, by name
 }
@@ -217,12 +218,12 @@ func (w *simulation) train(u *simUser, rec *record) *simCommand {
 	if rec.Stopping || u.local().Final {
 		goal = steer.Collect
 	}
-	c := w.command(u, rec, goal)
-	c.resumes = rec.Stopping
 	var names []string
 	if w.pods {
 		names = w.providePods(rec)
 	}
+	c := w.command(u, rec, goal)
+	c.resumes = rec.Stopping
 	for _, computer := range w.computers {
 		if !w.pods && (names == nil || !w.fault(8)) {
 			names = append(names, computer.name)
@@ -243,7 +244,7 @@ func (w *simulation) train(u *simUser, rec *record) *simCommand {
 const simAlias = ".lan" // a host also answers to its name with this suffix
 
 func (w *simulation) providePods(rec *record) (names []string) {
-	rec.Pods = &Pods{Name: rec.objectName()}
+	rec.Pods = &Pods{Name: rec.objectName(), Created: &Kubernetes{}}
 	if w.bug == objectsByRunName {
 		rec.Pods.Name = objectName(rec.Label.Name, "job")
 	}
@@ -372,6 +373,8 @@ func (w *simulation) perform(c *simCommand, m *machine, t *doneTask) steer.Outco
 		return steer.Outcome{Error: "no such directory"}
 	case t.Verb == steer.Fetch:
 		c.user.safe = c.user.safe.merged(from.saved)
+	case t.Verb == steer.FetchRest:
+		c.hasRest = append(c.hasRest, m.Name)
 	}
 	return steer.Outcome{}
 }
@@ -402,12 +405,15 @@ func (w *simulation) checkSearch(c *simCommand, releasesClient bool, unsettled [
 	}
 }
 
-// remove checks that no step and no trial is lost, and then is like client.removeAll. The command may die halfway.
+// remove checks that nothing is lost, and then is like client.removeAll. The command may die halfway.
 func (w *simulation) remove(c *simCommand) {
 	u := c.user
 	for _, d := range w.dirs(c.rec.ID) {
 		later := !u.safe.covers(d.saved) || (d.on != nil && d.hasData && !d.orders.Stop)
 		w.check(u.local().Final || !later, "%s removes the run at %v, but a machine has %+v", u.name, u.safe, *d)
+	}
+	for _, m := range c.filter(func(m *machine) bool { return w.pods && m.conn == nil && m.Used && c.rec.Seeded }) {
+		w.check(slices.Contains(c.hasRest, m.Name), "%s deletes the volume of %s with its journal", u.name, m.Name)
 	}
 	for _, m := range c.filter(func(m *machine) bool { return m.conn != nil && c.ends[m.conn].alive() }) {
 		disk := c.ends[m.conn].disk

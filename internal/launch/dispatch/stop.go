@@ -125,11 +125,13 @@ func (c *client) stop(ctx context.Context) error {
 	return c.drive(ctx, steer.Collect, nil)
 }
 
+var errObjectsLeft = errors.New("the run cannot continue until its earlier objects are deleted")
+
 // stopForRelaunch is like stop, but fails if the record is still needed, since a new launch would replace it.
 func (c *client) stopForRelaunch(ctx context.Context) error {
 	err := c.stop(ctx)
 	if err == nil && !c.results.local().Final && IsDispatched(string(c.dir)) {
-		return errors.New("the run cannot continue until its earlier objects are deleted")
+		return errObjectsLeft
 	}
 	return err
 }

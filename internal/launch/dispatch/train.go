@@ -121,7 +121,7 @@ func (s *site) reconcileRecord(ctx context.Context, l *local, rec *record) (*rec
 		return nil, other
 	case earlier.Trajectory != l.task.Trajectory:
 		s.log.Info("epochs or patience has changed; the run is stopped and fetched first, and then continues")
-		return nil, s.collect(ctx, l.dir, rec)
+		return nil, s.collectToExtend(ctx, l.dir, rec)
 	case rec.Stopping:
 		return s.completeStop(ctx, l.dir, rec)
 	}
@@ -138,6 +138,15 @@ func (s *site) collect(ctx context.Context, dir rundir.Dir, rec *record) error {
 		return err
 	}
 	return c.stopForRelaunch(ctx)
+}
+
+// collectToExtend is like collect, but fails if pods stay, since the extended run would replace their record.
+func (s *site) collectToExtend(ctx context.Context, dir rundir.Dir, rec *record) error {
+	err := s.collect(ctx, dir, rec)
+	if err == nil && IsDispatched(string(dir)) && len(rec.Machines) > 0 {
+		return errObjectsLeft
+	}
+	return err
 }
 
 // finish draws the curves of a finished run, and reports the result.

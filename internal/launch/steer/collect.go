@@ -77,12 +77,29 @@ func (s *State) collect() {
 	if s.fetchLogs(FetchRest) || s.awaitMissing() {
 		return
 	}
+	s.removeOrLeave()
+}
+
+// removeOrLeave ends a command that has fetched all that it can.
+func (s *State) removeOrLeave() {
 	if risks := s.risks(); risks != nil {
 		s.do(Action{Verb: Leave, Text: strings.Join(risks, "\n")})
 		return
 	}
-	for _, m := range s.filter(func(m *machine) bool { return s.lacksLogs(m) && !m.Unlisted }) {
-		s.once(Warn, m.Name+" does not answer, so the copy of its journal may be incomplete")
+	var kept []string
+	for _, m := range s.filter(s.mayHaveRest) {
+		text := m.Name + " does not answer, so the copy of its journal may be incomplete"
+		switch {
+		case m.Unlisted && m.Settled: // it was fetched when it left the run
+		case m.Unlisted || !s.cfg.RemovesUnseen: // the user has given it up, or its files stay
+			s.once(Warn, text)
+		default:
+			kept = append(kept, text)
+		}
+	}
+	if kept != nil {
+		s.do(Action{Verb: Leave, Text: strings.Join(kept, "\n"), Success: s.local.Final})
+		return
 	}
 	s.do(Action{Verb: Remove})
 }
@@ -109,11 +126,15 @@ func (s *State) resume() {
 	s.do(Action{Verb: Resume})
 }
 
-// lacksLogs reports whether a machine that does not answer may have logs that are not fetched.
-func (s *State) lacksLogs(m *machine) bool {
-	_, ended := m.logs[m.Node]
-	return !m.up() && m.Link != Gone && m.Used && s.cfg.Seeded && !ended
+// mayHaveRest reports whether a machine that does not answer may have logs or checkpoints that are not fetched.
+func (s *State) mayHaveRest(m *machine) bool {
+	failure, ended := m.logs[m.Node]
+	fetched := ended && failure == ""
+	return !m.up() && m.Link != Gone && m.Used && s.cfg.Seeded && !fetched
 }
+
+// lacksLogs is like mayHaveRest, but false once the copy has been given up.
+func (s *State) lacksLogs(m *machine) bool { return s.mayHaveRest(m) && m.logs[m.Node] == "" }
 
 // seedIsObsolete reports whether a machine is still being seeded although the result is fetched. Remove ends the task.
 func (s *State) seedIsObsolete(m *machine) bool { return m.task.Verb == Seed && s.local.Final }

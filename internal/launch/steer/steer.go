@@ -7,8 +7,8 @@
 //	spread     what differs for a search, whose machines are no replicas
 //
 // Two rules hold whenever the client dies and whatever the machines do. A run is never sent to a machine while a later
-// state can be fetched. A run is never removed while a machine may have a later state than the client, or answers and
-// has files that have not arrived.
+// state can be fetched. A run is never removed while a machine may have a later state than the client, or if that would
+// delete files that have not arrived.
 package steer
 
 import (
@@ -37,6 +37,8 @@ type Config struct {
 	Steps    uint64 // of the whole run; 0 if unknown
 	Firewall string // advice for machines that cannot reach each other
 	Vanished string // appended to the warning that a machine has lost its files
+
+	RemovesUnseen bool // Remove also deletes the files of machines that do not answer, such as the volumes of pods
 }
 
 // A Verb is a kind of action.
@@ -74,6 +76,7 @@ type Action struct {
 	Machine string // its Name
 	Dir     Dir
 	Text    string
+	Success bool // of a Leave with a Text: the result has arrived, and only the rest of silent machines has not
 }
 
 // An Outcome says how a task has ended. The zero value means success.

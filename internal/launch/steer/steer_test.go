@@ -80,6 +80,7 @@ func TestDecisions(t *testing.T) {
 		fresh    = Config{Steps: 100}
 		attach   = Config{Steps: 100, Seeded: true, Firewall: "open 7946"}
 		stop     = Config{Steps: 100, Seeded: true, Goal: Collect}
+		pods     = Config{Steps: 100, Seeded: true, RemovesUnseen: true}
 		empty    = View{Absent: true}
 		seeking  = View{Phase: Running, Seeking: true}
 		trains   = View{Phase: Running, Independent: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
@@ -153,6 +154,10 @@ func TestDecisions(t *testing.T) {
 		"also by the next command": {
 			cfg: stop, local: Local{Step: 100, Final: true}, machines: all(away("a", Pending)),
 			change: at(9, up("a", finished)), want: `FetchRest a`},
+		"a silent pod keeps its volume": {
+			cfg: pods, machines: all(away("a", Down), up("b", finished)), want: `FetchRest b.*Leave a .*journal`},
+		"unless the user has scaled it away": {
+			cfg: pods, machines: all(unlisted(away("a", Down)), up("b", finished)), want: `Warn a .*journal.*Remove`},
 		"a lost result of a search is computed again, once": {
 			cfg: search, machines: all(away("a", Down), up("b", finished)), want: `Fetch b.*Resume.*Leave a does not`},
 		"but not after a stop": {
