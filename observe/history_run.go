@@ -87,6 +87,22 @@ func runName(dir string) string {
 // silence returns how long a training node may write nothing. After that, a run whose nodes wait for others counts as stopped.
 func (h *History) silence() time.Duration { return time.Minute + 20*h.steps.stepTime() }
 
+// staleAfter is the age at which progress is stale. Nodes also write to their journals during a long step.
+const staleAfter = 15 * time.Second
+
+// Age returns the age of stale progress, in whole seconds. It is 0 if the progress is current, if the run is finished,
+// or if the node that wrote last has recorded its end.
+func (h *History) Age() time.Duration {
+	age := h.now().Sub(h.newest)
+	moreIsDue := slices.ContainsFunc(h.journals, func(j *nodeJournal) bool {
+		return !j.Process.Ended && j.Process.Last.Equal(h.newest)
+	})
+	if age < staleAfter || h.over || !moreIsDue {
+		return 0
+	}
+	return age.Round(time.Second)
+}
+
 func (h *History) state() string {
 	if h.over {
 		return finished

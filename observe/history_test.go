@@ -347,3 +347,20 @@ func TestARunIsAliveWithinAStepOfMinutes(t *testing.T) {
 		t.Errorf("%s, %+v", r.State, r.Progress)
 	}
 }
+
+func TestOnlyStaleProgressHasAnAge(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeJournal(t, dir, "a", start(0, "01"))
+	h := open(t, dir)
+	for _, c := range []struct{ silence, want time.Duration }{{10 * time.Second, 0}, {time.Hour, time.Hour}} {
+		h.now = func() time.Time { return h.newest.Add(c.silence) }
+		if got := h.Age(); got != c.want {
+			t.Errorf("after %s, the age is %s", c.silence, got)
+		}
+	}
+	writeJournal(t, dir, "a", `{"t":"end",@1500,"text":"left"}`)
+	if poll(t, h); h.Age() != 0 {
+		t.Errorf("a node that has left has the age %s", h.Age())
+	}
+}

@@ -210,4 +210,6 @@ type Trial struct {
 	Values map[string]any `json:"values"`          // by parameter
 	Score  *train.Number  `json:"score,omitempty"` // as in tune.Result; while it trains, the best value of the objective so far
 	Curve  []train.Number `json:"curve,omitempty"` // the objective after each epoch
+
+	Age float64 `json:"age_seconds,omitempty"` // as [History.Age] returns it
 }

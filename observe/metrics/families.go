@@ -40,6 +40,8 @@ var numbers = []number{
 	gauge("run_repeated_attempts", "Steps that were retried with larger exponents.", func(s *train.Status) float64 { return float64(s.Counters.Repeats) }),
 
 	gauge("node_samples_per_second", "Throughput of this node, in samples per second.", ownSpeed),
+	gauge("node_progress_age_seconds", "Age of the progress that this node reports; 0 while it is current.",
+		func(s *train.Status) float64 { return s.Progress.Age }),
 	gauge("node_checkpoint_copy_failing", "1 while checkpoints can't be copied to the bucket.", func(s *train.Status) float64 { return truth(s.CopyError != "") }),
 	counter("node_checkpoints_total", "Checkpoints that this node has written.", func(s *train.Status) uint64 { return s.Counters.Checkpoints }),
 	counter("node_checkpoint_failures_total", "Checkpoints that this node could not write.", func(s *train.Status) uint64 { return s.Counters.SaveErrors }),

@@ -26,6 +26,7 @@ func status() *train.Status {
 		Ready: train.Ready{Node: "node-1", Trajectory: "399f7c72e80713ae"},
 		Job:   "cats \"and\" dogs", State: "training",
 		Progress: train.Progress{
+			Age:  20,
 			Node: "node-1", World: 2, Step: 1107, Steps: 2110, Epoch: 3, Epochs: 5, Samples: 212544,
 			Values: []train.Value{{Name: "loss", Value: 0.1582}, {Name: "val_loss", Value: 0.1273}},
 		},

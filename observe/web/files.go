@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/dlnode/dlnode/observe"
 )
@@ -38,7 +39,7 @@ func (f *Files) Read(context.Context) (u observe.Update) {
 	for _, r := range f.Runs {
 		f.warn(r.read())
 		f.warn(addScores(&r.run, r.Dir))
-		u.Runs = append(u.Runs, r.run)
+		u.Runs = append(u.Runs, r.aged())
 	}
 	if f.Search != nil {
 		s, err := f.Search()
@@ -57,6 +58,21 @@ func (f *Files) warn(err error) {
 		f.failed = append(f.failed, err.Error())
 		f.Log.Warn("the page is not up to date", "error", err)
 	}
+}
+
+// aged returns the run, with the age of its progress if that is stale.
+func (r *File) aged() observe.Run {
+	shown := r.run
+	h, ok := r.History.(interface{ Age() time.Duration })
+	if !ok || shown.Progress == nil {
+		return shown
+	}
+	if age := h.Age(); age > 0 && shown.State == "stopped" { // only its silence says so, and it may be an old copy
+		shown.Waiting = ageText(age)
+	} else {
+		markStale(&shown, age)
+	}
+	return shown
 }
 
 // read reads what was written since the last call.

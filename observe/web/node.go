@@ -73,8 +73,17 @@ func (n *Node) Report(s *train.Status) {
 	}
 }
 
-// Status returns the latest Status, or nil if there is none yet. The caller must not modify it.
-func (n *Node) Status() *train.Status { return n.status.Load() }
+// Status returns the latest Status with the age of its progress, or nil if there is none yet. The caller must not
+// modify it.
+func (n *Node) Status() *train.Status {
+	s := n.status.Load()
+	if s == nil || s.State == "finished" || s.State == "stopped" {
+		return s
+	}
+	aged := *s
+	aged.Progress = s.Progress.Aged(time.Since(*n.heardAt.Load()) + s.Progress.AgeDuration())
+	return &aged
+}
 
 // Run polls the other nodes until ctx is canceled: each once when it appears, and repeatedly only while the page is open.
 func (n *Node) Run(ctx context.Context) {
@@ -100,7 +109,7 @@ func (n *Node) Watched() bool {
 // Read implements Source.
 func (n *Node) Read(ctx context.Context) observe.Update {
 	n.readAt.Store(new(time.Now()))
-	s := n.status.Load()
+	s := n.Status()
 	if s == nil {
 		return observe.Update{}
 	}
@@ -112,7 +121,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	about := cmp.Or(n.about.Load(), &observe.Run{})
 	r.Job, r.Layers, r.Settings, r.Given, r.Tokens = about.Job, about.Layers, about.Settings, about.Given, about.Tokens
 	describe(&r, s)
-	markStale(&r, time.Since(*n.heardAt.Load())+s.Progress.AgeDuration())
+	markStale(&r, s.Progress.AgeDuration())
 	n.addSamples(&r)
 	if err := addScores(&r, n.cfg.Dir); err != nil {
 		n.cfg.Log.Debug("the live page cannot show the scores", "error", err)
@@ -162,8 +171,14 @@ func markStale(r *observe.Run, age time.Duration) {
 	if age < staleAfter || r.State == "finished" || r.State == "stopped" {
 		return
 	}
-	r.State, r.Waiting = "waiting", fmt.Sprintf("a node to answer; the progress is as of %s ago", age.Round(time.Second))
+	r.State, r.Waiting = "waiting", "a node to answer; "+ageText(age)
+	r.Progress = new(*r.Progress) // earlier updates may share it
 	r.Progress.Rate, r.Progress.Left = 0, 0
+	r.Progress.Doing, r.Progress.Part = "", 0 // the page would show these in place of the state
+}
+
+func ageText(age time.Duration) string {
+	return fmt.Sprintf("the progress is as of %s ago", age.Round(time.Second))
 }
 
 // allEpochs adds the epochs that are missing from the journal. This node missed them, so their time is unknown.

@@ -340,6 +340,9 @@ func TestAnOldStatusIsShownWithItsAge(t *testing.T) {
 			t.Errorf("a current status waits for %q, at the rate %v", r.Waiting, r.Progress.Rate)
 		}
 		time.Sleep(time.Minute)
+		if age := n.Status().Progress.Age; age != 60 {
+			t.Errorf("the status for the metrics has the age %v", age)
+		}
 		const want = "a node to answer; the progress is as of 1m0s ago"
 		if r := n.Read(t.Context()).Runs[0]; r.State != "waiting" || r.Waiting != want || r.Progress.Rate != 0 {
 			t.Errorf("an old status is %s for %q, at the rate %v", r.State, r.Waiting, r.Progress.Rate)

@@ -100,7 +100,8 @@ export function stateText(run) {
       : p && `${plural(run.epochs.length || p.epoch, 'epoch')}, ${plural(p.step, 'step')}`;
   const doing = !isFinished(run) && p?.doing;
   const part = doing && p.part && `${doing === 'training' ? 'next step ' : ''}${percent(p.part, 0)} done`;
-  return [capital(doing || state || 'starting'), place, part].filter(Boolean).join('  ·  ');
+  const age = run.state === 'stopped' && run.waiting?.endsWith(' ago') && run.waiting;
+  return [capital(doing || state || 'starting'), place, part, age].filter(Boolean).join('  ·  ');
 }
 
 // figuresOf returns the scores of a language model, then the metrics of the run's model, followed by the best value of the main metric if

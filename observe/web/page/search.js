@@ -1,7 +1,7 @@
 // A hyperparameter search: the learning curves of the trials, a scatter plot for each parameter, and a table.
 import { byId, h, write, show, list } from './dom.js';
 import { number } from './data.js';
-import { value, columnFormat, title, setting, plural, capital } from './format.js';
+import { value, columnFormat, title, setting, plural, capital, duration } from './format.js';
 import { multiples, roundUp } from './scale.js';
 import { Figure } from './figure.js';
 import { Scatter } from './scatter.js';
@@ -105,11 +105,12 @@ function drawHead() {
 }
 
 function drawTable() {
+  const state = (t) => t.state + (t.age_seconds ? `, as of ${duration(t.age_seconds)} ago` : '');
   const score = (t) => (t.score == null ? null : scoreOf(t));
   table.show(
     [
       { name: 'trial', of: (t) => t.trial, head: true },
-      { name: 'state', of: (t) => t.state, text: capital },
+      { name: 'state', of: state, text: capital },
       { name: title(search.objective), of: score, text: columnFormat(search.trials.map(score)) },
       { name: 'epochs', of: (t) => t.curve?.length ?? 0 },
       ...search.parameters.map((name) => ({ name, of: (t) => t.values[name], text: setting })),
