@@ -132,7 +132,7 @@ func (c *client) status(m *machine, saved host.Saved) report.MachineStatus {
 	switch {
 	case m.conn == nil:
 		s.State, s.Reason = "unknown", m.trouble.Error()
-	case m.report.Silent:
+	case m.report.Stuck != "":
 		s.Reason = m.report.Stuck
 	case m.report.Unsaved != nil:
 		s.Reason = "its disk has rejected that checkpoint, which is only in its node's memory"

@@ -58,8 +58,10 @@ type Config struct {
 	Machine string
 	// Ready is called when a node listens. It must not block.
 	Ready func(train.Ready)
-	// Silent is called with the warning about a node that has fallen silent. If it is nil, Display shows the warning.
-	Silent func(warning string)
+	// Warn is called if a node has fallen silent, or waits for disk space. If it is nil, Display shows the warning.
+	Warn func(warning string)
+	// Unsaved lists the fleet while a node waits for disk space. It may be nil.
+	Unsaved *Unsaved
 	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool
 	// Watch is called with each progress that is shown. It may call the methods of Fleet, but must
@@ -116,6 +118,7 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	}
 	defer context.AfterFunc(ctx, f.sup.Interrupt)()
 	f.loop()
+	f.cfg.Unsaved.remove(f)
 	if err := files.Remove(cfg.Dir.Roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Display.Event(err.Error())
 	}
@@ -125,6 +128,7 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 }
 
 func start(cfg Config) (*Fleet, error) {
+	cfg.Unsaved = cmp.Or(cfg.Unsaved, new(Unsaved))
 	f := &Fleet{
 		cfg: cfg, label: cmp.Or(cfg.Label, rand.Text()), out: NewOutput(), addrs: newAddresses(cfg.Host),
 		roster: Roster{PID: os.Getpid(), Job: cfg.JobName, Started: time.Now()},
@@ -242,7 +246,10 @@ func (c Config) argv(id, label string, expect int, bind string, join []string, m
 func (f *Fleet) line(id string, line []byte) {
 	line = append([]byte(nil), line...)
 	f.post(func(now time.Time) {
-		if l := f.out.Line(now, id, line); l.Ready != nil {
+		switch l := f.out.Line(now, id, line); {
+		case l.Event != nil && l.Event.EventKind() == EventUnsaved:
+			f.keepUnsaved(id, l.Event.Text)
+		case l.Ready != nil:
 			ready := *l.Ready
 			ready.Node = id
 			f.roster.put(ready)
@@ -323,8 +330,8 @@ func (f *Fleet) loop() {
 
 func (f *Fleet) nameSilent(now time.Time) {
 	for _, warning := range f.out.Unheard(now) {
-		if f.cfg.Silent != nil {
-			f.cfg.Silent(warning)
+		if f.cfg.Warn != nil {
+			f.cfg.Warn(warning)
 		} else {
 			f.out.Print("warning: %s", warning)
 		}

@@ -41,8 +41,18 @@ func (d Dir) orders() (*Orders, error) {
 	if o != nil && o.work() == nil {
 		return nil, fmt.Errorf("%s is from a later release of dlnode", d)
 	}
+	if o != nil && files.Exists(d.stopMark(o)) {
+		o.Stop, o.Hold = true, false
+	}
 	return o, err
 }
+
+// stopMark returns the file that stands for Orders.Stop if the orders could not be stored. A greater Orders.Resumes
+// cancels it, like any stop.
+func (d Dir) stopMark(o *Orders) string { return d.path(fmt.Sprint("stop-", o.Resumes)) }
+
+// markStop creates the stopMark. It is empty, since most full disks still take an empty file.
+func (d Dir) markStop(o *Orders) error { return os.WriteFile(d.stopMark(o), nil, 0o600) }
 
 // isRemoved reports whether the orders are gone. A disk that fails may only hide them, which does not count.
 func (d Dir) isRemoved() bool {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -69,6 +70,7 @@ type keeper struct {
 	orders  atomic.Pointer[Orders]       // as last read
 	failed  atomic.Pointer[train.Result] // of a node that has just ended with an error
 	unsaved atomic.Pointer[unsavedState] // nil unless the disk has rejected the node's last checkpoint
+	trials  fleet.Unsaved                // those of a search whose last checkpoint the disk has rejected
 
 	// These come from the socket, and apply to the current node.
 	toldToStop, toldToHold atomic.Bool
@@ -88,7 +90,7 @@ func (k *keeper) carryOut(ctx context.Context) error {
 		k.orders.Store(o)
 		k.toldToStop.Store(false)
 		k.toldToHold.Store(false)
-		first := State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory, Lost: k.lostBy(o, last)}
+		first := State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory, Lost: k.Dir.lostBy(o, last)}
 		saveErr := k.commit(func(s *State) { *s = first })
 		switch stop, err := k.listen(); {
 		case err == nil:
@@ -106,11 +108,14 @@ func (k *keeper) carryOut(ctx context.Context) error {
 
 // lostBy returns State.Lost for a run that stops, and whose last keeper has died with a checkpoint in its memory. A run
 // that continues computes these steps again.
-func (k *keeper) lostBy(o *Orders, last State) string {
+func (d Dir) lostBy(o *Orders, last State) string {
+	if last.Unsaved == nil && files.Exists(d.stopMark(o)) { // the disk may not even have taken the state's description
+		return "its node has died during a stop on a full disk, with any steps after its last checkpoint"
+	}
 	if !o.Stop || last.Unsaved == nil {
 		return ""
 	}
-	if saved, err := o.work().saved(k.Dir.run(), o); err == nil && saved.Newest >= last.Unsaved.Newest {
+	if saved, err := o.work().saved(d.run(), o); err == nil && saved.Newest >= last.Unsaved.Newest {
 		return ""
 	}
 	return fmt.Sprintf("step %d was only in the memory of a process that has died", last.Unsaved.Step)
@@ -144,6 +149,7 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 	working, done := context.WithCancel(context.Background())
 	following.Go(func() { k.follow(training, leave) })
 	following.Go(func() { k.saveProgress(working) })
+	following.Go(func() { k.followRemoval(working) })
 	var err error
 	phase := Stopped
 	if !o.Stop {
@@ -220,6 +226,9 @@ func (k *keeper) tellToLeave(stop bool) error {
 	case !k.orders.Load().work().keepsUnsaved():
 		return errors.New("the work continues, since it could not be saved")
 	case stop:
+		if err := k.Dir.markStop(k.orders.Load()); err != nil {
+			k.Config.Log.Warn("cannot record the stop, so a restarted node would continue the run", "error", err)
+		}
 		k.toldToStop.Store(true)
 	default:
 		k.toldToHold.Store(true)
@@ -265,6 +274,16 @@ func (k *keeper) follow(ctx context.Context, leave func()) {
 		k.mu.Unlock()
 		if o.Stop && !o.work().stop(ctx, o, s, k.warn) {
 			leave()
+		}
+	}
+}
+
+// followRemoval ends the trials that wait for disk space once their search is discarded, until ctx ends.
+func (k *keeper) followRemoval(ctx context.Context) {
+	for notify.Wait(ctx, nil, followInterval) {
+		upTo := k.releasedUpTo.Load()
+		if discarded := upTo != nil && *upTo == Everything; discarded || k.Dir.isRemoved() {
+			k.trials.Discard()
 		}
 	}
 }

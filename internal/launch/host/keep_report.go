@@ -42,6 +42,7 @@ func (k *keeper) update(change func(*State)) {
 // current returns the state, with the node's latest sign of life. The caller holds mu.
 func (k *keeper) current() State {
 	s := k.state
+	s.Waits = k.trials.Reason()
 	s.Heard = time.Now()
 	if !k.probes.Live() { // the node's loop, which reports the progress also during a long step, is blocked
 		s.Heard = s.Progressed

@@ -134,6 +134,7 @@ type State struct {
 	Progressed time.Time `json:"Progressed,omitzero"` // when it reported Progress
 	Unsaved    *Saved    `json:"Unsaved,omitempty"`   // the checkpoint that is only in the keeper's memory
 	Lost       string    `json:"Lost,omitempty"`      // which work the node could neither save nor keep, and why
+	Waits      string    `json:"Waits,omitempty"`     // why a trial cannot end: it waits for disk space
 }
 
 // Resumable reports whether a greater Orders.Resumes starts the node again. A finished node may have to compute results

@@ -53,7 +53,7 @@ func (searching) seed(ctx context.Context, s *session, seed Seed) error {
 
 func (searching) independent(*keeper) bool { return true } // only a seeded machine is ordered to run
 
-func (searching) keepsUnsaved() bool { return false } // the trials are other processes
+func (searching) keepsUnsaved() bool { return false } // the trials keep it in their own processes
 
 func (searching) stop(context.Context, *Orders, State, func(string)) bool { return false }
 
@@ -102,6 +102,7 @@ func (k *keeper) tunerConfig(o *Orders, last State) (cfg tuner.Config, err error
 		Inputs:    run.Inputs{Dir: k.Dir.run(), Run: o.Invitation.Run, Job: o.Invitation.Job},
 		Listening: func(addr string) { k.Line(report.Line{Ready: &report.Ready{Node: o.Node, Gossip: addr}}) },
 		Met:       func() { k.update(func(s *State) { s.Found = true }) },
+		Unsaved:   &k.trials,
 	}
 	cfg.Ended = func(tuner.Ended) {} // the client copies the results
 	cfg.Warn = func(err error) { k.warn(err.Error()) }

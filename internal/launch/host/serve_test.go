@@ -148,7 +148,7 @@ func TestTheOldStateOfADeadKeeperIsNoSilence(t *testing.T) {
 		if r, err := s.poll(t.Context(), Poll{ID: "1"}); err != nil || r.Silent != want {
 			t.Errorf("got Silent %t and the error %v, want %t", r.Silent, err, want)
 		}
-		s.heardAt = s.heardAt.Add(-Silence)
+		s.heardAt = s.heardAt.Add(-time.Minute / 2) // leaves the client time to name it within a minute
 	}
 	frozen := observation{keeperView: keeperView{State: old}, listens: true}
 	if got := new(session).silence(frozen); got < time.Hour {
@@ -205,6 +205,24 @@ func TestAStopPrevailsUntilTheRunIsResumed(t *testing.T) {
 	r := order(t, s, Orders{Resumes: 1})
 	if o, err := s.Dir.orders(); err != nil || o.Stop || r.Phase != "" {
 		t.Errorf("got the orders %+v, the phase %q and the error %v", o, r.Phase, err)
+	}
+}
+
+func TestAStopThatCannotBeStoredOutlivesItsKeeper(t *testing.T) {
+	t.Parallel()
+	s := newSession(t, "true")
+	order(t, s, Orders{})
+	killed := &keeper{Config: s.Config}
+	killed.orders.Store(&Orders{ID: "1"})
+	must(t, killed.tellToLeave(true))
+
+	must(t, Keep(t.Context(), s.Config))
+	if r := order(t, s, Orders{}); r.Phase != Stopped || !strings.Contains(r.Lost, "died during a stop") {
+		t.Errorf("the next keeper has ended with %+v", r.State)
+	}
+	order(t, s, Orders{Resumes: 1})
+	if o, err := s.Dir.orders(); err != nil || o.Stop {
+		t.Errorf("the resumed run has the orders %+v and the error %v", o, err)
 	}
 }
 

@@ -73,8 +73,7 @@ func (s *session) poll(ctx context.Context, p Poll) (Report, error) {
 		failure = errors.New("the run was removed from it")
 	case o == nil:
 	case failure != nil && r.Active:
-		leaves := given.Stop || given.Hold
-		if !leaves || s.Dir.askKeeper(ctx, keeperLeave, given.Stop, nil) != nil {
+		if !s.tellKeeper(ctx, given) {
 			r.Stuck = cmp.Or(r.Stuck, failure.Error())
 		}
 	case failure != nil && r.Resumable() && r.Resumes < given.Resumes && !given.Stop:
@@ -87,8 +86,21 @@ func (s *session) poll(ctx context.Context, p Poll) (Report, error) {
 	}
 	if failure != nil && !r.Active && !r.Phase.Ended() {
 		r.Phase, r.Error = Failed, failure.Error()
+		if o != nil && lingers == "" {
+			r.Lost = s.Dir.lostBy(o, State{})
+		}
 	}
 	return r, nil
+}
+
+// tellKeeper passes on orders that could not be stored, and returns false if the node will not follow them. A keeper
+// that answers late is no failure: the next poll asks again, and reports a lasting silence.
+func (s *session) tellKeeper(ctx context.Context, o *Orders) bool {
+	if !o.Stop && !o.Hold {
+		return false
+	}
+	err := s.Dir.askKeeper(ctx, keeperLeave, o.Stop, nil)
+	return err == nil || errors.Is(err, context.DeadlineExceeded)
 }
 
 // report describes the directory. o is its orders, or nil. lingers is as in keeperView.
@@ -105,7 +117,7 @@ func (s *session) report(ctx context.Context, p Poll, o *Orders) (r Report, ling
 		return r, "", err
 	}
 	r.State, r.Lines = seen.State, seen.Lines
-	r.Active = seen.active
+	r.Active, r.Stuck = seen.active, seen.State.Waits
 	r.Progress = r.agedProgress()
 	if silence := s.silence(seen); silence >= Silence {
 		r.Silent, r.Stuck = true, "its node has not answered for "+ui.Span(silence)

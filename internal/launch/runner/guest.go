@@ -25,7 +25,9 @@ type Guest struct {
 	Met      func(agent.Peers) // as in agent.Hooks
 	Discover func() []string   // returns more seed addresses for each attempt to join; may be nil
 
-	Unjournaled func(text []byte) // as in agent.Hooks
+	// Unjournaled is as in agent.Hooks. A caller that sets it also keeps the [Unsaved] state, so the node does not wait
+	// for its disk.
+	Unjournaled func(text []byte)
 }
 
 // RunGuest is like [Run]. j must be startup.JoinedJob of the invitation. The caller deletes the copy of the data once

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -45,12 +46,13 @@ type node struct {
 	result Result
 
 	unjournaled []byte // what the disk has rejected of the journal
+	parent      int    // the ID of the process that has started this one
 
 	stopExamples func() // cancels the example predictions of the page
 }
 
 func newNode(request Request, r Reporter) *node {
-	n := &node{Request: request, out: r, result: Result{Job: request.Job}}
+	n := &node{Request: request, out: r, result: Result{Job: request.Job}, parent: os.Getppid()}
 	procs := runtime.GOMAXPROCS(0) // as it is before ReserveProc raises it
 	n.result.threads = scoreThreads{during: cmp.Or(n.Threads, procs), after: procs}
 	n.log, n.flushLog = repeat.Logger(r.Log())
@@ -237,7 +239,7 @@ func (n *node) train(ctx context.Context) error {
 	n.takePartInScoring()
 	start := time.Now()
 	bridge.Of(&n.watch).Node = &n.cfg
-	if n.AwaitsDisk {
+	if !n.callerKeepsUnsaved() {
 		n.cfg.Unjournaled = func(text []byte) { n.unjournaled = text }
 	}
 	result, err := train.Run(ctx, n.watch)

@@ -60,7 +60,7 @@ type Options struct {
 	Page        access.Page // an empty address, or "off", disables the page
 	TensorBoard bool
 	Background  bool // the node goes on standby while the computer is busy
-	AwaitsDisk  bool // if the disk rejects the last checkpoint, the node waits for a person to free some space
+	AwaitsDisk  bool // the node retries its last checkpoint after any error of the disk, not only if that is full
 
 	Shared *bool // nil if Slurm decides
 	Slurm  slurm.Task

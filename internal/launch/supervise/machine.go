@@ -155,6 +155,7 @@ type node struct {
 	again    time.Time // when to restart it, if it is Running and not alive
 	leaving  bool      // it was asked to leave or killed, and is not restarted
 	deadline time.Time // when to kill it, if it is leaving; zero for never
+	spared   bool      // the default LeaveGrace does not apply to the newest process
 	last     Exit      // of the newest process that ended
 }
 
@@ -214,6 +215,7 @@ func (m *machine) add(now time.Time, id string) {
 
 func (m *machine) start(now time.Time, n *node) {
 	n.starts++
+	n.spared = false
 	n.alive, n.since, n.again = true, now, time.Time{}
 	m.do(start, n)
 }
@@ -311,6 +313,9 @@ func (m *machine) terminate(now time.Time, id string, grace time.Duration) {
 	m.report(Event{Kind: Leaving, ID: id, PID: n.pid})
 }
 
+// spare lets the process of a node take any time to leave, unless the policy has a LeaveGrace.
+func (m *machine) spare(id string) { m.node(id).spared = m.policy.LeaveGrace == 0 }
+
 // interrupt asks all nodes to leave, and kills them when it is called again.
 func (m *machine) interrupt(now time.Time) {
 	if m.asked++; m.asked > 1 {
@@ -357,7 +362,7 @@ func (m *machine) tick(now time.Time) {
 // due returns when tick has something to do for a node.
 func (n *node) due() (time.Time, bool) {
 	if n.alive {
-		return n.deadline, !n.deadline.IsZero()
+		return n.deadline, !n.deadline.IsZero() && !n.spared
 	}
 	return n.again, n.outcome == Running
 }

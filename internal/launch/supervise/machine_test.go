@@ -245,3 +245,16 @@ func TestEventsAsText(t *testing.T) {
 		}
 	}
 }
+
+func TestASparedNodeIsKilledOnlyOnRequest(t *testing.T) {
+	for grace, want := range map[time.Duration]string{0: "kill b", time.Minute: "kill a\nkill b"} {
+		y := newPlay(Policy{LeaveGrace: grace}, "a", "b")
+		y.m.spare("a")
+		y.interrupt()
+		y.log = nil
+		y.wait(time.Hour)
+		y.expect(t, want)
+		y.interrupt()
+		y.expect(t, "kill a\nkill b")
+	}
+}

@@ -136,6 +136,11 @@ func (s *Supervisor) Leave(id string) error {
 	return s.ask("leave", id, func(now time.Time) { s.machine.leave(now, id) })
 }
 
+// Spare exempts a node's process from the default LeaveGrace, since killing it would lose work.
+func (s *Supervisor) Spare(id string) error {
+	return s.ask("spare", id, func(time.Time) { s.machine.spare(id) })
+}
+
 // Interrupt asks all nodes to leave. The second call kills them.
 func (s *Supervisor) Interrupt() { s.post(s.machine.interrupt) }
 
