@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -23,7 +25,13 @@ func TestTrainingContinuesOnAFullDisk(t *testing.T) {
 	if e := p.event("checkpoint failed"); !strings.Contains(e.Text, "no space left") {
 		t.Errorf("the error is reported as %q", e.Text)
 	}
-	p.exit()
+	p.event("unsaved")
+	saved, err := filepath.Glob(disk + "/*/0*")
+	check(t, err)
+	check(t, os.RemoveAll(saved[0])) // makes room for the last checkpoint
+	if code := p.exit(); code != 0 {
+		t.Errorf("the node exits with %d", code)
+	}
 	if r := p.Output().Result; r == nil || r.ModelSHA256 != f.want.Model || !r.Finished {
 		t.Errorf("the result is %+v, want %+v", r, f.want)
 	}
@@ -42,4 +50,45 @@ func TestTrainingContinuesOnAFullDisk(t *testing.T) {
 			t.Errorf("%s has %d files, want 5", dir, n)
 		}
 	}
+}
+
+// No command has a terminal here. Its node keeps the last state in memory until the disk has space.
+func TestALocalNodeWaitsForSpace(t *testing.T) {
+	scenarios := map[string]func(*desk){
+		"a signal ends the wait": func(d *desk) {
+			d.leaveSpace(laptop, littleSpace)
+			const command = "train job.yaml --threads 1"
+			c := d.start(command)
+			c.says(inMemory)
+			d.start(command).says("a node that waits for disk space")
+			c.signal(syscall.SIGTERM).exits(1, "dlnode: .*"+diskError)
+		},
+	}
+	for name, c := range map[string]struct {
+		command, run, node string
+		stops              bool
+	}{
+		"train is stopped": {"train job.yaml", "here", "here", true},
+		"launch finishes":  {"launch job.yaml -n 1", "here", "here/node-1", false},
+		"tune is stopped":  {"tune search.yaml -n 1", "here/trials/000", "here/trials/000/node-1", true},
+	} {
+		scenarios[name] = func(d *desk) {
+			d.slow()
+			running := d.start(c.command + " --threads 1 --dir here")
+			d.journalReachesBrake(laptop + "/" + c.node)
+			d.leaveSpace(laptop, noSpace)
+			if c.stops {
+				running.signal(syscall.SIGTERM)
+			} else {
+				d.release()
+			}
+			step := running.number(inMemory + ".*" + diskError)
+			d.leaveSpace(laptop, anySpace)
+			running.exits(0)
+			if saved := d.savedStep(c.run); saved != step || saved < brakeStep {
+				d.t.Errorf("step %d is saved:\n%s", saved, running)
+			}
+		}
+	}
+	onDesks(t, scenarios)
 }

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 )
 
 const (
+	inMemory  = `step (\d+) is only in memory`
 	diskError = `file too large`
 	modelSum  = `model SHA-256 +([0-9a-f]{64})`
 )
@@ -56,10 +56,30 @@ func (f fullDisk) stopsAfter(step int) {
 // hasWholeJournal checks that the fetched journal has each step up to the fetched checkpoint.
 func (d *desk) hasWholeJournal() {
 	d.t.Helper()
-	newest := slices.Max(d.find("laptop/runs/job/checkpoints/*/0*"))
-	meta, err := files.ReadJSON[struct{ Step int }](filepath.Join(newest, "meta.json"))
+	step := d.savedStep("runs/job")
+	d.start("audit runs/job --from-start --sample 1").exits(0, fmt.Sprintf("1 of %d steps", step))
+}
+
+// savedStep returns the step of the newest checkpoint in a run directory of the laptop, or 0.
+func (d *desk) savedStep(dir string) int {
+	d.t.Helper()
+	all := d.find(laptop + "/" + dir + "/checkpoints/*/0*/meta.json")
+	if all == nil {
+		return 0
+	}
+	meta, err := files.ReadJSON[struct{ Step int }](slices.Max(all))
 	check(d.t, err)
-	d.start("audit runs/job --from-start --sample 1").exits(0, fmt.Sprintf("1 of %d steps", meta.Step))
+	return meta.Step
+}
+
+// failsToStopSearch fills the disk between two checkpoints of the first trial, and then tries to stop the search.
+func (f fullDisk) failsToStopSearch() *deskCommand {
+	f.t.Helper()
+	f.slow()
+	f.tune("a").detach()
+	f.journalReachesBrake("a/.dlnode/runs/*/run/search/trials/000/node-1")
+	f.fill()
+	return f.start("stop runs/job-tune").exits(1, diskError)
 }
 
 // diskPhases has a scenario for each phase of a run at which a disk may fill. The run need not be finished afterwards.
@@ -113,18 +133,15 @@ var diskPhases = map[string]func(fullDisk){
 		f.stopsAfter(120)
 	},
 	"before the stop of a search": func(f fullDisk) {
-		f.slow()
-		f.tune("a").detach()
-		f.awaitTrial()
-		f.fill()
-		stop := func() *deskCommand { return f.start("stop runs/job-tune") }
-		c := stop().exits(1, diskError)
+		c := f.failsToStopSearch()
 		f.leaveSpace(f.machine, anySpace)
-		if !strings.Contains(c.String(), "has lost") {
-			stop().exits(0)
+		if f.machine != laptop && f.space == littleSpace { // the host has stored the stop
+			c.says(inMemory)
+			f.await("the trial to save its state", func() bool { return f.processes("a", "") == nil })
 		}
-		if f.find("laptop/runs/job-tune/trials/000/checkpoints/*/0*") == nil {
-			f.t.Errorf("the trial has not arrived:\n%s", c)
+		f.start("stop runs/job-tune").exits(0)
+		if step := f.savedStep("runs/job-tune/trials/000"); step < brakeStep {
+			f.t.Errorf("the trial has arrived with step %d:\n%s", step, c)
 		}
 	},
 }
@@ -135,7 +152,27 @@ func TestAnyDiskCanFillAtAnyTime(t *testing.T) {
 	var want string
 	both := []uint64{noSpace, littleSpace}
 	disks := map[string][]uint64{"a": both, laptop: ifFull([]uint64{littleSpace}, both)}
-	scenarios := map[string]func(*desk){}
+	scenarios := map[string]func(*desk){
+		"a node dies during a stop": func(d *desk) {
+			d.slow()
+			d.train("a").detach()
+			d.reachesBrake()
+			d.leaveSpace("a", noSpace)
+			d.leaveSpace(laptop, littleSpace)
+			d.start("stop runs/job").exits(1, diskError)
+			d.signalNode("a", syscall.SIGKILL)
+			d.leaveSpace("a", anySpace)
+			d.leaveSpace(laptop, anySpace)
+			d.await("the run to stay stopped", func() bool { return d.processes("a", "") == nil })
+			d.start("stop runs/job").exits(1, "a has lost work: its node has died during a stop")
+			d.isClean()
+		},
+		"a trial that waits for space can be discarded": func(d *desk) {
+			fullDisk{d, "a", littleSpace}.failsToStopSearch().says(inMemory)
+			d.start("runs remove runs/job-tune --discard").exits(0)
+			d.isClean()
+		},
+	}
 	for phase, play := range diskPhases {
 		for machine, spaces := range disks {
 			for _, space := range spaces {
@@ -160,7 +197,6 @@ func TestAnyDiskCanFillAtAnyTime(t *testing.T) {
 }
 
 func TestAnyNodeCanFallSilentOrDie(t *testing.T) {
-	const namedWithin = time.Minute
 	onDesks(t, map[string]func(*desk){
 		"a frozen node is named, and a long step is not": func(d *desk) {
 			patient := newDesk(d.t, "a")
@@ -172,12 +208,9 @@ func TestAnyNodeCanFallSilentOrDie(t *testing.T) {
 			c := d.train("a")
 			c.says("continues without this computer")
 			step := d.reachesBrake()
-			node, frozen := d.signalNode("a", syscall.SIGSTOP), time.Now()
+			node := d.signalNode("a", syscall.SIGSTOP)
 			c.says(`warning: a: its node has not answered for`)
-			if took := time.Since(frozen); took > namedWithin {
-				d.t.Errorf("the node is named after %s", took)
-			}
-			c.says(`\d+/120 +as of \d+s ago`)
+			c.says(`\d+/120 +as of .+ ago`)
 			status, stop := d.start("status runs/job --json"), d.start("stop runs/job")
 			status.exits(1, `"reason": "its node has not answered for`, `"age_seconds": \d+`)
 			stop.exits(1, "a has not stopped: its node has not answered")

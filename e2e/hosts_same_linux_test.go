@@ -66,12 +66,20 @@ func TestARemoteRunEndsAsALocalOneDoes(t *testing.T) {
 			}
 			d.turnOff("a")
 			d.release()
-			const sums = `(?s)trials SHA-256.*model SHA-256 +\w+`
-			if got, want := c.exits(0).says(sums), d.start(localSearch+" --dir here").exits(0).says(sums); got != want {
-				d.t.Errorf("the search ends with\n%s\nbut on one machine with\n%s", got, want)
-			}
+			c.endsLike(localSearch, searchSums)
 		},
 	})
+}
+
+const searchSums = `(?s)trials SHA-256.*model SHA-256 +\w+`
+
+// endsLike checks that a command succeeds, and prints the same hashes as an uninterrupted one on the laptop.
+func (c *deskCommand) endsLike(local, sums string) {
+	c.t.Helper()
+	got := c.exits(0).says(sums)
+	if want := c.start(local + " --dir here").exits(0).says(sums); got != want {
+		c.t.Errorf("the command ends with\n%s\nbut on one machine with\n%s", got, want)
+	}
 }
 
 // firstTrial matches the checkpoints of the first trial in the home of a host.

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -108,7 +110,8 @@ func (d *desk) path(names ...string) string { return filepath.Join(d.dir, filepa
 const brakeStep = 45
 
 // slow makes the nodes that start afterwards take a second for each step from brakeStep on, until release is called.
-func (d *desk) slow() { check(d.t, d.brake.Apply(d.dir, brakeStep, brakeStep+1)) }
+// They don't finish before that.
+func (d *desk) slow() { check(d.t, d.brake.Halt(d.dir, brakeStep, 115)) }
 
 func (d *desk) release() { check(d.t, d.brake.Release()) }
 
@@ -159,8 +162,8 @@ func (d *desk) leaveSpace(machine string, bytes uint64) {
 	if bytes != anySpace {
 		blocks = fmt.Sprint(bytes / 512)
 	}
-	writeFile(d.t, d.dir, machine+".blocks", blocks)
-	for range 2 { // a process may have started another meanwhile
+	check(d.t, files.Replace(d.path(machine+".blocks"), []byte(blocks))) // a login may be reading it
+	for range 2 {                                                        // a process may have started another meanwhile
 		for _, id := range d.processes(machine, "") {
 			_ = rig.LimitFileSize(id, bytes) // it may have exited
 		}
@@ -205,10 +208,15 @@ type deskCommand struct {
 }
 
 // start starts dlnode with arguments that are separated by spaces.
-func (d *desk) start(args string) *deskCommand {
+func (d *desk) start(args string) *deskCommand { return d.exec(program, strings.Fields(args)...) }
+
+// shell starts a command line as a user does who pastes it into a shell.
+func (d *desk) shell(line string) *deskCommand { return d.exec("sh", "-c", "exec "+line) }
+
+func (d *desk) exec(name string, args ...string) *deskCommand {
 	c := &deskCommand{desk: d, done: make(chan struct{})}
 	const limited = `ulimit -S -f "$(cat ../laptop.blocks 2>/dev/null || echo unlimited)"; exec "$0" "$@"`
-	c.cmd = exec.Command("sh", append([]string{"-c", limited, program}, strings.Fields(args)...)...)
+	c.cmd = exec.Command("sh", append([]string{"-c", limited, name}, args...)...)
 	c.cmd.Dir = d.path(laptop)
 	c.cmd.Stdout, c.cmd.Stderr = c, c
 	c.cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "PATH="+d.dir+":"+os.Getenv("PATH"),
@@ -297,12 +305,30 @@ func (c *deskCommand) exits(code int, patterns ...string) *deskCommand {
 	return c
 }
 
+// signal sends a signal to the command.
+func (c *deskCommand) signal(s syscall.Signal) *deskCommand {
+	c.t.Helper()
+	check(c.t, c.cmd.Process.Signal(s))
+	return c
+}
+
 // detach ends the command once the hosts no longer need it.
 func (c *deskCommand) detach() {
 	c.t.Helper()
 	c.says("continues without this computer")
-	check(c.t, c.cmd.Process.Signal(syscall.SIGTERM))
-	c.exits(0)
+	c.signal(syscall.SIGTERM).exits(0)
+}
+
+// journalReachesBrake waits until the node with a directory that matches a pattern is slowed down.
+func (d *desk) journalReachesBrake(pattern string) {
+	d.t.Helper()
+	reached := func(r journal.Record) bool { return r.T == "step" && r.Step > brakeStep }
+	d.await("the run to reach the brake", func() bool {
+		return slices.ContainsFunc(d.find(rundir.Dir(pattern).Journal()), func(path string) bool {
+			j, err := journal.Read(path)
+			return err == nil && slices.ContainsFunc(j.Records, reached)
+		})
+	})
 }
 
 // reachesBrake waits until the node of the host a is slowed down, and returns its step. Its disk must have space.

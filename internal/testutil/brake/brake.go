@@ -34,6 +34,7 @@ type setting struct {
 	Dir   string // absolute
 	Step  uint64
 	Delay time.Duration
+	Halt  uint64 // the step after which the nodes wait for the release; 0 if there is none
 }
 
 // Apply brakes the nodes that start afterwards with a run directory below dir, once they have completed step from. They
@@ -42,18 +43,23 @@ func (f File) Apply(dir string, from, to uint64) error {
 	if from >= to {
 		return fmt.Errorf("brake: there is no step between %d and %d", from, to)
 	}
-	return f.set(dir, from, min(maxDelay, grace/time.Duration(to-from)))
+	return f.set(setting{Dir: dir, Step: from, Delay: min(maxDelay, grace/time.Duration(to-from))})
 }
 
 // Slow is like Apply, but makes every computation of the run longer by the given time.
-func (f File) Slow(dir string, by time.Duration) error { return f.set(dir, 0, by) }
+func (f File) Slow(dir string, by time.Duration) error { return f.set(setting{Dir: dir, Delay: by}) }
 
-func (f File) set(dir string, from uint64, delay time.Duration) error {
-	dir, err := filepath.Abs(dir)
-	if err != nil {
+// Halt is like Apply, but each step takes a second, and the nodes do not pass step to before the release. The run then
+// cannot end first, however slow the test is.
+func (f File) Halt(dir string, from, to uint64) error {
+	return f.set(setting{Dir: dir, Step: from, Delay: maxDelay, Halt: to})
+}
+
+func (f File) set(s setting) (err error) {
+	if s.Dir, err = filepath.Abs(s.Dir); err != nil {
 		return err
 	}
-	return files.WriteJSON(string(f), setting{dir, from, delay})
+	return files.WriteJSON(string(f), s)
 }
 
 // Release returns all nodes to full speed. The brake need not be applied.
@@ -78,7 +84,10 @@ func (f File) For(dir string) (Wait, error) {
 		if completed < s.Step {
 			return
 		}
-		for end := time.Now().Add(s.Delay); f.applied() && ctx.Err() == nil && time.Now().Before(end); {
+		halted := s.Halt > 0 && completed >= s.Halt
+		end := time.Now().Add(s.Delay)
+		delayed := func() bool { return halted || time.Now().Before(end) }
+		for f.applied() && ctx.Err() == nil && delayed() {
 			time.Sleep(max(poll, s.Delay/1000))
 		}
 	}, nil
