@@ -316,10 +316,11 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: b.Threads,
 		Args: append([]string{"--log-level", "warn"}, cfg.Args...), Display: r, Attended: true,
 		Policy: supervise.Policy{MaxRestarts: maxRestarts, Permanent: []int{3, 4, 5, 6}}, Watch: r.watch,
-		Silent: func(warning string) { cfg.Warn(fmt.Errorf("trial %d: %s", r.number, warning)) },
+		Warn: func(warning string) { cfg.Warn(fmt.Errorf("trial %d: %s", r.number, warning)) },
 	}
 	if cfg.Guest != nil {
 		c.Args = append(c.Args, "--inputs", rundir.Search(cfg.Dir).InputsFile())
+		c.Unsaved = cfg.Guest.Unsaved
 	}
 	r.reach(&c)
 	return fleet.Run(ctx, c)

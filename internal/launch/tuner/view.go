@@ -145,6 +145,7 @@ func (v *View) trial(s *tune.Search, trial int) (t observe.Trial, err error) {
 	if r.State == "stopped" {
 		t.State = r.State
 	}
+	t.Age = v.runs[trial].Age().Seconds()
 	for _, e := range r.Epochs {
 		if score, ok := e.Values[s.Objective.Name]; ok {
 			addScore(&t, s.Objective, score)
