@@ -23,7 +23,7 @@ import (
 //     its constructor, such as nn.NewDense.
 //
 // A Seed of 0 is kept. The warnings also name each part of a custom layer or optimizer that a checkpoint cannot
-// restore. The error is an [Errors].
+// restore, and each invalid value that does not prevent training, such as a Name with spaces. The error is an [Errors].
 func (j *Job) Complete() (complete *Job, warnings []string, err error) {
 	if j == nil {
 		return nil, nil, Errors{{Problem: "the job is nil (start from job.Default)"}}
@@ -36,8 +36,7 @@ func (j *Job) Complete() (complete *Job, warnings []string, err error) {
 	c.fillSettings(complete)
 	c.fillSections(complete)
 	if c.errs == nil {
-		c.skip = func(path string) bool { return within(path, "data") || within(path, "weights.from") }
-		c.job(complete)
+		c.validate(complete)
 	}
 	if c.errs == nil {
 		c.readBack(complete.Maths)

@@ -13,6 +13,7 @@ import (
 // uncheckedFields lists the fields of Maths that could be trained with although they were incomplete.
 var uncheckedFields = []string{
 	"Name", "Data", "Augment", "Outputs", "Batch", "Sync", "EarlyStopping", "ReduceOnPlateau", "OnNonfinite",
+	"ClipNorm",
 }
 
 // A filledField is a field of Maths that Complete has changed.
@@ -50,9 +51,3 @@ func (j *Job) applyDefaults() {
 }
 
 func (m *Maths) field(name string) reflect.Value { return reflect.ValueOf(m).Elem().FieldByName(name) }
-
-// mayBeIncomplete reports whether a stored job may have an invalid value in a field that inference does not need.
-func mayBeIncomplete(version int, field string) bool {
-	fields := []string{"name", "on_nonfinite", "early_stopping.mode", "reduce_on_plateau.mode"}
-	return numerics.IncompleteLiterals.In(version) && slices.Contains(fields, field)
-}

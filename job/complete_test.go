@@ -3,6 +3,8 @@ package job
 import (
 	"bytes"
 	"errors"
+	"io"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -181,5 +184,28 @@ func TestAJobWithoutDataIsShownAndParsedAgain(t *testing.T) {
 	}
 	if j, err := Parse("job", text.Bytes()); err != nil || j.Data != nil {
 		t.Errorf("%v for\n%s", err, &text)
+	}
+}
+
+func TestAJobThatIsTooLargeToLoadIsNamed(t *testing.T) {
+	j := literal()
+	j.ClassWeight = make([]float64, maxValues)
+	_, warnings, err := j.Complete()
+	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "cannot be loaded") {
+		t.Error(warnings, err)
+	}
+}
+
+func TestLoggersAndAtomicCountersAreNotFingerprinted(t *testing.T) {
+	type watched struct {
+		untaggedLayer
+		Log   *slog.Logger
+		Out   io.Writer
+		Calls atomic.Int64
+	}
+	used := &watched{Log: slog.Default(), Out: io.Discard}
+	used.Calls.Add(1)
+	if diff := Diff(literal(&watched{}).Canonical(), literal(used).Canonical()); len(diff) > 0 {
+		t.Error(diff)
 	}
 }

@@ -20,6 +20,7 @@ func TestADataSectionIsParsedAlone(t *testing.T) {
 		t.Errorf("in lines: %#v, %v", s, err)
 	}
 	for text, want := range map[string]string{
+		"none":               `"none" is not a dataset`,
 		"nothing":            `"nothing" is not a dataset`,
 		"mnist\nloss: x":     "", // a string in two lines is no kind
 		"{image_folder: {}}": `data.image_folder.path: missing`,

@@ -49,7 +49,8 @@ func (m *Maths) Canonical() []byte {
 // NumericsOf returns the numerics version of a canonical form, even one that [Restore] cannot parse.
 func NumericsOf(canonical []byte) int {
 	m := struct{ Numerics int }{numerics.V2}
-	if json.Unmarshal(canonical, &m) != nil {
+	// A job built in Go may have an infinite value, which only YAML can read.
+	if json.Unmarshal(canonical, &m) != nil && yaml.Unmarshal(canonical, &m) != nil {
 		return numerics.V2
 	}
 	return m.Numerics

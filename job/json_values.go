@@ -1,8 +1,10 @@
 package job
 
 import (
+	"encoding"
 	"encoding/json"
 	"reflect"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -15,7 +17,7 @@ const maxJSONBytes = 64 << 10
 
 // encodeJSON returns nil for a value that is too large, or that would not be read back equal.
 func encodeJSON(v reflect.Value) *yaml.Node {
-	if !v.CanInterface() {
+	if !v.CanInterface() || isOpaque(v.Type()) {
 		return nil
 	}
 	text, err := json.Marshal(v.Interface())
@@ -28,6 +30,22 @@ func encodeJSON(v reflect.Value) *yaml.Node {
 		return nil
 	}
 	return doc.Content[0]
+}
+
+// isOpaque reports whether only the zero value of a type could be saved, as for a logger, a mutex or an atomic counter.
+// Such a field is always left out, since the run fingerprint would otherwise depend on whether it is in use.
+func isOpaque(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch reflect.Zero(reflect.PointerTo(t)).Interface().(type) {
+	case json.Unmarshaler, encoding.TextUnmarshaler:
+		return false
+	}
+	if t.Kind() == reflect.Struct {
+		return !slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported)
+	}
+	return t.Kind() == reflect.Interface && t.NumMethod() > 0
 }
 
 func decodeJSON(n *yaml.Node, t reflect.Type) (reflect.Value, error) {

@@ -38,7 +38,8 @@ func (r Registry) Parse(file string, data []byte) (*Job, error) {
 }
 
 // Restore parses a canonical form. The file paths in data and weights may be missing, since Canonical omits them, and a job
-// built in Go for in-memory data has no data section.
+// built in Go for in-memory data has no data section. Values of which [Job.Complete] only warns are accepted, so Name
+// may be any text.
 func (r Registry) Restore(canonical []byte) (*Maths, error) {
 	const file = "job.json"
 	root, err := Tree(file, canonical)
@@ -46,9 +47,8 @@ func (r Registry) Restore(canonical []byte) (*Maths, error) {
 		return nil, err
 	}
 	withoutNull(root, "data")
-	version := NumericsOf(canonical)
 	j, err := r.parseTree(file, root, numerics.V2, func(field string) bool {
-		return within(field, "data") || within(field, "weights") || mayBeIncomplete(version, field)
+		return within(field, "data") || within(field, "weights") || isTolerated(field)
 	})
 	if err != nil {
 		return nil, err
@@ -75,6 +75,10 @@ func ParseData(text string) (Section, error) {
 		func(field string) bool { return !within(field, "data") })
 	if err != nil {
 		return nil, err
+	}
+	if j.Data == nil {
+		problem := `"none" is not a dataset (want ` + Standard().Datasets.wanted() + ")"
+		return nil, Errors{{Field: "data", Problem: problem}}
 	}
 	return j.Data, nil
 }

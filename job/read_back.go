@@ -30,6 +30,11 @@ func (c *completer) readBack(m Maths) {
 	restored.Numerics = numerics.V2
 	d := c.decoder()
 	d.fields("", root, reflect.ValueOf(restored).Elem())
+	if d.values >= maxValues {
+		c.warn("job", "it has more than %d values or %d nesting levels, so the trained model cannot be loaded",
+			maxValues, maxDepth)
+		return
+	}
 	for _, e := range d.errs {
 		c.add(e.Field, "cannot be saved: "+e.Problem, nil)
 	}
@@ -60,6 +65,9 @@ func (c *completer) readBackCustom(s placed, f form) {
 	restored = shallowCopy(restored) // the registered function may return the program's own value
 	d := c.decoder()
 	d.fields(s.path, encodeStruct(indirect(s.Section), f), indirect(restored))
+	if d.values >= maxValues {
+		return // readBack warns of that
+	}
 	for _, e := range d.errs {
 		c.warn(e.Field, "the trained model cannot be loaded: %s", e.Problem)
 	}

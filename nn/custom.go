@@ -78,7 +78,10 @@ func RegisterLoss(name string, l CustomLoss) {
 		kind = ClassLabels
 	}
 	register(losses, "loss", name, lossKind{"", kind, func(op, float64) loss { return customLoss{l} }})
+	customLosses[name] = l
 }
+
+var customLosses = map[string]CustomLoss{}
 
 type customLoss struct{ CustomLoss }
 
@@ -115,6 +118,10 @@ func (b *builder) addCustom(l CustomLayer) error {
 		return fmt.Errorf("output: %w", err)
 	}
 	p := function{Function: f, in: b.width, out: out, inner: b.inner(), frozen: b.frozen}
+	learns := len(f.Weights) > 0 && !p.frozen
+	if f.Backward == nil && (p.inner || learns) {
+		b.m.noBackward = fmt.Errorf("layer %s cannot be trained: its Function has no Backward", b.name)
+	}
 	for i, w := range f.Weights {
 		if err := w.check(f.Weights[:i]); err != nil {
 			return fmt.Errorf("tensor %q: %w", w.Name, err)
@@ -126,6 +133,17 @@ func (b *builder) addCustom(l CustomLayer) error {
 		p.tensors = append(p.tensors, t)
 	}
 	return b.push(operation{plan: p, name: l.Kind(), shape: slices.Clone(f.Output), flops: f.FLOPs, ownGradient: true})
+}
+
+// CheckBackward returns an error if the model can only predict, because a custom layer or loss lacks a gradient that
+// [Workspace.Backward] would need.
+func (m *Model) CheckBackward() error {
+	for _, h := range m.heads {
+		if l, custom := customLosses[h.loss]; custom && (l.Value == nil || l.Gradient == nil) {
+			return fmt.Errorf("the loss %s needs both Value and Gradient for training", h.loss)
+		}
+	}
+	return m.noBackward
 }
 
 // check validates a tensor, given the tensors before it.

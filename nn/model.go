@@ -38,6 +38,7 @@ type Model struct {
 	held         []Tensor // tensors outside the parameter vector: see Spec.HoldFrozen
 	quantizable  []linear // the 8-bit products of those
 	adapted      []adapted
+	noBackward   error // see CheckBackward
 }
 
 // Tensor is a named slice of the flat parameter vector: params[Off : Off+Len], row-major. Tensors are contiguous, in the order of

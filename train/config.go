@@ -156,6 +156,7 @@ func (c Config) node(known *tasks) startup.Config {
 		Loader:        run.Loader{Env: c.Data},
 		Job:           c.Job,
 		Fork:          c.Fork,
+		InProgram:     true,
 		DataFromPeers: c.DataFromPeers,
 	}
 	if c.Health != nil {
@@ -164,6 +165,9 @@ func (c Config) node(known *tasks) startup.Config {
 	if p := c.FromPeers; p != nil {
 		open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 			t, err := p.Open(ctx, others)
+			if err == nil {
+				err = t.check()
+			}
 			return known.engine(t), err
 		}
 		node.FromPeers = &agent.FromPeers{Job: p.Job, Kept: p.Kept, Open: open, Forget: p.Forget, OwnData: p.OwnData}

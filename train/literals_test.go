@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +20,10 @@ import (
 var literalSeeds = flag.Uint64("literals", 1000, "the number of random jobs")
 
 // literals builds struct literals in which random fields are omitted, usual, unusual or invalid.
-type literals struct{ *rand.Rand }
+type literals struct {
+	*rand.Rand
+	nonfinite map[string]bool // the fields of scale layers that got a NaN or an infinity
+}
 
 func pick[T any](r literals, from ...T) T { return from[r.IntN(len(from))] }
 
@@ -38,8 +42,18 @@ func (r literals) section(family job.Family, depth int) job.Section {
 		}
 	}
 	r.vary(reflect.ValueOf(s).Elem(), depth)
+	if custom, ok := s.(*scale); ok {
+		for name, x := range map[string]*float64{"Factor": new(float64(custom.Factor)), "Limit": custom.Limit} {
+			if x != nil && (math.IsNaN(*x) || math.IsInf(*x, 0)) {
+				r.nonfinite[name] = true
+			}
+		}
+	}
 	return s
 }
+
+// smallEmbedding matches the error for an input_dim that is too small for the IDs of points. Only training reads them.
+var smallEmbedding = regexp.MustCompile(`is [12], but .* embedding has input_dim [12]\b`)
 
 func literalFields(v reflect.Value) (all []reflect.Value) {
 	for _, f := range reflect.VisibleFields(v.Type()) {
@@ -114,19 +128,21 @@ func TestARandomLiteralIsRejectedByFieldOrSurvivesSaving(t *testing.T) {
 	var trained uint64
 	try := func(seed uint64) {
 		defer failOnPanic(t, fmt.Sprint("seed ", seed))
-		r := literals{rand.New(rand.NewPCG(seed, 0))}
+		r := literals{rand.New(rand.NewPCG(seed, 0)), map[string]bool{}}
 		task, err := train.NewTask(r.job(), pick(r, data...), nil)
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Field != "" {
 			return
 		}
-		if err == nil && strings.Contains(fmt.Sprint(task.Warnings()), "cannot be saved") {
-			return // a field of a custom layer, such as a NaN, is named but not rejected
+		for name := range r.nonfinite {
+			if err == nil && strings.Contains(fmt.Sprint(task.Warnings()), name+" cannot be saved") {
+				return // a field of a custom layer is named but not rejected
+			}
 		}
 		if err == nil {
 			trained++
 			err = fitAndReload(t.Context(), task)
 		}
-		if err != nil && !strings.Contains(err.Error(), "input_dim") { // only the samples show that it is too small
+		if err != nil && !smallEmbedding.MatchString(err.Error()) {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 	}

@@ -85,12 +85,12 @@ func isNil(d dataset.Dataset) bool {
 	return d == nil || (v.Kind() == reflect.Pointer && v.IsNil())
 }
 
-// check returns an error for a task that cannot be trained because no constructor has built it.
+// check returns an error for a task that cannot be trained.
 func (t *Task) check() error {
 	if t == nil || t.built == nil {
 		return errors.New("train: the task is nil or empty (create it with NewTask)")
 	}
-	return nil
+	return t.Model.CheckBackward()
 }
 
 // ownModel returns a snapshot with a copy of the model, since a task shares its frozen tensors. s may be nil.

@@ -3,6 +3,7 @@ package train_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"path/filepath"
 	"reflect"
 	"runtime/debug"
@@ -97,6 +98,7 @@ type scale struct {
 
 func init() {
 	nn.RegisterLayer(func() nn.CustomLayer { return &scale{Custom: nn.NewCustom(), Factor: 1} })
+	nn.RegisterLoss("without_gradient", nn.CustomLoss{Classes: true, Value: func(_, _ []float32) float64 { return 0 }})
 }
 
 func (*scale) Kind() string    { return "scale" }
@@ -168,7 +170,7 @@ func TestRunsOfATaskAreFoundAndNamed(t *testing.T) {
 		t.Errorf("saved in %s, with the warnings %q", r.Checkpoint, r.Warnings)
 	}
 	j.Epochs++
-	mentions(run(second, "").Warnings, "reached step 1 in "+first)
+	mentions(run(second, "").Warnings, "step 1 in "+first+"; to continue from there instead, set Config.Dir")
 	mentions(valueOf(infer.Load(first)).Warnings, second)
 
 	// Earlier releases saved the run of a task in the working directory.
@@ -179,6 +181,60 @@ func TestRunsOfATaskAreFoundAndNamed(t *testing.T) {
 	mentions(resumed.Warnings, "continues there")
 	if resumed.StateSHA256 != old.StateSHA256 {
 		t.Error("the run of version 8 was not resumed")
+	}
+}
+
+func TestValuesThatOnlyAFileRejectsTrainLoadAndResume(t *testing.T) {
+	t.Parallel()
+	j := classifier()
+	j.Name = "my model"
+	j.ClipNorm = math.Inf(1)
+	j.Checkpoint.Keep = -1
+	j.EarlyStopping = &job.EarlyStopping{Monitor: "loss", Mode: "minimize"}
+	task := valueOf(train.NewTask(j, points(2), nil))
+	if err := fitAndReload(t.Context(), task); err != nil || len(task.Warnings()) != 3 {
+		t.Errorf("got %v and %q, want warnings on name, mode and keep", err, task.Warnings())
+	}
+	dir := t.TempDir()
+	run := func(version int) train.Result {
+		j.Numerics = version
+		task := valueOf(train.NewTask(j, points(2), nil))
+		return valueOf(train.Run(t.Context(), train.Config{Task: task, Dir: dir}))
+	}
+	if run(8).StateSHA256 != run(train.Numerics).StateSHA256 {
+		t.Error("the run of version 8 was not resumed")
+	}
+}
+
+// forwardOnly is a layer without Backward.
+type forwardOnly struct{ scale }
+
+func (*forwardOnly) Function(shape []int) (*nn.Function, error) {
+	return &nn.Function{Output: shape, Forward: func(_ [][]float32, x, y []float32) { copy(y, x) }}, nil
+}
+
+func TestAMissingGradientIsAnErrorOnlyIfTrainingNeedsIt(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	layer := &forwardOnly{scale{Custom: nn.NewCustom()}}
+	if _, err := train.Fit(ctx, valueOf(train.NewTask(classifier(layer), points(2), nil)), 1, nil); err != nil {
+		t.Errorf("as the first layer: %v", err)
+	}
+	withLoss := classifier()
+	withLoss.Loss = "without_gradient"
+	for want, j := range map[string]*job.Job{"Backward": classifier(nn.NewDense(2, ""), layer), "Gradient": withLoss} {
+		j.Data = &dataset.Synthetic{Samples: 10, TestSamples: 1, Features: 2, Classes: 2}
+		task := valueOf(train.NewTask(j, points(2), nil))
+		valueOf(task.Predict(ctx, make([]float32, task.Model.NumParams()), []float32{1, 2}))
+		for _, err := range []error{
+			errorOf(train.Fit(ctx, task, 1, nil)),
+			errorOf(train.Run(ctx, train.Config{Task: task, Dir: t.TempDir()})),
+			errorOf(train.Run(ctx, train.Config{Job: j, Dir: t.TempDir()})),
+		} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error that names %s", err, want)
+			}
+		}
 	}
 }
 

@@ -39,8 +39,12 @@ func (o Origin) NearbyNotes(t *step.Task) (notes []dataset.Note) {
 		}
 	}
 	if furthest != "" {
-		text := fmt.Sprintf("this job has already reached step %d in %s; to continue from there instead, use %s",
-			reached, furthest, advice.Flag("dir", string(furthest)))
+		remedy := fmt.Sprintf("use %s", advice.Flag("dir", string(furthest)))
+		if o.InProgram {
+			remedy = fmt.Sprintf("set Config.Dir to %q", furthest)
+		}
+		text := fmt.Sprintf("this job has already reached step %d in %s; to continue from there instead, %s",
+			reached, furthest, remedy)
 		notes = append(notes, dataset.Note{Text: text, Warning: !o.HasPeers})
 	}
 	return notes

@@ -19,7 +19,8 @@ type Origin struct {
 	From *checkpoint.Snapshot // the initial state; nil if the job determines it
 	Fork string               // the path that From was requested by; "" if there is none
 
-	HasPeers bool // set by a node that may get a later state from other nodes
+	HasPeers  bool // set by a node that may get a later state from other nodes
+	InProgram bool // set by a Go program, so that notes name the fields of train.Config instead of flags
 }
 
 // FindOrigin returns the origin of a job whose checkpoints are in dir. fork is the path of a checkpoint or a run to

@@ -40,6 +40,12 @@ func JoinedJob(inv *agent.Invitation) (*job.Job, error) {
 	j.Checkpoint.Replicas = max(inv.Replicas, 1)
 	j.Checkpoint.EveryMinutes = max(inv.EveryMinutes, 0)
 	j.Checkpoint.SharedBase = inv.SharedBase
+	invalid, _ := errors.AsType[job.Errors](j.Validate())
+	for _, e := range invalid {
+		if e.Field == "name" { // Restore accepts any name, and has checked the rest
+			return nil, fmt.Errorf("cannot join the job of the cluster: %w", e)
+		}
+	}
 	return j, nil
 }
 

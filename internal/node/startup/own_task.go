@@ -28,7 +28,7 @@ func (n *node) runOwnTask(ctx context.Context) (report.Result, error) {
 		if err != nil {
 			return report.Result{}, err
 		}
-		n.logNotes(run.Origin{Existing: existing, HasPeers: n.hasPeers()}.NearbyNotes(n.Task))
+		n.logNotes(run.Origin{Existing: existing, HasPeers: n.hasPeers(), InProgram: n.InProgram}.NearbyNotes(n.Task))
 	}
 	result, err := agent.Run(ctx, n.Config.Config)
 	return n.renameIfTaken(ctx, result, err)

@@ -37,6 +37,7 @@ type Config struct {
 	OwnDataAfter  time.Duration    // if no peer has the data after this time, the node tries the job's own; 0 is never
 	LabelByRun    bool             // the label of the cluster is the run fingerprint
 	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
+	InProgram     bool             // as in run.Origin
 	Built         func(*step.Task) // called with each task that is built from Job
 	Warn          func(string)     // if not nil, receives the warnings on the task, as Log does
 
@@ -249,12 +250,16 @@ func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origi
 		l.Env.Peers = others
 	}
 	origin.HasPeers = n.hasPeers()
+	origin.InProgram = n.InProgram
 	p, err := l.Prepare(ctx, n.Job, origin)
 	if err != nil {
 		return nil, err
 	}
 	n.ledger = p.Ledger
 	n.opened = append(n.opened, p.Task.Train, p.Task.Test)
+	if err := p.Task.Model.CheckBackward(); err != nil {
+		return nil, &run.ConfigError{Err: err}
+	}
 	n.announce(p.Task, p.Notes)
 	return p.Task, nil
 }
