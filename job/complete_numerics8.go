@@ -13,7 +13,7 @@ import (
 // uncheckedFields lists the fields of Maths that could be trained with although they were incomplete.
 var uncheckedFields = []string{
 	"Name", "Data", "Augment", "Outputs", "Batch", "Sync", "EarlyStopping", "ReduceOnPlateau", "OnNonfinite",
-	"ClipNorm",
+	"ClipNorm", "ClassWeight",
 }
 
 // A filledField is a field of Maths that Complete has changed.

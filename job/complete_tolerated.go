@@ -17,7 +17,7 @@ var toleratedFields = []string{
 
 func isTolerated(field string) bool { return slices.Contains(toleratedFields, field) }
 
-// validate checks a job that has its defaults. It raises the negative counts of Running to their minimum.
+// validate checks a job that has its defaults. It replaces the tolerated values that could fail later.
 func (c *completer) validate(j *Job) {
 	if math.IsInf(j.ClipNorm, 1) {
 		j.ClipNorm = 0 // this also clips nothing, and can be saved
@@ -31,6 +31,9 @@ func (c *completer) validate(j *Job) {
 		} else {
 			c.errs = append(c.errs, e)
 		}
+	}
+	if j.BalanceClasses && len(j.ClassWeight) > 0 {
+		j.ClassWeight = nil // training replaces them, but a loaded model would check them
 	}
 	j.MinNodes = max(j.MinNodes, 1)
 	j.Checkpoint.Replicas = max(j.Checkpoint.Replicas, 1)

@@ -190,10 +190,12 @@ func TestValuesThatOnlyAFileRejectsTrainLoadAndResume(t *testing.T) {
 	j.Name = "my model"
 	j.ClipNorm = math.Inf(1)
 	j.Checkpoint.Keep = -1
+	j.BalanceClasses = true
+	j.ClassWeight = []float64{2}
 	j.EarlyStopping = &job.EarlyStopping{Monitor: "loss", Mode: "minimize"}
 	task := valueOf(train.NewTask(j, points(2), nil))
-	if err := fitAndReload(t.Context(), task); err != nil || len(task.Warnings()) != 3 {
-		t.Errorf("got %v and %q, want warnings on name, mode and keep", err, task.Warnings())
+	if err := fitAndReload(t.Context(), task); err != nil || len(task.Warnings()) != 4 {
+		t.Errorf("got %v and %q, want warnings on name, balance_classes, mode and keep", err, task.Warnings())
 	}
 	dir := t.TempDir()
 	run := func(version int) train.Result {
