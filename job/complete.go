@@ -76,7 +76,9 @@ func (c *completer) fillSettings(j *Job) {
 	j.Epochs = cmp.Or(j.Epochs, usual.Epochs)
 	j.OnNonfinite = cmp.Or(j.OnNonfinite, usual.OnNonfinite)
 	j.MinNodes = cmp.Or(j.MinNodes, usual.MinNodes)
-	j.Checkpoint = cmp.Or(j.Checkpoint, usual.Checkpoint)
+	if j.Checkpoint == (Checkpoint{}) { // the default for Keep would delete checkpoints that such a run has kept
+		c.warn("checkpoint", "every_steps is 0, so a run saves only when it ends; for the defaults, start from job.Default")
+	}
 	j.Checkpoint.Dir = cmp.Or(j.Checkpoint.Dir, usual.Checkpoint.Dir)
 	j.Checkpoint.Replicas = cmp.Or(j.Checkpoint.Replicas, usual.Checkpoint.Replicas)
 	if j.Optimizer == nil {

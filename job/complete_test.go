@@ -43,13 +43,13 @@ func TestALiteralGetsTheDefaultsOfAFile(t *testing.T) {
 	}
 	want, err := Parse("job", []byte(`{seed: 0, model: [residual: {layers: [dense: 2]}, max_pooling2d],
 		data: {synthetic: {samples: 10}}, loss: mse, optimizer: {adamw: 0.5}, batch: 64, sync: {}, validation: {},
-		early_stopping: 2, reduce_on_plateau: {factor: 0.5}}`))
+		early_stopping: 2, reduce_on_plateau: {factor: 0.5}, checkpoint: {every_steps: 0, keep: 0}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	j := build()
 	got, warnings, err := j.Complete()
-	if err != nil || warnings != nil {
+	if err != nil || len(warnings) != 1 || !strings.HasPrefix(warnings[0], "checkpoint: every_steps is 0") {
 		t.Fatal(warnings, err)
 	}
 	if diff := Diff(got.Canonical(), want.Canonical()); len(diff) > 0 || got.Running != want.Running {
