@@ -167,6 +167,10 @@ func (j *Job) Figures() []string {
 	return all
 }
 
+// FullMetricName returns the name under which a metric is reported, such as val_mean_absolute_error for val_mae. It
+// returns an unknown name as it is.
+func FullMetricName(name string) string { return Standard().word("monitor", name) }
+
 // Increases reports whether higher values of a metric are better. The name may have the validation prefix (val_accuracy)
 // or that of an output (kind_accuracy).
 func Increases(figure string) bool {

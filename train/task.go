@@ -195,7 +195,10 @@ func (t *Task) Warnings() []string {
 func (t *Task) Scalars() []string { return t.engine().Scalars() }
 
 // Monitored returns a result of an epoch by name, such as "loss" or "val_accuracy", or NaN if the epoch doesn't have it.
-func (t *Task) Monitored(e Epoch, name string) Number { return t.engine().Monitored(e, name) }
+// It accepts the short names of a job, such as "val_mae".
+func (t *Task) Monitored(e Epoch, name string) Number {
+	return t.engine().Monitored(e, job.FullMetricName(name))
+}
 
 // ClassNames returns the names of the classes, which label the rows and columns of the confusion matrix. For a model with several
 // outputs, it returns those of the output that has a confusion matrix.

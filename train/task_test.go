@@ -284,6 +284,17 @@ func TestInvalidArgumentsAreErrors(t *testing.T) {
 	}
 }
 
+func TestMonitoredAcceptsTheShortNamesOfAJob(t *testing.T) {
+	t.Parallel()
+	j := classifier()
+	j.Metrics = []string{"acc"}
+	task := valueOf(train.NewTask(j, points(2), nil))
+	epoch := train.Epoch{Validation: []train.Number{2, 0.75}}
+	if got := task.Monitored(epoch, "val_acc"); got != 0.75 {
+		t.Errorf("val_acc is %v, want 0.75", got)
+	}
+}
+
 // failOnPanic lets a test continue with its other inputs. It must be deferred.
 func failOnPanic(t *testing.T, input string) {
 	if reason := recover(); reason != nil {
