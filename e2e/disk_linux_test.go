@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -52,6 +53,38 @@ func TestTrainingContinuesOnAFullDisk(t *testing.T) {
 	}
 }
 
+// A node exits in spite of its full disk if another one continues the run, or keeps the final state.
+func TestOnlyOneNodeOfAClusterWaitsForSpace(t *testing.T) {
+	inParallel(t)
+	f := newRun(t, brief())
+	check(t, f.brakeFile().Halt(f.dir, 1, f.want.Step-5))
+	nodes := f.launch(3, rig.Node{})
+	for _, p := range nodes {
+		p.awaitWorld(3)
+	}
+	f.reach(1)
+	for _, p := range nodes {
+		check(t, rig.LimitFileSize(p.ready().PID, littleSpace))
+	}
+	nodes[2].signal(syscall.SIGTERM)
+	nodes[2].exit() // the code depends on whether a checkpoint was due
+	f.release()
+	waits := func(p *process) bool {
+		_, ok := p.Output().Event("unsaved")
+		return ok
+	}
+	f.until("a node that waits for space", func() bool { return slices.ContainsFunc(nodes, waits) })
+	keeper, other := nodes[0], nodes[1]
+	if !waits(keeper) {
+		keeper, other = other, keeper
+	}
+	if code := other.exit(); code != 1 {
+		t.Errorf("%s exits with %d", other.ID, code)
+	}
+	check(t, rig.LimitFileSize(keeper.ready().PID, anySpace))
+	keeper.finish()
+}
+
 // No command has a terminal here. Its node keeps the last state in memory until the disk has space.
 func TestALocalNodeWaitsForSpace(t *testing.T) {
 	scenarios := map[string]func(*desk){
@@ -62,6 +95,12 @@ func TestALocalNodeWaitsForSpace(t *testing.T) {
 			c.says(inMemory)
 			d.start(command).says("a node that waits for disk space")
 			c.signal(syscall.SIGTERM).exits(1, "dlnode: .*"+diskError)
+		},
+		"also that of launch": func(d *desk) {
+			d.leaveSpace(laptop, littleSpace)
+			c := d.start("launch job.yaml -n 1 --threads 1")
+			c.says(inMemory)
+			c.signal(syscall.SIGTERM).exits(1, "dlnode: step 120 was not saved: .*"+diskError)
 		},
 	}
 	for name, c := range map[string]struct {

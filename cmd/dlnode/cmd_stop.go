@@ -89,7 +89,8 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		if failures[i] == nil {
 			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
 		} else if r := replies[i]; r.Error != "" {
-			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s has stopped, but lacks the newest checkpoint: %s", n.Node, r.Error)))
+			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s has stopped, but lacks the newest checkpoint: %s", n.Node, r.Error)) +
+				"\nIf its process is still running, free some disk space: it then saves its state, and exits")
 		} else {
 			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(failures[i]))))
 		}
@@ -133,8 +134,8 @@ func nothingToStop(dir rundir.Dir) error {
 	if err := suggestSubdirectory(dir, "stop"); err != nil {
 		return err
 	}
-	return usage("no node is training in %s: the run has stopped or finished, or is still loading its data. "+
-		"If machines that joined it are still training, specify the address of one", dir)
+	return usage("no node is training in %s: the run has stopped or finished, is still loading its data, "+
+		"or waits for disk space. If machines that joined it are still training, specify the address of one", dir)
 }
 
 // stopDispatched stops the run of dlnode train --hosts or --kubernetes.

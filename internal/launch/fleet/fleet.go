@@ -60,7 +60,7 @@ type Config struct {
 	Ready func(train.Ready)
 	// Warn is called if a node has fallen silent, or waits for disk space. If it is nil, Display shows the warning.
 	Warn func(warning string)
-	// Unsaved lists the fleet while a node waits for disk space. It may be nil.
+	// Unsaved lists the fleet while a node waits for disk space. If it is nil, a signal to this process ends the wait.
 	Unsaved *Unsaved
 	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool
@@ -96,6 +96,7 @@ type Fleet struct {
 	roster  Roster
 	settled time.Time // when the first node finished, or failed with a fatal error; zero before
 	sup     *supervise.Supervisor
+	endWait func() // undoes keepUnsaved; nil if no node has waited for disk space
 
 	mu    sync.Mutex // protects addrs and pages
 	addrs *addresses
@@ -118,7 +119,9 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	}
 	defer context.AfterFunc(ctx, f.sup.Interrupt)()
 	f.loop()
-	f.cfg.Unsaved.remove(f)
+	if f.endWait != nil {
+		f.endWait()
+	}
 	if err := files.Remove(cfg.Dir.Roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Display.Event(err.Error())
 	}
@@ -128,7 +131,6 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 }
 
 func start(cfg Config) (*Fleet, error) {
-	cfg.Unsaved = cmp.Or(cfg.Unsaved, new(Unsaved))
 	f := &Fleet{
 		cfg: cfg, label: cmp.Or(cfg.Label, rand.Text()), out: NewOutput(), addrs: newAddresses(cfg.Host),
 		roster: Roster{PID: os.Getpid(), Job: cfg.JobName, Started: time.Now()},
@@ -396,6 +398,10 @@ func (f *Fleet) outcome(reports []supervise.Report) (Outcome, error) {
 	common, err := agree(results)
 	if err != nil {
 		return Outcome{}, err
+	}
+	if f.endWait != nil && isUnsaved(farthest, results) {
+		text := fmt.Sprintf("step %d was not saved: %s", farthest.Step, farthest.Error)
+		return Outcome{Result: farthest, Nodes: results}, &Failure{Status: 1, Text: text}
 	}
 	if common != nil {
 		return Outcome{Finished: true, Result: *common, Nodes: results, Unconfirmed: unconfirmed(reports, results)}, nil

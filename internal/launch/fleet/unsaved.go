@@ -1,9 +1,11 @@
 package fleet
 
 import (
+	"os"
 	"slices"
 	"sync"
 
+	"github.com/dlnode/dlnode/internal/sys/interrupt"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -55,12 +57,31 @@ func (u *Unsaved) remove(f *Fleet) {
 	u.fleets = slices.DeleteFunc(u.fleets, func(other unsavedFleet) bool { return other.Fleet == f })
 }
 
+// isUnsaved reports whether all nodes with the state of the newest result have ended with an error.
+func isUnsaved(newest report.Result, results map[string]*report.Result) bool {
+	for _, r := range results {
+		if r.Transition == newest.Transition && r.Error == "" {
+			return false
+		}
+	}
+	return newest.Error != ""
+}
+
 // keepUnsaved handles the EventUnsaved of a node.
 func (f *Fleet) keepUnsaved(id, reason string) {
 	if f.sup.Spare(id) != nil { // all nodes have ended meanwhile
 		return
 	}
-	f.cfg.Unsaved.add(f, reason)
+	switch {
+	case f.endWait != nil: // another node already waits
+	case f.cfg.Unsaved != nil:
+		f.cfg.Unsaved.add(f, reason)
+		f.endWait = func() { f.cfg.Unsaved.remove(f) }
+	default:
+		f.endWait = interrupt.Watch(func(os.Signal) { f.sup.Close() })
+		f.out.Print("Ctrl-C or SIGTERM gives up the unsaved steps")
+		reason += "; Ctrl-C or SIGTERM gives it up"
+	}
 	if f.cfg.Warn != nil { // otherwise Display shows the event
 		f.cfg.Warn(reason)
 	}

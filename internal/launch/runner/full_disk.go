@@ -35,12 +35,22 @@ func Unsaved(result *train.Result, err error) *checkpoint.Snapshot {
 // callerKeepsUnsaved reports whether the caller takes over what the disk rejects, as the keeper of a host does.
 func (n *node) callerKeepsUnsaved() bool { return n.guest.Unjournaled != nil }
 
+// shouldWait reports whether the node has to keep a state that the disk has rejected with err.
+func (n *node) shouldWait(err error) bool {
+	rejected, ok := errors.AsType[*replica.UnsavedError](err)
+	if !ok || n.callerKeepsUnsaved() {
+		return false
+	}
+	inFleet := n.Mode == Supervised && n.Checkpoints.Dir != rundir.Dir(n.Dir).Checkpoints()
+	sharesDisk := inFleet || n.Group != nil // then the other nodes cannot save it either
+	return n.AwaitsDisk || disk.IsFull(err) && (sharesDisk || !rejected.Elsewhere)
+}
+
 // awaitDisk writes the last checkpoint of a node that has ended with err, as soon as the disk takes it, and reports the
 // result again. It returns err if the node does not wait, or gives up.
 func (n *node) awaitDisk(result *train.Result, err error) error {
 	snapshot := Unsaved(result, err)
-	worthWaiting := disk.IsFull(err) || n.AwaitsDisk
-	if snapshot == nil || !worthWaiting || n.callerKeepsUnsaved() {
+	if snapshot == nil || result.Step == 0 || !n.shouldWait(err) {
 		return err
 	}
 	// The lock keeps a second node from writing to the journal. This process may already hold it.

@@ -122,7 +122,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		if err == nil && (hashed || paused) {
 			return r.result(o), nil
 		}
-		if ctx.Err() != nil && o.Result.Reason == "left" && o.Result.Error != "" {
+		if ctx.Err() != nil && (o.Result.Reason == "left" || o.Result.Finished) && o.Result.Error != "" {
 			return nil, &UnsavedError{r.number, o.Result.Step, o.Result.Error}
 		}
 		if err == nil || ctx.Err() != nil || yielded {

@@ -1,11 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -75,8 +78,23 @@ func (n *Node) tryExit(now time.Time) {
 	if n.stop != nil && !n.shareCheckpoint(now) {
 		return
 	}
+	if unsaved, ok := errors.AsType[*UnsavedError](n.snapshots.err); ok {
+		unsaved.Elsewhere = n.isKeptElsewhere(unsaved.Version)
+	}
 	n.exiting.Err = errors.Join(n.exiting.Err, n.snapshots.err)
 	n.exit(*n.exiting)
+}
+
+// isKeptElsewhere reports whether the last state of this node, which has the given version, outlives its exit.
+func (n *Node) isKeptElsewhere(version uint64) bool {
+	switch last := cmp.Or(n.gen, n.previous); {
+	case n.stop != nil:
+		return n.stop.newest >= version
+	case n.ended != nil: // no node learns whether the others have saved the final state, so rank 0 keeps it
+		return last == nil || last.rank > 0
+	}
+	trains := func(f view.Fact) bool { return f.Entry > 0 && !f.Leaving && !f.Standby && !f.Following }
+	return !n.isLastMember() && slices.ContainsFunc(n.views.Peers(), trains)
 }
 
 // isNeeded reports whether a finished node waits for others that are missing the final state.

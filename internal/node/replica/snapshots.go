@@ -144,6 +144,8 @@ func (n *Node) restoreSound() bool {
 type UnsavedError struct {
 	Version uint64 // of that checkpoint
 	Err     error
+
+	Elsewhere bool // another node has saved that state, continues from it, or is responsible for keeping it
 }
 
 func (e *UnsavedError) Error() string { return e.Err.Error() }
