@@ -77,7 +77,8 @@ func (c *completer) fillSettings(j *Job) {
 	j.OnNonfinite = cmp.Or(j.OnNonfinite, usual.OnNonfinite)
 	j.MinNodes = cmp.Or(j.MinNodes, usual.MinNodes)
 	if j.Checkpoint == (Checkpoint{}) { // the default for Keep would delete checkpoints that such a run has kept
-		c.warn("checkpoint", "every_steps is 0, so a run saves only when it ends; for the defaults, start from job.Default")
+		c.warn("checkpoint", "every_steps is 0, so a run saves only when it ends; "+
+			"for the defaults, start from job.Default")
 	}
 	j.Checkpoint.Dir = cmp.Or(j.Checkpoint.Dir, usual.Checkpoint.Dir)
 	j.Checkpoint.Replicas = cmp.Or(j.Checkpoint.Replicas, usual.Checkpoint.Replicas)

@@ -133,7 +133,8 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
 	base.batch, base.optimizer = r.Settings.count(BatchSize), r.Optimizer
 	if r.Optimizer == recipe.WhitenedMuon && base.input() != recipe.Language {
-		return "", SettingError{fmt.Errorf("--optimizer %s needs a language model, and %s is not one", r.Optimizer, r.From)}
+		const text = "--optimizer %s needs a language model, and %s is not one"
+		return "", SettingError{fmt.Errorf(text, r.Optimizer, r.From)}
 	}
 	if base.Length > 0 && base.maxLength > base.Length {
 		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}

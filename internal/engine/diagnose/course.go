@@ -97,7 +97,8 @@ func (c Course) causeOfSetback(t *task.Task) string {
 		return fmt.Sprintf("the initial weights already fit such data, or the learning rate of %g does not suit them "+
 			"(add other data, or try another rate)", rate) + c.orDecay(t)
 	case !stable && clearlyWorse("loss", base, last.Train[0]):
-		return c.rateTooHigh(t, fmt.Sprintf("the training loss, %.4g, is also worse than the loss before training", last.Train[0]))
+		const evidence = "the training loss, %.4g, is also worse than the loss before training"
+		return c.rateTooHigh(t, fmt.Sprintf(evidence, last.Train[0]))
 	case last.Train[0] < first.Train[0] && last.Validation[0] > first.Validation[0]:
 		remedy := "a lower learning rate or more samples"
 		if c.Saved > 0 && first.Validation[0] < base {
