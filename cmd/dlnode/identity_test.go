@@ -112,8 +112,10 @@ func (p workDir) wantEpochs(dir string, epochs int) string {
 	return out
 }
 
-// continueAdvice matches the remark that names another directory of the run, also within a line of a log.
-var continueAdvice = regexp.MustCompile(`reached step (\d+) in .*; to continue from there instead, use (--dir [^"\n]*)`)
+// continueAdvice matches the remark that names another directory of the run, also within a line of a log. Its groups
+// are the step, the flag for a command, and the directory for a Go program.
+var continueAdvice = regexp.MustCompile(`reached step (\d+) in .*; to continue from there instead, ` +
+	`(?:use (--dir [^"\n]*)|set Config.Dir to \\"(.*)\\")`)
 
 // warnsOfOtherDir matches that remark if it is a warning.
 var warnsOfOtherDir = regexp.MustCompile(`(warning|WARN).*has already reached step`)
@@ -167,7 +169,11 @@ func checkPair(p workDir, first, second starter) {
 			}
 		}
 	}
-	p.do(slices.Concat(second.args, shell.Split(named[2]))...)
+	advised := shell.Split(named[2])
+	if second.name == "go" {
+		advised = []string{"--dir", named[3]}
+	}
+	p.do(slices.Concat(second.args, advised)...)
 	p.wantEpochs(begun, 2)
 	p.do("history", begun)
 }
