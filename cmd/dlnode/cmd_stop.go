@@ -89,7 +89,8 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		if failures[i] == nil {
 			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
 		} else if r := replies[i]; r.Error != "" {
-			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s has stopped, but lacks the newest checkpoint: %s", n.Node, r.Error)) +
+			cause := fmt.Sprintf("%s has stopped, but lacks the newest checkpoint: %s", n.Node, r.Error)
+			failures[i] = errors.New(ui.Clean(cause) +
 				"\nIf its process is still running, free some disk space: it then saves its state, and exits")
 		} else {
 			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(failures[i]))))

@@ -482,7 +482,13 @@ func (h *Host) save(e Save) {
 			s := r.Snapshot
 			if r.Err != nil {
 				h.counters.SaveErrors++
-				h.world.Report(report.Event{Time: now, Kind: string(report.EventCheckpointFailed), Step: s.Step, Text: fmt.Sprintf("the checkpoint of step %d could not be written: %v; training continues", s.Step, r.Err)})
+				const text = "the checkpoint of step %d could not be written: %v; the state remains in memory"
+				h.world.Report(report.Event{
+					Time: now,
+					Kind: string(report.EventCheckpointFailed),
+					Step: s.Step,
+					Text: fmt.Sprintf(text, s.Step, r.Err),
+				})
 			} else {
 				h.counters.Checkpoints++
 				h.saved, h.savedVersion = r.Saved, s.Transition
