@@ -144,7 +144,8 @@ def first_job(args: argparse.Namespace, work: pathlib.Path, job: Job) -> str:
         (work / "data").mkdir(parents=True, exist_ok=True)
         for name, part in ("train", records[:job.samples]), ("valid", records[-job.held:]):
             (work / "data" / f"{name}.jsonl").write_text("".join(json.dumps(record) + "\n" for record in part))
-        subprocess.run([args.dlnode, "init", work / "data", "--from", job.model, "-o", work / "init.yaml"], check=True, stdout=subprocess.DEVNULL)
+        flags = ["--from", job.model, "--optimizer", "adamw", "--output", str(work / "init.yaml")]
+        subprocess.run([args.dlnode, "init", work / "data", *flags], check=True, stdout=subprocess.DEVNULL)
     return (work / "init.yaml").read_text()
 
 

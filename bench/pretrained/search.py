@@ -38,6 +38,7 @@ def write_data(args: argparse.Namespace, task: str, folder: pathlib.Path) -> Non
 
 def cpu_seconds(args: argparse.Namespace, command: str, task: str, *flags: str) -> float:
     """Runs a command of dlnode on one thread, and returns the CPU time of all its processes."""
+    flags = ("--optimizer", "adamw", *flags)  # as in defaults.py
     before = os.times()
     with open(args.work / f"{task}-{command}.log", "w") as log:
         subprocess.run([args.dlnode, command, task, "--from", args.model, "--epochs", "1", "--threads", "1", *flags],

@@ -109,7 +109,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
 	fl.StringVar(&cmd.optimizer, "optimizer", "", "`name` of the optimizer for --from: adamw, or for a language model "+
-		"whitened_muon, whose larger batch has work for more machines (default adamw)")
+		"whitened_muon, whose larger batch has work for more machines (default chosen for the data)")
 	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")
 	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines; for retrieval, on each")
 	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")

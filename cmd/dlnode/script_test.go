@@ -103,6 +103,7 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	// Files.
 	"idx FILE SHAPE MODULUS": writeIDX, "npy FILE SHAPE MODULUS": writeNPY, "png FILE SIZE SEED": writePNG, "published NAME DIR": copyModel,
 	"flip FILE OFFSET": flip, "truncate FILE LENGTH": truncate, "replace FILE OLD NEW TO": replace, "encode FILE ENCODING TO": encode,
+	"numbered FILE N LINE":                    numbered,
 	"restamp CHECKPOINT VERSION STEP [STORE]": restamp, "forge FILE STEP FIELD VALUE [sealed]": forge,
 	// Variables and checks.
 	"saved RUN": saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,
@@ -269,6 +270,17 @@ func replace(ts *testscript.TestScript, args []string) {
 	}
 	text = strings.ReplaceAll(text, args[1], args[2])
 	ts.Check(os.WriteFile(ts.MkAbs(args[3]), []byte(text), 0o644))
+}
+
+// numbered FILE N LINE writes a line N times, with each # in it replaced by the number of the line.
+func numbered(ts *testscript.TestScript, args []string) {
+	n, err := strconv.Atoi(args[1])
+	ts.Check(err)
+	var text strings.Builder
+	for i := range n {
+		text.WriteString(strings.ReplaceAll(args[2], "#", strconv.Itoa(i+1)) + "\n")
+	}
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(text.String()), 0o644))
 }
 
 // encode FILE ENCODING TO writes a copy of a text in another encoding.

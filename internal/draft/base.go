@@ -24,6 +24,7 @@ type baseModel struct {
 	epochs     int           // likewise
 	batch      int           // likewise
 	optimizer  string        // likewise
+	needsAdamW string        // as in recipe.Base
 	task       string        // likewise
 }
 
@@ -81,7 +82,7 @@ func (b *baseModel) describe() *recipe.Base {
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
 		Tags: b.Head == family.Tagger, Epochs: b.epochs, Projections: b.Projections,
-		Batch: b.batch, Optimizer: b.optimizer,
+		Batch: b.batch, Optimizer: b.optimizer, NeedsAdamW: b.needsAdamW,
 	}
 }
 

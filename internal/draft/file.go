@@ -226,6 +226,7 @@ func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) e
 		return &run.ConfigError{Err: err}
 	}
 	f.warnOfNewTables(j)
+	f.warnOfOtherOptimizer(j, changed)
 	if updated == text {
 		f.Say(fmt.Sprintf("using %s, which this command wrote earlier", f.JobFile))
 		return nil

@@ -132,6 +132,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	}
 	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
 	base.batch, base.optimizer = r.Settings.count(BatchSize), r.Optimizer
+	base.needsAdamW = r.needsAdamW()
 	if r.Optimizer == recipe.WhitenedMuon && base.input() != recipe.Language {
 		const text = "--optimizer %s needs a language model, and %s is not one"
 		return "", SettingError{fmt.Errorf(text, r.Optimizer, r.From)}

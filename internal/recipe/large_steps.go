@@ -23,6 +23,35 @@ const (
 	fullRateBatch    = 32   // a smaller batch has a noisier gradient, and gets a lower rate
 )
 
+// WhitenedMuon is the default only within these limits, where measurements support it.
+const (
+	fewestDistinctChats = 400    // fewer chats need many epochs, in which WhitenedMuon overfits more than AdamW
+	shortestMeasuredRun = 750    // samples in all epochs
+	longestMeasuredRun  = 12_000 // likewise; in a longer run, the batch for AdamW is large already
+	widestMeasuredModel = 2048   // hidden size
+)
+
+// suitsLargeSteps reports whether WhitenedMuon is the default for a language model.
+func (m *Method) suitsLargeSteps(d Data, b *Base) bool {
+	hasManyChats := d.Info.Padded && m.samples(d) >= fewestDistinctChats
+	isMeasuredRun := m.run(d) >= shortestMeasuredRun && m.run(d) < longestMeasuredRun
+	return hasManyChats && isMeasuredRun && b.Width <= widestMeasuredModel
+}
+
+// chooseOptimizer enlarges the steps of a method with AdamW if the user asks for that, or if it is the default. It
+// returns a note if a flag has overridden the default.
+func (m *Method) chooseOptimizer(d Data, b *Base) (notes []string) {
+	isDefault := b.Optimizer == "" && m.suitsLargeSteps(d, b)
+	if isDefault && b.NeedsAdamW != "" {
+		const text = "the optimizer is AdamW, because %s; --optimizer %s chooses the one for large batches"
+		return []string{fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon)}
+	}
+	if isDefault || b.Optimizer == WhitenedMuon {
+		m.enlargeSteps(d, b)
+	}
+	return nil
+}
+
 // enlargeSteps changes the method for a language model from AdamW to WhitenedMuon.
 func (m *Method) enlargeSteps(d Data, b *Base) {
 	run := m.run(d)

@@ -37,3 +37,33 @@ func TestLargeStepsFollowTheRunTheModelAndTheBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeStepsAreTheDefaultWhereTheyWereMeasured(t *testing.T) {
+	t.Parallel()
+	chats := func(n int) Data { return Data{Samples: n, Info: dataset.Info{Padded: true}} }
+	for _, c := range []struct {
+		name  string
+		data  Data
+		base  Base
+		large bool
+		notes int
+	}{
+		{"about 800 samples", chats(450), Base{}, true, 0},
+		{"a long run", chats(1900), Base{}, true, 0},
+		{"one epoch of few chats", chats(450), Base{Epochs: 1}, false, 0},
+		{"many epochs of fewer chats", chats(200), Base{}, false, 0},
+		{"a very long run", chats(7473), Base{}, false, 0},
+		{"a wide model", chats(450), Base{Width: 4096}, false, 0},
+		{"a corpus", Data{Samples: 450}, Base{}, false, 0},
+		{"a placeholder", chats(0), Base{}, false, 0},
+		{"the user chooses AdamW", chats(450), Base{Optimizer: AdamW}, false, 0},
+		{"a flag needs AdamW", chats(450), Base{NeedsAdamW: "a flag"}, false, 1},
+		{"that flag changes nothing", chats(200), Base{NeedsAdamW: "a flag"}, false, 0},
+		{"the user overrides it", chats(450), Base{NeedsAdamW: "a flag", Optimizer: WhitenedMuon}, true, 0},
+	} {
+		p := languageTuning(Chat, c.data, &c.base, nil)
+		if large := p.Method.Optimizer == WhitenedMuon; large != c.large || len(p.Notes) != c.notes {
+			t.Errorf("%s: got the optimizer %q and the notes %q", c.name, p.Method.Optimizer, p.Notes)
+		}
+	}
+}

@@ -85,8 +85,6 @@ func languageTuning(k Kind, d Data, b *Base, command func(model string) advice.C
 			m.Micro = m.Batch / DealtUnits
 		}
 	}
-	if b.Optimizer == WhitenedMuon {
-		m.enlargeSteps(d, b)
-	}
-	return Plan{Kind: k, Loss: classLoss, Metrics: []string{"accuracy"}, Method: m}
+	notes := m.chooseOptimizer(d, b)
+	return Plan{Kind: k, Loss: classLoss, Metrics: []string{"accuracy"}, Notes: notes, Method: m}
 }

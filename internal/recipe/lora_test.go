@@ -24,7 +24,8 @@ func TestTheBatchAndTheRateFollowTheRunAndTheModel(t *testing.T) {
 		{1700, 0, 2048, true, 16, 1, "0.00064"},
 		{1_000_000, 0, 2048, true, 32, 2, "0.0004"},
 	} {
-		m := languageTuning(Chat, Data{Samples: c.samples, Info: dataset.Info{Padded: c.padded}}, &Base{Width: c.width, Epochs: c.epochs}, nil).Method
+		base := &Base{Width: c.width, Epochs: c.epochs, Optimizer: AdamW}
+		m := languageTuning(Chat, Data{Samples: c.samples, Info: dataset.Info{Padded: c.padded}}, base, nil).Method
 		if m.Batch != c.batch || m.Micro != c.micro || m.Rate != c.rate || m.Quantized != (m.Batch >= DealtUnits) {
 			t.Errorf("%+v: got %+v", c, m)
 		}

@@ -91,6 +91,9 @@ type Base struct {
 	Task      string // one of Tasks, which the user asks for; "" leaves it to the data
 	Optimizer string // AdamW or WhitenedMuon, which the user asks for; "" leaves it to the task
 
+	// NeedsAdamW, if set, is the reason why the user's other flags make AdamW the default optimizer.
+	NeedsAdamW string
+
 	Input         Input
 	Length        int   // maximum number of tokens
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
