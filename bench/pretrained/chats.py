@@ -61,7 +61,7 @@ def train(dlnode: str, model: pathlib.Path, data: list[Chat], edits: list[list[s
                 raise SystemExit((work / "log").read_text())
 
     (work / "chats.jsonl").write_text("".join(json.dumps({"messages": chat}) + "\n" for chat in data))
-    run("init", "chats.jsonl", "--from", str(model))
+    run("init", "chats.jsonl", "--from", str(model), "--optimizer", "adamw")
     job = work / "job.yaml"
     for pattern, replacement in edits:
         job.write_text(re.sub(pattern, replacement, job.read_text()))

@@ -64,7 +64,7 @@ def lora(b: Bench) -> Job:
     chats = [[{"role": "user", "content": f"{r['instruction']}\n{r['input']}".strip()}, {"role": "assistant", "content": r["output"]}] for r in records]
     test, train = chats[:64], chats[64:][:96 * b.length]
     (b.work / "chats.jsonl").write_text("".join(json.dumps({"messages": chat}) + "\n" for chat in train))
-    b.run("init", "chats.jsonl", "--from", "HuggingFaceTB/SmolLM2-135M-Instruct")
+    b.run("init", "chats.jsonl", "--from", "HuggingFaceTB/SmolLM2-135M-Instruct", "--optimizer", "adamw")
 
     def loss(run: str) -> float:
         b.run("export", run, f"{run}/tuned/")

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,6 +35,26 @@ func untrainEndToken(t *testing.T, path string) {
 		copy(table[id*rowBytes:], table[:rowBytes])
 	}
 	check(t, os.WriteFile(path, file, 0o644))
+}
+
+func TestAModelWithUntrainedTokensKeepsAdamW(t *testing.T) {
+	t.Parallel()
+	s, dir := newSession(t), t.TempDir()
+	model := tinyChatModel(t, dir)
+	var lines strings.Builder
+	for i := range 450 {
+		fmt.Fprintf(&lines, `{"prompt": "%d good", "completion": "the"}`+"\n", i)
+	}
+	chats := writeFile(t, dir, "chats.jsonl", lines.String())
+	want := func(optimizer string) {
+		t.Helper()
+		if text := s.run("init", chats, "--from", model, "-o", "-"); !strings.Contains(text, "{"+optimizer+":") {
+			t.Errorf("the optimizer is not %s:\n%s", optimizer, text)
+		}
+	}
+	want("whitened_muon")
+	untrainEndToken(t, filepath.Join(model, "model.safetensors"))
+	want("adamw")
 }
 
 func TestABaseModelLearnsToStop(t *testing.T) {

@@ -52,6 +52,11 @@ func (k chat) plan(d Data, b *Base) (Plan, error) {
 	if err != nil || len(untrained) == 0 {
 		return p, err
 	}
+	if b.Optimizer == "" { // large steps have not been measured with tokens that must be learned from scratch
+		withAdamW := *b
+		withAdamW.Optimizer = AdamW
+		p = languageTuning(k, d, &withAdamW, k.Usage().Command)
+	}
 	var ids, names []string
 	for _, id := range untrained {
 		name, _ := text.Tokenizer.Token(int32(id)) // it is one of the template's

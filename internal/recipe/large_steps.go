@@ -25,17 +25,17 @@ const (
 
 // WhitenedMuon is the default only within these limits, where measurements support it.
 const (
-	fewestDistinctChats = 400    // fewer chats need many epochs, in which WhitenedMuon overfits more than AdamW
+	mostMeasuredEpochs  = 2      // in six epochs, WhitenedMuon overfitted more than AdamW
 	shortestMeasuredRun = 750    // samples in all epochs
 	longestMeasuredRun  = 12_000 // likewise; in a longer run, the batch for AdamW is large already
-	widestMeasuredModel = 2048   // hidden size
+	widestMeasuredModel = 1024   // hidden size
 )
 
 // suitsLargeSteps reports whether WhitenedMuon is the default for a language model.
 func (m *Method) suitsLargeSteps(d Data, b *Base) bool {
-	hasManyChats := d.Info.Padded && m.samples(d) >= fewestDistinctChats
+	isChats := d.Info.Padded
 	isMeasuredRun := m.run(d) >= shortestMeasuredRun && m.run(d) < longestMeasuredRun
-	return hasManyChats && isMeasuredRun && b.Width <= widestMeasuredModel
+	return isChats && isMeasuredRun && m.Epochs <= mostMeasuredEpochs && b.Width <= widestMeasuredModel
 }
 
 // chooseOptimizer enlarges the steps of a method with AdamW if the user asks for that, or if it is the default. It

@@ -52,6 +52,7 @@ func TestLargeStepsAreTheDefaultWhereTheyWereMeasured(t *testing.T) {
 		{"a long run", chats(1900), Base{}, true, 0},
 		{"one epoch of few chats", chats(450), Base{Epochs: 1}, false, 0},
 		{"many epochs of fewer chats", chats(200), Base{}, false, 0},
+		{"many epochs of the user", chats(450), Base{Epochs: 10}, false, 0},
 		{"a very long run", chats(7473), Base{}, false, 0},
 		{"a wide model", chats(450), Base{Width: 4096}, false, 0},
 		{"a corpus", Data{Samples: 450}, Base{}, false, 0},
