@@ -23,19 +23,19 @@ const (
 	fullRateBatch    = 32   // a smaller batch has a noisier gradient, and gets a lower rate
 )
 
-// WhitenedMuon is the default only within these limits, where measurements support it.
+// WhitenedMuon is the default only within these limits. They cover the batch sizes and the models that were measured.
 const (
 	mostMeasuredEpochs  = 2      // in six epochs, WhitenedMuon overfitted more than AdamW
-	shortestMeasuredRun = 750    // samples in all epochs
-	longestMeasuredRun  = 12_000 // likewise; in a longer run, the batch for AdamW is large already
+	shortestRun         = 750    // samples in all epochs
+	longestRun          = 12_000 // likewise; in a longer run, the batch for AdamW is large already
 	widestMeasuredModel = 1024   // hidden size
 )
 
 // suitsLargeSteps reports whether WhitenedMuon is the default for a language model.
 func (m *Method) suitsLargeSteps(d Data, b *Base) bool {
 	isChats := d.Info.Padded
-	isMeasuredRun := m.run(d) >= shortestMeasuredRun && m.run(d) < longestMeasuredRun
-	return isChats && isMeasuredRun && m.Epochs <= mostMeasuredEpochs && b.Width <= widestMeasuredModel
+	hasMeasuredBatch := m.run(d) >= shortestRun && m.run(d) < longestRun
+	return isChats && hasMeasuredBatch && m.Epochs <= mostMeasuredEpochs && b.Width <= widestMeasuredModel
 }
 
 // chooseOptimizer enlarges the steps of a method with AdamW if the user asks for that, or if it is the default. It
