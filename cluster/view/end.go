@@ -25,6 +25,15 @@ func (m *Machine) End(now time.Time, s StateVersion) {
 	}
 }
 
+// PeersAtEnd returns the other nodes with which this node has ended the run, by name: the live nodes, and the members
+// of its last view. A member that was quicker to end may have left the cluster already.
+func (m *Machine) PeersAtEnd() []Fact {
+	return m.peers.facts(func(p *peer) bool {
+		wasMember := m.last != nil && m.last.Rank(p.fact.Node()) >= 0
+		return wasMember || !p.gone
+	})
+}
+
 // Sources returns the live nodes that have the final state, by name.
 func (m *Machine) Sources() []Fact { return m.peers.marked(source) }
 

@@ -65,3 +65,22 @@ func TestAFinishedRunContinuesNowhere(t *testing.T) {
 	}
 	t.Error("it does not reject a view after the end")
 }
+
+func TestAMemberThatHasEndedFirstIsAmongThePeersAtTheEnd(t *testing.T) {
+	t.Parallel()
+	c := newCluster(1, 3)
+	c.settle(t, time.Minute)
+	c.kill(c.nodes[2]) // it is no member of the last view
+	c.settle(t, time.Minute)
+
+	quick, slow := c.nodes[0].m, c.nodes[1].m
+	now := c.clock(c.nodes[1])
+	slow.End(now, StateVersion{Transition: 9})
+	slow.Down(now, quick.Fact(), true)
+	if live := slow.Peers(); len(live) > 0 {
+		t.Fatalf("these nodes still count as live: %+v", live)
+	}
+	if got := slow.PeersAtEnd(); len(got) != 1 || got[0].Node() != quick.Self() {
+		t.Errorf("got the peers %+v, want only %s", got, quick.Self())
+	}
+}

@@ -54,9 +54,12 @@ func (a *agent) noteScorers() {
 	if a.cfg.Scoring == nil || a.scorers != nil || !n.Ended() {
 		return
 	}
-	a.scorers = append(n.Views().PeersThat(func(f *view.Fact) bool {
-		return f.Scores && f.Trajectory == a.task.Trajectory && !f.Leaving
-	}), n.Views().Fact())
+	a.scorers = []view.Fact{n.Views().Fact()}
+	for _, f := range n.Views().PeersAtEnd() {
+		if f.Scores && f.Trajectory == a.task.Trajectory && !f.Leaving {
+			a.scorers = append(a.scorers, f)
+		}
+	}
 	slices.SortFunc(a.scorers, func(f, g view.Fact) int { // the machine with the original data comes first
 		return cmp.Or(cmp.Compare(f.Data, g.Data), cmp.Compare(f.ID, g.ID))
 	})
