@@ -108,8 +108,8 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
-	fl.StringVar(&cmd.optimizer, "optimizer", "", "`name` of the optimizer for --from: adamw, or for a language model "+
-		"whitened_muon, whose larger batch has work for more machines (default chosen for the data)")
+	fl.StringVar(&cmd.optimizer, "optimizer", "", "`name` of the optimizer for --from: adamw, or "+
+		"whitened_muon, which trains adapters in larger batches that suit more machines (default chosen for the data)")
 	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")
 	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines; for retrieval, on each")
 	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")

@@ -25,7 +25,8 @@ type baseModel struct {
 	batch      int           // likewise
 	optimizer  string        // likewise
 	needsAdamW string        // as in recipe.Base
-	task       string        // likewise
+	machines   bool          // likewise ForMachines
+	task       string        // as in recipe.Base
 }
 
 // openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
@@ -82,7 +83,7 @@ func (b *baseModel) describe() *recipe.Base {
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
 		Tags: b.Head == family.Tagger, Epochs: b.epochs, Projections: b.Projections,
-		Batch: b.batch, Optimizer: b.optimizer, NeedsAdamW: b.needsAdamW,
+		Batch: b.batch, Optimizer: b.optimizer, NeedsAdamW: b.needsAdamW, ForMachines: b.machines,
 	}
 }
 

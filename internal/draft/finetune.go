@@ -10,9 +10,6 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// quantizedSync is the line of a generated job file that makes nodes exchange quantized gradients, one per microbatch, in every step.
-const quantizedSync = "sync: {local_steps: 1} # nodes exchange each microbatch's gradient in 4 bits, which suits 1 Gbit/s"
-
 // ExportSuffix returns the file name suffix that exports a fine-tuned model in the format of its base.
 func ExportSuffix(base string) string {
 	if hub.NamesGGUF(base) {

@@ -72,12 +72,12 @@ func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
 	}{
 		"single chats are dealt":                  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 1},
 		"in a short run, too":                     {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 1},
-		"but not chats that share a prefix":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6, Shared: true}, 16, 2, 0},
-		"very short chats even out in rounds":     {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 0.6}, 16, 2, 20},
-		"but not in very long ones":               {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 2}, 16, 2, localSteps},
+		"but not chats that share a prefix":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 30e9, PrefixFLOPs: 300e9}, 16, 2, 1},
+		"very short chats even out in rounds":     {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 0.6}, 16, 2, 4},
+		"more uneven ones in longer rounds":       {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 2}, 16, 2, 7},
 		"much arithmetic for few bytes is exact":  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 1000e9, Spread: 0}, 16, 1, 0},
-		"an encoder on long texts":                {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 10},
-		"an encoder on short texts":               {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 1.5e9, Spread: 0.2}, 64, 8, localSteps},
+		"an encoder on long texts":                {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 4},
+		"an encoder on short texts":               {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 1.5e9, Spread: 0.2}, 64, 8, 12},
 		"an encoder in a short run quantizes all": {whole, Work{Samples: 2000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 1},
 	} {
 		j, local := forMachines(t, base+c.more, c.work, 8), 0
@@ -133,8 +133,8 @@ func TestTheLinkSetsSchemeAndRoundLength(t *testing.T) {
 	}{
 		{10 * Gigabit, 16_000, 0},
 		{Gigabit, 16_000, 1},
-		{100 * megabit, 16_000, 11},
-		{megabit, 16_000, slowLocalSteps},
+		{100 * megabit, 16_000, 1},
+		{megabit, 16_000, 35},
 		{Gigabit, 1000, 1},
 		{100 * megabit, 1000, 1},
 	} {
@@ -145,7 +145,7 @@ func TestTheLinkSetsSchemeAndRoundLength(t *testing.T) {
 	}
 }
 
-func TestEachMachineGetsTwoMicrobatchesOfAdapters(t *testing.T) {
+func TestAdaptersGetSmallMicrobatchesThatDivideEvenly(t *testing.T) {
 	t.Parallel()
 	long := set(chatJob, global, "32")
 	for _, c := range []struct {
@@ -154,15 +154,15 @@ func TestEachMachineGetsTwoMicrobatchesOfAdapters(t *testing.T) {
 		given             Settings
 		want              job.Batch
 	}{
-		{long, 3, 16_000, nil, job.Batch{Global: 32, Microbatch: 2}},
+		{long, 3, 16_000, nil, job.Batch{Global: 30, Microbatch: 2}}, // 16 microbatches would leave a remainder
 		{long, 8, 16_000, nil, job.Batch{Global: 32, Microbatch: 2}},
-		{long, 12, 16_000, nil, job.Batch{Global: 32, Microbatch: 1}},
+		{long, 12, 16_000, nil, job.Batch{Global: 24, Microbatch: 2}},
 		{long, 32, 16_000, nil, job.Batch{Global: 64, Microbatch: 1}},
 		{chatJob, 4, 1000, nil, job.Batch{Global: 8, Microbatch: 1}},
-		{chatJob, 8, 200, nil, job.Batch{Global: 10, Microbatch: 1}},
+		{chatJob, 8, 200, nil, job.Batch{Global: 8, Microbatch: 1}},
 		{chatJob, 8, 1000, Settings{BatchSize: "6"}, job.Batch{Global: 6, Microbatch: 1}},
 	} {
-		j := requested(t, Request{Machines: c.machines, Settings: c.given}, c.text, Work{Samples: c.samples})
+		j := requested(t, Request{Machines: c.machines, Settings: c.given}, c.text, Work{Samples: c.samples, FLOPs: 100e9})
 		if j.Batch != c.want || j.Units() != c.want.Microbatches() {
 			t.Errorf("%d machines, %d samples: %+v in %d units, want %+v", c.machines, c.samples, j.Batch, j.Units(), c.want)
 		}
@@ -171,10 +171,11 @@ func TestEachMachineGetsTwoMicrobatchesOfAdapters(t *testing.T) {
 
 func TestRoundsLowerTheRateAndNameTheMachinesThatSuit(t *testing.T) {
 	t.Parallel()
-	for link, want := range map[Link]string{Gigabit: "0.0004", 100 * megabit: "0.0001"} {
+	w := Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9}
+	for link, want := range map[Link]string{Gigabit: "0.0004", 10 * megabit: "0.0001"} {
 		method := recipe.Method{Rate: "0.0004", RateInRounds: "0.0001", Batch: 8, Micro: 2, Command: recipe.Chat.Usage().Command}
 		f := fineTuning(subject{Name: "a", Data: recipe.Data{Spec: &dataset.Chats{Path: "c.jsonl"}}}, "a/b", recipe.Plan{Method: method})
-		check(t, Request{Machines: 8, Link: link}.layOut(&f, forMachines(t, chatJob, Work{}, 1), Work{Samples: 16_000}))
+		check(t, Request{Machines: 8, Link: link}.layOut(&f, forMachines(t, chatJob, Work{}, 1), w))
 		text := f.String()
 		if Setting(text, LearningRate) != want || strings.Contains(text, "suits 8 or 4 or 2 equal machines, and 7 are no faster than 4") != (link < Gigabit) {
 			t.Errorf("want the rate %s on %v, got\n%s", want, link, text)
@@ -204,7 +205,7 @@ func TestLongRoundsCostSamplesEvenIfTheExchangeIsFree(t *testing.T) {
 	// The shares of the samples that one machine needs for tiny-encoder in bench/pretrained/machines.py.
 	for steps, share := range map[int]float64{10: 0.77, 25: 0.70, 70: 0.68} {
 		l.localSteps = steps
-		if got := newForecast(j, w, w.FLOPs, l).speedup(); math.Abs(got-8*share) > 0.3 {
+		if got := newForecast(j, w, l).speedup(); math.Abs(got-8*share) > 0.3 {
 			t.Errorf("%d local steps: the speedup is %.1f, want about %.1f", steps, got, 8*share)
 		}
 	}
@@ -214,19 +215,19 @@ func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
 	t.Parallel()
 	j := forMachines(t, chatJob, Work{}, 1)
 	for _, c := range []struct {
-		link       Link
-		samples    int
-		aloneFLOPs float64
-		want       string
+		link        Link
+		samples     int
+		prefixFLOPs float64
+		want        string
 	}{
-		{Gigabit, 30_000, 100e9, `about [67]\.\d from 8 machines on 1 Gbit/s.* extra samples`},
-		{Gigabit, 30_000, 30e9, `about 2\.\d .* shared prefix`},
-		{megabit, 1000, 100e9, `no gain .* the network`},
-		{Gigabit, 10, 100e9, `too short`},
-		{Gigabit, 4, 100e9, `work for only [34]\)`},
+		{Gigabit, 30_000, 0, `about [67]\.\d from 8 machines on 1 Gbit/s`},
+		{Gigabit, 200, 30_000e9, `about [2-5]\.\d .* shared prefix`},
+		{megabit, 1000, 0, `no gain .* the network`},
+		{Gigabit, 10, 0, `too short`},
+		{Gigabit, 4, 0, `work for only [34]\)`},
 	} {
-		w := Work{Samples: c.samples, Params: 2_400_000, FLOPs: 100e9}
-		got := newForecast(j, w, c.aloneFLOPs, Request{Machines: 8, Link: c.link}.plan(j, w)).String()
+		w := Work{Samples: c.samples, Params: 2_400_000, FLOPs: 100e9, PrefixFLOPs: c.prefixFLOPs}
+		got := newForecast(j, w, Request{Machines: 8, Link: c.link}.plan(j, w)).String()
 		if !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%+v: got %q", c, got)
 		}

@@ -1,7 +1,6 @@
 package draft
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -22,7 +21,7 @@ func (s Settings) meantForAdamW() string {
 
 // needsAdamW returns the value of [recipe.Base.NeedsAdamW].
 func (r Request) needsAdamW() string {
-	if r.Machines > 1 && cmp.Or(r.Link, Gigabit) < Gigabit {
+	if r.Machines > 1 && r.link() < Gigabit {
 		return "a slow --link may need rounds of local steps"
 	}
 	return r.Settings.meantForAdamW()

@@ -37,6 +37,18 @@ type Request struct {
 	Opened func(train dataset.Dataset)
 }
 
+func (r Request) link() Link { return cmp.Or(r.Link, Gigabit) }
+
+// withSettings applies the settings to the text of a job, and parses it.
+func (r Request) withSettings(text string) (string, *job.Job, error) {
+	text, err := r.Settings.Apply(text)
+	if err != nil {
+		return "", nil, err
+	}
+	j, err := job.Parse("the new job", []byte(text))
+	return text, j, err
+}
+
 // ForFiles returns the text of a job for the data at a path.
 func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	if r.From != "" {
@@ -132,11 +144,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	}
 	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
 	base.batch, base.optimizer = r.Settings.count(BatchSize), r.Optimizer
-	base.needsAdamW = r.needsAdamW()
-	if r.Optimizer == recipe.WhitenedMuon && base.input() != recipe.Language {
-		const text = "--optimizer %s needs a language model, and %s is not one"
-		return "", SettingError{fmt.Errorf(text, r.Optimizer, r.From)}
-	}
+	base.needsAdamW, base.machines = r.needsAdamW(), r.Machines > 1
 	if base.Length > 0 && base.maxLength > base.Length {
 		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}
 	}
@@ -160,6 +168,10 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	p, err := base.plan(ctx, d.Data)
 	if err != nil {
 		return "", err
+	}
+	if r.Optimizer == recipe.WhitenedMuon && p.Method.Optimizer != r.Optimizer {
+		const text = "--optimizer %s does not apply: the job for %s and this data trains %s, with AdamW"
+		return "", SettingError{fmt.Errorf(text, r.Optimizer, r.From, p.Method.Name)}
 	}
 	r.addNotes(&d, p.Notes...)
 	if err := r.explainValidation(&d, p, base.input()); err != nil {

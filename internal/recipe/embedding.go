@@ -69,15 +69,12 @@ func (embedding) adapt(spec dataset.Spec, b *Base) bool {
 
 // tuning returns the plan of full fine-tuning. Its batch is one microbatch.
 func (e embedding) tuning(k Kind, purpose string, d Data, b *Base) Plan {
-	const (
-		batch, minSteps, maxEpochs = 32, 200, 5
-		smallWidth                 = 384 // wider encoders need a lower learning rate
-	)
+	const batch, minSteps, maxEpochs = 32, 200, 5
 	m := Method{
 		Name: "embeddings for " + purpose, Command: e.Usage().Command, Fields: loraHint,
 		Rate: "0.0001", Batch: batch, Micro: batch, Int8: true,
 	}
-	if b.Width > smallWidth {
+	if b.Width > smallEncoderWidth {
 		m.Rate = "0.00003"
 	}
 	m.holdOut(d, 0.1, d.Samples >= enoughToValidate)

@@ -44,13 +44,12 @@ func (entities) suits(d Data, b *Base) bool { return b != nil && b.Tags }
 // plan does not stop early: the validation loss rises with the model's confidence while its F1 still improves.
 func (k entities) plan(d Data, b *Base) (Plan, error) {
 	m := Method{
-		Name: "full fine-tuning for named entities", Command: predictUsage.Command,
+		Name: fullTuning + " for named entities", Command: predictUsage.Command,
 		Pretrained: "\n  dropout: 0.1",
 		Fields:     "# lora: {rank: 8, alpha: 16} # needs less memory and less bandwidth; use a learning rate of 0.002\nclip_norm: 1",
 		Rate:       "0.00005", Batch: 32, Micro: 16, Epochs: 4, Int8: true,
 	}
-	const smallWidth = 384 // such encoders need, and tolerate, a higher rate
-	if b.Width <= smallWidth {
+	if b.Width <= smallEncoderWidth {
 		m.Rate = "0.0003"
 	}
 	m.holdOut(d, 0.1, d.Samples >= enoughToValidate)

@@ -18,6 +18,7 @@ const (
 	// LargeStep is the batch size for WhitenedMuon, divided by that for AdamW.
 	LargeStep = 4
 
+	usualMachines    = 8    // a step has a microbatch for each, if the run is long enough
 	fewestLargeSteps = 23   // a shorter run gets a smaller batch
 	largeStepRate    = 1.25 // the learning rate, divided by that for AdamW
 	fullRateBatch    = 32   // a smaller batch has a noisier gradient, and gets a lower rate
@@ -46,27 +47,36 @@ func (m *Method) chooseOptimizer(d Data, b *Base) (notes []string) {
 		const text = "the optimizer is AdamW, because %s; --optimizer %s chooses the one for large batches"
 		return []string{fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon)}
 	}
-	if isDefault || b.Optimizer == WhitenedMuon {
-		m.enlargeSteps(d, b)
+	if !isDefault && b.Optimizer != WhitenedMuon {
+		return nil
 	}
-	return nil
-}
-
-// enlargeSteps changes the method for a language model from AdamW to WhitenedMuon.
-func (m *Method) enlargeSteps(d Data, b *Base) {
-	run := m.run(d)
-	m.Optimizer = WhitenedMuon
-	m.Batch *= LargeStep
-	largest := min(m.samples(d), run/fewestLargeSteps)
-	for m.Batch > smallestBatch && float64(m.Batch) > largest {
-		m.Batch /= 2
-	}
+	m.enlargeSteps(d, b, largeStepRate*loraRate(m.run(d), b.Width))
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
 		m.Micro = 2
 	}
 	m.Quantized = m.Batch/m.Micro >= DealtUnits
+	return nil
+}
 
+// enlargeSteps changes a method from AdamW to WhitenedMuon. rate is the learning rate for a large batch.
+func (m *Method) enlargeSteps(d Data, b *Base, rate float64) {
+	m.Optimizer = WhitenedMuon
+	m.Batch = growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs)
 	batch := min(cmp.Or(b.Batch, m.Batch), fullRateBatch)
-	rate := largeStepRate * loraRate(run, b.Width) * math.Sqrt(float64(batch)/fullRateBatch)
-	m.Rate = fmt.Sprintf("%.2g", rate)
+	m.Rate = fmt.Sprintf("%.2g", rate*math.Sqrt(float64(batch)/fullRateBatch))
+}
+
+// LargeBatch returns the batch size for a job with WhitenedMuon that needs large microbatches. The batch grows until a
+// step has work for eight machines, as far as the length of the run allows.
+func LargeBatch(batch, microbatch, samples, epochs int) int {
+	return growBatch(batch, usualMachines*microbatch, samples, epochs)
+}
+
+// growBatch doubles a batch size until it reaches the wanted one, or the run would have too few steps.
+func growBatch(batch, wanted, samples, epochs int) int {
+	largest := min(samples, samples*epochs/fewestLargeSteps)
+	for batch < wanted && 2*batch <= largest {
+		batch *= 2
+	}
+	return batch
 }

@@ -68,3 +68,19 @@ func TestLargeStepsAreTheDefaultWhereTheyWereMeasured(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeMicrobatchesEnlargeTheBatchOfALongRun(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ batch, microbatch, samples, epochs, want int }{
+		{32, 8, 432, 2, 32},     // a larger batch would leave 14 steps
+		{32, 8, 800, 2, 64},     // eight microbatches in 25 steps
+		{32, 8, 100_000, 2, 64}, // more than eight are not needed
+		{64, 2, 100_000, 2, 64},
+		{128, 32, 3686, 2, 256},
+		{32, 32, 100, 100, 64}, // no batch is larger than the data
+	} {
+		if got := LargeBatch(c.batch, c.microbatch, c.samples, c.epochs); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}

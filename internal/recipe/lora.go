@@ -62,13 +62,19 @@ func heldFraction(samples int) float64 {
 	return math.Floor(scale*enoughToHold/float64(samples)) / scale
 }
 
+// adapterFields returns the Method.Fields that train adapters for all projections of a transformer.
+func adapterFields(b *Base) string {
+	const text = "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  alpha: 48\n  layers: [%s]"
+	layers := append([]string{"query", "key", "value", "attention_output", "feedforward_*"}, b.Projections...)
+	return fmt.Sprintf(text, strings.Join(layers, ", "))
+}
+
 // languageTuning returns the plan that fine-tunes a language model with LoRA.
 func languageTuning(k Kind, d Data, b *Base, command func(model string) advice.Command) Plan {
-	layers := append([]string{"query", "key", "value", "attention_output", "feedforward_*"}, b.Projections...)
 	m := Method{
 		Name: "LoRA", Command: command, Batch: 8, Micro: 2, Epochs: minLoraEpochs, Frozen: true, Int8: true,
 		Rate: fmt.Sprint(steadyRate), RateInRounds: fmt.Sprint(steadyRate),
-		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  alpha: 48\n  layers: [" + strings.Join(layers, ", ") + "]",
+		Fields: adapterFields(b),
 	}
 	m.holdOut(d, heldFraction(d.Samples), d.Samples >= FewSequences)
 	m.StopsEarly = d.Split(m.Validation).Validation >= EnoughToStop

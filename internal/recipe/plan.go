@@ -25,7 +25,13 @@ func Adapt(spec dataset.Spec, b *Base) bool {
 }
 
 // PlanFor returns the plan for some data. b is nil for a model that is trained from scratch. It can fail only with a model.
-func PlanFor(d Data, b *Base) (Plan, error) { return firstPlan(b.candidates(), d, b) }
+func PlanFor(d Data, b *Base) (Plan, error) {
+	p, err := firstPlan(b.candidates(), d, b)
+	if err == nil {
+		p.tradeForAdapters(d, b)
+	}
+	return p, err
+}
 
 func firstPlan(tasks []planner, d Data, b *Base) (Plan, error) {
 	for _, p := range tasks {
@@ -93,6 +99,8 @@ type Base struct {
 
 	// NeedsAdamW, if set, is the reason why the user's other flags make AdamW the default optimizer.
 	NeedsAdamW string
+	// ForMachines says that the user asks for a job for several machines.
+	ForMachines bool
 
 	Input         Input
 	Length        int   // maximum number of tokens

@@ -114,7 +114,7 @@ func methodFor(d Data, b *Base) Method {
 			m.Micro = m.Batch / DealtUnits
 		}
 	default:
-		m.Name = "full fine-tuning"
+		m.Name = fullTuning
 		m.Fields = loraHint
 		m.Rate, m.Epochs = "0.00005", 3
 		m.StopsEarly = true
