@@ -79,8 +79,9 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 func (c *client) train(ctx context.Context, l *local, node runner.Request) (result report.Result, err error) {
 	c.out.Line(report.Line{}) // the data and the model are loaded
 	maps.Copy(c.said, l.warnings)
-	if node.Expect = max(len(c.Hosts), cmp.Or(c.Kubernetes, &Kubernetes{}).Pods); node.Expect > node.Job.Units() {
-		node.ReportIdleMachines(c.log)
+	node.Expect = max(len(c.Hosts), cmp.Or(c.Kubernetes, &Kubernetes{}).Pods)
+	if err := node.WarnOfMisfit(ctx, &l.task.Task, c.log); err != nil {
+		return result, err
 	}
 	p := plan{source: l, steps: l.task.TotalSteps(), settings: c.Settings}
 	if p.page, err = openPage(node.Options, c.log); err != nil {

@@ -1,11 +1,14 @@
 package runner
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strconv"
 
+	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
@@ -30,16 +33,43 @@ func (r Request) ReportIdleMachines(log *slog.Logger) {
 		log.Info(fmt.Sprintf("the job has work for up to %d machines, because %s; --machines writes one for more", units, reason))
 		return
 	}
-	count := strconv.Itoa(machines)
-	remedy := "; edit it, or write one with " + advice.Dlnode("init", "DATA").Flag("machines", count).String()
-	if successor := r.Draft.Successor(); !successor.IsZero() && !slices.Contains(successor.Words(), "--machines") {
-		remedy = ".\n" + advice.To("To train on "+count+" machines, with a new job", successor.Flag("machines", count))
-	}
 	have := "one machine"
 	if units > 1 {
 		have = fmt.Sprint(units, " machines")
 	}
-	log.Warn("the job has work for only " + have + ", because " + reason + remedy)
+	log.Warn("the job has work for only " + have + ", because " + reason + r.remedyFor(machines))
+}
+
+// WarnOfMisfit warns if the job of a task has no work for some of the expected machines, or would leave most of their
+// speed unused.
+func (r Request) WarnOfMisfit(ctx context.Context, t *task.Task, log *slog.Logger) error {
+	if r.Expect > r.Job.Units() {
+		r.ReportIdleMachines(log)
+		return nil
+	}
+	if r.Expect < 2 || r.isWrittenForMachines() { // its --link may be faster than the forecast assumes
+		return nil
+	}
+	misfit, err := draft.Misfit(ctx, t, r.Expect)
+	if misfit != "" {
+		log.Warn(misfit + r.remedyFor(r.Expect))
+	}
+	return err
+}
+
+// isWrittenForMachines reports whether dlnode train has written the job with --machines.
+func (r Request) isWrittenForMachines() bool {
+	return slices.Contains(r.Draft.Successor().Words(), "--machines")
+}
+
+// remedyFor returns the end of a warning, which says how to get a job for a number of machines.
+func (r Request) remedyFor(machines int) string {
+	count := strconv.Itoa(machines)
+	successor := r.Draft.Successor()
+	if successor.IsZero() || r.isWrittenForMachines() {
+		return "; edit it, or write one with " + advice.Dlnode("init", "DATA").Flag("machines", count).String()
+	}
+	return ".\n" + advice.To("To train on "+count+" machines, with a new job", successor.Flag("machines", count))
 }
 
 // warnOfIdleNodes warns if the job has no work for some of the nodes, and reports whether it has warned.
