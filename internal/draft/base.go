@@ -25,7 +25,7 @@ type baseModel struct {
 	batch      int           // likewise
 	optimizer  string        // likewise
 	needsAdamW string        // as in recipe.Base
-	machines   bool          // likewise ForMachines
+	machines   bool          // recipe.Base.ForMachines
 	task       string        // as in recipe.Base
 }
 

@@ -59,7 +59,7 @@ func TestAnEncoderForSeveralMachinesTrainsAdapters(t *testing.T) {
 	t.Parallel()
 	spec := &dataset.TextFolder{Folder: dataset.Folder{Path: "texts", OnBroken: "fail"}}
 	spec.MaxLen = 64
-	d := recipe.Data{Spec: spec, Samples: 2000, Info: dataset.Info{Target: 1, Classes: 2}}
+	d := recipe.Data{Spec: spec, Samples: 1200, Info: dataset.Info{Target: 1, Classes: 2}}
 	const adapters, whole = "{global: 64, microbatch: 8}", "{global: 16, microbatch: 8}"
 	for name, c := range map[string]struct {
 		base  baseModel
@@ -70,7 +70,9 @@ func TestAnEncoderForSeveralMachinesTrainsAdapters(t *testing.T) {
 		"several machines":        {baseModel{machines: true}, adapters, 1},
 		"the user asks for them":  {baseModel{optimizer: recipe.WhitenedMuon}, adapters, 0},
 		"the user asks for AdamW": {baseModel{machines: true, optimizer: recipe.AdamW}, whole, 0},
-		"a flag is for AdamW":     {baseModel{machines: true, needsAdamW: "a flag"}, whole, 0},
+		"a flag is for AdamW":     {baseModel{machines: true, needsAdamW: "a flag"}, whole, 1},
+		"one epoch keeps steps":   {baseModel{machines: true, epochs: 1}, "{global: 32, microbatch: 4}", 1},
+		"the user's batch":        {baseModel{machines: true, batch: 32}, "{global: 32, microbatch: 4}", 1},
 	} {
 		c.base.Model = &family.Model{Origin: family.Origin{Head: family.Classifier}, Length: 512}
 		p, err := recipe.PlanFor(d, c.base.describe())
@@ -79,7 +81,7 @@ func TestAnEncoderForSeveralMachinesTrainsAdapters(t *testing.T) {
 		j, err := job.Parse("job.yaml", []byte(written))
 		check(t, err)
 		hasAdapters := j.Lora != nil && j.Sync != nil && j.Optimizer.Kind() == recipe.WhitenedMuon
-		if !strings.Contains(written, c.batch) || hasAdapters != (c.batch == adapters) || len(p.Notes) != c.notes {
+		if !strings.Contains(written, c.batch) || hasAdapters != (c.batch != whole) || len(p.Notes) != c.notes {
 			t.Errorf("%s: got the notes %q, and\n%s", name, p.Notes, written)
 		}
 	}

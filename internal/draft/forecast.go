@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -22,7 +23,7 @@ const (
 const (
 	exactBits     = 62 // without sync
 	quantizedBits = 6
-	summedBits    = 14 // for the sum of several quantized units; likewise for an adapter in rounds, with its second moment
+	summedBits    = 14 // for the sum of several quantized units, or an adapter in rounds with its second moment
 )
 
 // The other constants of the forecast are rough fits to the scale model (bench/cluster) and to
@@ -39,7 +40,7 @@ const (
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
 )
 
-// A forecast compares a job on the assumed machines with the job for one of them. Its times are in seconds.
+// A forecast compares a layout on the assumed machines with the job's own batch on one of them. Times are in seconds.
 type forecast struct {
 	layout
 	alone     float64    // to train on one machine
@@ -52,7 +53,7 @@ type overhead struct {
 	seconds float64
 }
 
-// newForecast returns the forecast for a layout. j is the job for one machine.
+// newForecast returns the forecast for a job in a layout.
 func newForecast(j *job.Job, w Work, l layout) forecast {
 	samples := float64(j.Epochs) * float64(cmp.Or(j.StepsPerEpoch*j.Batch.Global, w.trainingSamples(j)))
 	steps := math.Ceil(samples / float64(l.batch.Global))
@@ -77,12 +78,12 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 	if j.StepsPerEpoch > 0 { // the run keeps its steps
 		extra = max(0, float64(l.batch.Global)/float64(j.Batch.Global)-1)
 	} else if l.localSteps > 1 {
-		extra += float64(roundSamples * math.Log(float64(l.localSteps)))
+		extra += float64(roundSamples * fmath.Log(float64(l.localSteps)))
 	}
 	f.overheads = []overhead{
 		{"the network", exchanging},
 		{"waiting for the machine with the most work", waiting},
-		{"the extra samples that a larger batch needs for the same loss", extra * (computing + exchanging + waiting)},
+		{"the extra samples that larger updates need for the same loss", extra * (computing + exchanging + waiting)},
 		{"the shared prefix, which each machine computes", (clusterFLOPs - aloneFLOPs) * perFLOP},
 	}
 	return f
@@ -104,7 +105,8 @@ func (l layout) exchange(j *job.Job, w Work) float64 {
 // of the average. The expected maximum of normal values is Blom's approximation.
 func (l layout) waiting(w Work) float64 {
 	n := float64(l.workers())
-	return w.Spread * math.Sqrt2 * math.Erfinv((n-1)/(n+0.25)) / math.Sqrt(float64(l.batch.Global)/n)
+	quantile := math.Round(1000*math.Erfinv((n-1)/(n+0.25))) / 1000 // its last bits depend on the processor
+	return w.Spread * math.Sqrt2 * quantile / math.Sqrt(float64(l.batch.Global)/n)
 }
 
 // remainder returns how many more units than the average the busiest machine has, as a share of the average.

@@ -3,14 +3,16 @@ package draft
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/job"
 )
 
-// quantizedSync is the line of a generated job file that makes nodes exchange quantized gradients, one per microbatch, in every step.
-const quantizedSync = "sync: {local_steps: 1} # nodes exchange each microbatch's gradient in 4 bits, which suits 1 Gbit/s"
+// quantizedSync is the line of a generated job file that makes nodes exchange quantized gradients, one per microbatch,
+// in every step.
+const quantizedSync = "sync: {local_steps: 1} # nodes exchange each microbatch's gradient in 4 bits, to save bandwidth"
 
 // A layout says how a job uses a cluster.
 type layout struct {
@@ -57,6 +59,12 @@ func (l layout) fleets() string {
 	const text = "A virtual worker cannot be split, so the job suits %s equal machines, and %d are no faster than %d."
 	return fmt.Sprintf(text, strings.Join(even, " or "), l.virtualWorkers-1, (l.virtualWorkers+1)/2)
 }
+
+// layoutComment matches the comment with which a layout begins.
+var layoutComment = regexp.MustCompile(`(?m)^# For \d+ machines: `)
+
+// IsForMachines reports whether the job was written with --machines. f may be nil.
+func (f *File) IsForMachines() bool { return f != nil && layoutComment.MatchString(f.text) }
 
 // layout writes the batch and sync sections.
 func (b *writer) layout(l layout) {

@@ -44,12 +44,18 @@ func (r Request) plan(j *job.Job, w Work) layout {
 func (r Request) candidates(j *job.Job, w Work) (all []layout) {
 	divided, multiplied := r.divideBatch(j, w), r.multiplyBatch(j, w)
 	workers := multiplied.workers()
+	if workers == 1 { // nothing is exchanged
+		return []layout{multiplied}
+	}
 	if divided.workers() >= workers {
 		all = append(all, divided, divided.synced(1, 0))
 	}
 	all = append(all, multiplied)
 	if j.Lora != nil { // a small gradient can be sent for each microbatch, which suits any number of machines
 		all = append(all, multiplied.synced(1, 0))
+		if multiplied.batch.Global%workers != 0 { // the user's batch size rules out rounds
+			return all
+		}
 	} else {
 		all = append(all, multiplied.synced(1, workers))
 	}
@@ -100,7 +106,7 @@ func (r Request) multiplyBatch(j *job.Job, w Work) layout {
 	batch := job.Batch{Global: workers * each * micro, Microbatch: micro}
 	if r.Settings[BatchSize] != "" && !keepsMicrobatch(j) {
 		batch.Global = j.Batch.Global
-		for batch.Microbatch > 1 && batch.Global%(workers*batch.Microbatch) != 0 {
+		for batch.Global%workers == 0 && batch.Global%(workers*batch.Microbatch) != 0 {
 			batch.Microbatch--
 		}
 	}

@@ -65,20 +65,27 @@ func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
 	t.Parallel()
 	const base = "pretrained: model\ndata: {chats: {path: chats.jsonl}}\nloss: sparse_categorical_crossentropy\noptimizer: adamw\nepochs: 2\n"
 	const lora, whole = "lora: {rank: 8}\nbatch: {global: 8, microbatch: 2}\n", "batch: {global: 16, microbatch: 8}\n"
+	chats := func(samples int, flops, spread float64) Work {
+		return Work{Samples: samples, Params: 2_400_000, FLOPs: flops, Spread: spread}
+	}
+	texts := func(samples int, flops float64) Work {
+		return Work{Samples: samples, Params: 22_700_000, FLOPs: flops, Spread: 0.2}
+	}
+	prompted := Work{Samples: 1000, Params: 2_400_000, FLOPs: 30e9, PrefixFLOPs: 300e9}
 	for name, c := range map[string]struct {
 		more                 string
 		work                 Work
 		global, micro, local int
 	}{
-		"single chats are dealt":                  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 1},
-		"in a short run, too":                     {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 1},
-		"but not chats that share a prefix":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 30e9, PrefixFLOPs: 300e9}, 16, 2, 1},
-		"very short chats even out in rounds":     {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 0.6}, 16, 2, 4},
-		"more uneven ones in longer rounds":       {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 2}, 16, 2, 7},
-		"much arithmetic for few bytes is exact":  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 1000e9, Spread: 0}, 16, 1, 0},
-		"an encoder on long texts":                {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 4},
-		"an encoder on short texts":               {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 1.5e9, Spread: 0.2}, 64, 8, 12},
-		"an encoder in a short run quantizes all": {whole, Work{Samples: 2000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 1},
+		"single chats are dealt":                  {lora, chats(16_000, 100e9, 0.6), 16, 1, 1},
+		"in a short run, too":                     {lora, chats(1000, 100e9, 0.6), 16, 1, 1},
+		"but not chats that share a prefix":       {lora, prompted, 16, 2, 1},
+		"very short chats even out in rounds":     {lora, chats(16_000, 12e9, 0.6), 16, 2, 4},
+		"more uneven ones in longer rounds":       {lora, chats(16_000, 12e9, 2), 16, 2, 7},
+		"much arithmetic for few bytes is exact":  {lora, chats(16_000, 1000e9, 0), 16, 1, 0},
+		"an encoder on long texts":                {whole, texts(60_000, 16e9), 64, 8, 4},
+		"an encoder on short texts":               {whole, texts(60_000, 1.5e9), 64, 8, 12},
+		"an encoder in a short run quantizes all": {whole, texts(2000, 16e9), 64, 8, 1},
 	} {
 		j, local := forMachines(t, base+c.more, c.work, 8), 0
 		if j.Sync != nil {
@@ -111,7 +118,10 @@ func TestMachinesTakeNoNegativesAway(t *testing.T) {
 	t.Parallel()
 	const text = "pretrained: a/b\ndata: {pairs: {path: p.csv}}\nloss: multiple_negatives_ranking\noptimizer: adamw\nbatch: {global: 32, microbatch: 32}\nepochs: 2\n"
 	for samples, global := range map[int]int{100: 32, 2000: 96, 1e6: 256} {
-		j := forMachines(t, text, Work{Samples: samples, Params: 1000, FLOPs: 1e9, Spread: 0.4}, 8)
+		j := forMachines(t, text, Work{Samples: samples, Params: 20_000_000, FLOPs: 1e9, Spread: 0.4}, 8)
+		if hasWork := global > 32; !hasWork && j.Sync != nil {
+			t.Errorf("%d samples: a job with work for one machine has %+v", samples, *j.Sync)
+		}
 		if j.Batch.Microbatch != 32 || j.Batch.Global != global {
 			t.Errorf("%d samples: got %+v, want %d in microbatches of 32", samples, j.Batch, global)
 		}
@@ -162,7 +172,8 @@ func TestAdaptersGetSmallMicrobatchesThatDivideEvenly(t *testing.T) {
 		{chatJob, 8, 200, nil, job.Batch{Global: 8, Microbatch: 1}},
 		{chatJob, 8, 1000, Settings{BatchSize: "6"}, job.Batch{Global: 6, Microbatch: 1}},
 	} {
-		j := requested(t, Request{Machines: c.machines, Settings: c.given}, c.text, Work{Samples: c.samples, FLOPs: 100e9})
+		w := Work{Samples: c.samples, FLOPs: 100e9}
+		j := requested(t, Request{Machines: c.machines, Settings: c.given}, c.text, w)
 		if j.Batch != c.want || j.Units() != c.want.Microbatches() {
 			t.Errorf("%d machines, %d samples: %+v in %d units, want %+v", c.machines, c.samples, j.Batch, j.Units(), c.want)
 		}

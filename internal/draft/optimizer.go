@@ -19,9 +19,10 @@ func (s Settings) meantForAdamW() string {
 	return ""
 }
 
-// needsAdamW returns the value of [recipe.Base.NeedsAdamW].
-func (r Request) needsAdamW() string {
-	if r.Machines > 1 && r.link() < Gigabit {
+// needsAdamW returns the value of [recipe.Base.NeedsAdamW]. An encoder with AdamW would exchange all its weights, so a
+// slow link is a reason only for a language model.
+func (r Request) needsAdamW(input recipe.Input) string {
+	if input == recipe.Language && r.Machines > 1 && r.link() < Gigabit {
 		return "a slow --link may need rounds of local steps"
 	}
 	return r.Settings.meantForAdamW()

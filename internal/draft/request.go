@@ -144,7 +144,11 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	}
 	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
 	base.batch, base.optimizer = r.Settings.count(BatchSize), r.Optimizer
-	base.needsAdamW, base.machines = r.needsAdamW(), r.Machines > 1
+	base.needsAdamW, base.machines = r.needsAdamW(base.input()), r.Machines > 1
+	if r.Optimizer == recipe.WhitenedMuon && base.input() == recipe.Image {
+		const text = "--optimizer %s needs a language model or a text encoder, and %s is an image model"
+		return "", SettingError{fmt.Errorf(text, r.Optimizer, r.From)}
+	}
 	if base.Length > 0 && base.maxLength > base.Length {
 		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}
 	}

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -8,7 +9,7 @@ import (
 // The learning rates for the adapters of a text encoder. bench/pretrained/eight_machines.py measures their scores.
 const (
 	smallEncoderRate = 0.0015 // up to smallEncoderWidth
-	wideEncoderRate  = 0.001
+	wideEncoderRate  = 0.0003
 )
 
 // fullTuning is the name of a method that trains all layers.
@@ -21,28 +22,40 @@ const smallEncoderWidth = 384
 // user asks for WhitenedMuon. The plan then trains adapters in large steps, so that the machines have more to compute
 // and far less to exchange. This is not the default, because the score can be lower.
 func (p *Plan) tradeForAdapters(d Data, b *Base) {
-	m := &p.Method
-	if b == nil || b.Input != Text || m.Frozen {
+	if b == nil || b.Input != Text || p.Method.Frozen {
 		return
 	}
-	if b.Optimizer == "" && b.ForMachines && b.NeedsAdamW == "" {
-		const text = "for several machines, the job trains adapters in large steps, which can lower the score a little; " +
+	isDefault := b.Optimizer == "" && b.ForMachines
+	switch {
+	case isDefault && b.NeedsAdamW != "":
+		const text = "all layers are trained with AdamW, because %s; --optimizer %s trains adapters, " +
+			"which suit several machines better"
+		p.Notes = append(p.Notes, fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon))
+	case isDefault:
+		const text = "for several machines, the job trains adapters in large steps, which can lower the score; " +
 			"--optimizer %s trains all layers"
 		p.Notes = append(p.Notes, fmt.Sprintf(text, AdamW))
-	} else if b.Optimizer != WhitenedMuon {
-		return
+		p.Method.adaptEncoder(p.Kind, d, b)
+	case b.Optimizer == WhitenedMuon:
+		p.Method.adaptEncoder(p.Kind, d, b)
 	}
+}
+
+// adaptEncoder changes a method from training all layers with AdamW to training adapters with WhitenedMuon.
+func (m *Method) adaptEncoder(k Kind, d Data, b *Base) {
 	m.Name = strings.Replace(m.Name, fullTuning, "LoRA", 1)
 	m.Fields, m.Frozen = adapterFields(b), true
+	m.Epochs = cmp.Or(b.Epochs, m.Epochs) // they limit the batch
 	rate := smallEncoderRate
 	if b.Width > smallEncoderWidth {
 		rate = wideEncoderRate
 	}
-	m.enlargeSteps(d, b, rate)
-	if NeedsMicrobatch(p.Kind) {
-		m.Batch = LargeBatch(m.Batch, m.Micro, int(m.samples(d)), m.Epochs)
+	if NeedsMicrobatch(k) {
+		m.Micro = cmp.Or(b.Batch, m.Micro) // for such a task, the user's batch size is that of the microbatch
+		m.Batch = LargeBatch(m.Micro, m.Micro, int(m.samples(d)), m.Epochs)
 	} else {
+		m.Batch = cmp.Or(b.Batch, growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs))
 		m.Micro = min(m.Micro, max(1, m.Batch/usualMachines))
 	}
-	m.Quantized = true
+	m.Optimizer, m.Rate, m.Quantized = WhitenedMuon, rateForBatch(rate, m.Batch), true
 }

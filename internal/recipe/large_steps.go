@@ -47,23 +47,26 @@ func (m *Method) chooseOptimizer(d Data, b *Base) (notes []string) {
 		const text = "the optimizer is AdamW, because %s; --optimizer %s chooses the one for large batches"
 		return []string{fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon)}
 	}
-	if !isDefault && b.Optimizer != WhitenedMuon {
-		return nil
+	if isDefault || b.Optimizer == WhitenedMuon {
+		m.enlargeSteps(d, b)
 	}
-	m.enlargeSteps(d, b, largeStepRate*loraRate(m.run(d), b.Width))
+	return nil
+}
+
+// enlargeSteps changes the method for a language model from AdamW to WhitenedMuon.
+func (m *Method) enlargeSteps(d Data, b *Base) {
+	m.Optimizer = WhitenedMuon
+	m.Batch = growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs)
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
 		m.Micro = 2
 	}
 	m.Quantized = m.Batch/m.Micro >= DealtUnits
-	return nil
+	m.Rate = rateForBatch(largeStepRate*loraRate(m.run(d), b.Width), cmp.Or(b.Batch, m.Batch))
 }
 
-// enlargeSteps changes a method from AdamW to WhitenedMuon. rate is the learning rate for a large batch.
-func (m *Method) enlargeSteps(d Data, b *Base, rate float64) {
-	m.Optimizer = WhitenedMuon
-	m.Batch = growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs)
-	batch := min(cmp.Or(b.Batch, m.Batch), fullRateBatch)
-	m.Rate = fmt.Sprintf("%.2g", rate*math.Sqrt(float64(batch)/fullRateBatch))
+// rateForBatch returns the learning rate of WhitenedMuon for a batch size, given that for a large batch.
+func rateForBatch(rate float64, batch int) string {
+	return fmt.Sprintf("%.2g", rate*math.Sqrt(float64(min(batch, fullRateBatch))/fullRateBatch))
 }
 
 // LargeBatch returns the batch size for a job with WhitenedMuon that needs large microbatches. The batch grows until a

@@ -80,8 +80,8 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 	c.out.Line(report.Line{}) // the data and the model are loaded
 	maps.Copy(c.said, l.warnings)
 	node.Expect = max(len(c.Hosts), cmp.Or(c.Kubernetes, &Kubernetes{}).Pods)
-	if err := node.WarnOfMisfit(ctx, &l.task.Task, c.log); err != nil {
-		return result, err
+	if !c.rec.Seeded { // it is too late for another job once the machines have this one
+		node.WarnOfMisfit(ctx, &l.task.Task, c.log)
 	}
 	p := plan{source: l, steps: l.task.TotalSteps(), settings: c.Settings}
 	if p.page, err = openPage(node.Options, c.log); err != nil {

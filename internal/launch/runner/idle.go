@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -40,33 +41,33 @@ func (r Request) ReportIdleMachines(log *slog.Logger) {
 	log.Warn("the job has work for only " + have + ", because " + reason + r.remedyFor(machines))
 }
 
+// forecastTime limits how long WarnOfMisfit reads samples, which may be remote, to count their tokens.
+const forecastTime = 5 * time.Second
+
 // WarnOfMisfit warns if the job of a task has no work for some of the expected machines, or would leave most of their
 // speed unused.
-func (r Request) WarnOfMisfit(ctx context.Context, t *task.Task, log *slog.Logger) error {
+func (r Request) WarnOfMisfit(ctx context.Context, t *task.Task, log *slog.Logger) {
 	if r.Expect > r.Job.Units() {
 		r.ReportIdleMachines(log)
-		return nil
+		return
 	}
-	if r.Expect < 2 || r.isWrittenForMachines() { // its --link may be faster than the forecast assumes
-		return nil
+	if r.Expect < 2 || r.Draft.IsForMachines() { // such a job has had its forecast, for the link that the user named
+		return
 	}
-	misfit, err := draft.Misfit(ctx, t, r.Expect)
-	if misfit != "" {
+	ctx, cancel := context.WithTimeout(ctx, forecastTime)
+	defer cancel()
+	if misfit, err := draft.Misfit(ctx, t, r.Expect); err != nil {
+		log.Info("the speedup of the machines cannot be forecast: " + err.Error())
+	} else if misfit != "" {
 		log.Warn(misfit + r.remedyFor(r.Expect))
 	}
-	return err
-}
-
-// isWrittenForMachines reports whether dlnode train has written the job with --machines.
-func (r Request) isWrittenForMachines() bool {
-	return slices.Contains(r.Draft.Successor().Words(), "--machines")
 }
 
 // remedyFor returns the end of a warning, which says how to get a job for a number of machines.
 func (r Request) remedyFor(machines int) string {
 	count := strconv.Itoa(machines)
 	successor := r.Draft.Successor()
-	if successor.IsZero() || r.isWrittenForMachines() {
+	if successor.IsZero() || slices.Contains(successor.Words(), "--machines") {
 		return "; edit it, or write one with " + advice.Dlnode("init", "DATA").Flag("machines", count).String()
 	}
 	return ".\n" + advice.To("To train on "+count+" machines, with a new job", successor.Flag("machines", count))

@@ -39,9 +39,7 @@ epochs: 1000`
 		var log strings.Builder
 		var r Request
 		r.Job, r.Expect = j, machines
-		if err := r.WarnOfMisfit(t.Context(), work, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
-			t.Fatal(err)
-		}
+		r.WarnOfMisfit(t.Context(), work, slog.New(slog.NewTextHandler(&log, nil)))
 		if !regexp.MustCompile(want).MatchString(log.String()) {
 			t.Errorf("%d machines: got %q, want a match of %q", machines, &log, want)
 		}
