@@ -3,7 +3,7 @@
     python large_steps.py DLNODE DATA WORK TASK SETTING... [--samples 420] [--epochs N] [--seed 1] [--model NAME]
 
 DATA has nl2bash, stsb, routing, ncbi-disease and gsm8k. A setting is a value of --optimizer, or "default" for none. A
-factor for the job's learning rate may follow, as in whitened_muon,0.5.
+factor for the job's learning rate may follow, as in whitened_muon,0.5, and then a batch size, as in adamw,1,32.
 
 The jobs have a validation set of a few chats, so they keep their last weights, and only these are evaluated. WORK keeps
 each result, so a repeated command trains only what is missing; use a new WORK for another build. docs/results.md has
@@ -30,14 +30,16 @@ SHORT_REQUESTS = 600  # the number of chats that the task "intents" has
 class Setting(NamedTuple):
     optimizer: str
     factor: float
+    batch: int  # 0 for the job's own
 
     def __str__(self) -> str:
-        return f"{self.optimizer},{self.factor:g}"
+        return f"{self.optimizer},{self.factor:g}" + (f",{self.batch}" if self.batch else "")
 
 
 def setting(text: str) -> Setting:
-    optimizer, _, factor = text.partition(",")
-    return Setting(optimizer, float(factor or 1))
+    optimizer, _, numbers = text.partition(",")
+    factor, _, batch = numbers.partition(",")
+    return Setting(optimizer, float(factor or 1), int(batch or 0))
 
 
 def paraphrases(args: argparse.Namespace) -> machines.Records:
@@ -79,12 +81,24 @@ def problems(args: argparse.Namespace) -> machines.Records:
         return [json.loads(line) for line in file]
 
 
+def verses(args: argparse.Namespace) -> machines.Records:
+    """Returns the ends of Shakespeare's lines, each with the beginning of the next. These suffice for a long run."""
+    records = []
+    for speech in (args.data / "tinyshakespeare.txt").read_text().split("\n\n"):
+        _, *lines = speech.splitlines()  # the first line names the speaker
+        for line, following in zip(lines[::2], lines[1::2]):  # no line is in two chats
+            prompt, completion = " ".join(line.split()[-5:]), " ".join(following.split()[:4])
+            records.append({"system": "Verse", "prompt": prompt, "completion": completion})
+    return records
+
+
 TASKS = {
     "bash": machines.commands,
     "paraphrases": paraphrases,
     "intents": intents,
     "diseases": diseases,
     "problems": problems,
+    "verses": verses,
 }
 
 
@@ -110,6 +124,8 @@ def job_text(args: argparse.Namespace, work: pathlib.Path, s: Setting) -> str:
     flags = [] if s.optimizer == "default" else ["--optimizer", s.optimizer]
     if args.epochs:
         flags += ["--epochs", str(args.epochs)]
+    if s.batch:
+        flags += ["--batch-size", str(s.batch)]
     text = dlnode(args, work, "init", "data", "--from", args.model, "--output", "-", *flags)
     text = re.sub(r"(?<=initial: )[\d.e-]+", lambda rate: f"{float(rate[0]) * s.factor:.6f}", text)
     return machines.with_fields(text, {"seed": args.seed})

@@ -22,6 +22,7 @@ const (
 	fewestLargeSteps = 23   // a shorter run gets a smaller batch
 	largeStepRate    = 1.25 // the learning rate, divided by that for AdamW
 	fullRateBatch    = 32   // a smaller batch has a noisier gradient, and gets a lower rate
+	shortChat        = 256  // tokens, as sequence_length; a larger microbatch of such chats needs little memory
 )
 
 // WhitenedMuon is the default only within these limits. They cover the batch sizes and the models that were measured.
@@ -59,6 +60,9 @@ func (m *Method) enlargeSteps(d Data, b *Base) {
 	m.Batch = growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs)
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
 		m.Micro = 2
+		if d.Info.InputLen() <= shortChat { // two have too few tokens for fast matrix products
+			m.Micro = max(m.Micro, m.Batch/DealtUnits)
+		}
 	}
 	m.Quantized = m.Batch/m.Micro >= DealtUnits
 	m.Rate = rateForBatch(largeStepRate*loraRate(m.run(d), b.Width), cmp.Or(b.Batch, m.Batch))

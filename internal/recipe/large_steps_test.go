@@ -84,3 +84,13 @@ func TestLargeMicrobatchesEnlargeTheBatchOfALongRun(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyShortChatsGetLargerMicrobatches(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ chats, length, want int }{{450, 256, 2}, {1900, 256, 4}, {1900, 512, 2}} {
+		data := Data{Samples: c.chats, Info: dataset.Info{Padded: true, Input: []int{c.length}}}
+		if m := languageTuning(Chat, data, &Base{}, nil).Method; m.Micro != c.want || !m.Quantized {
+			t.Errorf("%+v: got %+v", c, m)
+		}
+	}
+}
