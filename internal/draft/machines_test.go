@@ -244,3 +244,30 @@ func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
 		}
 	}
 }
+
+// The speedups are those of a step in "First jobs on eight machines" (docs/results.md).
+func TestTheForecastIsWithinAQuarterOfTheMeasurements(t *testing.T) {
+	t.Parallel()
+	const smol, bert, mini = 2_442_240, 1_255_682, 332_000 // parameters of the adapters
+	for name, c := range map[string]struct {
+		work                 Work
+		global, micro, alone int
+		speedup              float64
+	}{
+		"long chats":      {Work{Params: smol, FLOPs: 98.7e9, Spread: 0.33, PrefixFLOPs: 14.9e9}, 32, 2, 2, 6.9},
+		"a shared prompt": {Work{Params: smol, FLOPs: 23.5e9, Spread: 0.28, PrefixFLOPs: 305e9}, 32, 4, 8, 4.6},
+		"short chats":     {Work{Params: smol, FLOPs: 14.6e9, Spread: 0.17, PrefixFLOPs: 6.5e9}, 64, 4, 8, 6.3},
+		"a classifier":    {Work{Params: bert, FLOPs: 4.03e9, Spread: 0.23}, 64, 8, 8, 5.8},
+		"retrieval":       {Work{Params: mini, FLOPs: 2.13e9, Spread: 0.45}, 256, 32, 32, 7.1},
+		"entities":        {Work{Params: mini, FLOPs: 1.65e9, Spread: 0.5}, 128, 8, 8, 6.3},
+	} {
+		j := forMachines(t, chatJob+"precision: int8\n", Work{}, 1)
+		j.Batch, c.work.Samples = job.Batch{Global: c.global, Microbatch: c.alone}, 10_000
+		l := layoutOf(j, 8, Gigabit).synced(1, 0)
+		l.batch.Microbatch = c.micro
+		f := newForecast(j, c.work, l)
+		if got := f.alone / f.training(); math.Abs(got-c.speedup) > c.speedup/4 {
+			t.Errorf("%s: the forecast is %.1f, and the measured speedup %.1f", name, got, c.speedup)
+		}
+	}
+}
