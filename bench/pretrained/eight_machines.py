@@ -119,7 +119,8 @@ def sample_seconds(work: pathlib.Path, name: str, mode: str, fields: machines.Fi
         subprocess.run(command, cwd=BENCH, check=True, stdout=sys.stderr)
     result = json.loads(file.read_text())
     batch = re.findall(r"global batch (\d+)", " ".join(result["Notes"]))[0]
-    return result["Step"]["One" if mode == "alone" else "Cluster"] / 1e9 / int(batch)
+    nanoseconds = float(result["Step"]["One" if mode == "alone" else "Cluster"])
+    return nanoseconds / 1e9 / int(batch)
 
 
 def speedups(task: Task, work: pathlib.Path, one: str, eight: str) -> str:
