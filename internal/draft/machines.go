@@ -121,7 +121,8 @@ func longestRound(j *job.Job, w Work, l layout) int {
 		epochs = min(epochs, stop.Patience+1)
 	}
 	isAdam := j.Optimizer.Kind() == "adam" || j.Optimizer.Kind() == recipe.AdamW
-	if !isAdam || steps*epochs < minStepsInRounds || j.TrainableFrom != "" {
+	isLong := steps*epochs >= minStepsInRounds && 2*steps >= localSteps
+	if !isAdam || !isLong || j.TrainableFrom != "" {
 		return 0
 	}
 	forLink := max(localSteps, int(localSteps*Gigabit/l.link))
