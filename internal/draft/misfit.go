@@ -25,7 +25,7 @@ func Misfit(ctx context.Context, t *task.Task, machines int) (string, error) {
 func misfit(j *job.Job, w Work, machines int) string {
 	f := newForecast(j, w, layoutOf(j, machines, Gigabit))
 	possible := f.alone / (f.start + f.alone/float64(machines)) // no job can avoid the start
-	if possible < worthMachines || f.speedup() >= poorShare*possible {
+	if possible < worthMachines || f.speedup() >= max(worthMachines, poorShare*possible) {
 		return ""
 	}
 	gain := "no gain"

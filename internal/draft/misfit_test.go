@@ -2,6 +2,7 @@ package draft
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -21,5 +22,10 @@ func TestAJobThatWastesItsMachinesIsAMisfit(t *testing.T) {
 		if got := misfit(j, c.work, 4); !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s: got %q, want a match of %q", name, got, c.want)
 		}
+	}
+
+	// Half of the speedup that two machines can give is no speedup.
+	if got := misfit(j, Work{Samples: 5000, Params: 20_000_000, FLOPs: 100e9}, 2); !strings.Contains(got, "no gain") {
+		t.Errorf("two machines: got %q", got)
 	}
 }
