@@ -1,6 +1,7 @@
 """Compares the first jobs that dlnode writes for each optimizer, by the loss of their models on held-out chats.
 
-    python large_steps.py DLNODE DATA WORK TASK SETTING... [--samples 420] [--epochs N] [--seed 1] [--model NAME]
+    python large_steps.py DLNODE DATA WORK TASK SETTING... [--samples 420] [--epochs N] [--steps N] [--seed 1]
+                          [--model NAME]
 
 DATA has nl2bash, stsb, routing, ncbi-disease and gsm8k. A setting is a value of --optimizer, or "default" for none. A
 factor for the job's learning rate may follow, as in whitened_muon,0.5, and then a batch size, as in adamw,1,32.
@@ -128,7 +129,10 @@ def job_text(args: argparse.Namespace, work: pathlib.Path, s: Setting) -> str:
         flags += ["--batch-size", str(s.batch)]
     text = dlnode(args, work, "init", "data", "--from", args.model, "--output", "-", *flags)
     text = re.sub(r"(?<=initial: )[\d.e-]+", lambda rate: f"{float(rate[0]) * s.factor:.6f}", text)
-    return machines.with_fields(text, {"seed": args.seed})
+    fields: machines.Fields = {"seed": args.seed}
+    if args.steps:
+        fields |= {"epochs": 1, "steps_per_epoch": args.steps}
+    return machines.with_fields(text, fields)
 
 
 def cpu_seconds() -> float:
@@ -158,12 +162,15 @@ def main() -> None:
     parser.add_argument("settings", nargs="+", type=setting)
     parser.add_argument("--samples", type=int, default=420, help="training chats")
     parser.add_argument("--epochs", type=int, default=0, help="instead of those that dlnode chooses")
+    parser.add_argument("--steps", type=int, default=0, help="shortens the job and its schedule to so many steps")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--model", default=machines.SMOL)
     args = parser.parse_args()
     args.work.mkdir(parents=True, exist_ok=True)
     for s in args.settings:
         name = f"{args.task}-{args.model.split('/')[-1]}-{args.samples}-{args.epochs}-{s}-seed{args.seed}"
+        if args.steps:
+            name += f"-{args.steps}steps"
         file = args.work / f"{name}.json"
         if not file.exists():
             file.write_text(json.dumps(measure(args, s)))
