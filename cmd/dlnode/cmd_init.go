@@ -76,7 +76,8 @@ func newInitCommand(m *Main) *cobra.Command {
 			"tasks. The model is downloaded, and the job pins its commit.\n\n" +
 			"With --machines, the batch and sync sections are set for a cluster of that size, from --link, the\n" +
 			"model's arithmetic and size, and how much the samples differ in length. For your own files, a note\n" +
-			"estimates the speedup over one machine.",
+			"estimates the speedup over one machine. A text encoder then trains adapters instead of all layers,\n" +
+			"which can lower its score; --optimizer adamw prevents that.",
 		Args: func(c *cobra.Command, args []string) error {
 			if cmd.list {
 				return takes()(c, args)

@@ -26,6 +26,7 @@ type baseModel struct {
 	optimizer  string        // likewise
 	needsAdamW string        // as in recipe.Base
 	machines   bool          // recipe.Base.ForMachines
+	slowLink   bool          // as in recipe.Base
 	task       string        // as in recipe.Base
 }
 
@@ -83,7 +84,7 @@ func (b *baseModel) describe() *recipe.Base {
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
 		Tags: b.Head == family.Tagger, Epochs: b.epochs, Projections: b.Projections,
-		Batch: b.batch, Optimizer: b.optimizer, NeedsAdamW: b.needsAdamW, ForMachines: b.machines,
+		Batch: b.batch, Optimizer: b.optimizer, NeedsAdamW: b.needsAdamW, ForMachines: b.machines, SlowLink: b.slowLink,
 	}
 }
 

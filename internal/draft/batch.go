@@ -63,9 +63,7 @@ func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) error 
 	if err != nil {
 		return err
 	}
-	if err := r.layOut(f, j, w); err != nil {
-		return err
-	}
+	r.layOut(f, j, w)
 	r.Notify(newForecast(j, w, *f.Layout).String())
 	if text := f.Layout.fleets(); text != "" {
 		r.Notify(text)

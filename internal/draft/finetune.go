@@ -51,6 +51,9 @@ func (b *writer) tuningJob(f firstJob) {
 		m.Rate = m.RateInRounds
 	}
 	optimizer := cmp.Or(m.Optimizer, recipe.AdamW)
+	if optimizer == recipe.WhitenedMuon {
+		b.line("# This optimizer for adapters suits large batches, which have work for more machines.")
+	}
 	b.line("optimizer: {%s: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", optimizer, m.Rate)
 	b.batch(f)
 	b.line("epochs: %d", m.Epochs)

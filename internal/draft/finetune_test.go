@@ -72,7 +72,7 @@ func TestAnEncoderForSeveralMachinesTrainsAdapters(t *testing.T) {
 		"the user asks for AdamW": {baseModel{machines: true, optimizer: recipe.AdamW}, whole, 0},
 		"a flag is for AdamW":     {baseModel{machines: true, needsAdamW: "a flag"}, whole, 1},
 		"one epoch keeps steps":   {baseModel{machines: true, epochs: 1}, "{global: 32, microbatch: 4}", 1},
-		"the user's batch":        {baseModel{machines: true, batch: 32}, "{global: 32, microbatch: 4}", 1},
+		"the user's batch":        {baseModel{optimizer: recipe.WhitenedMuon, batch: 32}, "{global: 32, microbatch: 4}", 0},
 	} {
 		c.base.Model = &family.Model{Origin: family.Origin{Head: family.Classifier}, Length: 512}
 		p, err := recipe.PlanFor(d, c.base.describe())
@@ -83,6 +83,20 @@ func TestAnEncoderForSeveralMachinesTrainsAdapters(t *testing.T) {
 		hasAdapters := j.Lora != nil && j.Sync != nil && j.Optimizer.Kind() == recipe.WhitenedMuon
 		if !strings.Contains(written, c.batch) || hasAdapters != (c.batch != whole) || len(p.Notes) != c.notes {
 			t.Errorf("%s: got the notes %q, and\n%s", name, p.Notes, written)
+		}
+	}
+}
+
+func TestRetrievalTrainsAdaptersOnlyIfMachinesCanShareAStep(t *testing.T) {
+	t.Parallel()
+	model := &family.Model{Origin: family.Origin{Head: family.Embedding}, Length: 512}
+	for pairs, want := range map[int]bool{200: false, 2000: true} {
+		d := recipe.Data{Spec: &dataset.Pairs{}, Samples: pairs}
+		d.Info.Preprocess = &dataset.Preprocess{Prompts: &dataset.Prompts{}}
+		p, err := recipe.PlanFor(d, (&baseModel{Model: model, machines: true}).describe())
+		check(t, err)
+		if p.Method.Frozen != want {
+			t.Errorf("%d pairs: got %+v", pairs, p.Method)
 		}
 	}
 }

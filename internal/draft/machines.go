@@ -2,7 +2,6 @@ package draft
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
@@ -51,11 +50,11 @@ func (r Request) candidates(j *job.Job, w Work) (all []layout) {
 		all = append(all, divided, divided.synced(1, 0))
 	}
 	all = append(all, multiplied)
+	if multiplied.batch.Global%workers != 0 { // the user's batch size rules out virtual workers, and thus rounds
+		return append(all, multiplied.synced(1, 0))
+	}
 	if j.Lora != nil { // a small gradient can be sent for each microbatch, which suits any number of machines
 		all = append(all, multiplied.synced(1, 0))
-		if multiplied.batch.Global%workers != 0 { // the user's batch size rules out rounds
-			return all
-		}
 	} else {
 		all = append(all, multiplied.synced(1, workers))
 	}
@@ -79,8 +78,8 @@ func (r Request) largestBatch(j *job.Job, w Work) int {
 
 func keepsMicrobatch(j *job.Job) bool { return recipe.NeedsMicrobatch(recipe.OfLoss(j.Loss)) }
 
-// divideBatch returns the layout that keeps the batch of a job, as far as possible. Adapters are as fast in small
-// microbatches, so each machine gets two, and any number of machines gains, whatever their speeds.
+// divideBatch returns the layout that keeps the batch of a job, as far as possible. Adapters lose little speed in
+// small microbatches, so each machine gets at least two, and any number of machines gains, whatever their speeds.
 func (r Request) divideBatch(j *job.Job, w Work) layout {
 	l := layout{machines: r.Machines, link: r.link(), batch: j.Batch}
 	if j.Lora != nil && !keepsMicrobatch(j) {
@@ -129,21 +128,10 @@ func longestRound(j *job.Job, w Work, l layout) int {
 	return min(forLink, slowLocalSteps, 2*steps)
 }
 
-// checkedPlan is like plan, but fails if the user's batch size does not suit the layout.
-func (r Request) checkedPlan(j *job.Job, w Work) (layout, error) {
-	l := r.plan(j, w)
-	if l.virtualWorkers > 0 && l.batch.Global%l.virtualWorkers != 0 {
-		const text = "--%s: %d is not allowed (want a multiple of %d, the number of machines with work)"
-		return l, SettingError{fmt.Errorf(text, BatchSize, l.batch.Global, l.virtualWorkers)}
-	}
-	return l, nil
-}
-
 // layOut sets the layout and the learning rate of f for the machines. j is f with the settings.
-func (r Request) layOut(f *firstJob, j *job.Job, w Work) error {
-	l, err := r.checkedPlan(j, w)
+func (r Request) layOut(f *firstJob, j *job.Job, w Work) {
+	l := r.plan(j, w)
 	m := f.Plan.Method
 	f.Layout = &l
 	f.Lowered = l.localSteps > 1 && r.Settings[LearningRate] == "" && cmp.Or(m.RateInRounds, m.Rate) != m.Rate
-	return err
 }

@@ -186,7 +186,7 @@ func TestRoundsLowerTheRateAndNameTheMachinesThatSuit(t *testing.T) {
 	for link, want := range map[Link]string{Gigabit: "0.0004", 10 * megabit: "0.0001"} {
 		method := recipe.Method{Rate: "0.0004", RateInRounds: "0.0001", Batch: 8, Micro: 2, Command: recipe.Chat.Usage().Command}
 		f := fineTuning(subject{Name: "a", Data: recipe.Data{Spec: &dataset.Chats{Path: "c.jsonl"}}}, "a/b", recipe.Plan{Method: method})
-		check(t, Request{Machines: 8, Link: link}.layOut(&f, forMachines(t, chatJob, Work{}, 1), w))
+		Request{Machines: 8, Link: link}.layOut(&f, forMachines(t, chatJob, Work{}, 1), w)
 		text := f.String()
 		if Setting(text, LearningRate) != want || strings.Contains(text, "suits 8 or 4 or 2 equal machines, and 7 are no faster than 4") != (link < Gigabit) {
 			t.Errorf("want the rate %s on %v, got\n%s", want, link, text)

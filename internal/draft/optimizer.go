@@ -19,15 +19,6 @@ func (s Settings) meantForAdamW() string {
 	return ""
 }
 
-// needsAdamW returns the value of [recipe.Base.NeedsAdamW]. An encoder with AdamW would exchange all its weights, so a
-// slow link is a reason only for a language model.
-func (r Request) needsAdamW(input recipe.Input) string {
-	if input == recipe.Language && r.Machines > 1 && r.link() < Gigabit {
-		return "a slow --link may need rounds of local steps"
-	}
-	return r.Settings.meantForAdamW()
-}
-
 // warnOfOtherOptimizer warns if the command changes a job in a way that would have given a new job another optimizer.
 func (f *File) warnOfOtherOptimizer(j *job.Job, changed Settings) {
 	reason := changed.meantForAdamW()

@@ -91,10 +91,11 @@ func (r Request) ForBuiltIn(ctx context.Context, spec dataset.Spec, blank datase
 	}
 	f := fromScratch(d)
 	_, j, err := r.withSettings(f.String())
-	if err == nil {
-		err = r.layOut(&f, j, Work{Samples: d.Samples})
+	if err != nil {
+		return "", err
 	}
-	return f.String(), err
+	r.layOut(&f, j, Work{Samples: d.Samples})
+	return f.String(), nil
 }
 
 // ForExample adapts the text of an example to the number of machines. Its data is not read.
@@ -130,10 +131,9 @@ func (r Request) forMachines(text string, w Work) (string, error) {
 	if !batchField.MatchString(text) {
 		return "", fmt.Errorf("the job %s has no line that starts with \"batch:\"", j.Name)
 	}
-	l, err := r.checkedPlan(j, w)
 	b := &writer{}
-	b.layout(l)
-	return batchField.ReplaceAllLiteralString(syncField.ReplaceAllLiteralString(text, ""), b.String()), err
+	b.layout(r.plan(j, w))
+	return batchField.ReplaceAllLiteralString(syncField.ReplaceAllLiteralString(text, ""), b.String()), nil
 }
 
 // fineTuning is ForFiles for a published model. The weights are downloaded last, when the model is known to fit the data.
@@ -144,7 +144,8 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	}
 	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
 	base.batch, base.optimizer = r.Settings.count(BatchSize), r.Optimizer
-	base.needsAdamW, base.machines = r.needsAdamW(base.input()), r.Machines > 1
+	base.needsAdamW, base.machines = r.Settings.meantForAdamW(), r.Machines > 1
+	base.slowLink = base.machines && r.link() < Gigabit
 	if r.Optimizer == recipe.WhitenedMuon && base.input() == recipe.Image {
 		const text = "--optimizer %s needs a language model or a text encoder, and %s is an image model"
 		return "", SettingError{fmt.Errorf(text, r.Optimizer, r.From)}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The learning rates for the adapters of a text encoder. bench/pretrained/eight_machines.py measures their scores.
+// The learning rates for the adapters of a text encoder. docs/results.md has their scores.
 const (
 	smallEncoderRate = 0.0015 // up to smallEncoderWidth
 	wideEncoderRate  = 0.0003
@@ -25,19 +25,22 @@ func (p *Plan) tradeForAdapters(d Data, b *Base) {
 	if b == nil || b.Input != Text || p.Method.Frozen {
 		return
 	}
-	isDefault := b.Optimizer == "" && b.ForMachines
+	adapted := p.Method
+	adapted.adaptEncoder(p.Kind, d, b)
+	isDivisible := adapted.Batch > adapted.Micro // retrieval on few pairs keeps a single microbatch
+	isDefault := b.Optimizer == "" && b.ForMachines && isDivisible
 	switch {
 	case isDefault && b.NeedsAdamW != "":
 		const text = "all layers are trained with AdamW, because %s; --optimizer %s trains adapters, " +
 			"which suit several machines better"
 		p.Notes = append(p.Notes, fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon))
 	case isDefault:
-		const text = "for several machines, the job trains adapters in large steps, which can lower the score; " +
-			"--optimizer %s trains all layers"
+		const text = "for several machines, the job trains adapters in large batches, which can lower the score; " +
+			"without --machines, or with --optimizer %s, it trains all layers"
 		p.Notes = append(p.Notes, fmt.Sprintf(text, AdamW))
-		p.Method.adaptEncoder(p.Kind, d, b)
+		p.Method = adapted
 	case b.Optimizer == WhitenedMuon:
-		p.Method.adaptEncoder(p.Kind, d, b)
+		p.Method = adapted
 	}
 }
 

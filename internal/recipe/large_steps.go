@@ -33,20 +33,32 @@ const (
 	widestMeasuredModel = 1024   // hidden size
 )
 
-// suitsLargeSteps reports whether WhitenedMuon is the default for a language model.
+// suitsLargeSteps reports whether WhitenedMuon is the default for a language model, unless a flag speaks against it.
 func (m *Method) suitsLargeSteps(d Data, b *Base) bool {
 	isChats := d.Info.Padded
 	hasMeasuredBatch := m.run(d) >= shortestRun && m.run(d) < longestRun
-	return isChats && hasMeasuredBatch && m.Epochs <= mostMeasuredEpochs && b.Width <= widestMeasuredModel
+	needsManyEpochs := b.Epochs == 0 && m.Epochs > mostMeasuredEpochs
+	return isChats && hasMeasuredBatch && !needsManyEpochs && b.Width <= widestMeasuredModel
+}
+
+// reasonForAdamW returns why the user's flags speak against WhitenedMuon for a language model, or "" if they do not.
+func (m *Method) reasonForAdamW(d Data, b *Base) string {
+	switch {
+	case b.Epochs > mostMeasuredEpochs:
+		return "it overfits less in many --epochs"
+	case b.SlowLink && m.run(d) >= LongRun: // a shorter run has too few steps for rounds
+		return "a slow --link may need rounds of local steps"
+	}
+	return b.NeedsAdamW
 }
 
 // chooseOptimizer enlarges the steps of a method with AdamW if the user asks for that, or if it is the default. It
 // returns a note if a flag has overridden the default.
 func (m *Method) chooseOptimizer(d Data, b *Base) (notes []string) {
 	isDefault := b.Optimizer == "" && m.suitsLargeSteps(d, b)
-	if isDefault && b.NeedsAdamW != "" {
+	if reason := m.reasonForAdamW(d, b); isDefault && reason != "" {
 		const text = "the optimizer is AdamW, because %s; --optimizer %s chooses the one for large batches"
-		return []string{fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon)}
+		return []string{fmt.Sprintf(text, reason, WhitenedMuon)}
 	}
 	if isDefault || b.Optimizer == WhitenedMuon {
 		m.enlargeSteps(d, b)
@@ -57,15 +69,16 @@ func (m *Method) chooseOptimizer(d Data, b *Base) (notes []string) {
 // enlargeSteps changes the method for a language model from AdamW to WhitenedMuon.
 func (m *Method) enlargeSteps(d Data, b *Base) {
 	m.Optimizer = WhitenedMuon
-	m.Batch = growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs)
+	m.Batch = cmp.Or(b.Batch, growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs))
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
 		m.Micro = 2
 		if d.Info.InputLen() <= shortChat { // two have too few tokens for fast matrix products
 			m.Micro = max(m.Micro, m.Batch/DealtUnits)
 		}
 	}
+	m.Micro = min(m.Micro, m.Batch)
 	m.Quantized = m.Batch/m.Micro >= DealtUnits
-	m.Rate = rateForBatch(largeStepRate*loraRate(m.run(d), b.Width), cmp.Or(b.Batch, m.Batch))
+	m.Rate = rateForBatch(largeStepRate*loraRate(m.run(d), b.Width), m.Batch)
 }
 
 // rateForBatch returns the learning rate of WhitenedMuon for a batch size, given that for a large batch.

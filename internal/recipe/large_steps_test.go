@@ -22,7 +22,7 @@ func TestLargeStepsFollowTheRunTheModelAndTheBatch(t *testing.T) {
 		{"a long run", 1900, Base{}, 64, "0.0015", true},
 		{"a very long run", 7473, Base{}, 128, "0.0011", true},
 		{"a wide model", 450, Base{Width: 2304}, 32, "0.00075", true},
-		{"a small batch of the user", 450, Base{Batch: 8}, 32, "0.00075", true}, // package draft writes that batch
+		{"a small batch of the user", 450, Base{Batch: 8}, 8, "0.00075", false},
 	} {
 		data := Data{Samples: c.chats, Info: dataset.Info{Padded: true}}
 		c.base.Optimizer = AdamW
@@ -52,7 +52,7 @@ func TestLargeStepsAreTheDefaultWhereTheyWereMeasured(t *testing.T) {
 		{"a long run", chats(1900), Base{}, true, 0},
 		{"one epoch of few chats", chats(450), Base{Epochs: 1}, false, 0},
 		{"many epochs of fewer chats", chats(200), Base{}, false, 0},
-		{"many epochs of the user", chats(450), Base{Epochs: 10}, false, 0},
+		{"many epochs of the user", chats(450), Base{Epochs: 10}, false, 1},
 		{"a very long run", chats(7473), Base{}, false, 0},
 		{"a wide model", chats(450), Base{Width: 4096}, false, 0},
 		{"a corpus", Data{Samples: 450}, Base{}, false, 0},
@@ -60,6 +60,8 @@ func TestLargeStepsAreTheDefaultWhereTheyWereMeasured(t *testing.T) {
 		{"the user chooses AdamW", chats(450), Base{Optimizer: AdamW}, false, 0},
 		{"a flag needs AdamW", chats(450), Base{NeedsAdamW: "a flag"}, false, 1},
 		{"that flag changes nothing", chats(200), Base{NeedsAdamW: "a flag"}, false, 0},
+		{"a slow link in a run with rounds", chats(1900), Base{SlowLink: true}, false, 1},
+		{"a slow link in a shorter run", chats(450), Base{SlowLink: true}, true, 0},
 		{"the user overrides it", chats(450), Base{NeedsAdamW: "a flag", Optimizer: WhitenedMuon}, true, 0},
 	} {
 		p := languageTuning(Chat, c.data, &c.base, nil)
@@ -87,9 +89,15 @@ func TestLargeMicrobatchesEnlargeTheBatchOfALongRun(t *testing.T) {
 
 func TestOnlyShortChatsGetLargerMicrobatches(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ chats, length, want int }{{450, 256, 2}, {1900, 256, 4}, {1900, 512, 2}} {
+	for _, c := range []struct{ chats, length, usersBatch, want int }{
+		{450, 256, 0, 2},
+		{1900, 256, 0, 4},
+		{1900, 512, 0, 2},
+		{1900, 256, 32, 2},
+	} {
 		data := Data{Samples: c.chats, Info: dataset.Info{Padded: true, Input: []int{c.length}}}
-		if m := languageTuning(Chat, data, &Base{}, nil).Method; m.Micro != c.want || !m.Quantized {
+		base := &Base{Optimizer: WhitenedMuon, Batch: c.usersBatch}
+		if m := languageTuning(Chat, data, base, nil).Method; m.Micro != c.want || !m.Quantized {
 			t.Errorf("%+v: got %+v", c, m)
 		}
 	}

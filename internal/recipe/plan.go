@@ -101,6 +101,8 @@ type Base struct {
 	NeedsAdamW string
 	// ForMachines says that the user asks for a job for several machines.
 	ForMachines bool
+	// SlowLink says that the network of these machines is slower than 1 Gbit/s.
+	SlowLink bool
 
 	Input         Input
 	Length        int   // maximum number of tokens
