@@ -22,15 +22,20 @@ const (
 	fewestLargeSteps = 23   // a shorter run gets a smaller batch
 	largeStepRate    = 1.25 // the learning rate, divided by that for AdamW
 	fullRateBatch    = 32   // a smaller batch has a noisier gradient, and gets a lower rate
-	shortChat        = 256  // tokens, as sequence_length; a larger microbatch of such chats needs little memory
+)
+
+// Within these limits, a microbatch of more than two chats needs little memory.
+const (
+	shortChat   = 256  // tokens, as sequence_length
+	narrowModel = 1024 // hidden size
 )
 
 // WhitenedMuon is the default only within these limits. They cover the batch sizes and the models that were measured.
 const (
 	mostMeasuredEpochs  = 2      // in six epochs, WhitenedMuon overfitted more than AdamW
 	shortestRun         = 750    // samples in all epochs
-	longestRun          = 12_000 // likewise; in a longer run, the batch for AdamW is large already
-	widestMeasuredModel = 1024   // hidden size
+	longestRun          = 48_000 // likewise; four times the longest that was measured
+	widestMeasuredModel = 2048   // hidden size
 )
 
 // suitsLargeSteps reports whether WhitenedMuon is the default for a language model, unless a flag speaks against it.
@@ -72,7 +77,7 @@ func (m *Method) enlargeSteps(d Data, b *Base) {
 	m.Batch = cmp.Or(b.Batch, growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs))
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
 		m.Micro = 2
-		if d.Info.InputLen() <= shortChat { // two have too few tokens for fast matrix products
+		if d.Info.InputLen() <= shortChat && b.Width <= narrowModel { // two have too few tokens for fast matrix products
 			m.Micro = max(m.Micro, m.Batch/DealtUnits)
 		}
 	}

@@ -53,7 +53,9 @@ func TestLargeStepsAreTheDefaultWhereTheyWereMeasured(t *testing.T) {
 		{"one epoch of few chats", chats(450), Base{Epochs: 1}, false, 0},
 		{"many epochs of fewer chats", chats(200), Base{}, false, 0},
 		{"many epochs of the user", chats(450), Base{Epochs: 10}, false, 1},
-		{"a very long run", chats(7473), Base{}, false, 0},
+		{"15,000 samples", chats(7473), Base{}, true, 0},
+		{"a very long run", chats(30_000), Base{}, false, 0},
+		{"the width of SmolLM2-1.7B", chats(450), Base{Width: 2048}, true, 0},
 		{"a wide model", chats(450), Base{Width: 4096}, false, 0},
 		{"a corpus", Data{Samples: 450}, Base{}, false, 0},
 		{"a placeholder", chats(0), Base{}, false, 0},
@@ -89,14 +91,15 @@ func TestLargeMicrobatchesEnlargeTheBatchOfALongRun(t *testing.T) {
 
 func TestOnlyShortChatsGetLargerMicrobatches(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ chats, length, usersBatch, want int }{
-		{450, 256, 0, 2},
-		{1900, 256, 0, 4},
-		{1900, 512, 0, 2},
-		{1900, 256, 32, 2},
+	for _, c := range []struct{ chats, length, usersBatch, width, want int }{
+		{450, 256, 0, 576, 2},
+		{1900, 256, 0, 576, 4},
+		{1900, 512, 0, 576, 2},
+		{1900, 256, 32, 576, 2},
+		{1900, 256, 0, 2048, 2},
 	} {
 		data := Data{Samples: c.chats, Info: dataset.Info{Padded: true, Input: []int{c.length}}}
-		base := &Base{Optimizer: WhitenedMuon, Batch: c.usersBatch}
+		base := &Base{Optimizer: WhitenedMuon, Batch: c.usersBatch, Width: c.width}
 		if m := languageTuning(Chat, data, base, nil).Method; m.Micro != c.want || !m.Quantized {
 			t.Errorf("%+v: got %+v", c, m)
 		}
