@@ -36,7 +36,7 @@ func (p *Plan) tradeForAdapters(d Data, b *Base) {
 		p.Notes = append(p.Notes, fmt.Sprintf(text, b.NeedsAdamW, WhitenedMuon))
 	case isDefault:
 		const text = "for several machines, the job trains adapters in large batches, which can lower the score; " +
-			"without --machines, or with --optimizer %s, it trains all layers"
+			"--optimizer %s trains all layers, as does a job for one machine"
 		p.Notes = append(p.Notes, fmt.Sprintf(text, AdamW))
 		p.Method = adapted
 	case b.Optimizer == WhitenedMuon:
