@@ -30,7 +30,7 @@ const (
 	narrowModel = 1024 // hidden size
 )
 
-// WhitenedMuon is the default only within these limits. They cover the batch sizes and the models that were measured.
+// WhitenedMuon is the default only within these limits. They cover the measured batch sizes and models.
 const (
 	mostMeasuredEpochs  = 2      // in six epochs, WhitenedMuon overfitted more than AdamW
 	shortestRun         = 750    // samples in all epochs
@@ -77,7 +77,8 @@ func (m *Method) enlargeSteps(d Data, b *Base) {
 	m.Batch = cmp.Or(b.Batch, growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs))
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
 		m.Micro = 2
-		if d.Info.InputLen() <= shortChat && b.Width <= narrowModel { // two have too few tokens for fast matrix products
+		// Two short chats have too few tokens for fast matrix products.
+		if d.Info.InputLen() <= shortChat && b.Width <= narrowModel {
 			m.Micro = max(m.Micro, m.Batch/DealtUnits)
 		}
 	}
