@@ -13,14 +13,15 @@ package numerics
 var versions = [...]struct {
 	decoder int // see Decoder
 }{
-	2: {decoder: 2},  // released as d352bc2
-	3: {decoder: 5},  // released as 0421556
-	4: {decoder: 6},  // released as fb23775
-	5: {decoder: 7},  // released as 79550cb
-	6: {decoder: 8},  // released as 049ecf6
-	7: {decoder: 9},  // released as 6110581
-	8: {decoder: 10}, // released as f3d4a6f
-	9: {decoder: 11},
+	2:  {decoder: 2},  // released as d352bc2
+	3:  {decoder: 5},  // released as 0421556
+	4:  {decoder: 6},  // released as fb23775
+	5:  {decoder: 7},  // released as 79550cb
+	6:  {decoder: 8},  // released as 049ecf6
+	7:  {decoder: 9},  // released as 6110581
+	8:  {decoder: 10}, // released as f3d4a6f
+	9:  {decoder: 11}, // released as 0f93c31
+	10: {decoder: 12},
 }
 
 const (

@@ -39,7 +39,7 @@ func TestAJoinedNodeRejectsAJobThatNamesAFile(t *testing.T) {
 		{`"name":"job"`, `"name":"../job"`, `name: "../job" is not allowed`},
 		{`"name":"job"`, `"name":".."`, `name: ".." is not allowed`},
 		{`{"batch"`, `{"future":1,"batch"`, "use the same release"},
-		{`"name":"job","numerics":9`, `"name":"..","numerics":8`, `name: ".." is not allowed`},
+		{fmt.Sprintf(`"name":"job","numerics":%d`, j.Numerics), `"name":"..","numerics":8`, `name: ".." is not allowed`},
 	} {
 		if _, err := JoinedJob(&agent.Invitation{Job: strings.Replace(canonical, c.old, c.new, 1)}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got the error %v, want %q", c.new, err, c.want)
