@@ -8,8 +8,8 @@ import (
 )
 
 // Columns is the fitted preprocessing of a table. It converts a row to the input vector x: the pixels of each image column, the token
-// IDs of each text column, then one value per numeric column and a one-hot vector per categorical column. Its method Encode fills x
-// from a row, and Cells reconstructs the row from x.
+// IDs of each text column, one index per ID column, then one value per numeric column and a one-hot vector per
+// categorical column. Its method Encode fills x from a row, and Cells reconstructs the row from x.
 type Columns = tabular.Transform
 
 // Column is the preprocessing of one feature or target: the categories of a categorical column, or the center and scale of a numeric one.
@@ -18,6 +18,9 @@ type Column = tabular.Column
 // PictureColumn is the preprocessing of a table column that contains image paths.
 type PictureColumn = tabular.PictureColumn
 
+// IDColumn is the preprocessing of a table column whose values are hashed to the rows of an embedding.
+type IDColumn = tabular.IDColumn
+
 // Cell is a field of a table row, reconstructed from the model's input.
 type Cell = tabular.Cell
 
@@ -25,13 +28,16 @@ type Cell = tabular.Cell
 // the match is unique.
 func ColumnNamed(header []string, name string) int { return match.Column(header, name) }
 
-// tableInputs returns the shape of x and its parts. Without images and texts, x is a single input.
+// tableInputs returns the shape of x and its parts. Without images, texts and IDs, x is a single input.
 func tableInputs(c *Columns) (shape []int, parts []Part) {
 	for _, p := range c.Pictures {
 		parts = append(parts, Part{tabular.InputName(p.Name), []int{p.Steps.Height, p.Steps.Width, p.Steps.Channels()}})
 	}
 	for _, name := range tabular.Sequences(c) {
 		parts = append(parts, Part{tabular.InputName(name), []int{c.Tokenizer.MaxLen}})
+	}
+	if len(c.IDs) > 0 {
+		parts = append(parts, Part{tabular.InputIDs, []int{len(c.IDs)}})
 	}
 	if len(parts) > 0 && len(c.Columns) > 0 {
 		parts = append(parts, Part{tabular.InputTable, []int{(&Columns{Columns: c.Columns}).Len()}})

@@ -148,6 +148,17 @@ func (i Info) Images() (shape []int, n int) {
 	return i.Input, 1
 }
 
+// IDs returns the range x[lo:hi] that holds the indices of a table's ID columns, which is its input "ids". Each index
+// is less than bins. All results are 0 for a dataset without ID columns.
+func (i Info) IDs() (lo, hi, bins int) {
+	if i.Preprocess == nil || i.Preprocess.Table == nil || len(i.Preprocess.Table.IDs) == 0 {
+		return 0, 0, 0
+	}
+	t := i.Preprocess.Table
+	hi = t.Len() - (&Columns{Columns: t.Columns}).Len()
+	return hi - len(t.IDs), hi, t.IDBins
+}
+
 // checkFinite returns an error if v has a NaN or an infinity. what is "input" or "target".
 func checkFinite(what string, v []float32) error {
 	if len(v) > 16 && kernel.MaxExponent(v) < 255 {

@@ -31,6 +31,9 @@ import (
 // The columns listed in Pictures contain image file paths, and the columns listed in Texts contain free text. Each of these columns
 // is a separate model input, and the remaining columns together form an input named "table". To connect a layer to one of these
 // inputs, list the input's name in the layer's "inputs" field.
+//
+// The columns listed in IDs identify things such as users and items, and may have any number of values. They form the
+// input "ids", which has one index per column, for an embedding with IDBins rows.
 type CSV struct {
 	Table           `yaml:",inline"`
 	RowOrder        `yaml:",inline"`
@@ -38,7 +41,7 @@ type CSV struct {
 	Target          string   `yaml:"target" json:"target"`                                              // name of the target column
 	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of multiple target columns, used instead of Target; numeric targets form a single output, and categorical targets require the "outputs" field
 	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" for classification or "number" for regression; with a regression loss, such as mean_squared_error, a numeric target is always treated as a regression target
-	Numeric         []string `yaml:"numeric" json:"numeric"`                                            // numeric feature columns; if this or categorical is set, only the listed columns are used
+	Numeric         []string `yaml:"numeric" json:"numeric"`                                            // numeric feature columns; if this or categorical is set, only the listed columns are used, unless this lists only columns of ids
 	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // categorical feature columns; if this or numeric is set, only the listed columns are used
 	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
 	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
@@ -60,6 +63,9 @@ type CSV struct {
 
 	Texts       []string      `yaml:"texts,later,omitempty" json:"texts,omitempty"`               // columns that contain free text; each becomes a model input named after the column, and all share one vocabulary
 	TextOptions *text.Options `yaml:"text_options,later,omitempty" json:"text_options,omitempty"` // how the texts are tokenized, with the fields and defaults of text_csv, such as num_words and maxlen
+
+	IDs    []string `yaml:"ids,later,omitempty" json:"ids,omitempty"`         // columns of IDs, which are hashed to the rows of one embedding and form the input "ids"; those that numeric also lists are numeric features too
+	IDBins int      `yaml:"id_bins,later,omitempty" json:"id_bins,omitempty"` // number of rows that the IDs are hashed to, at most 16777216; 1048576 by default
 }
 
 // Kind returns "csv".
@@ -117,6 +123,11 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("texts", c.Texts, "columns of free text, each of which is an input of the model")
 		f.Add("text_options", options, "")
 	}
+	if len(c.IDs) > 0 {
+		f.Add("ids", c.IDs, "columns whose values are hashed to the rows of an embedding")
+		f.Add("id_bins", cmp.Or(c.IDBins, tabular.DefaultIDBins), "the number of those rows")
+		f.Add("numeric", c.Numeric, "IDs that are also numeric features")
+	}
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
 	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
@@ -164,17 +175,26 @@ func (c *CSV) Validate() error {
 	seen := map[string]bool{c.Target: true}
 	for _, list := range o.Lists() {
 		for i, name := range list.Columns {
+			if list.Field == "ids" && slices.Contains(c.Numeric, name) && slices.Index(c.IDs, name) == i {
+				continue
+			}
 			errs = append(errs, field.Check(!seen[name], fmt.Sprintf("%s[%d]", list.Field, i), name, "each column once, and not the target"))
 			seen[name] = true
 		}
 	}
 	inputs := append(mapped(c.Pictures, tabular.InputName), tabular.InputTable)
+	if len(c.IDs) > 0 {
+		inputs = append(inputs, tabular.InputIDs)
+	}
 	for i, name := range mapped(c.Texts, tabular.InputName) {
 		errs = append(errs, field.Check(!slices.Contains(inputs, name), fmt.Sprintf("texts[%d]", i), name, "a name that no other input has (rename the column)"))
 		inputs = append(inputs, name)
 	}
 	errs = append(errs, field.Check(c.TextOptions == nil || len(c.Texts) > 0, "texts", c.Texts, "the text columns, since text_options is set"))
-	if c.Numeric != nil || c.Categorical != nil {
+	errs = append(errs,
+		field.Check(c.IDBins == 0 || len(c.IDs) > 0, "ids", c.IDs, "the ID columns, since id_bins is set"),
+		field.Check(c.IDBins >= 0 && c.IDBins <= tabular.MaxIDBins, "id_bins", c.IDBins, "1 to 16777216"))
+	if o.Listed() {
 		errs = append(errs, field.Check(len(c.Names) == 0, "names", c.Names, "an empty list when numeric or categorical is set, since they list all features"))
 	}
 	return errors.Join(errs...)
@@ -191,6 +211,7 @@ func (c *CSV) options(env Env) tabular.Options {
 		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, CropPct: c.CropPct, Rounding: c.Rounding, Numerics: numerics.NewestReading},
 		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
 		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
+		IDs:      c.IDs, IDBins: cmp.Or(c.IDBins, tabular.DefaultIDBins),
 		Numerics: numerics.Of(env.Numerics),
 	}
 	if c.TextOptions != nil {
@@ -217,6 +238,9 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 		if len(c.Pictures) > 0 {
 			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
 		}
+		if len(c.IDs) > 0 {
+			return nil, nil, fmt.Errorf("ids: ID columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
+		}
 		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}
 	own := *c
@@ -238,7 +262,7 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 }
 
 func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
-	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names)
+	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names, c.IDs)
 	return c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
 }
 

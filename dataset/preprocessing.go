@@ -119,7 +119,7 @@ func (m *Preprocessing) imageSteps() *picture.Steps {
 	if m.Preprocess == nil {
 		return nil
 	}
-	if named := m.tableImages(); len(named) == 1 && len(m.Preprocess.Table.Columns)+len(m.Preprocess.Table.Texts) == 0 {
+	if named := m.tableImages(); len(named) == 1 && len(tabular.Fields(m.Preprocess.Table)) == 1 {
 		return &named[0].Steps
 	}
 	return m.Preprocess.Image

@@ -60,6 +60,8 @@ type Survey struct {
 	names   map[string]*Tally
 	Many    bool // there are more than Limit categories, or overlong ones, so Names is incomplete
 
+	ids identities
+
 	plain    Stats    // of unambiguous numbers
 	readings [2]Stats // of ambiguous numbers, with a decimal point and with a decimal comma
 }
@@ -73,6 +75,7 @@ func (s *Survey) Add(row int, field []byte) {
 		s.Missing.add(row, b)
 		return
 	}
+	s.ids.add(b)
 	if !s.Exact {
 		if n, ok := parseSimple(b); ok { // fast path
 			s.number(row, b, &n)
@@ -162,6 +165,7 @@ func (s *Survey) Merge(o *Survey) {
 	s.zeros.merge(&o.zeros)
 	s.parts.merge(&o.parts)
 	s.days += o.days
+	s.ids.merge(&o.ids)
 	for i := range s.marks {
 		s.marks[i].merge(&o.marks[i])
 	}

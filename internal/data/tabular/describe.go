@@ -64,6 +64,9 @@ func Summary(t *Transform) (lines []string) {
 	if len(t.Texts) > 0 {
 		kinds, columns["text"] = append(kinds, "text"), t.Texts
 	}
+	if len(t.IDs) > 0 {
+		kinds, columns["ID"] = append(kinds, "ID"), idNames(t)
+	}
 	for _, kind := range kinds {
 		list := columns[kind]
 		line := fmt.Sprintf("%s columns: %s", kind, strings.Join(list[:min(len(list), maxListedColumns)], ", "))
@@ -104,6 +107,7 @@ type Cell struct {
 }
 
 // Cells is the inverse of [Transform.Encode]: it reconstructs the fields of a row from x. Image columns are omitted.
+// An ID is shown as its index, such as #4711, unless its column is also numeric.
 func (t *Transform) Cells(x []float32) (all []Cell) {
 	x = x[ImagesLen(t.Pictures):]
 	for _, name := range Sequences(t) {
@@ -116,6 +120,12 @@ func (t *Transform) Cells(x []float32) (all []Cell) {
 		}
 		x = x[t.Tokenizer.MaxLen:]
 	}
+	for k, id := range t.IDs {
+		if !slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Name == id.Name }) {
+			all = append(all, Cell{id.Name, fmt.Sprintf("#%d", int(x[k]))})
+		}
+	}
+	x = x[len(t.IDs):]
 	places := map[string]int{}
 	for i := range t.Columns {
 		col := &t.Columns[i]

@@ -33,8 +33,8 @@ func NewEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 	return c
 }
 
-// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, then the other features.
-// It calls warn, unless that is nil, for each field that is unlike those of the training rows.
+// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, the IDs and the other
+// features. It calls warn, unless that is nil, for each field that is unlike those of the training rows.
 func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, warn func(column.Warning)) error {
 	x, err := c.images.values(ctx, dir, fields, x)
 	if err != nil {
@@ -49,7 +49,7 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 	if c.ownTexts {
 		warnOfText = nil
 	}
-	texts := c.places[len(c.Columns)+len(c.Pictures):]
+	texts := c.places[len(c.Columns)+len(c.Pictures):][:len(c.Texts)]
 	for k, name := range Sequences(c.Transform) {
 		if c.Tokenizer.Joins(len(texts)) {
 			encodePair(c.Tokenizer, c.Texts, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warnOfText)
@@ -58,6 +58,10 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 		}
 		x = x[c.Tokenizer.MaxLen:]
 	}
+	for k, at := range c.places[len(c.places)-len(c.IDs):] {
+		x[k] = c.IDs[k].index(fields[at], c.IDBins)
+	}
+	x = x[len(c.IDs):]
 	for k := range c.Columns {
 		col, field := &c.Columns[k], fields[c.places[k]]
 		n := max(1, len(col.Names))

@@ -48,6 +48,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 	var reasons []string // why columns were dropped
 	excluded := match.Set(r.TargetNames(), r.Ignore, r.Pictures, r.Texts)
 	categories, numbers := match.Set(r.Categorical, r.Names), match.Set(r.Numeric)
+	ids := match.Set(r.IDs)
 	for i, name := range r.Header {
 		switch {
 		case excluded[name]:
@@ -55,7 +56,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			plans = append(plans, r.planned(i, column.Name))
 		case numbers[name]:
 			plans = append(plans, r.planned(i, column.Number))
-		case !r.listed() && !r.hasRole(name):
+		case !r.Listed() && !r.hasRole(name) && !ids[name]:
 			why, err := r.uninformative(ctx, i)
 			if err != nil {
 				return nil, err
@@ -78,15 +79,15 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 		switch codes := s.LeadingZeros(); {
 		case p.kind == column.Name:
 			errs = append(errs, r.mergedCells(p.at))
-			if !r.listed() && imagefile.IsPath(s.Others.Field) {
+			if !r.Listed() && imagefile.IsPath(s.Others.Field) {
 				r.log.Warn("column %s is one-hot encoded, but seems to contain image paths, such as %s (set %s to load the images)",
 					r.Header[p.at], r.example(s.Others), advice.Set("pictures", []string{r.Header[p.at]}))
 			}
-			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.listed() && !categories[r.Header[p.at]] {
+			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.Listed() && !categories[r.Header[p.at]] {
 				r.log.Warn("column %s: %d categories in %d rows are one-hot encoded; if they do not help to predict %s, add the column to ignore",
 					r.Header[p.at], n, s.Rows, diag.List(r.TargetNames()))
 			}
-		case p.kind == column.Number && codes.N > 0 && !r.listed() && s.Parts(p.read.Comma).N == 0:
+		case p.kind == column.Number && codes.N > 0 && !r.Listed() && !ids[r.Header[p.at]] && s.Parts(p.read.Comma).N == 0:
 			r.log.Warn("column %s is read as numeric, but some values have leading zeros, such as %s; if they are categorical codes, set %s",
 				r.Header[p.at], r.example(codes), advice.Set("names", []string{r.Header[p.at]}))
 		}
@@ -101,7 +102,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			r.log.Note("column %s: ignoring the unit in values such as %s", r.Header[p.at], r.example(r.surveys[p.at].Unit(unit)))
 		}
 	}
-	if len(plans)+len(r.Pictures)+len(r.Texts) == 0 {
+	if len(plans)+len(r.Pictures)+len(r.Texts)+len(r.IDs) == 0 {
 		const most = 10
 		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
 	}
@@ -309,6 +310,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 		return nil, err
 	}
 	cols := &Transform{Targets: r.storedTargets(), Pictures: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
+	r.addIDs(cols)
 	var imputed, checkboxes []string
 	var ahead []reread // of the next plans
 	for k, p := range plans {

@@ -28,6 +28,8 @@ type Options struct {
 	Texts                                                  []string
 	TextOptions                                            text.Options
 	MultiLabel, SampleWeight                               string
+	IDs                                                    []string
+	IDBins                                                 int
 
 	Grouping   Grouping
 	Given      Given
@@ -40,7 +42,7 @@ type Options struct {
 
 // Lists returns the job fields that list columns.
 func (c *Options) Lists() []columnList {
-	return []columnList{{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"texts", c.Texts}, {"ignore", c.Ignore}}
+	return []columnList{{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"texts", c.Texts}, {"ids", c.IDs}, {"ignore", c.Ignore}}
 }
 
 // TargetNames returns the names of the target columns.
@@ -51,8 +53,13 @@ func (c *Options) TargetNames() []string {
 	return []string{c.Target}
 }
 
-// listed reports whether the job lists the features explicitly.
-func (c *Options) listed() bool { return c.Numeric != nil || c.Categorical != nil }
+// Listed reports whether the job lists the features explicitly. It does not if numeric only says which ID columns are
+// also numeric.
+func (c *Options) Listed() bool {
+	isOther := func(name string) bool { return !slices.Contains(c.IDs, name) }
+	onlyIDs := len(c.Numeric) > 0 && !slices.ContainsFunc(c.Numeric, isOther)
+	return c.Numeric != nil && !onlyIDs || c.Categorical != nil
+}
 
 // imputes reports whether missing features are imputed.
 func (c *Options) imputes() bool { return c.Missing == "mean" || c.Missing == "median" }
@@ -214,7 +221,7 @@ func (r *Fitted) spell() {
 	}
 	spec := &r.Options
 	spec.Target, spec.SampleWeight, spec.Grouping.Group = one(spec.Target), one(spec.SampleWeight), one(spec.Grouping.Group)
-	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Texts, &spec.Ignore} {
+	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Texts, &spec.IDs, &spec.Ignore} {
 		*list = slices.Clone(*list)
 		for i, name := range *list {
 			(*list)[i] = one(name)
@@ -241,7 +248,7 @@ const (
 // columnUses returns how each column is surveyed, and checks that the columns in the options exist.
 func (r *Fitted) columnUses() ([]use, error) {
 	uses := make([]use, len(r.Header))
-	if !r.listed() {
+	if !r.Listed() {
 		for i := range uses {
 			uses[i] = inferred
 		}
@@ -260,7 +267,7 @@ func (r *Fitted) columnUses() ([]use, error) {
 	given := func(name string) []string {
 		return slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" })
 	}
-	err := errors.Join(set("split_by_group", given(r.Grouping.Group), noInput),
+	err := errors.Join(set("split_by_group", given(r.Grouping.Group), noInput), set("ids", r.IDs, noInput),
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
 		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput),
 		set("sample_weight", given(r.SampleWeight), inferred))
@@ -271,7 +278,7 @@ func (r *Fitted) columnUses() ([]use, error) {
 	if err := errors.Join(err, set(field, r.TargetNames(), noInput)); err != nil {
 		return nil, err
 	}
-	if len(r.Pictures)+len(r.Texts) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
+	if len(r.Pictures)+len(r.Texts)+len(r.IDs) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
 		return nil, errors.New("the table has no feature columns besides the target")
 	}
 	if r.Given.Targets == nil && r.MultiLabel == "" {

@@ -63,7 +63,7 @@ func FitNumerics2(ctx context.Context, t Table, o Options) (f *FittedNumerics2, 
 // numbers: they make the row invalid, not the column categorical.
 func (g Table) featuresNumerics2(ctx context.Context, o *Options, target int) (at []int, categorical map[int]bool, err error) {
 	categorical = map[int]bool{}
-	if o.listed() {
+	if o.Listed() {
 		for _, list := range []columnList{{"numeric", o.Numeric}, {"categorical", o.Categorical}} {
 			for _, name := range list.Columns {
 				i, err := g.Column(list.Field, name)

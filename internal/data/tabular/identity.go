@@ -24,10 +24,10 @@ func (r *Fitted) likelyFeatures() []string {
 	if r.Given.Features != nil {
 		return Fields(r.Given.Features)
 	}
-	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.Pictures, r.Texts)
+	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.Pictures, r.Texts, r.IDs)
 	ignored := match.Set(r.Ignore)
 	for _, name := range r.Header {
-		unused := r.listed() || r.hasRole(name) || ignored[name]
+		unused := r.Listed() || r.hasRole(name) || ignored[name]
 		if !unused && !IsID(name) {
 			names = append(names, name)
 		}
@@ -91,7 +91,7 @@ func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error
 		return nil
 	}
 	first, assumed := r.features == nil, r.Keys
-	r.features = slices.Concat(r.Pictures, r.Texts)
+	r.features = slices.Concat(r.Pictures, r.Texts, r.IDs)
 	for _, p := range plans {
 		r.features = append(r.features, r.Header[p.at])
 	}

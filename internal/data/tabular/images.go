@@ -95,7 +95,7 @@ func (g Table) HashImages(ctx context.Context, dir string, columns []string, h h
 // findImages locates the image columns and sets their preprocessing.
 func (r *Fitted) findImages(ctx context.Context) error {
 	var errs []error
-	seen := map[string]bool{InputTable: true}
+	seen := map[string]bool{InputTable: true, InputIDs: len(r.IDs) > 0}
 	for _, name := range r.Pictures {
 		input := InputName(name)
 		if seen[input] {

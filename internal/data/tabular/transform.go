@@ -16,7 +16,8 @@ import (
 )
 
 // Transform is the fitted preprocessing of a table. It converts a row to the input vector x: the pixels of each image column, the token
-// IDs of each text column, then one value per numeric column and a one-hot vector per categorical column.
+// IDs of each text column, one index per ID column, then one value per numeric column and a one-hot vector per
+// categorical column.
 //
 // Transform and its parts are stored in checkpoints, and are public as dataset.Columns. What only this module needs is therefore a
 // function, not a method.
@@ -28,6 +29,9 @@ type Transform struct {
 
 	Texts     []string        `json:"texts,omitempty"`     // text columns
 	Tokenizer *text.Tokenizer `json:"tokenizer,omitempty"` // of all text columns
+
+	IDs    []IDColumn `json:"ids,omitempty"`     // ID columns, which are hashed into one table
+	IDBins int        `json:"id_bins,omitempty"` // rows of that table; 0 without ID columns
 
 	Impute bool `json:"-"` // set by Preprocessing.Imputing
 }
@@ -43,7 +47,7 @@ type Column struct {
 	Seen   *column.Range   `json:"seen,omitempty"` // values of a numeric feature in the training rows; nil before numerics version 4
 }
 
-// Fields returns the table column that each feature is read from, followed by the image columns and the text columns.
+// Fields returns the table column that each feature is read from, followed by the image, text and ID columns.
 func Fields(t *Transform) (all []string) {
 	for _, c := range t.Columns {
 		all = append(all, c.Name)
@@ -51,12 +55,12 @@ func Fields(t *Transform) (all []string) {
 	for _, c := range t.Pictures {
 		all = append(all, c.Name)
 	}
-	return append(all, t.Texts...)
+	return slices.Concat(all, t.Texts, idNames(t))
 }
 
 // Len returns the length of x.
 func (t *Transform) Len() int {
-	n := ImagesLen(t.Pictures)
+	n := ImagesLen(t.Pictures) + len(t.IDs)
 	for _, c := range t.Columns {
 		n += max(1, len(c.Names))
 	}
@@ -99,7 +103,7 @@ func (t *Transform) PredictsAmount(name string) bool {
 
 // Validate checks a decoded transform.
 func Validate(t *Transform) error {
-	if len(t.Columns)+len(t.Pictures)+len(t.Texts) == 0 {
+	if len(t.Columns)+len(t.Pictures)+len(t.Texts)+len(t.IDs) == 0 {
 		return errors.New("no columns")
 	}
 	if (len(t.Texts) > 0) != (t.Tokenizer != nil) {
@@ -115,7 +119,7 @@ func Validate(t *Transform) error {
 			return fmt.Errorf("column %s: %w", diag.Short(p.Name), err)
 		}
 	}
-	return ValidateColumns(slices.Concat(t.Columns, t.Targets))
+	return errors.Join(validateIDs(t), ValidateColumns(slices.Concat(t.Columns, t.Targets)))
 }
 
 // ValidateColumns checks decoded features or targets.

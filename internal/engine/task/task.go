@@ -237,15 +237,25 @@ func (t *Task) target() nn.Target {
 	return nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}
 }
 
-// checkVocabulary returns an error if the vocabulary has token ids beyond the embedding. Training would otherwise fail at the first such
-// token, which may be rare.
+// checkVocabulary returns an error if the vocabulary or the table of IDs has indices beyond the embedding. Training
+// would otherwise fail at the first such index, which may be rare.
 func (t *Task) checkVocabulary(model *nn.Model) error {
-	tokenizer := t.Train.Info().Preprocess.Tokenizer()
+	info := t.Train.Info()
+	row := make([]float32, model.InputLen())
+	lo, hi, bins := info.IDs()
+	copy(row[lo:], slices.Repeat([]float32{float32(bins - 1)}, hi-lo))
+	if bins > 0 && model.CheckInput(row) != nil {
+		return fmt.Errorf("the embedding is too small for the IDs, which are hashed to %d rows (set input_dim: %[1]d, "+
+			"or reduce id_bins of the dataset to input_dim)", bins)
+	}
+	tokenizer := info.Preprocess.Tokenizer()
 	if tokenizer == nil || !checksVocabulary(t.Job) {
 		return nil
 	}
 	words := tokenizer.Vocabulary()
-	if row := slices.Repeat([]float32{float32(words - 1)}, model.InputLen()); model.CheckInput(row) != nil {
+	row = slices.Repeat([]float32{float32(words - 1)}, len(row))
+	clear(row[lo:hi])
+	if model.CheckInput(row) != nil {
 		return fmt.Errorf("the embedding is too small for the vocabulary: token ids go up to %d (set input_dim: %d, or limit num_words of the dataset to input_dim)", words-1, words)
 	}
 	return nil

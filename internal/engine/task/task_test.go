@@ -73,6 +73,24 @@ func TestAVocabularyLargerThanTheEmbeddingIsRejected(t *testing.T) {
 	}
 }
 
+func TestATableOfIDsLargerThanTheEmbeddingIsRejected(t *testing.T) {
+	table := &dataset.Columns{IDs: []dataset.IDColumn{{Name: "user"}}, IDBins: 8}
+	info := dataset.Info{Name: "csv", Input: []int{1}, Target: 1, Classes: 2}
+	info.Preprocess = &dataset.Preprocess{Table: table}
+	data, err := dataset.NewMemory(info, nil, make([]float32, 4), []float32{0, 1, 0, 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for rows, want := range map[int]string{8: "<nil>", 7: "hashed to 8 rows (set input_dim: 8"} {
+		j := job.Default()
+		j.Loss = "sparse_categorical_crossentropy"
+		j.Model = []job.Section{nn.NewEmbedding(rows, 1), &nn.Flatten{}, nn.NewDense(2, "softmax")}
+		if _, err := New(j, data, nil); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("input_dim %d: got %v, want %q", rows, err, want)
+		}
+	}
+}
+
 func TestNewNamesTheLineOfTheJob(t *testing.T) {
 	for text, want := range map[string]string{
 		"metrics: [accuracy, f1_score]": "j.yaml:8: metrics[1]: metric f1_score: ",

@@ -73,7 +73,7 @@ var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoin
 
 // libraries lists where each outside library may be imported: a pattern of files, or a directory with all below it.
 var libraries = map[string][]string{
-	"github.com/cespare/xxhash/v2":     {"internal/data/record/"},
+	"github.com/cespare/xxhash/v2":     {"internal/data/record/", "dataset/column/id.go"},
 	"github.com/gofrs/flock":           {"internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},
 	"google.golang.org/grpc":           {"allreduce/rpc/", "internal/net/"},
