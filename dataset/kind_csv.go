@@ -66,6 +66,10 @@ type CSV struct {
 
 	IDs    []string `yaml:"ids,later,omitempty" json:"ids,omitempty"`         // columns of IDs, which are hashed to the rows of one embedding and form the input "ids"; those that numeric also lists are numeric features too
 	IDBins int      `yaml:"id_bins,later,omitempty" json:"id_bins,omitempty"` // number of rows that the IDs are hashed to, at most 16777216; 1048576 by default
+
+	// Numeric columns with a long tail, such as counts. A value x becomes log(1 + |x|), with the sign of x, before it
+	// is normalized.
+	Log1p []string `yaml:"log1p,later,omitempty" json:"log1p,omitempty"`
 }
 
 // Kind returns "csv".
@@ -128,6 +132,7 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("id_bins", cmp.Or(c.IDBins, tabular.DefaultIDBins), "the number of those rows")
 		f.Add("numeric", c.Numeric, "IDs that are also numeric features")
 	}
+	f.Add("log1p", c.Log1p, "columns with a long tail, of which the model gets log(1 + x)")
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
 	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
@@ -212,6 +217,7 @@ func (c *CSV) options(env Env) tabular.Options {
 		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
 		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
 		IDs:      c.IDs, IDBins: cmp.Or(c.IDBins, tabular.DefaultIDBins),
+		Log1p:    c.Log1p,
 		Numerics: numerics.Of(env.Numerics),
 	}
 	if c.TextOptions != nil {
@@ -233,6 +239,9 @@ func (c *CSV) ToPredict() []string {
 func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
 		return nil, nil, err
+	}
+	if len(c.Log1p) > 0 && numerics.NoColumnRanges.In(env.Numerics) {
+		return nil, nil, fmt.Errorf("log1p: not supported by runs with numerics: %d (start a new run)", env.Numerics)
 	}
 	if numerics.PlainColumns.In(env.Numerics) {
 		if len(c.Pictures) > 0 {

@@ -28,6 +28,8 @@ func (c *Column) Input() string {
 	switch r := c.Read; {
 	case c.Log:
 		value = "log(value)"
+	case c.Log1p:
+		value = "log1p(value)"
 	case r == nil:
 	case r.Absent:
 		return "1 if missing, else 0"

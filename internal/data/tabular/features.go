@@ -347,13 +347,22 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 	if checkboxes != nil {
 		r.log.Note("missing values that are read as the opposite of their column's only value: %s", diag.List(checkboxes))
 	}
+	if err := r.markLog1p(cols.Columns); err != nil {
+		return nil, err
+	}
 	return cols, r.estimateMedians(ctx, cols.Columns, usable)
 }
 
 // estimateMedians sets the median of each column that has a range. It reads a random subset of the rows if the table is large.
-func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable []int) error {
+// The same rows give the normalization of the columns with Log1p.
+func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int) error {
 	const mostValues, fewestRows = 1 << 20, 1000
-	columns = slices.DeleteFunc(slices.Clone(columns), func(c Column) bool { return c.Seen == nil })
+	var columns []*Column
+	for k := range all {
+		if all[k].Seen != nil {
+			columns = append(columns, &all[k])
+		}
+	}
 	if len(columns) == 0 {
 		return nil
 	}
@@ -370,6 +379,9 @@ func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable [
 	for k, c := range columns {
 		if len(values[k]) > 0 {
 			c.Seen.Median = median(values[k])
+		}
+		if c.Log1p {
+			c.normalizeLog1p(r.Normalize, values[k])
 		}
 	}
 	return err

@@ -29,6 +29,7 @@ type Options struct {
 	TextOptions                                            text.Options
 	MultiLabel, SampleWeight                               string
 	IDs                                                    []string
+	Log1p                                                  []string
 	IDBins                                                 int
 
 	Grouping   Grouping

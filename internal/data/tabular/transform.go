@@ -42,9 +42,10 @@ type Column struct {
 	Names  []string        `json:"names,omitempty"` // categories, sorted, or the labels of a multi-label target; empty for a numeric column
 	Center float64         `json:"center"`          // x = (value − Center) / Scale
 	Scale  float64         `json:"scale"`
-	Log    bool            `json:"log,omitempty"`  // the natural logarithm of the value is normalized; only for a target
-	Read   *column.Reading `json:"read,omitempty"` // how fields are parsed; nil selects the rules of numerics version 2
-	Seen   *column.Range   `json:"seen,omitempty"` // values of a numeric feature in the training rows; nil before numerics version 4
+	Log    bool            `json:"log,omitempty"`   // the natural logarithm of the value is normalized; only for a target
+	Log1p  bool            `json:"log1p,omitempty"` // log(1 + |value|), with the value's sign, is normalized
+	Read   *column.Reading `json:"read,omitempty"`  // how fields are parsed; nil selects the rules of numerics version 2
+	Seen   *column.Range   `json:"seen,omitempty"`  // values of a numeric feature in the training rows; nil before numerics version 4
 }
 
 // Fields returns the table column that each feature is read from, followed by the image, text and ID columns.
@@ -164,6 +165,9 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 		}
 		v = fmath.Log(v)
 	}
+	if c.Log1p {
+		v = log1p(v)
+	}
 	x := float32((v - c.Center) / c.Scale)
 	if !(math.Abs(float64(x)) <= math.MaxFloat32) {
 		return 0, fmt.Errorf("%q is out of range for float32 after normalization (center %v, scale %v)", column.Short(field), c.Center, c.Scale)
@@ -176,6 +180,9 @@ func Restore(c *Column, y float32) float32 {
 	v := float64(float64(y)*c.Scale) + c.Center
 	if c.Log {
 		v = fmath.Exp(v)
+	}
+	if c.Log1p {
+		v = expm1(v)
 	}
 	return float32(v)
 }
