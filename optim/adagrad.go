@@ -1,6 +1,10 @@
 package optim
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+)
 
 // Adagrad implements the Adagrad algorithm (Duchi, Hazan and Singer 2011). It divides each gradient by the square root of the
 // accumulated sum of squared gradients.
@@ -37,6 +41,10 @@ func (r *adagrad) slots() []string { return adagradSlots }
 
 func (r *adagrad) update(s span, params, grads []float32, slots [][]float32, rate float64, _ uint64) {
 	lr, p, g, a := float32(rate), s.of(params), s.of(grads), s.of(slots[0])
+	if r.divisor.under {
+		kernel.Adagrad(p, g, a, lr, r.initial, r.divisor.epsilon)
+		return
+	}
 	for i, x := range g {
 		a[i] = quiet(a[i] + float32(x*x))
 		p[i] = quiet(p[i] - float32(lr*(x/r.divisor.of(a[i]+r.initial))))

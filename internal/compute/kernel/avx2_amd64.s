@@ -32945,6 +32945,306 @@ end:
 	VZEROUPPER
 	RET
 
+// func adagradVec256(p []float32, g []float32, a []float32, lr float32, initial float32, eps float32)
+// Requires: AVX
+TEXT ·adagradVec256(SB), $0-84
+	MOVQ         p_base+0(FP), AX
+	MOVQ         g_base+24(FP), CX
+	MOVQ         a_base+48(FP), DX
+	VBROADCASTSS lr+72(FP), Y0
+	VBROADCASTSS initial+76(FP), Y1
+	VBROADCASTSS eps+80(FP), Y2
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y3
+	MOVQ         g_len+32(FP), BX
+
+loop:
+	CMPQ      BX, $0x00000008
+	JL        underloop
+	VMOVUPS   (CX), Y4
+	VMOVUPS   (DX), Y5
+	VMOVUPS   (AX), Y6
+	VMULPS    Y4, Y4, Y7
+	VADDPS    Y7, Y5, Y5
+	VADDPS    Y1, Y5, Y7
+	VADDPS    Y2, Y7, Y7
+	VSQRTPS   Y7, Y7
+	VDIVPS    Y7, Y4, Y4
+	VMULPS    Y0, Y4, Y4
+	VSUBPS    Y4, Y6, Y6
+	VCMPPS    $0x03, Y6, Y6, Y4
+	VBLENDVPS Y4, Y3, Y6, Y6
+	VMOVUPS   Y6, (AX)
+	VCMPPS    $0x03, Y5, Y5, Y4
+	VBLENDVPS Y4, Y3, Y5, Y5
+	VMOVUPS   Y5, (DX)
+	ADDQ      $0x00000020, AX
+	ADDQ      $0x00000020, CX
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x00000008, BX
+	JMP       loop
+
+underloop:
+	TESTQ      BX, BX
+	JZ         done
+	LEAQ       masks<>+0(SB), SI
+	NEGQ       BX
+	VMOVDQU    32(SI)(BX*4), Y5
+	VMASKMOVPS (CX), Y5, Y4
+	VMASKMOVPS (DX), Y5, Y6
+	VMASKMOVPS (AX), Y5, Y7
+	VMULPS     Y4, Y4, Y8
+	VADDPS     Y8, Y6, Y6
+	VADDPS     Y1, Y6, Y8
+	VADDPS     Y2, Y8, Y8
+	VSQRTPS    Y8, Y8
+	VDIVPS     Y8, Y4, Y4
+	VMULPS     Y0, Y4, Y4
+	VSUBPS     Y4, Y7, Y7
+	VCMPPS     $0x03, Y7, Y7, Y4
+	VBLENDVPS  Y4, Y3, Y7, Y7
+	VMASKMOVPS Y7, Y5, (AX)
+	VCMPPS     $0x03, Y6, Y6, Y4
+	VBLENDVPS  Y4, Y3, Y6, Y6
+	VMASKMOVPS Y6, Y5, (DX)
+
+done:
+	VZEROUPPER
+	RET
+
+// func gatherRowsVec256(table []float32, rows []float32, indices []uint32, width int)
+// Requires: AVX, MMX+
+TEXT ·gatherRowsVec256(SB), $0-80
+	MOVQ   table_base+0(FP), AX
+	MOVQ   rows_base+24(FP), CX
+	MOVQ   indices_base+48(FP), DX
+	MOVQ   indices_len+56(FP), BX
+	MOVQ   width+72(FP), SI
+	IMUL3Q $0x04, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ    R10, $0x00000008
+	JL      undervector
+	VMOVUPS (R8), Y0
+	VMOVUPS Y0, (R9)
+	ADDQ    $0x00000020, R8
+	ADDQ    $0x00000020, R9
+	SUBQ    $0x00000008, R10
+	JMP     vector
+
+undervector:
+	TESTQ      R10, R10
+	JZ         done
+	LEAQ       masks<>+0(SB), R11
+	NEGQ       R10
+	VMOVDQU    32(R11)(R10*4), Y0
+	VMASKMOVPS (R8), Y0, Y1
+	VMASKMOVPS Y1, Y0, (R9)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func scatterRowsVec256(table []float32, rows []float32, indices []uint32, width int)
+// Requires: AVX, MMX+
+TEXT ·scatterRowsVec256(SB), $0-80
+	MOVQ   table_base+0(FP), AX
+	MOVQ   rows_base+24(FP), CX
+	MOVQ   indices_base+48(FP), DX
+	MOVQ   indices_len+56(FP), BX
+	MOVQ   width+72(FP), SI
+	IMUL3Q $0x04, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ    R10, $0x00000008
+	JL      undervector
+	VMOVUPS (R9), Y0
+	VMOVUPS Y0, (R8)
+	ADDQ    $0x00000020, R8
+	ADDQ    $0x00000020, R9
+	SUBQ    $0x00000008, R10
+	JMP     vector
+
+undervector:
+	TESTQ      R10, R10
+	JZ         done
+	LEAQ       masks<>+0(SB), R11
+	NEGQ       R10
+	VMOVDQU    32(R11)(R10*4), Y0
+	VMASKMOVPS (R9), Y0, Y1
+	VMASKMOVPS Y1, Y0, (R8)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func addToRowsVec256(table []float32, rows []float32, indices []uint32, width int)
+// Requires: AVX, MMX+
+TEXT ·addToRowsVec256(SB), $0-80
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y0
+	MOVQ         table_base+0(FP), AX
+	MOVQ         rows_base+24(FP), CX
+	MOVQ         indices_base+48(FP), DX
+	MOVQ         indices_len+56(FP), BX
+	MOVQ         width+72(FP), SI
+	IMUL3Q       $0x04, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ      R10, $0x00000008
+	JL        undervector
+	VMOVUPS   (R8), Y1
+	VMOVUPS   (R9), Y2
+	VADDPS    Y2, Y1, Y1
+	VCMPPS    $0x03, Y1, Y1, Y2
+	VBLENDVPS Y2, Y0, Y1, Y1
+	VMOVUPS   Y1, (R8)
+	ADDQ      $0x00000020, R8
+	ADDQ      $0x00000020, R9
+	SUBQ      $0x00000008, R10
+	JMP       vector
+
+undervector:
+	TESTQ      R10, R10
+	JZ         done
+	LEAQ       masks<>+0(SB), R11
+	NEGQ       R10
+	VMOVDQU    32(R11)(R10*4), Y1
+	VMASKMOVPS (R8), Y1, Y2
+	VMASKMOVPS (R9), Y1, Y3
+	VADDPS     Y3, Y2, Y2
+	VCMPPS     $0x03, Y2, Y2, Y3
+	VBLENDVPS  Y3, Y0, Y2, Y2
+	VMASKMOVPS Y2, Y1, (R8)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func addToRowsF64Vec256(table []float64, rows []float64, indices []uint32, width int)
+// Requires: AVX, MMX+
+TEXT ·addToRowsF64Vec256(SB), $0-80
+	VBROADCASTSD c7ff8000000000000<>+0(SB), Y0
+	MOVQ         table_base+0(FP), AX
+	MOVQ         rows_base+24(FP), CX
+	MOVQ         indices_base+48(FP), DX
+	MOVQ         indices_len+56(FP), BX
+	MOVQ         width+72(FP), SI
+	IMUL3Q       $0x08, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ      R10, $0x00000004
+	JL        undervector
+	VMOVUPD   (R8), Y1
+	VMOVUPD   (R9), Y2
+	VADDPD    Y2, Y1, Y1
+	VCMPPD    $0x03, Y1, Y1, Y2
+	VBLENDVPD Y2, Y0, Y1, Y1
+	VMOVUPD   Y1, (R8)
+	ADDQ      $0x00000020, R8
+	ADDQ      $0x00000020, R9
+	SUBQ      $0x00000004, R10
+	JMP       vector
+
+undervector:
+	TESTQ      R10, R10
+	JZ         done
+	LEAQ       masks<>+0(SB), R11
+	NEGQ       R10
+	VMOVDQU    32(R11)(R10*8), Y1
+	VMASKMOVPD (R8), Y1, Y2
+	VMASKMOVPD (R9), Y1, Y3
+	VADDPD     Y3, Y2, Y2
+	VCMPPD     $0x03, Y2, Y2, Y3
+	VBLENDVPD  Y3, Y0, Y2, Y2
+	VMASKMOVPD Y2, Y1, (R8)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
 // func transposeVec256(dst *float32, src *float32, blocks int, dstStride int, srcStride int)
 // Requires: AVX
 TEXT ·transposeVec256(SB), $0-40

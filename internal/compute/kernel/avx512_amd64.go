@@ -121,6 +121,11 @@ var avx512Functions = map[string]any{
 	"unpackAdd64":        unpackAdd64AVX512,
 	"pack32":             pack32AVX512,
 	"unpack32":           unpack32AVX512,
+	"adagrad":            adagradAVX512,
+	"gatherRows":         gatherRowsAVX512,
+	"scatterRows":        scatterRowsAVX512,
+	"addToRows":          addToRowsAVX512,
+	"addToRowsF64":       addToRowsF64AVX512,
 	"foldCRC":            foldCRCAVX512,
 	"quantizeInt8Wide":   quantizeInt8WideAVX512,
 }
@@ -240,5 +245,10 @@ func unpack64AVX512(dst []float64, src []byte) (done, read int)
 func unpackAdd64AVX512(acc []float64, src []byte) (done, read int)
 func pack32AVX512(dst []byte, x []float32) int
 func unpack32AVX512(dst []float32, src []byte) (done, read int)
+func adagradAVX512(p, g, a []float32, lr, initial, eps float32)
+func gatherRowsAVX512(table, rows []float32, indices []uint32, width int)
+func scatterRowsAVX512(table, rows []float32, indices []uint32, width int)
+func addToRowsAVX512(table, rows []float32, indices []uint32, width int)
+func addToRowsF64AVX512(table, rows []float64, indices []uint32, width int)
 func foldCRCAVX512(state *[foldLen]byte, p []byte)
 func quantizeInt8WideAVX512(dst []uint32, x []float32, lanes, width int, flip uint32)

@@ -43369,6 +43369,306 @@ end:
 	VZEROUPPER
 	RET
 
+// func adagradAVX512(p []float32, g []float32, a []float32, lr float32, initial float32, eps float32)
+// Requires: AVX, AVX512F, BMI2
+TEXT ·adagradAVX512(SB), $0-84
+	MOVQ         p_base+0(FP), AX
+	MOVQ         g_base+24(FP), CX
+	MOVQ         a_base+48(FP), DX
+	VBROADCASTSS lr+72(FP), Z0
+	VBROADCASTSS initial+76(FP), Z1
+	VBROADCASTSS eps+80(FP), Z2
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z3
+	MOVQ         g_len+32(FP), BX
+
+loop:
+	CMPQ    BX, $0x00000010
+	JL      underloop
+	VMOVUPS (CX), Z4
+	VMOVUPS (DX), Z5
+	VMOVUPS (AX), Z6
+	VMULPS  Z4, Z4, Z7
+	VADDPS  Z7, Z5, Z5
+	VADDPS  Z1, Z5, Z7
+	VADDPS  Z2, Z7, Z7
+	VSQRTPS Z7, Z7
+	VDIVPS  Z7, Z4, Z4
+	VMULPS  Z0, Z4, Z4
+	VSUBPS  Z4, Z6, Z6
+	VCMPPS  $0x03, Z6, Z6, K1
+	VMOVAPS Z3, K1, Z6
+	VMOVUPS Z6, (AX)
+	VCMPPS  $0x03, Z5, Z5, K1
+	VMOVAPS Z3, K1, Z5
+	VMOVUPS Z5, (DX)
+	ADDQ    $0x00000040, AX
+	ADDQ    $0x00000040, CX
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x00000010, BX
+	JMP     loop
+
+underloop:
+	TESTQ     BX, BX
+	JZ        done
+	MOVL      $-1, SI
+	BZHIL     BX, SI, SI
+	KMOVW     SI, K1
+	VMOVUPS.Z (CX), K1, Z4
+	VMOVUPS.Z (DX), K1, Z5
+	VMOVUPS.Z (AX), K1, Z6
+	VMULPS    Z4, Z4, Z7
+	VADDPS    Z7, Z5, Z5
+	VADDPS    Z1, Z5, Z7
+	VADDPS    Z2, Z7, Z7
+	VSQRTPS   Z7, Z7
+	VDIVPS    Z7, Z4, Z4
+	VMULPS    Z0, Z4, Z4
+	VSUBPS    Z4, Z6, Z6
+	VCMPPS    $0x03, Z6, Z6, K2
+	VMOVAPS   Z3, K2, Z6
+	VMOVUPS   Z6, K1, (AX)
+	VCMPPS    $0x03, Z5, Z5, K2
+	VMOVAPS   Z3, K2, Z5
+	VMOVUPS   Z5, K1, (DX)
+
+done:
+	VZEROUPPER
+	RET
+
+// func gatherRowsAVX512(table []float32, rows []float32, indices []uint32, width int)
+// Requires: AVX, AVX512F, BMI2, MMX+
+TEXT ·gatherRowsAVX512(SB), $0-80
+	MOVQ   table_base+0(FP), AX
+	MOVQ   rows_base+24(FP), CX
+	MOVQ   indices_base+48(FP), DX
+	MOVQ   indices_len+56(FP), BX
+	MOVQ   width+72(FP), SI
+	IMUL3Q $0x04, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ    R10, $0x00000010
+	JL      undervector
+	VMOVUPS (R8), Z0
+	VMOVUPS Z0, (R9)
+	ADDQ    $0x00000040, R8
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x00000010, R10
+	JMP     vector
+
+undervector:
+	TESTQ     R10, R10
+	JZ        done
+	MOVL      $-1, R11
+	BZHIL     R10, R11, R11
+	KMOVW     R11, K1
+	VMOVUPS.Z (R8), K1, Z0
+	VMOVUPS   Z0, K1, (R9)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func scatterRowsAVX512(table []float32, rows []float32, indices []uint32, width int)
+// Requires: AVX, AVX512F, BMI2, MMX+
+TEXT ·scatterRowsAVX512(SB), $0-80
+	MOVQ   table_base+0(FP), AX
+	MOVQ   rows_base+24(FP), CX
+	MOVQ   indices_base+48(FP), DX
+	MOVQ   indices_len+56(FP), BX
+	MOVQ   width+72(FP), SI
+	IMUL3Q $0x04, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ    R10, $0x00000010
+	JL      undervector
+	VMOVUPS (R9), Z0
+	VMOVUPS Z0, (R8)
+	ADDQ    $0x00000040, R8
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x00000010, R10
+	JMP     vector
+
+undervector:
+	TESTQ     R10, R10
+	JZ        done
+	MOVL      $-1, R11
+	BZHIL     R10, R11, R11
+	KMOVW     R11, K1
+	VMOVUPS.Z (R9), K1, Z0
+	VMOVUPS   Z0, K1, (R8)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func addToRowsAVX512(table []float32, rows []float32, indices []uint32, width int)
+// Requires: AVX, AVX512F, BMI2, MMX+
+TEXT ·addToRowsAVX512(SB), $0-80
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	MOVQ         table_base+0(FP), AX
+	MOVQ         rows_base+24(FP), CX
+	MOVQ         indices_base+48(FP), DX
+	MOVQ         indices_len+56(FP), BX
+	MOVQ         width+72(FP), SI
+	IMUL3Q       $0x04, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ    R10, $0x00000010
+	JL      undervector
+	VMOVUPS (R8), Z1
+	VMOVUPS (R9), Z2
+	VADDPS  Z2, Z1, Z1
+	VCMPPS  $0x03, Z1, Z1, K1
+	VMOVAPS Z0, K1, Z1
+	VMOVUPS Z1, (R8)
+	ADDQ    $0x00000040, R8
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x00000010, R10
+	JMP     vector
+
+undervector:
+	TESTQ     R10, R10
+	JZ        done
+	MOVL      $-1, R11
+	BZHIL     R10, R11, R11
+	KMOVW     R11, K1
+	VMOVUPS.Z (R8), K1, Z1
+	VMOVUPS.Z (R9), K1, Z2
+	VADDPS    Z2, Z1, Z1
+	VCMPPS    $0x03, Z1, Z1, K2
+	VMOVAPS   Z0, K2, Z1
+	VMOVUPS   Z1, K1, (R8)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func addToRowsF64AVX512(table []float64, rows []float64, indices []uint32, width int)
+// Requires: AVX, AVX512F, BMI2, MMX+
+TEXT ·addToRowsF64AVX512(SB), $0-80
+	VBROADCASTSD c7ff8000000000000<>+0(SB), Z0
+	MOVQ         table_base+0(FP), AX
+	MOVQ         rows_base+24(FP), CX
+	MOVQ         indices_base+48(FP), DX
+	MOVQ         indices_len+56(FP), BX
+	MOVQ         width+72(FP), SI
+	IMUL3Q       $0x08, SI, DI
+
+row:
+	CMPQ       BX, $0x10
+	JLE        prefetched
+	MOVLQSX    64(DX), R8
+	IMULQ      DI, R8
+	ADDQ       AX, R8
+	PREFETCHT0 (R8)
+	ADDQ       DI, R8
+	PREFETCHT0 -1(R8)
+
+prefetched:
+	MOVLQSX (DX), R8
+	IMULQ   DI, R8
+	ADDQ    AX, R8
+	MOVQ    CX, R9
+	MOVQ    SI, R10
+
+vector:
+	CMPQ    R10, $0x00000008
+	JL      undervector
+	VMOVUPD (R8), Z1
+	VMOVUPD (R9), Z2
+	VADDPD  Z2, Z1, Z1
+	VCMPPD  $0x03, Z1, Z1, K1
+	VMOVAPD Z0, K1, Z1
+	VMOVUPD Z1, (R8)
+	ADDQ    $0x00000040, R8
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x00000008, R10
+	JMP     vector
+
+undervector:
+	TESTQ     R10, R10
+	JZ        done
+	MOVL      $-1, R11
+	BZHIL     R10, R11, R11
+	KMOVW     R11, K1
+	VMOVUPD.Z (R8), K1, Z1
+	VMOVUPD.Z (R9), K1, Z2
+	VADDPD    Z2, Z1, Z1
+	VCMPPD    $0x03, Z1, Z1, K2
+	VMOVAPD   Z0, K2, Z1
+	VMOVUPD   Z1, K1, (R8)
+
+done:
+	ADDQ DI, CX
+	ADDQ $0x04, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
 // func foldCRCAVX512(state *[256]byte, p []byte)
 // Requires: AVX, AVX512F, VPCLMULQDQ
 TEXT ·foldCRCAVX512(SB), $0-32

@@ -52369,6 +52369,384 @@ end:
 	MOVD R0, read+56(FP)
 	RET
 
+TEXT ·adagradVec256(SB), $0-84
+	MOVD $constants<>(SB), R0
+	MOVD p_base+0(FP), R1
+	MOVD g_base+24(FP), R25
+	MOVD a_base+48(FP), R2
+	FMOVS lr+72(FP), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	FMOVS initial+76(FP), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVS eps+80(FP), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	FMOVQ 64(R0), F3
+	MOVD g_len+32(FP), R3
+
+loop:
+	CMP $8, R3
+	BLT underloop
+	FLDPQ 0(R25), (F4, F5)
+	FLDPQ 0(R2), (F6, F7)
+	FLDPQ 0(R1), (F8, F9)
+	WORD $0x6e24dc8a // fmul v10.4s, v4.4s, v4.4s
+	WORD $0x6e25dcab // fmul v11.4s, v5.4s, v5.4s
+	WORD $0x4e2ad4c6 // fadd v6.4s, v6.4s, v10.4s
+	WORD $0x4e2bd4e7 // fadd v7.4s, v7.4s, v11.4s
+	WORD $0x4e21d4ca // fadd v10.4s, v6.4s, v1.4s
+	WORD $0x4e21d4eb // fadd v11.4s, v7.4s, v1.4s
+	WORD $0x4e22d54a // fadd v10.4s, v10.4s, v2.4s
+	WORD $0x4e22d56b // fadd v11.4s, v11.4s, v2.4s
+	WORD $0x6ea1f94a // fsqrt v10.4s, v10.4s
+	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
+	WORD $0x6e2afc84 // fdiv v4.4s, v4.4s, v10.4s
+	WORD $0x6e2bfca5 // fdiv v5.4s, v5.4s, v11.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	WORD $0x4ea4d504 // fsub v4.4s, v8.4s, v4.4s
+	WORD $0x4ea5d525 // fsub v5.4s, v9.4s, v5.4s
+	WORD $0x4e24e488 // fcmeq v8.4s, v4.4s, v4.4s
+	WORD $0x4e25e4a9 // fcmeq v9.4s, v5.4s, v5.4s
+	WORD $0x6ee81c64 // bif v4.16b, v3.16b, v8.16b
+	WORD $0x6ee91c65 // bif v5.16b, v3.16b, v9.16b
+	FSTPQ (F4, F5), 0(R1)
+	WORD $0x4e26e4c4 // fcmeq v4.4s, v6.4s, v6.4s
+	WORD $0x4e27e4e5 // fcmeq v5.4s, v7.4s, v7.4s
+	WORD $0x6ee41c66 // bif v6.16b, v3.16b, v4.16b
+	WORD $0x6ee51c67 // bif v7.16b, v3.16b, v5.16b
+	FSTPQ (F6, F7), 0(R2)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	ADD $32, R2, R2
+	SUB $8, R3, R3
+	JMP loop
+
+underloop:
+	CBZ R3, done
+	NEG R3, R3
+	ADD R3<<2, R0, R0
+	FLDPQ 32(R0), (F4, F5)
+	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
+	WORD $0x4eb1b884 // addv s4, v4.4s
+	FMOVS F4, R0
+	NEGW R0, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V4.B16
+	VMOV V31.B16, V5.B16
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V6.B16
+	VMOV V31.B16, V7.B16
+	MOVD R1, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x6e24dc88 // fmul v8.4s, v4.4s, v4.4s
+	WORD $0x6e25dca9 // fmul v9.4s, v5.4s, v5.4s
+	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
+	WORD $0x4e21d4c8 // fadd v8.4s, v6.4s, v1.4s
+	WORD $0x4e21d4e1 // fadd v1.4s, v7.4s, v1.4s
+	WORD $0x4e22d508 // fadd v8.4s, v8.4s, v2.4s
+	WORD $0x4e22d421 // fadd v1.4s, v1.4s, v2.4s
+	WORD $0x6ea1f902 // fsqrt v2.4s, v8.4s
+	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
+	WORD $0x6e22fc82 // fdiv v2.4s, v4.4s, v2.4s
+	WORD $0x6e21fca1 // fdiv v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
+	WORD $0x6e20dc20 // fmul v0.4s, v1.4s, v0.4s
+	WORD $0x4ea2d7de // fsub v30.4s, v30.4s, v2.4s
+	WORD $0x4ea0d7ff // fsub v31.4s, v31.4s, v0.4s
+	WORD $0x4e3ee7c0 // fcmeq v0.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e1 // fcmeq v1.4s, v31.4s, v31.4s
+	WORD $0x6ee01c7e // bif v30.16b, v3.16b, v0.16b
+	WORD $0x6ee11c7f // bif v31.16b, v3.16b, v1.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4e26e4c0 // fcmeq v0.4s, v6.4s, v6.4s
+	WORD $0x4e27e4e1 // fcmeq v1.4s, v7.4s, v7.4s
+	WORD $0x6ee01c66 // bif v6.16b, v3.16b, v0.16b
+	WORD $0x6ee11c67 // bif v7.16b, v3.16b, v1.16b
+	MOVD R2, R25
+	VMOV V6.B16, V30.B16
+	VMOV V7.B16, V31.B16
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
+TEXT ·gatherRowsVec256(SB), $0-80
+	MOVD $constants<>(SB), R0
+	MOVD table_base+0(FP), R1
+	MOVD rows_base+24(FP), R2
+	MOVD indices_base+48(FP), R3
+	MOVD indices_len+56(FP), R4
+	MOVD width+72(FP), R5
+	MOVD $4, R6
+	MUL R6, R5, R6
+
+row:
+	CMP $16, R4
+	BLE prefetched
+	MOVWU 64(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	PRFM 0(R7), PLDL1KEEP
+	ADD R6, R7, R7
+	PRFM -1(R7), PLDL1KEEP
+
+prefetched:
+	MOVWU 0(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R25
+	MOVD R2, R7
+	MOVD R5, R8
+
+vector:
+	CMP $8, R8
+	BLT undervector
+	FLDPQ 0(R25), (F0, F1)
+	FSTPQ (F0, F1), 0(R7)
+	ADD $32, R25, R25
+	ADD $32, R7, R7
+	SUB $8, R8, R8
+	JMP vector
+
+undervector:
+	CBZ R8, done
+	NEG R8, R8
+	ADD R8<<2, R0, R8
+	FLDPQ 32(R8), (F0, F1)
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R8
+	NEGW R8, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	MOVD R7, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	ADD R6, R2, R2
+	ADD $4, R3, R3
+	SUBS $1, R4, R4
+	BNE row
+	RET
+
+TEXT ·scatterRowsVec256(SB), $0-80
+	MOVD $constants<>(SB), R0
+	MOVD table_base+0(FP), R1
+	MOVD rows_base+24(FP), R2
+	MOVD indices_base+48(FP), R3
+	MOVD indices_len+56(FP), R4
+	MOVD width+72(FP), R5
+	MOVD $4, R6
+	MUL R6, R5, R6
+
+row:
+	CMP $16, R4
+	BLE prefetched
+	MOVWU 64(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	PRFM 0(R7), PLDL1KEEP
+	ADD R6, R7, R7
+	PRFM -1(R7), PLDL1KEEP
+
+prefetched:
+	MOVWU 0(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	MOVD R2, R25
+	MOVD R5, R8
+
+vector:
+	CMP $8, R8
+	BLT undervector
+	FLDPQ 0(R25), (F0, F1)
+	FSTPQ (F0, F1), 0(R7)
+	ADD $32, R7, R7
+	ADD $32, R25, R25
+	SUB $8, R8, R8
+	JMP vector
+
+undervector:
+	CBZ R8, done
+	NEG R8, R8
+	ADD R8<<2, R0, R8
+	FLDPQ 32(R8), (F0, F1)
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R8
+	NEGW R8, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	MOVD R7, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	ADD R6, R2, R2
+	ADD $4, R3, R3
+	SUBS $1, R4, R4
+	BNE row
+	RET
+
+TEXT ·addToRowsVec256(SB), $0-80
+	MOVD $constants<>(SB), R0
+	FMOVQ 64(R0), F0
+	MOVD table_base+0(FP), R1
+	MOVD rows_base+24(FP), R2
+	MOVD indices_base+48(FP), R3
+	MOVD indices_len+56(FP), R4
+	MOVD width+72(FP), R5
+	MOVD $4, R6
+	MUL R6, R5, R6
+
+row:
+	CMP $16, R4
+	BLE prefetched
+	MOVWU 64(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	PRFM 0(R7), PLDL1KEEP
+	ADD R6, R7, R7
+	PRFM -1(R7), PLDL1KEEP
+
+prefetched:
+	MOVWU 0(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	MOVD R2, R8
+	MOVD R5, R9
+
+vector:
+	CMP $8, R9
+	BLT undervector
+	FLDPQ 0(R7), (F1, F2)
+	FLDPQ 0(R8), (F3, F4)
+	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
+	WORD $0x4e24d442 // fadd v2.4s, v2.4s, v4.4s
+	WORD $0x4e21e423 // fcmeq v3.4s, v1.4s, v1.4s
+	WORD $0x4e22e444 // fcmeq v4.4s, v2.4s, v2.4s
+	WORD $0x6ee31c01 // bif v1.16b, v0.16b, v3.16b
+	WORD $0x6ee41c02 // bif v2.16b, v0.16b, v4.16b
+	FSTPQ (F1, F2), 0(R7)
+	ADD $32, R7, R7
+	ADD $32, R8, R8
+	SUB $8, R9, R9
+	JMP vector
+
+undervector:
+	CBZ R9, done
+	NEG R9, R9
+	ADD R9<<2, R0, R9
+	FLDPQ 32(R9), (F1, F2)
+	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
+	WORD $0x4eb1b821 // addv s1, v1.4s
+	FMOVS F1, R9
+	NEGW R9, R26
+	MOVD R7, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V1.B16
+	VMOV V31.B16, V2.B16
+	MOVD R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4e3ed43e // fadd v30.4s, v1.4s, v30.4s
+	WORD $0x4e3fd45f // fadd v31.4s, v2.4s, v31.4s
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e2 // fcmeq v2.4s, v31.4s, v31.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
+	MOVD R7, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	ADD R6, R2, R2
+	ADD $4, R3, R3
+	SUBS $1, R4, R4
+	BNE row
+	RET
+
+TEXT ·addToRowsF64Vec256(SB), $0-80
+	MOVD $constants<>(SB), R0
+	FMOVQ 864(R0), F0
+	MOVD table_base+0(FP), R1
+	MOVD rows_base+24(FP), R2
+	MOVD indices_base+48(FP), R3
+	MOVD indices_len+56(FP), R4
+	MOVD width+72(FP), R5
+	MOVD $8, R6
+	MUL R6, R5, R6
+
+row:
+	CMP $16, R4
+	BLE prefetched
+	MOVWU 64(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	PRFM 0(R7), PLDL1KEEP
+	ADD R6, R7, R7
+	PRFM -1(R7), PLDL1KEEP
+
+prefetched:
+	MOVWU 0(R3), R7
+	SXTW R7, R7
+	MUL R6, R7, R7
+	ADD R1, R7, R7
+	MOVD R2, R8
+	MOVD R5, R9
+
+vector:
+	CMP $4, R9
+	BLT undervector
+	FLDPQ 0(R7), (F1, F2)
+	FLDPQ 0(R8), (F3, F4)
+	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
+	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
+	WORD $0x4e61e423 // fcmeq v3.2d, v1.2d, v1.2d
+	WORD $0x4e62e444 // fcmeq v4.2d, v2.2d, v2.2d
+	WORD $0x6ee31c01 // bif v1.16b, v0.16b, v3.16b
+	WORD $0x6ee41c02 // bif v2.16b, v0.16b, v4.16b
+	FSTPQ (F1, F2), 0(R7)
+	ADD $32, R7, R7
+	ADD $32, R8, R8
+	SUB $4, R9, R9
+	JMP vector
+
+undervector:
+	CBZ R9, done
+	NEG R9, R9
+	ADD R9<<3, R0, R9
+	FLDPQ 32(R9), (F1, F2)
+	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
+	WORD $0x4eb1b821 // addv s1, v1.4s
+	FMOVS F1, R9
+	NEGW R9, R26
+	MOVD R7, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V1.B16
+	VMOV V31.B16, V2.B16
+	MOVD R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4e7ed43e // fadd v30.2d, v1.2d, v30.2d
+	WORD $0x4e7fd45f // fadd v31.2d, v2.2d, v31.2d
+	WORD $0x4e7ee7c1 // fcmeq v1.2d, v30.2d, v30.2d
+	WORD $0x4e7fe7e2 // fcmeq v2.2d, v31.2d, v31.2d
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
+	MOVD R7, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	ADD R6, R2, R2
+	ADD $4, R3, R3
+	SUBS $1, R4, R4
+	BNE row
+	RET
+
 TEXT ·transposeVec256(SB), $0-40
 	MOVD dst+0(FP), R0
 	MOVD src+8(FP), R1

@@ -44,6 +44,11 @@ var ownTests = map[string]func(t *testing.T){
 	"winogradTaps":       TestWinogradHasTheSameBitsInEveryVariantAndBatch,
 	"winogradTapsGrad":   TestWinogradHasTheSameBitsInEveryVariantAndBatch,
 
+	"gatherRows":   TestRowsMoveByTheirIndices,
+	"scatterRows":  TestRowsMoveByTheirIndices,
+	"addToRows":    TestRowsMoveByTheirIndices,
+	"addToRowsF64": TestRowsMoveByTheirIndices,
+
 	"adam":             TestAdamIsItsLoop,
 	"addRows":          TestARowIsCombinedWithAllRows,
 	"copySteps":        TestAttentionMatchesItsLoops,

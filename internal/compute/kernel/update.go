@@ -7,6 +7,7 @@ var (
 	nesterovKernel     = define("nesterov", nesterovGeneric)
 	rmspropKernel      = define("rmsprop", rmspropGeneric)
 	rmspropUnderKernel = define("rmspropUnder", rmspropUnderGeneric)
+	adagradKernel      = define("adagrad", adagradGeneric)
 )
 
 // Momentum makes one step of gradient descent with momentum (Sutskever et al. 2013,
@@ -51,6 +52,31 @@ func RMSprop(p, g, v []float32, lr, rho, eps float32, under bool) {
 	}
 	for lo, hi := piece(0, len(g)); lo < hi; lo, hi = piece(hi, len(g)) {
 		step(p[lo:hi], g[lo:hi], v[lo:hi], lr, rho, 1-rho, eps)
+	}
+}
+
+// Adagrad makes one step of Adagrad (Duchi, Hazan and Singer 2011) on the parameters p, with the accumulator a:
+//
+//	for i := range p {
+//		a[i] = a[i] + g[i]*g[i]
+//		p[i] = p[i] - lr*(g[i]/sqrt((a[i]+initial)+eps))
+//	}
+//
+// Every operation is rounded to float32, none is fused.
+func Adagrad(p, g, a []float32, lr, initial, eps float32) {
+	same("Adagrad: g", len(g), len(p))
+	same("Adagrad: a", len(a), len(p))
+	for lo, hi := piece(0, len(g)); lo < hi; lo, hi = piece(hi, len(g)) {
+		adagradKernel.run(p[lo:hi], g[lo:hi], a[lo:hi], lr, initial, eps)
+	}
+}
+
+func adagradGeneric(p, g, a []float32, lr, initial, eps float32) {
+	for i, gi := range g {
+		ai := a[i] + float32(gi*gi)
+		root := float32(math.Sqrt(float64(ai + initial + eps)))
+		p[i] = quiet32(p[i] - float32(lr*(gi/root)))
+		a[i] = quiet32(ai)
 	}
 }
 

@@ -43,6 +43,12 @@ func TestUpdatesAreTheirLoops(t *testing.T) {
 			step := float32(lr * (*g / float32(math.Sqrt(float64(under)))))
 			*p -= step
 		}},
+		{"Adagrad", func(p, g, a []float32) { Adagrad(p, g, a, lr, mu, eps) }, func(p, g, a *float32) {
+			*a += float32(*g * *g)
+			under := float32(*a+mu) + eps
+			step := float32(lr * (*g / float32(math.Sqrt(float64(under)))))
+			*p -= step
+		}},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			each(t, func(t *testing.T) {

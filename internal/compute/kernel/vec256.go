@@ -121,6 +121,11 @@ var vec256Functions = map[string]any{
 	"unpackAdd64":        unpackAdd64Vec256,
 	"pack32":             pack32Vec256,
 	"unpack32":           unpack32Vec256,
+	"adagrad":            adagradVec256,
+	"gatherRows":         gatherRowsVec256,
+	"scatterRows":        scatterRowsVec256,
+	"addToRows":          addToRowsVec256,
+	"addToRowsF64":       addToRowsF64Vec256,
 	"transpose":          transposeVec256,
 	"copySteps":          copyStepsVec256,
 	"quantize":           quantizeVec256,
@@ -246,6 +251,11 @@ func unpack64Vec256(dst []float64, src []byte) (done, read int)
 func unpackAdd64Vec256(acc []float64, src []byte) (done, read int)
 func pack32Vec256(dst []byte, x []float32) int
 func unpack32Vec256(dst []float32, src []byte) (done, read int)
+func adagradVec256(p, g, a []float32, lr, initial, eps float32)
+func gatherRowsVec256(table, rows []float32, indices []uint32, width int)
+func scatterRowsVec256(table, rows []float32, indices []uint32, width int)
+func addToRowsVec256(table, rows []float32, indices []uint32, width int)
+func addToRowsF64Vec256(table, rows []float64, indices []uint32, width int)
 func transposeVec256(dst, src *float32, blocks, dstStride, srcStride int)
 func copyStepsVec256(dst, src *float32, n, dim, dstStride, srcStride int)
 func quantizeVec256(x []float32, k0, k1 uint32, first uint64)

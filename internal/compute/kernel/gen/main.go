@@ -156,4 +156,6 @@ func functions(s isa) {
 	unpack(s, 8, true)
 	pack(s, 4)
 	unpack(s, 4, false)
+	adagrad(s)
+	indexed(s)
 }

@@ -382,3 +382,23 @@ func rmsprop(s isa, name string, under bool) {
 		e.write(v, "v")
 	})
 }
+
+// adagrad writes the form with epsilon under the root.
+func adagrad(s isa) {
+	e := s.elements("adagrad")
+	lr, initial, eps := s.repeated(Param("lr")), s.repeated(Param("initial")), s.repeated(Param("eps"))
+	e.holdNaN()
+	e.each("g", func() {
+		g, a, w, x := e.read("g"), e.read("a"), e.read("p"), s.vec()
+		VMULPS(g, g, x)
+		VADDPS(x, a, a)
+		VADDPS(initial, a, x)
+		VADDPS(eps, x, x)
+		VSQRTPS(x, x)
+		VDIVPS(x, g, g)
+		VMULPS(lr, g, g)
+		VSUBPS(g, w, w)
+		e.write(e.quiet(w), "p")
+		e.write(e.quiet(a), "a")
+	})
+}
