@@ -32,6 +32,11 @@ type Config struct {
 
 	// MaxHeader bounds len(Op.Header), in bytes. 0 means DefaultMaxHeader.
 	MaxHeader int
+
+	// SplitHeaders makes a header that is longer than SegmentBytes travel in pieces of that size. Ranks forward each
+	// piece as it arrives, so a long header keeps all links busy. The op is then also an all-gather of data whose
+	// length differs between ranks, such as the rows of a sparse gradient.
+	SplitHeaders bool
 }
 
 // Validate returns an error for the first field that is out of range.
@@ -51,6 +56,14 @@ func (c Config) Validate() error {
 		return fmt.Errorf("allreduce: MaxHeader %d must be between 0 and %d", c.MaxHeader, math.MaxInt32)
 	}
 	return nil
+}
+
+// leadingPieces returns the number of pieces before the last one, of a header of some bytes.
+func (c Config) leadingPieces(bytes int) int {
+	if !c.SplitHeaders {
+		return 0
+	}
+	return max(0, bytes-1) / c.SegmentBytes
 }
 
 // withDefaults returns c with zeros replaced by the defaults.

@@ -21,7 +21,8 @@
 //	Exchange   no tree: each rank sends its whole vector to all others and finishes everything itself
 //
 // In addition to the vector, each rank has a small header of bytes, and all ranks get all headers, each along its own tree.
-// Headers that share a link are forwarded together, as one bundle.
+// Headers that share a link are forwarded together, as one bundle. Long ones can travel in pieces: see
+// Config.SplitHeaders.
 // Headers contain what must be known before a total can be finished (exponents, sample counts, digests). So an owner
 // finishes a segment once its total and every header have arrived; if the Op is Eager, it does not wait for headers.
 //

@@ -72,7 +72,7 @@ type Frame struct {
 	Algorithm Algorithm // of the op; Auto outside of ops
 	Encoding  Encoding  // of the payload
 	Chunk     uint32    // the chunk; in a Header or Share the rank that wrote it
-	Segment   uint32    // index within the chunk; 0 in a Header
+	Segment   uint32    // index within the chunk; in a Header 0, or the number of a leading piece, from 1
 	Sum       uint64    // Gather: sum mod 2^64 of the integers in the segment's total; Header: a Model
 	Payload   []byte    // see Kind; functions that accept a Frame document how long they retain it
 	More      [][]byte  // rest of a payload that was received in pieces; nil in frames to send

@@ -67,12 +67,17 @@ func (r *Reducer) head(header []byte, emit Emit) {
 	if len(header) > r.cfg.MaxHeader {
 		panic(fmt.Sprintf("allreduce: op %d: header of %d bytes, at most %d", r.seq, len(header), r.cfg.MaxHeader))
 	}
+	for range r.cfg.leadingPieces(len(header)) {
+		r.addPiece(r.cfg.Rank, Frame{Payload: header[:r.cfg.SegmentBytes]}, emit)
+		header = header[r.cfg.SegmentBytes:]
+	}
 	r.addHeader(r.cfg.Rank, Frame{Payload: header, Sum: uint64(r.ownModel)}, emit)
 }
 
 // awaitHeaders prepares for the headers of a new op.
 func (r *Reducer) awaitHeaders() {
 	clear(r.arrived)
+	clear(r.pieces)
 	r.missingHeaders = r.cfg.World
 	for i := range r.plan.bundles {
 		b := &r.plan.bundles[i]
@@ -80,9 +85,24 @@ func (r *Reducer) awaitHeaders() {
 	}
 }
 
-// addHeader stores the header of a rank, and forwards the bundles that it completes.
+// leadingBytes returns the length of the leading pieces of a rank's header that have arrived.
+func (r *Reducer) leadingBytes(rank int) int { return r.pieces[rank] * r.cfg.SegmentBytes }
+
+// addPiece stores the next leading piece of a rank's header, and forwards it at once.
+func (r *Reducer) addPiece(rank int, f Frame, emit Emit) {
+	start := r.leadingBytes(rank)
+	r.headers[rank] = f.appendPayload(r.headers[rank][:start])
+	r.pieces[rank]++
+	if to := r.plan.Heads[rank].Children; len(to) > 0 {
+		on := r.frame(Header, rank, 0, r.headers[rank][start:])
+		on.Segment = uint32(r.pieces[rank])
+		emit(to, on)
+	}
+}
+
+// addHeader stores the header of a rank, or its last piece, and forwards the bundles that it completes.
 func (r *Reducer) addHeader(rank int, f Frame, emit Emit) {
-	r.headers[rank] = f.appendPayload(r.headers[rank][:0])
+	r.headers[rank] = f.appendPayload(r.headers[rank][:r.leadingBytes(rank)])
 	r.models[rank] = Model(f.Sum)
 	r.arrived[rank] = true
 	r.missingHeaders--
@@ -93,7 +113,7 @@ func (r *Reducer) addHeader(rank int, f Frame, emit Emit) {
 			continue
 		}
 		for _, q := range b.ranks {
-			on := r.frame(Header, q, 0, r.headers[q])
+			on := r.frame(Header, q, 0, r.headers[q][r.leadingBytes(q):])
 			on.Sum = uint64(r.models[q])
 			emit(b.to[:], on)
 		}

@@ -49,6 +49,8 @@ func (r *Reducer) admit(f Frame) error {
 		return reject(f, "op %d is next", r.seq+1)
 	case f.Kind == Header && f.size() > r.cfg.MaxHeader:
 		return reject(f, "a header has at most %d bytes", r.cfg.MaxHeader)
+	case f.Kind == Header && r.cfg.SplitHeaders && f.size() > r.cfg.SegmentBytes:
+		return reject(f, "a piece of a header has at most %d bytes", r.cfg.SegmentBytes)
 	case f.Seq != r.seq && f.Kind == Gather:
 		return reject(f, "result received before rank %d sent its contribution", r.cfg.Rank)
 	}
@@ -82,10 +84,19 @@ func (r *Reducer) acceptHeader(from int, f Frame, emit Emit) error {
 	if p := r.plan.Heads[rank].Parent; p != from {
 		return reject(f, "rank %d expects it from rank %d, not from %d", r.cfg.Rank, p, from)
 	}
-	if r.arrived[rank] || f.Segment != 0 {
+	isLeading := f.Segment != 0
+	switch {
+	case r.arrived[rank], isLeading && !r.cfg.SplitHeaders:
 		return reject(f, "duplicate header from rank %d", rank)
+	case f.size() > r.cfg.MaxHeader-r.leadingBytes(rank):
+		return reject(f, "a header has at most %d bytes", r.cfg.MaxHeader)
+	case !isLeading:
+		r.addHeader(rank, f, emit)
+	case int64(f.Segment) != int64(r.pieces[rank])+1 || f.size() != r.cfg.SegmentBytes:
+		return reject(f, "expected piece %d of the header, with %d bytes", r.pieces[rank]+1, r.cfg.SegmentBytes)
+	default:
+		r.addPiece(rank, f, emit)
 	}
-	r.addHeader(rank, f, emit)
 	return nil
 }
 
@@ -183,7 +194,8 @@ func (r *Reducer) hold(from int, f Frame) error {
 	}
 	frames := r.cfg.World + r.cfg.MaxElements/(r.cfg.SegmentBytes/8)
 	bytes := packing.MaxInts(r.cfg.MaxElements) + frames*packing.MaxInts(1) // the last elements of each frame are packed separately
-	if o.headers > r.cfg.World || o.frames > frames || o.bytes > bytes {
+	headers := r.cfg.World * (1 + r.cfg.leadingPieces(r.cfg.MaxHeader))
+	if o.headers > headers || o.frames > frames || o.bytes > bytes {
 		return reject(f, "too many early frames for an op of %d elements", r.cfg.MaxElements)
 	}
 	room := r.buffer((f.size() + 7) / 8) // the summand moves on to segment.partial, which shares these buffers: a vector never occupies both

@@ -79,6 +79,7 @@ type Reducer struct {
 
 	headers        [][]byte // by rank; storage is reused from op to op
 	arrived        []bool   // by rank: headers has the one of this op
+	pieces         []int    // by rank: the leading pieces of its header that have arrived; see Config.SplitHeaders
 	missingHeaders int
 	models         []Model // by rank, from its last header
 	ownModel       Model   // sent with this rank's next header
@@ -117,6 +118,7 @@ func New(cfg Config) *Reducer {
 		allowed:   Algorithms(cfg.World, cfg.Zones),
 		headers:   make([][]byte, cfg.World),
 		arrived:   make([]bool, cfg.World),
+		pieces:    make([]int, cfg.World),
 		models:    make([]Model, cfg.World),
 		deferFrom: math.MaxInt,
 		heldFrom:  make([]heldSize, cfg.World),
