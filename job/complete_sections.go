@@ -19,6 +19,9 @@ func (c *completer) fillSections(j *Job) {
 	if j.Pretrained == nil || j.NeedsExpansion() { // the layers of a published model are complete
 		c.fillLayers("model", reflect.ValueOf(&j.Model).Elem(), nil)
 	}
+	if j.SparseOptimizer != nil && c.isStruct("sparse_optimizer", j.SparseOptimizer) {
+		j.SparseOptimizer = c.fillSection("sparse_optimizer", j.SparseOptimizer)
+	}
 	if !c.isStruct("optimizer", j.Optimizer) {
 		return
 	}

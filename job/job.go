@@ -194,6 +194,9 @@ type Maths struct {
 	Outputs []Output `yaml:"outputs,later,omitempty"`
 	// The optimizer and its hyperparameters.
 	Optimizer Section `yaml:"optimizer"`
+	// The optimizer for the tables of embeddings that have sparse set, with its own learning rate: "adagrad", "adam",
+	// "adamw" or "sgd". If it is omitted, the job's other optimizer updates these tables too.
+	SparseOptimizer Section `yaml:"sparse_optimizer,later,omitempty"`
 	// Gradient clipping: the maximum global L2 norm of the gradient. 0 disables clipping.
 	ClipNorm float64 `yaml:"clip_norm"`
 	// The arithmetic of the large matrix products in training: "float32", the default, or "int8", which is faster. With "int8", dense

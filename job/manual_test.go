@@ -365,6 +365,7 @@ func typeText(t reflect.Type, name string) string {
 	case reflect.TypeFor[nn.RotaryScaling]():
 		return "[map](#rotary-scaling)"
 	case sectionType:
+		name = strings.TrimPrefix(name, "sparse_") // both optimizers have one heading
 		return link("section")
 	case reflect.TypeFor[[]Section]():
 		return "list of " + link("layers")

@@ -45,7 +45,7 @@ func (r *Registry) family(path string) Family {
 	switch {
 	case path == "data":
 		return r.Datasets
-	case path == "optimizer":
+	case path == "optimizer", path == "sparse_optimizer":
 		return r.Optimizers
 	case strings.HasPrefix(path, "model["):
 		return r.Layers

@@ -15,12 +15,20 @@ import (
 type ending struct {
 	Epochs        int
 	EarlyStopping *struct{ Patience int } `json:"early_stopping"`
-	Optimizer     map[string]map[string]json.RawMessage
+
+	Optimizer       optimizerFields
+	SparseOptimizer optimizerFields `json:"sparse_optimizer"`
 }
 
+// optimizerFields holds the fields of an optimizer, under its kind.
+type optimizerFields map[string]map[string]json.RawMessage
+
 // fixed reports whether the number of epochs affects earlier states, because the learning rate schedule depends on it.
-func (e ending) fixed() bool {
-	for _, fields := range e.Optimizer {
+func (e ending) fixed() bool { return e.Optimizer.followsRun() || e.SparseOptimizer.followsRun() }
+
+// followsRun reports whether the optimizer has a schedule that depends on the length of the run.
+func (o optimizerFields) followsRun() bool {
+	for _, fields := range o {
 		for _, value := range fields {
 			var rate optim.Schedule
 			if json.Unmarshal(value, &rate) == nil && rate.FollowsRun() {

@@ -84,6 +84,9 @@ func (c *checker) job(j *Job) {
 	}
 	c.objective(j)
 	c.section("optimizer", j.Optimizer, c.reg.Optimizers)
+	if j.SparseOptimizer != nil {
+		c.section("sparse_optimizer", j.SparseOptimizer, c.reg.Optimizers)
+	}
 	c.check("", field.Check(j.ClipNorm >= 0 && !math.IsInf(j.ClipNorm, 0), "clip_norm", j.ClipNorm, "a number above 0, or 0 for no limit"))
 	c.check("", field.OneOf("precision", cmp.Or(j.Precision, "float32"), "float32", nn.Int8))
 	c.batch(j.Batch)

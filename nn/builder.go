@@ -131,7 +131,9 @@ func (b *builder) build(spec Spec, input []int) ([]namedLayer, error) {
 		return nil, err
 	}
 	b.want(named)
-	return named, b.layers("", named)
+	err = b.layers("", named)
+	b.m.placeSparseTables()
+	return named, err
 }
 
 func (b *builder) layers(field string, layers []namedLayer) error {
@@ -288,7 +290,7 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 		}
 		n *= d
 	}
-	t := Tensor{Name: b.name + "/" + what, Shape: shape, Off: b.m.params, Len: n}
+	t := Tensor{Name: b.name + "/" + what, Shape: shape, Off: b.m.NumDenseParams(), Len: n}
 	if b.frozen {
 		t.Use = Frozen
 		if b.holds {

@@ -145,6 +145,7 @@
 //	reshape.go, permute.go, slice.go        changes of shape
 //	pad_crop.go, sample_map.go              padding, cropping and other linear maps of a sample
 //	embedding.go, tied_embedding.go         token embeddings, and outputs that are tied to them
+//	embedding_sparse.go                     embeddings whose gradient has only the rows that a batch uses
 //	segments.go, token_pooling.go           segment embeddings; one vector for a sequence
 //	position.go, patch_position.go          learned positions
 //	rotary.go, relative_bias.go             positions within attention

@@ -19,7 +19,11 @@ type Embedding struct {
 	MaskZero              bool   `yaml:"mask_zero" json:"mask_zero"`                           // whether index 0 is padding to be masked; recurrent layers skip masked timesteps
 	PaddingID             int    `yaml:"padding_id,later" json:"padding_id,omitempty"`         // with mask_zero, the padding index to use instead of 0, such as 1 for RoBERTa
 	EmbeddingsInitializer string `yaml:"embeddings_initializer" json:"embeddings_initializer"` // initializer of the embedding matrix, one of [Initializers]
-	Common                `yaml:",inline"`
+	// Whether a training step computes, sends and updates only the rows that its samples use. The other rows keep their
+	// weights and their optimizer state. Set it for a large table of IDs.
+	Sparse bool `yaml:"sparse,later" json:"sparse,omitempty"`
+
+	Common `yaml:",inline"`
 }
 
 // NewEmbedding returns an embedding with Keras' defaults.
@@ -69,7 +73,11 @@ func (e *Embedding) add(b *builder) error {
 		p.slot = b.newMask(b.width)
 	}
 	b.m.vocabularies = append(b.m.vocabularies, vocabulary{lo: lo, hi: lo + b.width, rows: e.InputDim, masked: e.MaskZero, padding: e.PaddingID})
-	err = b.push(operation{plan: p, name: "embedding", shape: []int{b.width, e.OutputDim}, reusable: true})
+	var lookup plan = p
+	if e.Sparse && !b.frozen {
+		lookup = sparseEmbedding{embedding: p, number: b.makeSparse()}
+	}
+	err = b.push(operation{plan: lookup, name: "embedding", shape: []int{b.width, e.OutputDim}, reusable: true})
 	b.mask = p.slot
 	return err
 }
@@ -125,15 +133,22 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 			e.prefetch(table.Float32, i, 0, e.d)
 			if r, ok := e.index(e.x[i]); ok {
 				p.s.Copy(row(p.dst, i, e.d), table, r*e.d)
-			} else if e.x[i] == padding && e.padding == padding {
-				clear(row(p.dst, i, e.d))
 			} else {
-				fill(row(p.dst, i, e.d), float32(math.NaN()))
+				e.fillInvalid(row(p.dst, i, e.d), e.x[i])
 			}
 		}
 	})
 	e.tokens.embed(w, x, y)
 	return y
+}
+
+// fillInvalid sets the output for an input value that selects no row: zeros for padding, and otherwise NaN.
+func (e *embedding) fillInvalid(y []float32, v float32) {
+	if v == padding && e.padding == padding {
+		clear(y)
+	} else {
+		fill(y, float32(math.NaN()))
+	}
 }
 
 // prefetch prefetches columns lo to hi of the row of table [input_dim, output_dim] for the value that comes eight places after x[i].

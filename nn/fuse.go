@@ -78,8 +78,8 @@ func (w *Workspace) microbatches(mask, rows int) iter.Seq[interval] {
 
 // checkGradients panics unless there is a gradient vector for each microbatch.
 func (w *Workspace) checkGradients(grads [][]float32) {
-	wrongLength := func(g []float32) bool { return len(g) != w.m.params }
+	wrongLength := func(g []float32) bool { return len(g) != w.m.NumDenseParams() }
 	if len(grads) != (w.n+w.micro-1)/w.micro || slices.ContainsFunc(grads, wrongLength) {
-		panic("nn: Backward needs one gradient for each microbatch, as long as the parameter vector")
+		panic("nn: Backward needs one gradient for each microbatch, with NumDenseParams elements")
 	}
 }

@@ -169,6 +169,9 @@ func hasInputs(parts [][]namedLayer) bool {
 // sameTensor returns the tensor from the first application of a shared layer.
 func (b *builder) sameTensor(name string, shape []int) (Tensor, error) {
 	t := b.madeTensor(name)
+	if t.Sparse {
+		return t, errSharedSparse
+	}
 	if !slices.Equal(t.Shape, shape) {
 		return t, fmt.Errorf("input shape %s is incompatible with the shared layer's weights: %s would be %s, not %s",
 			shapeString(b.shape), name, shapeString(shape), shapeString(t.Shape))

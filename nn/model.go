@@ -39,10 +39,13 @@ type Model struct {
 	quantizable  []linear // the 8-bit products of those
 	adapted      []adapted
 	noBackward   error // see CheckBackward
+
+	sparseTables []SparseTable // see embedding_sparse.go
+	sparseParams int           // how many of the params are in them
 }
 
 // Tensor is a named slice of the flat parameter vector: params[Off : Off+Len], row-major. Tensors are contiguous, in the order of
-// the layers.
+// the layers, except that sparse tables come last.
 type Tensor struct {
 	Name  string // such as "dense_1/kernel"
 	Shape []int
@@ -52,6 +55,7 @@ type Tensor struct {
 
 	Momentum    float64 // momentum of a Statistic's moving average, in [0, 1)
 	Regularizer Regularizer
+	Sparse      bool // it is one of [Model.SparseTables]
 
 	held *heldTensor // nil if it is in the parameter vector
 }

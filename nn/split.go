@@ -59,6 +59,7 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	if err := c.layers("", named[k:]); err != nil {
 		return nil, nil, err
 	}
+	c.m.placeSparseTables()
 	rest, err = c.finished(spec, target, named)
 	return b.m, rest, err
 }

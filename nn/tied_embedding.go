@@ -13,6 +13,9 @@ func (b *builder) reverse(l namedLayer) error {
 	if !ok {
 		return fmt.Errorf("%s is of kind %s, but reverse: true requires embedding or token_and_position_embedding", l.name, l.spec.Kind())
 	}
+	if t.Sparse {
+		return errSharedSparse
+	}
 	last, rows := len(b.shape)-1, t.Shape[0]
 	if b.shape[last] != t.Shape[1] {
 		return fmt.Errorf("got input shape %s, but the last axis must be %d, the embedding dimension of %s", shapeString(b.shape), t.Shape[1], l.name)

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/internal/compute/rowset"
 )
 
 // Batch is the input of one Forward. X and IDs must stay unchanged until the following Backward has returned.
@@ -64,6 +65,8 @@ type Workspace struct {
 	read     []float32 // what a convolution reads of a batch normalization
 	written  []bool    // which embedding tables already have a gradient: see tiedProjection
 	masks    []packing
+
+	rowGradients []rowset.Set[float32] // of Model.sparseTables
 
 	// See prefix.go.
 	prefixes  []prefix  // [maxBatch], of the current batch
@@ -189,6 +192,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 	}
 	w := &Workspace{m: m, predicts: predicts, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
 	w.maxBytes, w.segments = math.MaxInt, m.segments()
+	w.rowGradients = make([]rowset.Set[float32], len(m.sparseTables))
 	if m.siamese {
 		w.maxBatch *= m.texts
 		w.siamese = &siamese{k: m.texts, width: m.output}
@@ -443,6 +447,8 @@ func (w *Workspace) Marks(i int) []Mark {
 // It overwrites all of grads, [NumParams]. If ready is not nil, Backward calls it as each range [lo, hi) becomes final, from the
 // last layer to the first; the ranges cover grads exactly once. The gradient of a frozen tensor is zero; for moving statistics see
 // [Statistic]. After a cancelled call, the ranges that were not reported are undefined.
+//
+// In a model with [Model.SparseTables], grads has only [Model.NumDenseParams] elements: see [Workspace.RowGradient].
 func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
 	w.backward(params, [][]float32{grads}, gradSink{window: ready})
 }
@@ -482,7 +488,7 @@ func (w *Workspace) backward(params []float32, grads [][]float32, ready gradSink
 		panic("nn: Backward called twice after one Forward")
 	}
 	w.consumed = true
-	w.params, w.grads, w.ready, w.low = params, grads[0], ready, len(params)
+	w.params, w.grads, w.ready, w.low = params, grads[0], ready, len(grads[0])
 	w.gradients = append(w.gradients[:0], grads...)
 	for _, t := range w.m.tensors {
 		if t.Use == Frozen {

@@ -134,7 +134,7 @@ func (c *Cluster) flipAt(p *process, i int) {
 		f.what = fmt.Sprintf("sum %d", k)
 	case 2, 3:
 		f.gradient, f.single = true, i-len(vectors) == 3
-		f.element, f.bit = c.rnd.IntN(len(s.Params())), c.rnd.IntN(32)
+		f.element, f.bit = c.rnd.IntN(p.commonElements()), c.rnd.IntN(32)
 		target := "all gradients"
 		if f.single {
 			target = "a gradient"
@@ -148,6 +148,16 @@ func (c *Cluster) flipAt(p *process, i int) {
 	}
 	c.checks.flipped = f
 	p.logf("a bit flips in memory: %s", f.what)
+}
+
+// commonElements returns the number of elements that the gradient of each microbatch has. Of the sparse tables, it
+// counts only the first row that the microbatch uses in the first table.
+func (p *process) commonElements() int {
+	m := p.task.Trained
+	if tables := m.SparseTables(); len(tables) > 0 {
+		return m.NumDenseParams() + tables[0].Shape[1]
+	}
+	return m.NumParams()
 }
 
 // explains reports whether the flip explains an error: either the faulty node's own error identifies it, or the error

@@ -29,7 +29,7 @@ const (
 	Cut     Purpose = 8 // where a text is cut into samples: (pass)
 
 	Generate Purpose = 9  // token sampling in text generation: (token)
-	Quantize Purpose = 10 // stochastic rounding: (step, virtual worker from 1, or 0 for their mean)
+	Quantize Purpose = 10 // stochastic rounding: (step, virtual worker from 1, or 0 for their mean, sparse table from 1)
 	Export   Purpose = 11 // stochastic rounding of an exported matrix: (checksum of its adapter)
 )
 

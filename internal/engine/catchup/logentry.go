@@ -13,7 +13,7 @@ import (
 //
 //	S(t+1) = Commit(S(t), entry(t))
 //
-// Nodes send it as JSON. The body of its Item is the mean gradient.
+// Nodes send it as JSON. The body of its Item is the mean gradient: the summed vector, and the rows of any sparse tables.
 type LogEntry struct {
 	Attempt  step.Attempt // the successful attempt
 	ID       uint64       // identifies the attempt and its view
@@ -21,25 +21,30 @@ type LogEntry struct {
 	Total    uint64       // as passed to step.Judge
 	Elements int          // length of the mean gradient; 0 if there is none
 	Sum      uint32       // checksum of the mean gradient
+
+	RowElements int    `json:",omitempty"` // length of the vector of rows; 0 if there is none
+	RowSum      uint32 `json:",omitempty"` // its checksum
 }
 
 // NewLogEntry returns the log entry of an attempt. It copies the mean gradient to dst, because step.Commit overwrites mean.
-func NewLogEntry(a *step.Attempt, id uint64, vd *step.Verdict, headers [][]byte, total uint64, mean, dst []float32, parallel step.ParallelFor) *Item {
-	e := &LogEntry{Attempt: *a, ID: id, Headers: make([][]byte, len(headers)), Total: total}
-	for i, b := range headers {
+func NewLogEntry(t *step.Task, a *step.Attempt, id uint64, vd *step.Verdict, r step.Reduced, dst []float32, parallel step.ParallelFor) *Item {
+	e := &LogEntry{Attempt: *a, ID: id, Headers: make([][]byte, len(r.Headers)), Total: r.Total}
+	for i, b := range r.Headers {
 		e.Headers[i] = slices.Clone(b)
 	}
 	if a.Kind != step.Update || vd.Skip {
 		e.Sum = step.Checksum(parallel, nil)
 		return NewItem(ItemHead{Entry: e}, nil)
 	}
-	e.Elements, e.Sum = len(mean), step.CopyWithChecksum(parallel, dst, mean)
-	return NewItem(ItemHead{Entry: e}, [][]float32{dst})
+	e.Elements, e.Sum = len(r.Mean.Dense), step.CopyWithChecksum(parallel, dst, r.Mean.Dense)
+	rows := packRows(t.Trained.SparseTables(), r.Mean.Tables)
+	e.RowElements, e.RowSum = len(rows), step.Checksum(parallel, [][]float32{rows})
+	return NewItem(ItemHead{Entry: e}, [][]float32{dst, rows})
 }
 
-// Replay applies a log entry to the state. It overwrites mean, the mean gradient. It returns an error and leaves s unchanged if the
-// entry is corrupt or doesn't follow s, or if s differs from the state that the members had.
-func Replay(t *step.Task, s *step.State, e *LogEntry, mean []float32, parallel step.ParallelFor) error {
+// Replay applies a log entry to the state. dense and rows are the vectors of its body, which it overwrites. It returns an
+// error and leaves s unchanged if the entry is corrupt or doesn't follow s, or if s differs from the state that the members had.
+func Replay(t *step.Task, s *step.State, e *LogEntry, dense, rows []float32, parallel step.ParallelFor) error {
 	a := &e.Attempt
 	if a.Transition != s.Transition || a.Kind != s.Next || a.Step != s.Step {
 		return fmt.Errorf("the log entry is for state version %d (%s, step %d), but the state has version %d (%s, step %d)", a.Transition, a.Kind, a.Step, s.Transition, s.Next, s.Step)
@@ -61,8 +66,15 @@ func Replay(t *step.Task, s *step.State, e *LogEntry, mean []float32, parallel s
 		return fmt.Errorf("state mismatch with the cluster at version %d: the cluster has rolled back, or this node's memory is corrupt", s.Transition)
 	case a.Kind == step.Update && !vd.Skip && e.Elements != step.SumLen(t):
 		return fmt.Errorf("the log entry of state version %d has a gradient of %d elements, expected %d", a.Transition, e.Elements, step.SumLen(t))
-	case step.Checksum(parallel, [][]float32{mean[:e.Elements]}) != e.Sum:
+	case step.Checksum(parallel, [][]float32{dense[:e.Elements]}) != e.Sum, step.Checksum(parallel, [][]float32{rows}) != e.RowSum:
 		return fmt.Errorf("the gradient of state version %d was corrupted in transit", a.Transition)
+	}
+	mean := step.Gradient{Dense: dense}
+	if a.Kind == step.Update && !vd.Skip {
+		var err error
+		if mean.Tables, err = unpackRows(t.Trained.SparseTables(), rows); err != nil {
+			return fmt.Errorf("invalid log entry for state version %d: %w", a.Transition, err)
+		}
 	}
 	step.Commit(t, s, a, vd, mean, parallel)
 	return nil

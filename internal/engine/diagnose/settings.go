@@ -19,7 +19,7 @@ import (
 // idleSettings returns a warning for each such setting.
 func idleSettings(t *task.Task) (all []string) {
 	checks := []func(*task.Task) string{
-		idleSchedule, idleStopping, idlePlateau, reversedMode, idleMomentum, idleClipping, idleMuon,
+		idleSchedule, idleSparseSchedule, idleStopping, idlePlateau, reversedMode, idleMomentum, idleClipping, idleMuon,
 		idlePrecision, addedDropout, idleCheckpoints,
 	}
 	for _, check := range checks {
@@ -41,11 +41,26 @@ func scheduleOf(t *task.Task) optim.Schedule {
 const negligibleRate = 1e-4
 
 // idleSchedule finds a schedule that does not fit the length of the run.
-func idleSchedule(t *task.Task) string {
-	s, steps, perEpoch := scheduleOf(t), t.TotalSteps(), t.StepsPerEpoch()
+func idleSchedule(t *task.Task) string { return misfitOf(t, t.Optimizer, scheduleOf(t)) }
+
+// idleSparseSchedule is idleSchedule for the optimizer of the sparse tables.
+func idleSparseSchedule(t *task.Task) string {
+	s, ok := fieldOf(t.Job.SparseOptimizer, "learning_rate").(optim.Schedule)
+	if !ok || len(t.TableOptimizers) == 0 {
+		return ""
+	}
+	if text := misfitOf(t, t.TableOptimizers[0], s.ForRun(t.TotalSteps(), t.StepsPerEpoch())); text != "" {
+		return "sparse_optimizer: " + text
+	}
+	return ""
+}
+
+// misfitOf describes how s, the resolved schedule of an optimizer, misses the length of the run. It returns "" if s fits.
+func misfitOf(t *task.Task, o optim.Optimizer, s optim.Schedule) string {
+	steps, perEpoch := t.TotalSteps(), t.StepsPerEpoch()
 	warmup, decay := s.WarmupSteps+s.WarmupEpochs*perEpoch, s.DecaySteps+s.DecayEpochs*perEpoch
 	learning := sort.Search(t.Job.Epochs, func(epoch int) bool { // a schedule that has reached 0 stays there
-		return t.Optimizer.LR(uint64(epoch)*perEpoch, perEpoch) == 0
+		return o.LR(uint64(epoch)*perEpoch, perEpoch) == 0
 	})
 	switch {
 	case warmup >= max(2, steps): // any ratio is rounded up to one step

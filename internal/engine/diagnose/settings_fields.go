@@ -69,6 +69,9 @@ func idleFields(t *task.Task) (all []string) {
 // sectionsOf returns the sections that the user has written. A published model provides the layers.
 func sectionsOf(j *job.Job) []section {
 	all := []section{optimizerOf(j), {"augment", j.Augment, nil}, {"pretrained", j.Pretrained, nil}}
+	if j.SparseOptimizer != nil {
+		all = append(all, sectionOf(j.SparseOptimizer, job.Standard().Optimizers))
+	}
 	if j.Data != nil { // a Go program may supply the samples
 		all = append(all, sectionOf(j.Data, job.Standard().Datasets))
 	}

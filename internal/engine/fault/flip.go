@@ -49,7 +49,8 @@ func (f *Flip) Apply(s *step.State) {
 	case "parameter":
 		flipBit(s.Params(), len(s.Params())/2)
 	case "slot":
-		flipBit(s.Slots()[len(s.Slots())-1], len(s.Params())/3)
+		last := s.Slots()[len(s.Slots())-1]
+		flipBit(last, len(last)/3)
 	case "exponent":
 		s.GradExps[len(s.GradExps)-1] ^= 1 << 3
 	case "metric":

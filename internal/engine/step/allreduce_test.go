@@ -109,7 +109,7 @@ func sameStateEveryWay(t *testing.T, task *Task, number int) {
 // train runs the job to its end and returns the state of each rank.
 func (w variant) train(t *testing.T, task *Task, fence ...byte) [][32]byte {
 	cfg := rpc.GroupConfig{Packing: w.packing, SetupTimeout: 20 * time.Second}
-	cfg.Group.Config = allreduce.Config{World: w.world, Zones: w.zoneOf(), SegmentBytes: w.segment}
+	cfg.Group.Config = WithSizes(task, allreduce.Config{World: w.world, Zones: w.zoneOf(), SegmentBytes: w.segment})
 	copy(cfg.Group.Config.Fence[:], append(fence, 1))
 	v := &view.View{}
 	var servers []*rpc.Server
@@ -208,7 +208,8 @@ func (w variant) rank(ctx context.Context, task *Task, v *view.View, server *rpc
 		case n := <-down:
 			return state, fmt.Errorf("the group ended: %+v", n)
 		}
-		vd := Judge(task, a, v, ranges, o.headers, o.total)
+		reduced := CompleteReduce(task, a, c, o.headers, o.total, Sequential)
+		vd := Judge(task, a, v, ranges, reduced.Headers, reduced.Total)
 		switch {
 		case vd.OutOfSync != nil || vd.Fatal != nil:
 			return state, fmt.Errorf("attempt %+v: %v, %v", a, vd.OutOfSync, vd.Fatal)
@@ -216,7 +217,7 @@ func (w variant) rank(ctx context.Context, task *Task, v *view.View, server *rpc
 			a = vd.Retry
 			continue
 		}
-		Commit(task, s, a, vd, c.Mean, Sequential)
+		Commit(task, s, a, vd, reduced.Mean, Sequential)
 		a = NextAttempt(task, s)
 	}
 	return Digest(task, s), nil

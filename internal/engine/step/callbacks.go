@@ -138,7 +138,11 @@ func improves(value, best report.Number, first bool, minDelta float64, maximize 
 
 // rate returns the learning rate of a step: that of the schedule, with the reductions so far.
 func (t *Task) rate(s *State, step uint64) float64 {
-	rate := t.Optimizer.LR(step, t.StepsPerEpoch())
+	return t.reducedRate(s, t.Optimizer.LR(step, t.StepsPerEpoch()))
+}
+
+// reducedRate applies the reductions of reduce_on_plateau to the learning rate of a schedule.
+func (t *Task) reducedRate(s *State, rate float64) float64 {
 	for range s.Plateau.Count {
 		rate = min(rate, max(float64(rate*t.Job.ReduceOnPlateau.Factor), t.Job.ReduceOnPlateau.MinLR))
 	}

@@ -11,6 +11,7 @@ import (
 )
 
 // Checksums are compared between replicas in their headers. Together they cover the whole state. They detect bit flips, not tampering.
+// Of a sparse table they cover the checksums of the rows, which CheckRows and CheckAllRows compare with the weights.
 type Checksums struct {
 	Watch uint64 // WatchSum, in every header
 	Audit uint64 // AuditSum, before a checkpoint is written and in every audit; else 0
@@ -31,11 +32,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // affects only the node's own parameters, at the next update. The exception is the second moment in rounds, which is also covered fully.
 func WatchSum(s *State, parallel ParallelFor) uint64 {
 	block := int(s.Transition % watchBlocks)
-	vectors := [][]float32{s.params}
+	vectors := [][]float32{s.params[:s.dense]}
 	if s.inRounds {
 		vectors = append(vectors, s.slots[secondMoment])
 	}
-	for _, v := range append(s.slots[:len(s.slots):len(s.slots)], s.best) {
+	for _, v := range append(s.slots[:s.denseSlots:s.denseSlots], s.best[:min(s.dense, len(s.best))]) {
 		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])
 	}
 	crc := Checksum(parallel, vectors)
@@ -54,6 +55,10 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	if p := s.Plateau; p != (plateau{}) {
 		small = crc32.Update(small, castagnoli, tensors.Bytes([]report.Number{p.Best}))
 		small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{uint64(p.Epoch), uint64(p.Wait), uint64(p.Cooldown), uint64(p.Count)}))
+	}
+	for i := range s.tables {
+		s.tables[i].ensureChecksums(parallel)
+		small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{s.tables[i].digest}))
 	}
 	if block == 0 {
 		small = s.historyChecksum(small)

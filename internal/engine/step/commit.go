@@ -7,15 +7,15 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Commit applies a successful attempt to the state, identically on every node. It can't fail. It overwrites grads, the mean gradient.
-func Commit(t *Task, s *State, a *Attempt, vd *Verdict, grads []float32, parallel ParallelFor) {
+// Commit applies a successful attempt to the state, identically on every node. It can't fail. It overwrites mean.
+func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	s.Transition++
 	if a.Overflow != nil { // other retries depend on the hardware, so they don't count here
 		s.Repeats++
 	}
 	switch a.Kind {
 	case Update:
-		t.update(s, a, vd, grads, parallel)
+		t.update(s, a, vd, mean, parallel)
 	case Evaluate:
 		if a.ValidatesBase() {
 			t.commitBase(s, a, vd)
@@ -30,13 +30,14 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, grads []float32, paralle
 	}
 }
 
-func (t *Task) update(s *State, a *Attempt, vd *Verdict, grads []float32, parallel ParallelFor) {
+func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	steps := UpdateSteps(t, s.Step)
 	if vd.Skip {
 		s.Skipped += steps
 	} else {
 		t.addToEpoch(s, a, vd)
-		t.scheme.apply(t, s, grads, parallel)
+		t.scheme.apply(t, s, mean.Dense, parallel)
+		t.updateTables(s, mean.Tables, parallel)
 		exact.Commit(s.GradExps, vd.grad)
 		exact.Commit(s.TrainExps, vd.scalar)
 	}

@@ -34,7 +34,8 @@
 //	samples.go, prefetch.go, worker.go      loading and computing one microbatch
 //	fuse.go, allotment.go                   several microbatches in one pass; what a node does with its memory
 //	lengths.go, guess.go, progress.go       the longest microbatch; the first grid of a sum; the progress within a step
-//	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large embeddings
+//	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large dense embeddings
+//	tables.go, table_*.go                   embeddings with sparse: true: their sums, updates and checksums
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads

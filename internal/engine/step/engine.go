@@ -18,7 +18,8 @@ import (
 type Contribution struct {
 	Count   uint64         // samples, as loaded
 	IDSum   uint64         // of shard.Mix(id), mod 2^64
-	Grad    *exact.Sum     // the gradient
+	Grad    *exact.Sum     // the gradient, except for the sparse tables
+	Rows    *RowSums       // that of the sparse tables; nil if there are none, or if the attempt is no update
 	Scalars *exact.Scalars // loss and metrics
 	Mean    []float32      // buffer for the mean gradient
 	Threads int            // of the rank that compute microbatches of their own
@@ -46,6 +47,7 @@ type Engine struct {
 	workers  []*worker
 	note     string // see MemoryNote
 	grad     *exact.Sum
+	rows     *RowSums         // nil without sparse tables
 	mean     []float32        // buffer for the mean gradient; if nil, the first worker's gradient is reused
 	locks    []sync.Mutex     // one per block of grad
 	buckets  []bucket         // in order
@@ -86,6 +88,9 @@ func NewNodeEngine(t *Task, threads, nodes int, observers int64) *Engine {
 
 func newEngine(t *Task, threads int, a allotment) *Engine {
 	e := &Engine{task: t, threads: threads, note: a.note, grad: exact.NewSum(t.windows, UpdateUnits(t, 0))}
+	if !a.noGradients {
+		e.rows = newRowSums(t)
+	}
 	if t.Job.Sync != nil {
 		e.Sums()
 	}
@@ -201,6 +206,9 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 	if a.Kind == Update {
 		e.resetSum(a, share.Len(), ready != nil)
 	}
+	if a.Kind == Update && e.rows != nil {
+		e.rows.reset(a)
+	}
 	e.share, e.ready = share, ready
 	for i := range e.buckets {
 		e.buckets[i].missing.Store(e.buckets[i].blocks)
@@ -253,7 +261,7 @@ func (e *Engine) added(block, terms int) {
 }
 
 // collect merges what the workers have computed. The result is valid until the next begin.
-func (e *Engine) collect(a *Attempt) Contribution {
+func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 	first := e.workers[0]
 	for _, w := range e.workers[1:] {
 		if first.count == 0 {
@@ -263,6 +271,10 @@ func (e *Engine) collect(a *Attempt) Contribution {
 	c := Contribution{
 		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: len(e.workers), Input: e.input(),
 		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow, nextCosts: first.nextCosts(a, e.share),
+	}
+	if a.Kind == Update && e.rows != nil {
+		c.Rows = e.rows
+		c.Rows.encode(a, parallel)
 	}
 	switch {
 	case a.Kind == Update && e.grad.Direct():
@@ -306,5 +318,5 @@ func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params 
 			return Contribution{}, err
 		}
 	}
-	return e.collect(a), nil
+	return e.collect(a, Sequential), nil
 }

@@ -60,7 +60,7 @@ func epochTensors(m *nn.Model, params, gradient []float32) (all []report.EpochTe
 	for _, w := range m.Tensors() {
 		layer, name, _ := strings.Cut(w.Name, "/")
 		t := report.EpochTensor{Layer: layer, Name: name, Shape: w.Shape, Data: params[w.Off : w.Off+w.Len : w.Off+w.Len]}
-		if gradient != nil && w.Use == nn.Weight {
+		if gradient != nil && w.Use == nn.Weight && !w.Sparse {
 			t.Gradient = gradient[w.Off : w.Off+w.Len : w.Off+w.Len]
 		}
 		all = append(all, t)

@@ -45,14 +45,15 @@ const (
 var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Farewell: 5}
 
 // EncodeHeader returns the header of this rank's contribution to an attempt. nanos is the rank's compute time, auditNanos the duration of
-// its last audit.
+// its last audit. In a task with sparse tables, the rank's rows are attached, and [CompleteReduce] removes them again.
 func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, nanos, auditNanos uint64) []byte {
 	h := header{
 		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
 		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit, Nanos: nanos, Threads: uint64(c.Threads), AuditNanos: auditNanos,
 	}
 	if a.Kind == Update {
-		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()
+		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()+c.Rows.ints()
+		c.Rows.noteSeen(h.GradSeen)
 	} else {
 		h.GradSeen = nothingSeen(len(t.windows))
 	}
@@ -74,7 +75,11 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	if t.hasCosts(a.Kind) {
 		b = c.nextCosts.append(b)
 	}
-	return appendSums(b, sums, len(sums) > fewSums && !t.denseHeaders())
+	b = appendSums(b, sums, len(sums) > fewSums && !t.denseHeaders())
+	if len(t.tables()) > 0 {
+		b = c.Rows.attach(b)
+	}
+	return b
 }
 
 // nothingSeen returns the exponents of n sums without terms.
@@ -169,6 +174,7 @@ func (h *header) overflowClaim(rank int) (c claim, reported bool) {
 // WithSizes returns c with the sizes of the largest all-reduce of a task.
 func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	c.MaxElements, c.MaxHeader = SumLen(t), max(t.headerLen(Update), t.headerLen(Evaluate))
+	c.MaxHeader, c.SplitHeaders = c.MaxHeader+int(t.attachedLen()), len(t.tables()) > 0
 	return c
 }
 

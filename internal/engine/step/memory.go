@@ -27,6 +27,9 @@ const LargeState = 192 << 20
 //	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step.
 //	                    A worker that fuses has the vectors and the samples of up to eight microbatches
 //
+// A sparse table counts in the P of State, Start and Copy only. Start also has the checksums of its rows, and the sums of
+// the most rows that a step can use.
+//
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
 //
@@ -35,11 +38,17 @@ type Memory struct{ State, Start, Copy, Sum, Next, Mean, Worker int64 }
 
 // StateBytes returns the largest size of a state of the task.
 func (t *Task) StateBytes() int64 {
-	vectors := 1 + len(t.scheme.slots(t))
+	vectors := int64(1)
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		vectors++
 	}
-	return 4 * int64(t.Trained.NumParams()) * int64(vectors)
+	return 4*int64(t.Trained.NumParams())*vectors + t.slotBytes()
+}
+
+// slotBytes returns the size of the optimizer state.
+func (t *Task) slotBytes() int64 {
+	dense, sparse := int64(t.Trained.NumDenseParams()), int64(t.Trained.NumParams()-t.Trained.NumDenseParams())
+	return 4 * (dense*int64(len(t.scheme.slots(t))) + sparse*int64(len(t.tableSlots())))
 }
 
 // Memory returns the memory that training allocates on a node.
@@ -50,11 +59,16 @@ func (t *Task) Memory() Memory {
 		m.Start += 4 * p
 	}
 	if t.start != nil && t.start.Inherited > 0 {
-		m.Start += 4 * p * int64(len(t.start.slots))
+		m.Start += t.slotBytes()
+	}
+	var checksums int64
+	for _, table := range t.tables() {
+		checksums += 4 * int64(table.Shape[0])
 	}
 	if m.State <= LargeState {
-		m.Copy = m.State
+		m.Copy = m.State + checksums
 	}
+	m.Start += checksums + t.rowSumBytes()
 	m.Worker = t.workerBytes(t.fusion())
 	return m
 }
@@ -68,7 +82,8 @@ func (t *Task) workerBytes(f fusion) int64 {
 // gradientBytes returns the memory of the vectors in a worker's slots.
 func (t *Task) gradientBytes(f fusion) int64 {
 	result, gradient, second := t.virtualLengths()
-	return int64(max(1, f.microbatches)) * 4 * int64(t.Trained.NumParams()+result+gradient+second)
+	vectors := 4 * int64(t.Trained.NumDenseParams()+result+gradient+second)
+	return int64(max(1, f.microbatches))*vectors + t.virtualRowBytes()
 }
 
 // sampleBytes returns the memory of a worker's samples: those in its slots, those that are prefetched, and those of a fused pass.
@@ -172,7 +187,8 @@ func (t *Task) besideWorkers(nodes int) (loading, training int64) {
 	case nodes > 1:
 		cluster := 8*sum*int64(nodes-1)/int64(nodes) + // summands of other nodes that arrive before this node's are complete
 			min(12*sum, linkBytes*int64(min(nodes-1, maxBusyLinks))) +
-			m.Copy + min(m.Copy, m.Mean) // for a learner: the state, and one log entry
+			m.Copy + min(m.Copy, m.Mean) + // for a learner: the state, and one log entry
+			2*t.attachedLen() // the rows of all ranks, as encoded and as received
 		return loading, max(loading, m.Total(0)+cluster)
 	case t.Job.Sync != nil:
 	case units == 1: // see Engine.resetSum and Engine.collect

@@ -20,6 +20,7 @@ func engineBytes(e *Engine) int64 {
 		n += int64(w.ws.Bytes()) + int64(4*len(w.grads)) + w.current.bytes() + w.prefetch.buffer.bytes()
 		if v := w.virtual; v != nil {
 			n += int64(4 * (len(v.result) + len(v.gradient) + len(v.second)))
+			n += e.task.virtualRowBytes() // they grow on demand
 		}
 	}
 	return n

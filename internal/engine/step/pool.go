@@ -111,7 +111,7 @@ func (p *Pool) run(c *computation, workers int) (Contribution, error) {
 	if c.err != nil {
 		return Contribution{}, c.err
 	}
-	return p.engine.collect(c.attempt), nil
+	return p.engine.collect(c.attempt, p.ParallelFor), nil
 }
 
 // begin prepares a computation and returns how many workers it needs. Each has its first

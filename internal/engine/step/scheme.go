@@ -37,8 +37,16 @@ type scheme interface {
 
 // setScheme sets the scheme, and the windows of the vector that its units sum.
 func (t *Task) setScheme() error {
+	end := 0
 	for _, w := range t.Trained.Tensors() {
-		t.windows = append(t.windows, exact.Window{Lo: w.Off, Hi: w.Off + w.Len})
+		start := end
+		if !w.Sparse { // a sparse table has a grid, but no elements in the vector
+			end += w.Len
+		}
+		t.windows = append(t.windows, exact.Window{Lo: start, Hi: end})
+	}
+	if err := t.checkAttachedLen(); err != nil {
+		return err
 	}
 	switch s := t.Job.Sync; {
 	case s == nil:
@@ -66,13 +74,17 @@ func UpdateSteps(t *Task, first uint64) uint64 { return uint64(t.scheme.steps(t,
 // UpdateUnits returns the number of units of work of the update that starts at step first.
 func UpdateUnits(t *Task, first uint64) int { return t.scheme.units(t, first) }
 
-// SumLen returns the number of elements that an update sums over its units: one for each parameter, and in rounds a few more.
+// SumLen returns the number of elements that an update sums over its units: one for each parameter outside the
+// sparse tables, and in rounds a few more.
 func SumLen(t *Task) int {
 	if len(t.windows) == 0 {
 		return 0
 	}
 	return t.windows[len(t.windows)-1].Hi
 }
+
+// ExchangedLen is SumLen, plus an estimate of the elements that take as long to send as the rows of the sparse tables.
+func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.Trained.NumDenseParams() }
 
 // maxUpdateSamples returns the largest number of samples of an update.
 func (t *Task) maxUpdateSamples() int {
@@ -149,7 +161,14 @@ func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch
 		defer func() { w.ws.Sparse = nil }()
 	}
 	// Only other ranks need a digest, which requires the whole gradient.
-	return w.pass(microbatch{Update, a.Step, unit}, then, params, a.Alone && len(a.SpotChecks) == 0, w.gradReady)
+	bands := a.Alone && len(a.SpotChecks) == 0
+	if err := w.pass(microbatch{Update, a.Step, unit}, then, params, bands, w.gradReady); err != nil {
+		return err
+	}
+	for i := range w.task.tables() {
+		w.addRows(i, w.rowGradient(i))
+	}
+	return nil
 }
 
 // everyStep provides the methods of the schemes that pass each step's mean gradient to the job's optimizer.
@@ -160,7 +179,7 @@ func (everyStep) steps(*Task, uint64) int { return 1 }
 func (everyStep) divisor(t *Task, step uint64) float64 { return float64(t.Plan.Count(step)) }
 
 func (everyStep) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
-	u := t.Optimizer.Begin(t.rate(s, s.Step), s.params, mean, s.slots, s.Inherited+s.Step)
+	u := t.Optimizer.Begin(t.rate(s, s.Step), s.params[:s.dense], mean, s.slots[:s.denseSlots], s.Inherited+s.Step)
 	parallel(u.Len(), u.Do)
 }
 

@@ -67,9 +67,23 @@ func (t *Task) frozenNames() (names map[string]bool, size int64) {
 
 func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {
 	for i, name := range t.scheme.slots(t) {
-		all = append(all, tensors.Of(t.Trained, "optimizer/"+name+"/", s.slots[i])...)
+		for _, x := range t.Trained.Tensors() {
+			if !x.Sparse {
+				all = append(all, slotTensor(name, x, s.slots[i][x.Off:]))
+			}
+		}
+	}
+	for i, name := range t.tableSlots() {
+		for k, table := range t.tables() {
+			all = append(all, slotTensor(name, table.Tensor, s.tables[k].slots[i]))
+		}
 	}
 	return all
+}
+
+// slotTensor returns a tensor's part of a vector of the optimizer state, which values begins with.
+func slotTensor(slot string, of nn.Tensor, values []float32) checkpoint.Tensor {
+	return checkpoint.Tensor{Name: "optimizer/" + slot + "/" + of.Name, Shape: of.Shape, Data: values[:of.Len:of.Len]}
 }
 
 func (t *Task) stateTensors(s *State) []checkpoint.Tensor {

@@ -37,12 +37,13 @@ type Solo struct {
 	// The last attempt.
 	attempt *Attempt
 	part    Contribution
+	mean    Gradient
 	verdict *Verdict
 }
 
 // Fitted is the result of Fit.
 type Fitted struct {
-	Params  []float32      // all tensors, in the order of nn.Model.Tensors
+	Params  []float32      // all tensors, at the offsets of nn.Model.Tensors
 	History []report.Epoch // the results of each epoch
 	Steps   uint64         // optimizer steps done
 	Model   [32]byte       // SHA-256 of the model.safetensors in the checkpoint of the last state
@@ -84,7 +85,7 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 		if err := r.next(ctx); err != nil {
 			return nil, err
 		}
-		r.gradient.Keep(r.task, r.attempt, r.verdict.Skip, r.part.Mean, r.parallel)
+		r.gradient.Keep(r.task, r.attempt, r.verdict.Skip, r.mean.Dense, r.parallel)
 		r.Commit()
 		if e := EpochComplete(r.task, r.state, r.attempt.Kind); e != nil && epoch != nil {
 			for _, within := range EpochsWithin(r.state.History) {
@@ -221,6 +222,9 @@ func (r *Solo) try(ctx context.Context, a *Attempt) error {
 			return err
 		}
 	}
+	if err := CheckRows(r.state, a, c, r.parallel); err != nil {
+		return &FatalError{fmt.Errorf("step %d: %w: this machine has faulty memory", a.Step, err)}
+	}
 	r.seq++
 	op := allreduce.Op{Seq: r.seq, Header: EncodeHeader(r.task, a, c, Checksums{}, 0, 0, 0), Each: r.parallel}
 	if a.Kind == Update {
@@ -234,8 +238,9 @@ func (r *Solo) try(ctx context.Context, a *Attempt) error {
 	if !ok {
 		panic("step: an all-reduce of one rank is not complete")
 	}
-	r.attempt, r.part = a, c
-	r.verdict = Judge(r.task, a, r.view, []shard.Range{all}, headers, r.sum.Total())
+	reduced := CompleteReduce(r.task, a, c, headers, r.sum.Total(), r.parallel)
+	r.attempt, r.part, r.mean = a, c, reduced.Mean
+	r.verdict = Judge(r.task, a, r.view, []shard.Range{all}, reduced.Headers, reduced.Total)
 	if r.verdict.Fatal != nil {
 		return &FatalError{r.verdict.Fatal}
 	}
@@ -271,10 +276,10 @@ func PartOf(ctx context.Context, r *Solo, units []int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%016x", c.Grad.Ints()), nil
+	return fmt.Sprintf("%016x", c.Grad.Ints()+c.Rows.ints()), nil
 }
 
 // Commit applies the state change that was computed.
 func (r *Solo) Commit() {
-	Commit(r.task, r.state, r.attempt, r.verdict, r.part.Mean, r.parallel)
+	Commit(r.task, r.state, r.attempt, r.verdict, r.mean, r.parallel)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/rowsum"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -55,7 +56,11 @@ func (w *worker) noteSpotCheck(a *Attempt) {
 // unitDigest returns the digest of the unit just computed.
 func (w *worker) unitDigest() uint64 {
 	if w.task.hasVirtualWorkers(w.attempt) {
-		return w.virtual.hash.with(w.virtual.result)
+		hash := w.virtual.hash
+		for i := range w.virtual.rows {
+			hash.addRows(w.virtual.rows[i].Rows)
+		}
+		return hash.with(w.virtual.result)
 	}
 	return w.digest()
 }
@@ -67,6 +72,9 @@ func (w *worker) digest() uint64 {
 	w.hashSamples(&w.hash)
 	if w.current.loaded.kind != Update {
 		return w.hash.with(nil)
+	}
+	for i := range w.task.tables() {
+		w.hash.addRows(w.rowGradient(i))
 	}
 	w.fillSparse()
 	return w.hash.with(w.grads)
@@ -115,6 +123,13 @@ func (h *sampleHash) add(values []float64) {
 	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
 }
 
+// addRows adds the gradient of a sparse table.
+func (h *sampleHash) addRows(r rowsum.Rows) {
+	h.sum = kernel.CRC32C(h.sum, tensors.Bytes(r.Indices))
+	h.sum = kernel.CRC32C(h.sum, tensors.Bytes(r.Values))
+	h.bad = h.bad || kernel.MaxExponent(r.Values) == 0xff
+}
+
 // DrawMicrobatch picks a pseudorandom microbatch of a share in the step that an attempt checks, or of the whole step if
 // the share is empty. For a given rank and attempt, all ranks pick the same microbatch.
 func DrawMicrobatch(t *Task, a *Attempt, rank int, share shard.Range) int {
@@ -160,5 +175,14 @@ func (e *Engine) InjectFault(f GradientFault) { e.fault = f }
 func (w *worker) injectFault(lo int, g []float32) {
 	if f := w.engine.fault; f != nil {
 		f(w.attempt, w.current.loaded.index, lo, g)
+	}
+}
+
+// injectRowFault passes the row gradients of the last pass to the fault, as if they began their tables.
+func (w *worker) injectRowFault() {
+	for i, table := range w.task.tables() {
+		if values := w.rowGradient(i).Values; len(values) > 0 {
+			w.injectFault(table.Off, values)
+		}
 	}
 }

@@ -33,7 +33,8 @@ func (t *Task) initStart(fill transfer) error {
 	t.indexBase(&from)
 	err := tensors.CopyToZeros(t.slotTensors(s), from.State)
 	if err != nil { // a different optimizer starts from zero
-		s.slots, from.State = NewState(t).slots, nil
+		s.clearSlots(t)
+		from.State = nil
 	} else if t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
 		from.State = t.slotTensors(s)
 	}

@@ -26,9 +26,13 @@ const (
 // bit-identical.
 type State struct {
 	Meta
-	params []float32   // the tensors of Task.Trained, concatenated in the order of nn.Model.Tensors
-	slots  [][]float32 // the optimizer state; each vector is as long as params
+	params []float32   // the parameter vector of Task.Trained
+	slots  [][]float32 // the optimizer state: denseSlots vectors for params[:dense], then those for params[dense:]
 	best   []float32   // params of the best epoch, see Task.restore; nil if there is none yet, or the job needs none
+
+	dense      int          // the number of parameters outside the sparse tables
+	denseSlots int          // see slots
+	tables     []stateTable // the sparse tables
 
 	inRounds bool // units of work also depend on the second moment
 }
@@ -36,7 +40,7 @@ type State struct {
 // Params returns the parameters, not a copy: all tensors that training can change.
 func (s *State) Params() []float32 { return s.params }
 
-// Slots returns the vectors of the optimizer state, not copies. Each is as long as Params.
+// Slots returns the vectors of the optimizer state, not copies. Without sparse tables, each is as long as Params.
 func (s *State) Slots() [][]float32 { return s.slots }
 
 // Meta is a state without its vectors, as stored in a checkpoint's meta.json.
@@ -74,11 +78,8 @@ func (m *Meta) SavedEpoch() int {
 
 // NewState returns the state at version 0, with all vectors zero.
 func NewState(t *Task) *State {
-	n := t.Trained.NumParams()
-	s := &State{params: pages.Float32s(n)}
-	for range t.scheme.slots(t) {
-		s.slots = append(s.slots, pages.Float32s(n))
-	}
+	s := &State{dense: t.Trained.NumDenseParams(), denseSlots: len(t.scheme.slots(t))}
+	s.allocate(t)
 	_, s.inRounds = t.scheme.(*rounds)
 	s.Meta = Meta{
 		Next:     Update,
@@ -89,6 +90,43 @@ func NewState(t *Task) *State {
 	return s
 }
 
+// allocate sets the vectors, and the tables that are parts of them.
+func (s *State) allocate(t *Task) {
+	n, skipped := t.Trained.NumParams(), 0
+	if n > s.dense {
+		const cacheLine = 16 // elements; a row of that length then takes one cache line and not two
+		skipped = -s.dense & (cacheLine - 1)
+	}
+	s.params = pages.Float32s(skipped + n)[skipped:]
+	s.clearSlots(t)
+}
+
+// clearSlots replaces the optimizer state by new vectors of zeros, which use no memory until they are written.
+func (s *State) clearSlots(t *Task) {
+	s.slots, s.tables = nil, nil
+	for range s.denseSlots {
+		s.slots = append(s.slots, pages.Float32s(s.dense))
+	}
+	for range t.tableSlots() {
+		s.slots = append(s.slots, pages.Float32s(len(s.params)-s.dense))
+	}
+	for _, x := range t.tables() {
+		table := stateTable{name: x.Name, width: x.Shape[1], params: s.params[x.Off:][:x.Len]}
+		for _, slot := range s.slots[s.denseSlots:] {
+			table.slots = append(table.slots, slot[x.Off-s.dense:][:x.Len])
+		}
+		s.tables = append(s.tables, table)
+	}
+}
+
+// tableSlots returns the names of the vectors of the optimizer state of the sparse tables.
+func (t *Task) tableSlots() []string {
+	if len(t.tables()) == 0 {
+		return nil
+	}
+	return t.TableOptimizers[0].Slots()
+}
+
 // StateFor returns a state with the given metadata and zero vectors.
 func StateFor(t *Task, m Meta) *State {
 	s := NewState(t)
@@ -96,9 +134,10 @@ func StateFor(t *Task, m Meta) *State {
 	return s
 }
 
-// setMeta sets the metadata, and allocates or drops the best weights accordingly.
+// setMeta sets the metadata, and allocates or drops the best weights accordingly. The caller then fills the vectors.
 func (s *State) setMeta(m Meta) {
 	s.Meta = m
+	s.forgetChecksums()
 	if !s.HasBest {
 		s.best = nil
 	} else if s.best == nil {
@@ -117,6 +156,7 @@ func (m Meta) Clone() Meta {
 func CopyState(dst, src *State, parallel ParallelFor) {
 	dst.setMeta(src.Meta.Clone())
 	copyVectors(parallel, Vectors(dst), Vectors(src))
+	copyChecksums(dst, src)
 }
 
 // EpochEnded returns the epoch that the last state change has ended or evaluated, nil if it

@@ -6,6 +6,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/internal/compute/rowset"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -37,6 +38,8 @@ type virtualMemory struct {
 	gradient []float32 // of a local step with several microbatches
 	second   []float32 // Adam's second moment during a round
 	hash     sampleHash
+
+	rows []rowset.Set[float32] // the contribution to each sparse table
 }
 
 // newVirtualMemory returns nil for a job without sync.
@@ -45,12 +48,16 @@ func newVirtualMemory(t *Task) *virtualMemory {
 		return nil
 	}
 	result, gradient, second := t.virtualLengths()
-	return &virtualMemory{result: pages.Float32s(result), gradient: pages.Float32s(gradient), second: pages.Float32s(second)}
+	m := &virtualMemory{result: pages.Float32s(result), gradient: pages.Float32s(gradient), second: pages.Float32s(second)}
+	for _, table := range t.tables() {
+		m.rows = append(m.rows, rowset.Set[float32]{Width: table.Shape[1]})
+	}
+	return m
 }
 
 // virtualLengths returns the lengths of the vectors of a virtualMemory.
 func (t *Task) virtualLengths() (result, gradient, second int) {
-	switch s, params := t.Job.Sync, t.Trained.NumParams(); {
+	switch s, params := t.Job.Sync, t.Trained.NumDenseParams(); {
 	case s == nil:
 		return 0, 0, 0
 	case s.LocalSteps <= 1:
@@ -82,6 +89,7 @@ func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, 
 		if err != nil {
 			return 0, err
 		}
+		w.accumulateRows()
 		w.hashSamples(&w.virtual.hash)
 		samples += w.current.batch.N
 	}
@@ -142,18 +150,20 @@ func (t *Task) noise(step uint64, unit int) rng.Stream {
 	return rng.New(t.Job.Seed, rng.Quantize, step, uint64(unit+1), 0)
 }
 
+// tableNoise is noise for one of the sparse tables.
+func (t *Task) tableNoise(step uint64, unit, table int) rng.Stream {
+	return rng.New(t.Job.Seed, rng.Quantize, step, uint64(unit+1), uint64(table+1))
+}
+
 // quantize quantizes the elements of a summed vector that belong to weights. x holds the elements from lo on, and may split a block of
 // kernel.Quantize only at the end of a tensor. Batch statistics and second moments are not quantized: they are few, and must not change
 // sign.
 func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
 	tensors, hi := t.Trained.Tensors(), lo+len(x)
-	first := sort.Search(len(tensors), func(i int) bool { return tensors[i].Off+tensors[i].Len > lo })
-	for _, w := range tensors[first:] {
-		if w.Off >= hi {
-			break
-		}
-		from, to := max(lo, w.Off), min(hi, w.Off+w.Len)
-		if w.Use == nn.Weight {
+	first := sort.Search(len(tensors), func(i int) bool { return t.windows[i].Hi > lo })
+	for i := first; i < len(tensors) && t.windows[i].Lo < hi; i++ {
+		from, to := max(lo, t.windows[i].Lo), min(hi, t.windows[i].Hi)
+		if tensors[i].Use == nn.Weight {
 			kernel.Quantize(x[from-lo:to-lo], from, noise)
 		}
 	}
@@ -168,11 +178,17 @@ type quantizedSteps struct {
 func (q quantizedSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
 	step, result := w.attempt.Step, w.virtual.result
 	share := q.share(w.task, step, unit)
+	for i := range w.virtual.rows {
+		w.virtual.rows[i].Reset()
+	}
 	if share.Len() == 0 {
 		clear(result)
 		w.contribute(unit, 0, len(result), nil)
 		return nil
 	}
 	_, err := w.shareGradient(step, share, then, params, result, func(lo, hi int) { w.contribute(unit, lo, hi, nil) })
+	if err == nil {
+		w.contributeRows(unit)
+	}
 	return err
 }

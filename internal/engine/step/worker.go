@@ -10,32 +10,34 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/engine/rowsum"
 	"github.com/dlnode/dlnode/nn"
 )
 
 // worker computes units of work, one or a few at a time, and adds them to the engine's sums.
 type worker struct {
-	*slot             // the slot of the current unit; slots[0], except while the worker fuses
-	slots     []*slot // one for each microbatch of a pass
-	fused     fusedPass
-	task      *Task
-	engine    *Engine
-	index     int // in Engine.workers
-	ws        *nn.Workspace
-	prefetch  *prefetcher     // of the next one; nil without a Pool
-	submitter *team.Submitter // through which idle threads help; nil without a Pool
-	scratch   kernel.Scratch  // for its loops outside the model
-	windows   []exact.Window  // memory for roundSparse
-	costs     costMemory
-	deal      deal // of the last round
-	hash      sampleHash
-	count     uint64                  // samples of the attempt so far
-	idSum     uint64                  // of their ids
-	scalars   map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
-	ctx       context.Context         // of the computation; the model checks it between layers
-	attempt   *Attempt
-	checking  bool        // computing only for a digest: nothing is added to the sums
-	parallel  ParallelFor // runs on the idle threads
+	*slot              // the slot of the current unit; slots[0], except while the worker fuses
+	slots      []*slot // one for each microbatch of a pass
+	fused      fusedPass
+	task       *Task
+	engine     *Engine
+	index      int // in Engine.workers
+	ws         *nn.Workspace
+	prefetch   *prefetcher     // of the next one; nil without a Pool
+	submitter  *team.Submitter // through which idle threads help; nil without a Pool
+	scratch    kernel.Scratch  // for its loops outside the model
+	windows    []exact.Window  // memory for roundSparse
+	rowScratch rowsum.Scratch  // memory for addRows
+	costs      costMemory
+	deal       deal // of the last round
+	hash       sampleHash
+	count      uint64                  // samples of the attempt so far
+	idSum      uint64                  // of their ids
+	scalars    map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
+	ctx        context.Context         // of the computation; the model checks it between layers
+	attempt    *Attempt
+	checking   bool        // computing only for a digest: nothing is added to the sums
+	parallel   ParallelFor // runs on the idle threads
 
 	gradReady   func(lo int, g []float32)         // the backward pass calls it with each part of the gradient that is final
 	sparseReady func(table nn.Tensor, rows []int) // or this one, with the rows of an embedding table
@@ -68,11 +70,12 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 	for range max(1, a.fusion.microbatches) {
 		s := &slot{current: newSamples(t)}
 		if !a.noGradients {
-			s.grads, s.virtual = pages.Float32s(t.Trained.NumParams()), newVirtualMemory(t)
+			s.grads, s.virtual = pages.Float32s(t.Trained.NumDenseParams()), newVirtualMemory(t)
 		}
 		s.current.work, w.slots = &w.work, append(w.slots, s)
 	}
 	w.slot = w.slots[0]
+	w.rowScratch.FirstStripe = 5 * index // an odd factor gives the workers different stripes
 	w.ws.Cancelled = func() bool {
 		w.advancePass()
 		return w.ctx.Err() != nil
@@ -203,6 +206,9 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	if w.ws.Aborted() {
 		return context.Cause(w.ctx)
+	}
+	if train {
+		w.injectRowFault()
 	}
 	w.recordPass(began, loaded)
 	return nil

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -35,7 +34,9 @@ type Task struct {
 	Model     *nn.Model          // the whole model
 	Backbone  *backbone.Backbone // the frozen first layers of Model; nil if there are none, or their features can't be cached
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
-	Optimizer optim.Optimizer    // updates Trained
+	Optimizer optim.Optimizer    // updates Trained, except for its sparse tables
+
+	TableOptimizers []optim.Optimizer // one for each sparse table of Trained; they differ only in its name and size
 
 	WeightBytes float64 // of a frozen pretrained weight that is not loaded yet; 0 if unknown
 
@@ -190,12 +191,8 @@ func (t *Task) buildModel() error {
 			return j.Blame("augment", err)
 		}
 	}
-	o, ok := j.Optimizer.(optim.Spec)
-	if !ok {
-		return errors.New("optimizer: missing")
-	}
-	if err := optim.CheckExcluded(o, OptimizerWindows(model)); err != nil {
-		return j.Blame("optimizer."+o.Kind()+".exclude_from_weight_decay", err)
+	if err := t.checkOptimizers(model); err != nil {
+		return err
 	}
 	t.Model, t.spec = model, spec
 	t.Plan = shard.Plan{N: t.Train.Len(), Global: min(j.Batch.Global, t.Train.Len()), Micro: j.Batch.Microbatch, Seed: j.Seed}
@@ -209,7 +206,7 @@ func (t *Task) buildModel() error {
 	if err := t.Plan.Validate(); err != nil {
 		return err
 	}
-	t.Optimizer = optim.OfVersion(numerics.Of(j.Numerics), o, OptimizerWindows(t.Trained), j.ClipNorm).ForRun(t.TotalSteps(), t.StepsPerEpoch())
+	t.setOptimizers()
 	return nil
 }
 
@@ -275,30 +272,6 @@ func checkPadding(model *nn.Model, p *dataset.Preprocess) error {
 		}
 	}
 	return nil
-}
-
-// OptimizerWindows describes how the optimizer updates each tensor of a model. Batch statistics are treated like gradients: they are
-// summed, averaged and applied in the same way.
-func OptimizerWindows(m *nn.Model) []optim.Window {
-	uses := map[nn.Use]optim.Use{nn.Weight: optim.Learned, nn.Frozen: optim.Kept, nn.Statistic: optim.Averaged}
-	var all []optim.Window
-	for _, t := range m.Tensors() {
-		w := optim.Window{
-			Lo:       t.Off,
-			Hi:       t.Off + t.Len,
-			Name:     t.Name,
-			Axes:     len(t.Shape),
-			Use:      uses[t.Use],
-			Momentum: t.Momentum,
-			L1:       t.Regularizer.L1,
-			L2:       t.Regularizer.L2,
-		}
-		if w.Axes > 0 {
-			w.Columns = t.Shape[w.Axes-1]
-		}
-		all = append(all, w)
-	}
-	return all
 }
 
 // StepsPerEpoch returns the number of optimizer steps in an epoch: the job's steps_per_epoch, or by default one pass over the training

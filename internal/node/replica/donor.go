@@ -224,7 +224,7 @@ func (s *serving) find(state bool, version uint64) (*catchup.Item, error) {
 // --- log entries ---
 
 // keepEntry keeps the log entry of the attempt that is about to be committed, if there are learners.
-func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, headers [][]byte, total uint64) {
+func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, reduced step.Reduced) {
 	s := n.donor.serving
 	if s == nil {
 		return
@@ -240,10 +240,10 @@ func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, header
 	var mean []float32
 	if a.Kind == step.Update && !vd.Skip {
 		if mean, s.spare = s.spare, nil; mean == nil {
-			mean = pages.Float32s(len(n.mean))
+			mean = pages.Float32s(len(reduced.Mean.Dense))
 		}
 	}
-	e := keptEntry{catchup.NewLogEntry(a, attemptID(v.Name(), a), vd, headers, total, n.mean, mean, n.parallel), mean}
+	e := keptEntry{catchup.NewLogEntry(n.task, a, attemptID(v.Name(), a), vd, reduced, mean, n.parallel), mean}
 	s.alignTo(a.Transition)
 	s.entries = append(s.entries, e)
 	s.bytes += e.Bytes()

@@ -116,6 +116,12 @@ func (n *Node) hasStartState() bool {
 // enter begins to train from the state that the view starts from.
 func (n *Node) enter(now time.Time) {
 	g := n.gen
+	if len(g.start.Donors) < g.view.World() { // the others would reject each copy of a corrupt row
+		if err := step.CheckAllRows(n.state, n.parallel); err != nil {
+			n.expelForRow(err)
+			return
+		}
+	}
 	n.proof.rollback = g.start.Recall
 	n.reportView(now)
 	g.alone = g.view.World() == 1 && n.proof.proved == n.state.Transition
@@ -218,13 +224,17 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 	if n.willSave() || n.auditDue() {
 		flags |= step.FlagAudit
 	}
+	if err := n.checkRows(c); err != nil {
+		n.expelForRow(err)
+		return
+	}
 	n.proof.sent = step.Checksums{Watch: step.WatchSum(n.state, n.parallel)}
 	if g.audits() {
 		n.timeAudit(func() { n.proof.sent.Audit = step.AuditSum(n.state, n.parallel) })
 	}
 	n.proof.auditSpent += c.SpotCheckTime
 	head := step.EncodeHeader(n.task, g.attempt, c, n.proof.sent, flags, uint64(now.Sub(g.updated)), uint64(n.proof.auditSpent))
-	n.mean = c.Mean
+	n.share = c
 	if g.reducing {
 		g.reducing = false
 		n.emit(Head{g.name, head})
@@ -261,7 +271,8 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 	if !g.awaitsOp(v, seq) || n.over {
 		return
 	}
-	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, headers, total)
+	reduced := step.CompleteReduce(n.task, g.attempt, n.share, headers, total, n.parallel)
+	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, reduced.Headers, reduced.Total)
 	if vd.OutOfSync == nil {
 		n.confirm(now)
 	}
@@ -293,7 +304,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 	case g.attempt.Base:
 		n.baseValidated(now, vd)
 	default:
-		n.commit(now, vd, headers, total)
+		n.commit(now, vd, reduced)
 	}
 	n.drain(now)
 }
@@ -330,31 +341,31 @@ func (n *Node) retry(now time.Time, vd *step.Verdict) {
 	n.begin(now, vd.Retry)
 }
 
-func (n *Node) commit(now time.Time, vd *step.Verdict, headers [][]byte, total uint64) {
+func (n *Node) commit(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	n.learnAuditTime(vd)
 	n.compareDone()
 	if n.stateIsBeingWritten() {
-		n.gen.paused = &pausedCommit{now, vd, headers, total}
+		n.gen.paused = &pausedCommit{now, vd, reduced}
 		return
 	}
-	n.apply(now, vd, headers, total)
+	n.apply(now, vd, reduced)
 }
 
 // apply changes the state, and begins the next attempt.
-func (n *Node) apply(now time.Time, vd *step.Verdict, headers [][]byte, total uint64) {
+func (n *Node) apply(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	g, a, s := n.gen, n.gen.attempt, n.state
 	n.offerRecent(now)
 	g.audit = vd.Audit
-	n.keepEntry(a, g.view, vd, headers, total)
-	n.epochGradient.Keep(n.task, a, vd.Skip, n.mean, n.parallel)
-	step.Commit(n.task, s, a, vd, n.mean, n.parallel)
+	n.keepEntry(a, g.view, vd, reduced)
+	n.epochGradient.Keep(n.task, a, vd.Skip, reduced.Mean.Dense, n.parallel)
+	step.Commit(n.task, s, a, vd, reduced.Mean, n.parallel)
 	n.donor.current = nil
 	n.views.Progress(s.Transition)
 	n.views.Stepped(s.Step)
 	n.learnStepTime(now)
 	n.measure(now, vd)
 	g.learnCosts(vd)
-	n.reportCommit(now, vd, step.HeaderGradSum(headers[g.rank]))
+	n.reportCommit(now, vd, step.HeaderGradSum(reduced.Headers[g.rank]))
 	n.reportEpoch(a.Kind)
 	n.planSave()
 	n.views.Finished(s.Next == step.Done)

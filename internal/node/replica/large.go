@@ -22,8 +22,7 @@ import (
 type pausedCommit struct {
 	since   time.Time
 	verdict *step.Verdict
-	headers [][]byte // valid until the next all-reduce
-	total   uint64
+	reduced step.Reduced // valid until the next attempt
 }
 
 // stateIsBeingWritten reports whether a Save reads the state itself, which must not change meanwhile.
@@ -43,7 +42,7 @@ func (n *Node) resumeCommit(now time.Time) {
 	g.paused = nil
 	n.copying += took
 	n.report(now, report.EventCheckpointPause, "", fmt.Sprintf("training paused %.1f s for the checkpoint of step %d", took.Seconds(), n.state.Step), took)
-	n.apply(now, p.verdict, p.headers, p.total)
+	n.apply(now, p.verdict, p.reduced)
 }
 
 // stopWaitingForDisk leaves the state to a Save that makes no progress, and continues with a copy.

@@ -253,8 +253,8 @@ func (l *learner) willOverflowLog() bool {
 		return false
 	}
 	part := t.part()
-	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.SumLen(l.node.task)) // by steps that began and ended during the copy
-	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                       // logged lags behind, and omits the heads of the entries
+	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.ExchangedLen(l.node.task)) // by steps that began and ended during the copy
+	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                             // logged lags behind, and omits the heads of the entries
 	return max(part, logged/limit) >= 0.25 && logged > part*limit
 }
 
@@ -303,7 +303,7 @@ func (l *learner) apply(now time.Time) error {
 	} else {
 		e := t.head.Entry
 		n.epochGradient.Keep(n.task, &e.Attempt, e.Elements == 0, t.mean, n.parallel)
-		if err := catchup.Replay(n.task, n.state, e, t.mean, n.parallel); err != nil {
+		if err := catchup.Replay(n.task, n.state, e, t.mean, t.rows, n.parallel); err != nil {
 			return err
 		}
 		n.reportEpoch(e.Attempt.Kind)
@@ -329,7 +329,7 @@ func (n *Node) catchUpInView() bool {
 	if l == nil || !l.hasState() || n.state.Transition >= start.Transition { // a learner that is not behind has another state
 		return false
 	}
-	if entries := start.Transition - n.state.Transition; entries*uint64(len(n.state.Params())) > uint64(catchup.Elements(step.Vectors(n.state))) {
+	if entries := start.Transition - n.state.Transition; entries*uint64(n.task.ExchangedParams()) > uint64(catchup.Elements(step.Vectors(n.state))) {
 		return false
 	}
 	for i := range l.donors {

@@ -278,9 +278,9 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 		t.version, t.state, t.rawHead, l.headAt = p.Transition, h.State.NewState(n.task), p.Bytes, now
 		l.atHead = l.newest
 		t.expect(step.Vectors(t.state))
-	case isEntry && h.Entry.Elements == 0:
+	case isEntry && h.Entry.Elements == 0 && h.Entry.RowElements == 0:
 		t.expect(nil)
-	case isEntry && h.Entry.Elements == catchup.Elements(t.body):
+	case isEntry && h.Entry.Elements == catchup.Elements(t.body) && h.Entry.RowElements <= catchup.MaxRowElements(n.task):
 		t.confirm(h.Entry)
 	default:
 		return errors.New("the peer sent a different item than was requested")

@@ -107,7 +107,7 @@ func TestLogEntriesLeadToTheSameStates(t *testing.T) {
 					return
 				}
 				kinds[r.entry.Attempt.Kind]++
-				if err := catchup.Replay(task, r.state, r.entry, r.mean, step.Sequential); err != nil {
+				if err := catchup.Replay(task, r.state, r.entry, r.mean, nil, step.Sequential); err != nil {
 					t.Fatal(err)
 				}
 				if step.Digest(task, r.state) != is[r.state.Transition] {
@@ -159,27 +159,27 @@ func TestAnInvalidLogEntryChangesNothing(t *testing.T) {
 			t.Errorf("%s: error %v, the state has changed: %v", what, err, step.Digest(task, s) != before)
 		}
 	}
-	rejected("a missing log entry", catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential))
+	rejected("a missing log entry", catchup.Replay(task, s, entries[1].head, mean(1), nil, step.Sequential))
 	spoiled := mean(0)
 	spoiled[7] += 1
-	rejected("a changed gradient", catchup.Replay(task, s, entries[0].head, spoiled, step.Sequential))
+	rejected("a changed gradient", catchup.Replay(task, s, entries[0].head, spoiled, nil, step.Sequential))
 	short := *entries[0].head
 	short.Elements--
-	rejected("a short gradient", catchup.Replay(task, s, &short, mean(0), step.Sequential))
+	rejected("a short gradient", catchup.Replay(task, s, &short, mean(0), nil, step.Sequential))
 	short = *entries[0].head
 	short.Headers = nil
-	rejected("no headers", catchup.Replay(task, s, &short, mean(0), step.Sequential))
+	rejected("no headers", catchup.Replay(task, s, &short, mean(0), nil, step.Sequential))
 	was := s.Params()[3]
 	s.Params()[3] += 1
 	before = step.Digest(task, s)
-	rejected("another state", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
+	rejected("another state", catchup.Replay(task, s, entries[0].head, mean(0), nil, step.Sequential))
 	s.Params()[3] = was
-	if err := catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential); err != nil {
+	if err := catchup.Replay(task, s, entries[0].head, mean(0), nil, step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 	before = step.Digest(task, s)
-	rejected("the same log entry again", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
-	if err := catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential); err != nil {
+	rejected("the same log entry again", catchup.Replay(task, s, entries[0].head, mean(0), nil, step.Sequential))
+	if err := catchup.Replay(task, s, entries[1].head, mean(1), nil, step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -238,11 +238,14 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 }
 
 func jobCosts(t *step.Task) speedup.Job {
-	j := speedup.Job{Params: step.SumLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
+	j := speedup.Job{Params: step.ExchangedLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
 	if s := t.Job.Sync; s != nil {
 		j.LocalSteps = max(1, s.LocalSteps)
 	}
 	if t.Job.Lora != nil && j.LocalSteps <= 1 { // its learning rate may be too high for rounds
+		j.Rounds = false
+	}
+	if len(t.Trained.SparseTables()) > 0 { // rounds don't support them
 		j.Rounds = false
 	}
 	return j

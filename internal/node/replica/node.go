@@ -36,8 +36,8 @@ type Node struct {
 	starting map[view.Node]view.Fact // the live nodes that have no run fingerprint yet, since they are copying the data or the base
 	measured measured                // how fast the cluster is
 
-	sums step.Sums // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
-	mean []float32 // mean gradient of the running attempt; memory of the engine
+	sums  step.Sums         // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
+	share step.Contribution // of the running attempt, once it is computed
 
 	epochGradient *step.EpochGradient // for EpochEnded; nil if that is not used
 

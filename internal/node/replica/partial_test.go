@@ -93,7 +93,7 @@ func finish(t *testing.T, n *Node, from *fitter, c *transfer, missing span) {
 	if !c.complete() {
 		t.Fatalf("%d elements still remain", c.remaining)
 	}
-	if err := catchup.Replay(n.task, n.state, c.head.Entry, c.mean, step.Sequential); err != nil {
+	if err := catchup.Replay(n.task, n.state, c.head.Entry, c.mean, nil, step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 	if step.Digest(n.task, n.state) != step.Digest(n.task, from.node.state) {

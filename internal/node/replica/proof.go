@@ -67,6 +67,16 @@ func (g *generation) audits() bool {
 	return g.audit || g.attempt.Kind != step.Update && g.attempt.Kind != step.Evaluate
 }
 
+// checkRows compares the rows of the sparse tables with their checksums: all rows in an audit, and otherwise those that
+// this rank's share of the running attempt depends on.
+func (n *Node) checkRows(share step.Contribution) (err error) {
+	if !n.gen.audits() || len(n.task.Trained.SparseTables()) == 0 {
+		return step.CheckRows(n.state, n.gen.attempt, share, n.parallel)
+	}
+	n.timeAudit(func() { err = step.CheckAllRows(n.state, n.parallel) })
+	return err
+}
+
 // digest returns the digest that identifies the state in acknowledgements and starts of views.
 func (n *Node) digest() [32]byte {
 	if n.proof.compared == n.state.Transition {

@@ -118,12 +118,24 @@ func (n *Node) keep() {
 
 // verify ends the node unless s, the sound state or a copy of it, still has the checksums that the ranks have compared.
 func (n *Node) verify(s *step.State) {
-	if step.ChecksumsOf(s, n.parallel) == n.proof.sums {
-		return
+	if step.ChecksumsOf(s, n.parallel) != n.proof.sums {
+		n.snapshots.version = noVersion
+		n.expelSelf(fmt.Sprintf("the state of %s differs from its latest checksum", n.views.Self().ID))
+	} else if err := step.CheckAllRows(s, n.parallel); err != nil {
+		n.snapshots.version = noVersion
+		n.expelForRow(err)
 	}
-	n.snapshots.version = noVersion
-	self := n.views.Self().ID
-	n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from its latest checksum, at version %d: it has faulty memory", self, n.state.Transition)}})
+}
+
+// expelForRow ends the node because a row of a sparse table is corrupt, as err describes.
+func (n *Node) expelForRow(err error) {
+	n.expelSelf(fmt.Sprintf("the state of %s differs from its checksums (%v)", n.views.Self().ID, err))
+}
+
+// expelSelf ends the node because it has found its own state corrupt.
+func (n *Node) expelSelf(finding string) {
+	evidence := fmt.Sprintf("%s, at version %d: it has faulty memory", finding, n.state.Transition)
+	n.exit(Exit{Err: &ExpelledError{Node: n.views.Self().ID, Evidence: evidence}})
 }
 
 // restoreSound replaces the state by the last sound one that this node has, and reports whether it has one.

@@ -16,6 +16,7 @@ type transfer struct {
 	rawHead       []byte            // of a state: the head as received
 	state         *step.State       // of a state: the copy, whose vectors are body
 	mean          []float32         // of a log entry: memory for its gradient
+	rows          []float32         // of a log entry: the gradients of sparse tables, whose length the head tells
 	body          [][]float32
 	missing       []span      // elements that no donor is asked for
 	remaining     int         // number of elements that have not arrived
@@ -105,4 +106,10 @@ func (t *transfer) confirm(e *catchup.LogEntry) {
 		}
 	}
 	t.early = nil
+	if e.RowElements > 0 {
+		t.rows = make([]float32, e.RowElements)
+		t.body = append(t.body, t.rows)
+		t.missing = append(t.missing, span{e.Elements, e.Elements + e.RowElements})
+		t.remaining += e.RowElements
+	}
 }

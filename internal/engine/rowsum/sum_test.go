@@ -1,0 +1,166 @@
+package rowsum
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+)
+
+func sequential(n int, do func(int)) {
+	for i := range n {
+		do(i)
+	}
+}
+
+const testExponent = 3 // the values of drawTerm are below 2^3
+
+func drawTerm(t *rapid.T, tableRows, width int) (term Rows) {
+	term.Indices = rapid.SliceOfNDistinct(rapid.Uint32Max(uint32(tableRows-1)), 0, 20, rapid.ID).Draw(t, "indices")
+	n := len(term.Indices) * width
+	term.Values = rapid.SliceOfN(rapid.Float32Range(-7.9, 7.9), n, n).Draw(t, "values")
+	return term
+}
+
+// byIndex returns the rows of some parts.
+func byIndex(parts []Rows, width int) map[uint32][]float32 {
+	rows := map[uint32][]float32{}
+	for _, part := range parts {
+		for i, index := range part.Indices {
+			rows[index] = part.Values[i*width:][:width]
+		}
+	}
+	return rows
+}
+
+func TestTheMeanIsThatOfADenseSumOnAnyRanks(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		tableRows, width := rapid.IntRange(1, 300).Draw(t, "rows"), rapid.IntRange(1, 20).Draw(t, "width")
+		terms, world := rapid.IntRange(1, 9).Draw(t, "terms"), rapid.IntRange(1, 4).Draw(t, "world")
+		divisor := float64(rapid.IntRange(1, 100).Draw(t, "divisor"))
+		windows, exps := []exact.Window{{Hi: tableRows * width}}, []int16{testExponent}
+		dense := exact.NewSum(windows, terms)
+		dense.Reset(exps)
+		var ranks []*Sum
+		for range world {
+			s := New(tableRows, width, terms)
+			s.Reset(testExponent)
+			ranks = append(ranks, s)
+		}
+		for range terms {
+			term, whole := drawTerm(t, tableRows, width), make([]float32, tableRows*width)
+			for index, row := range byIndex([]Rows{term}, width) {
+				copy(whole[int(index)*width:], row)
+			}
+			dense.Add(whole)
+			ranks[rapid.IntRange(0, world-1).Draw(t, "rank")].Add(term, new(Scratch))
+		}
+
+		var messages [][]byte
+		ints, seen := uint64(0), int16(exact.None)
+		for _, s := range ranks {
+			messages = append(messages, s.Append(nil, sequential))
+			ints, seen = ints+s.Ints(), max(seen, s.Seen())
+		}
+		ranks[0].Merge(messages, sequential)
+		mean, total := ranks[0].Finish(divisor, sequential)
+		if total != ints || ints != dense.Ints() || seen != dense.Seen()[0] {
+			t.Fatalf("total %x, integers %x and exponent %d; the dense sum has %x and %d",
+				total, ints, seen, dense.Ints(), dense.Seen()[0])
+		}
+
+		whole, want := make([]float32, tableRows*width), map[uint32][]float32{}
+		exact.Finish(whole, dense.Acc(), 0, windows, exps, dense.Bits(), divisor)
+		for index := range tableRows {
+			if row := whole[index*width:][:width]; slices.Min(row) != 0 || slices.Max(row) != 0 {
+				want[uint32(index)] = row
+			}
+		}
+		if got := byIndex(mean, width); !maps.EqualFunc(got, want, slices.Equal) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	})
+}
+
+// smallSum returns a sum of one term.
+func smallSum() *Sum {
+	s := New(100, 3, 4)
+	s.Reset(testExponent)
+	s.Add(Rows{Indices: []uint32{7, 39, 2}, Values: []float32{1, -2, 0.3, 5, 0, 1e-3, -7, 0.5, 2}}, new(Scratch))
+	return s
+}
+
+func TestAFlippedBitInAMessageChangesTheTotalOrNothing(t *testing.T) {
+	t.Parallel()
+	sender := smallSum()
+	message := sender.Append(nil, sequential)
+	mean, _ := sender.Finish(1, sequential)
+	want := byIndex(mean, 3)
+	for bit := range 8 * len(message) {
+		corrupt := slices.Clone(message)
+		corrupt[bit/8] ^= 1 << (bit % 8)
+		s := smallSum()
+		s.Merge([][]byte{corrupt}, sequential)
+		mean, total := s.Finish(1, sequential)
+		if got := byIndex(mean, 3); total == sender.Ints() && !maps.EqualFunc(got, want, slices.Equal) {
+			t.Errorf("bit %d of byte %d goes unnoticed, and gives %v", bit%8, bit/8, got)
+		}
+	}
+}
+
+func TestAFlippedIndexInMemoryChangesTheTotal(t *testing.T) {
+	t.Parallel()
+	for _, sends := range []bool{false, true} {
+		s := smallSum()
+		s.stripes[7].totals.Indices[0] ^= 2 * stripes // another row of the same stripe
+		if sends {
+			s.Merge([][]byte{s.Append(nil, sequential)}, sequential)
+		}
+		if _, total := s.Finish(1, sequential); total == s.Ints() {
+			t.Errorf("the flip goes unnoticed; the rank sends its totals: %v", sends)
+		}
+	}
+}
+
+func TestOverflowsAreReportedAndCanBeSent(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[float32]int{7: 0, 8: 1, 0x1p100: 98, float32(math.Inf(-1)): exact.NoNumber} {
+		s := New(100, 2, 1)
+		s.Reset(testExponent)
+		beyond := s.Add(Rows{Indices: []uint32{1}, Values: []float32{1e-15, value}}, new(Scratch))
+		if sent := s.Append(nil, sequential); beyond != want || int64(len(sent)) > MaxEncoded(1, 2) {
+			t.Errorf("%v is %d beyond its grid, want %d; it takes %d bytes", value, beyond, want, len(sent))
+		}
+	}
+}
+
+func TestAQuantizedRowTakesFourBitsForEachValue(t *testing.T) {
+	t.Parallel()
+	s := New(100, 16, 8)
+	s.Reset(testExponent)
+	empty := len(s.Append(nil, sequential))
+	s.Add(Rows{Indices: []uint32{5}, Values: slices.Repeat([]float32{-7 * 0x1p-9, 7 * 0x1p-9}, 8)}, new(Scratch))
+	if n := len(s.Append(nil, sequential)) - empty; n != rowOverhead+8 {
+		t.Errorf("the row takes %d bytes, want %d", n, rowOverhead+8)
+	}
+}
+
+// FuzzMerge checks that no message makes Merge panic, or yields a row beyond the table.
+func FuzzMerge(f *testing.F) {
+	f.Add(smallSum().Append(nil, sequential))
+	f.Fuzz(func(t *testing.T, message []byte) {
+		s := smallSum()
+		s.Merge([][]byte{message}, sequential)
+		mean, _ := s.Finish(1, sequential)
+		for index := range byIndex(mean, s.width) {
+			if int(index) >= s.tableRows {
+				t.Errorf("row %d of %d", index, s.tableRows)
+			}
+		}
+	})
+}

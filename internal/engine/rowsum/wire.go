@@ -1,0 +1,163 @@
+package rowsum
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"slices"
+)
+
+// The encoding of a sum is the length of each stripe in 4 bytes, followed by the stripes. All integers are
+// little-endian. A stripe is:
+//
+//	4 bytes     the number of rows
+//	each row    its index in 3 bytes, a shift s and a size b in 1 byte each, and its values as signed integers of
+//	            b bits, padded to whole bytes. A total is such an integer times 2^s.
+//	8 bytes     the sum of the indices
+//
+// One format suits both kinds of steps: the totals of an exact step need about 32 bits, and quantized ones 4 or a few more.
+const (
+	stripeOverhead = 4 + 8
+	rowOverhead    = 3 + 1 + 1
+	maxBits        = 55 // of a total, which is at most 2^53, with its sign
+)
+
+// MaxEncoded returns the most bytes that Append adds for some rows.
+func MaxEncoded(rows, width int) int64 {
+	return stripes*(4+stripeOverhead) + int64(rows)*int64(rowOverhead+valueBytes(width, maxBits))
+}
+
+func valueBytes(width, size int) int { return (width*size + 7) / 8 }
+
+// Append appends the encoded totals to b.
+func (s *Sum) Append(b []byte, parallel ParallelFor) []byte {
+	parallel(stripes, s.encodeStripe)
+	for i := range s.stripes {
+		b = binary.LittleEndian.AppendUint32(b, uint32(len(s.stripes[i].encoded)))
+	}
+	for i := range s.stripes {
+		b = append(b, s.stripes[i].encoded...)
+	}
+	return b
+}
+
+// encode sets stripe.encoded.
+func (p *stripe) encode() {
+	width := p.totals.Width
+	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(p.totals.Indices)))
+	p.row = resize(p.row, width)
+	for i, index := range p.totals.Indices {
+		shift, size := toIntegers(p.row, p.totals.Values[i*width:][:width])
+		b = append(b, byte(index), byte(index>>8), byte(index>>16), byte(shift), byte(size))
+		b = appendBits(b, p.row, shift, size)
+	}
+	p.encoded = binary.LittleEndian.AppendUint64(b, p.indexSum)
+}
+
+// toIntegers converts a row of totals, and returns its shift and size. A row that has overflowed its grid may have any
+// values, since the attempt is discarded.
+func toIntegers(ints []int64, row []float64) (shift, size uint) {
+	var anyBit, magnitude int64
+	for j, total := range row {
+		n := int64(total)
+		ints[j], anyBit, magnitude = n, anyBit|n, magnitude|(n^n>>63)
+	}
+	if anyBit == 0 {
+		return 0, 0
+	}
+	shift = uint(bits.TrailingZeros64(uint64(anyBit)))
+	return shift, min(uint(bits.Len64(uint64(magnitude>>shift)))+1, maxBits)
+}
+
+// appendBits appends size bits of each integer, from bit shift on.
+func appendBits(b []byte, ints []int64, shift, size uint) []byte {
+	end := len(b) + valueBytes(len(ints), int(size))
+	out := slices.Grow(b, end-len(b)+8)[:end+8] // each write has 8 bytes
+	at, mask := len(b), uint64(1)<<size-1
+	var pending uint64
+	var count uint // the bits in pending
+	for _, n := range ints {
+		pending |= uint64(n>>(shift&63)) & mask << (count & 63)
+		binary.LittleEndian.PutUint64(out[at:], pending)
+		count += size
+		at, pending, count = at+int(count/8), pending>>(count&56), count%8
+	}
+	return out[:end]
+}
+
+// Merge replaces the totals by the sum of those of all ranks, this one included. Each of messages begins with the result
+// of a rank's Append, which Merge removes from it. If one is corrupt, the total of Finish shows that.
+func (s *Sum) Merge(messages [][]byte, parallel ParallelFor) {
+	parts := make([][stripes][]byte, len(messages))
+	for rank := range messages {
+		parts[rank], messages[rank] = cutStripes(messages[rank])
+	}
+	parallel(stripes, func(i int) {
+		p := &s.stripes[i]
+		p.totals.Reset()
+		p.indexSum = 0
+		for rank := range parts {
+			if s.decode(i, parts[rank][i]) {
+				p.add(p.decoded.Indices, p.decoded.Values)
+			} else {
+				p.indexSum += 0x9e3779b97f4a7c15 // any odd number spoils the total
+			}
+		}
+	})
+}
+
+// cutStripes returns the encoded stripes at the start of b, and the rest of b. Those that b lacks are empty.
+func cutStripes(b []byte) (parts [stripes][]byte, rest []byte) {
+	if len(b) < 4*stripes {
+		return parts, nil
+	}
+	rest = b[4*stripes:]
+	for i := range parts {
+		n := binary.LittleEndian.Uint32(b[4*i:])
+		if uint64(n) > uint64(len(rest)) {
+			return parts, nil
+		}
+		parts[i], rest = rest[:n], rest[n:]
+	}
+	return parts, rest
+}
+
+// decode sets stripe.decoded of stripe i, and reports whether b is a valid encoding of that stripe.
+func (s *Sum) decode(i int, b []byte) (ok bool) {
+	if len(b) < stripeOverhead {
+		return false
+	}
+	count, end := binary.LittleEndian.Uint32(b), len(b)-8
+	if uint64(count) > uint64(min((end-4)/rowOverhead, s.tableRows/stripes+1)) {
+		return false
+	}
+	out := &s.stripes[i].decoded
+	out.Indices, out.Values = resize(out.Indices, int(count)), resize(out.Values, int(count)*s.width)
+	at := 4
+	for k := range out.Indices {
+		head := binary.LittleEndian.Uint64(b[at:]) // the sum of the indices follows, so 8 bytes are there
+		index, shift, size := uint32(head&0xffffff), uint(byte(head>>24)), uint(byte(head>>32))
+		next := at + rowOverhead + valueBytes(s.width, int(size))
+		if next > end || size > maxBits || int(index) >= s.tableRows || int(index%stripes) != i {
+			return false
+		}
+		out.Indices[k] = index
+		readBits(out.Values[k*s.width:][:s.width], b[at+rowOverhead:], shift, size)
+		at = next
+	}
+	return at == end && sumOf(out.Indices) == binary.LittleEndian.Uint64(b[end:])
+}
+
+// readBits is the inverse of appendBits. b has at least 8 bytes after the values.
+func readBits(row []float64, b []byte, shift, size uint) {
+	if size == 0 {
+		clear(row)
+		return
+	}
+	unused := (64 - size) & 63
+	var bit uint
+	for j := range row {
+		word := binary.LittleEndian.Uint64(b[bit/8:]) >> (bit % 8)
+		row[j] = float64(int64(word<<unused) >> unused << (shift & 63))
+		bit += size
+	}
+}

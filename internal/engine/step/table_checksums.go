@@ -1,0 +1,160 @@
+package step
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
+)
+
+// A step cannot afford a checksum of a whole sparse table. So a node keeps one for each row, and renews it with the row:
+//
+//   - A bit that flips in memory makes a row differ from its checksum. The node compares the rows that it has read before
+//     it sends their gradient, and all rows in a validation, in an audit, and before it saves or serves the state.
+//   - An incorrect update makes the checksums differ from those of the other nodes. Their digest is part of WatchSum,
+//     which the ranks compare before they apply the next gradient.
+//
+// The checksums follow from the weights, so they are neither stored nor sent.
+
+// stateTable is the part of a State that belongs to a sparse table.
+type stateTable struct {
+	name   string
+	width  int
+	params []float32   // a part of State.params
+	slots  [][]float32 // parts of the vectors of State.slots that belong to tables
+
+	checksums []uint32 // of each row of params; meaningless unless isSummed
+	digest    uint64   // the sum of weighted(row, checksum) over all rows
+	isSummed  bool
+}
+
+// weighted returns the term of a row in stateTable.digest. The factor is odd, so any other checksum gives another term.
+func weighted(index, checksum uint32) uint64 { return (2*uint64(index) + 1) * uint64(checksum) }
+
+// checksumOf returns the checksum of row i of some rows.
+func (t *stateTable) checksumOf(rows []float32, i int) uint32 {
+	return kernel.CRC32C(0, tensors.Bytes(rows[i*t.width:][:t.width]))
+}
+
+// eachPart calls do with consecutive ranges of rows, which cover the table.
+func (t *stateTable) eachPart(parallel ParallelFor, do func(lo, hi int)) {
+	rows, each := len(t.params)/t.width, max(1, pieceLen/t.width)
+	parallel((rows+each-1)/each, func(i int) { do(i*each, min((i+1)*each, rows)) })
+}
+
+// ensureChecksums computes the checksums, unless they are up to date.
+func (t *stateTable) ensureChecksums(parallel ParallelFor) {
+	if t.isSummed {
+		return
+	}
+	if t.checksums == nil {
+		t.checksums = pages.Make[uint32](len(t.params) / t.width)
+	}
+	var digest atomic.Uint64
+	t.eachPart(parallel, func(lo, hi int) {
+		var part uint64
+		for i := lo; i < hi; i++ {
+			t.checksums[i] = t.checksumOf(t.params, i)
+			part += weighted(uint32(i), t.checksums[i])
+		}
+		digest.Add(part)
+	})
+	t.digest, t.isSummed = digest.Load(), true
+}
+
+// storeChecksums renews the checksums of some rows, given their values. It returns the change of the digest.
+func (t *stateTable) storeChecksums(indices []uint32, rows []float32) (change uint64) {
+	for _, index := range indices { // a short loop waits for many cache misses at once
+		change -= weighted(index, t.checksums[index])
+	}
+	for i, index := range indices {
+		t.checksums[index] = t.checksumOf(rows, i)
+		change += weighted(index, t.checksums[index])
+	}
+	return change
+}
+
+// forgetChecksums must be called when the weights of the tables are replaced.
+func (s *State) forgetChecksums() {
+	for i := range s.tables {
+		s.tables[i].isSummed = false
+	}
+}
+
+// copyChecksums gives dst the checksums of src, whose weights it has.
+func copyChecksums(dst, src *State) {
+	for i, from := range src.tables {
+		if to := &dst.tables[i]; from.isSummed {
+			to.checksums = append(to.checksums[:0], from.checksums...)
+			to.digest, to.isSummed = from.digest, true
+		}
+	}
+}
+
+// CheckRows returns an error if a row that a contribution depends on differs from its checksum. For an update, these are
+// the rows that it has read. An evaluation and a dispute keep no list of those, so all rows are checked.
+func CheckRows(s *State, a *Attempt, c Contribution, parallel ParallelFor) error {
+	if a.Kind == Evaluate || a.Dispute != nil {
+		return CheckAllRows(s, parallel)
+	}
+	if c.Rows == nil {
+		return nil
+	}
+	for i, sum := range c.Rows.sums {
+		table, lists := &s.tables[i], sum.Used()
+		table.ensureChecksums(parallel)
+		errs := make([]error, len(lists))
+		parallel(len(lists), func(k int) { errs[k] = table.check(lists[k]) })
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check returns an error if one of some rows differs from its checksum.
+func (t *stateTable) check(rows []uint32) error {
+	b := rowBufferPool.Get().(*rowBuffers)
+	defer rowBufferPool.Put(b)
+	var stored [256]uint32
+	for indices := range slices.Chunk(rows, min(len(stored), rowsAtOnce(t.width))) {
+		for i, index := range indices { // a short loop waits for many cache misses at once
+			stored[i] = t.checksums[index]
+		}
+		b.params = gatherRows(b.params, t.params, indices, t.width)
+		for i, index := range indices {
+			if t.checksumOf(b.params, i) != stored[i] {
+				return t.corrupt(int(index))
+			}
+		}
+	}
+	return nil
+}
+
+// CheckAllRows returns an error if any row of a sparse table differs from its checksum.
+func CheckAllRows(s *State, parallel ParallelFor) error {
+	for k := range s.tables {
+		table := &s.tables[k]
+		table.ensureChecksums(parallel)
+		var corrupt atomic.Int64 // 1 plus the index of such a row
+		table.eachPart(parallel, func(lo, hi int) {
+			for i := lo; i < hi; i++ {
+				if table.checksumOf(table.params, i) != table.checksums[i] {
+					corrupt.Store(int64(i) + 1)
+				}
+			}
+		})
+		if row := corrupt.Load(); row > 0 {
+			return table.corrupt(int(row - 1))
+		}
+	}
+	return nil
+}
+
+func (t *stateTable) corrupt(row int) error {
+	return fmt.Errorf("row %d of %s is corrupt", row, t.name)
+}

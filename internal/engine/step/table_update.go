@@ -1,0 +1,68 @@
+package step
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/rowsum"
+)
+
+// rowBuffers holds copies of some rows of a table, which fit in the L1 cache together.
+type rowBuffers struct {
+	params []float32
+	slots  [][]float32
+}
+
+var rowBufferPool = sync.Pool{New: func() any { return new(rowBuffers) }}
+
+// rowsAtOnce returns the number of rows that are copied to rowBuffers at a time.
+func rowsAtOnce(width int) int { return max(1, 2048/width) }
+
+// gatherRows copies rows of a table to the memory of dst, and returns the copy.
+func gatherRows(dst, table []float32, indices []uint32, width int) []float32 {
+	dst = slices.Grow(dst[:0], len(indices)*width)[:len(indices)*width]
+	kernel.GatherRows(dst, table, indices, width)
+	return dst
+}
+
+// updateTables applies the mean gradients of the sparse tables.
+func (t *Task) updateTables(s *State, means [][]rowsum.Rows, parallel ParallelFor) {
+	for i, parts := range means {
+		table, optimizer := &s.tables[i], t.TableOptimizers[i]
+		rate := t.reducedRate(s, optimizer.LR(s.Step, t.StepsPerEpoch()))
+		table.ensureChecksums(parallel)
+		var change atomic.Uint64
+		parallel(len(parts), func(k int) {
+			change.Add(table.update(parts[k], func(params, grads []float32, slots [][]float32) {
+				optimizer.UpdateRows(rate, params, grads, slots, s.Inherited+s.Step)
+			}))
+		})
+		table.digest += change.Load()
+	}
+}
+
+// update gathers the rows of a gradient from the weights and the optimizer state, calls rule on them, and stores them
+// with their new checksums. It returns the change of stateTable.digest.
+func (t *stateTable) update(mean rowsum.Rows, rule func(params, grads []float32, slots [][]float32)) (change uint64) {
+	b := rowBufferPool.Get().(*rowBuffers)
+	defer rowBufferPool.Put(b)
+	b.slots = slices.Grow(b.slots[:0], len(t.slots))[:len(t.slots)]
+	grads := mean.Values
+	for indices := range slices.Chunk(mean.Indices, rowsAtOnce(t.width)) {
+		b.params = gatherRows(b.params, t.params, indices, t.width)
+		for k, slot := range t.slots {
+			b.slots[k] = gatherRows(b.slots[k], slot, indices, t.width)
+		}
+		rule(b.params, grads[:len(b.params)], b.slots)
+		grads = grads[len(b.params):]
+
+		kernel.ScatterRows(t.params, b.params, indices, t.width)
+		for k, slot := range t.slots {
+			kernel.ScatterRows(slot, b.slots[k], indices, t.width)
+		}
+		change += t.storeChecksums(indices, b.params)
+	}
+	return change
+}

@@ -1,0 +1,126 @@
+package task
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
+)
+
+// checkOptimizers returns an error if the job's optimizers don't suit a model.
+func (t *Task) checkOptimizers(model *nn.Model) error {
+	j := t.Job
+	dense, ok := j.Optimizer.(optim.Spec)
+	if !ok {
+		return errors.New("optimizer: missing")
+	}
+	if !t.evaluates { // its model may be frozen
+		if err := checkSparse(j, model); err != nil {
+			return err
+		}
+	}
+	all := slices.Concat(OptimizerWindows(model), tableWindows(model))
+	if err := optim.CheckExcluded(dense, all); err != nil {
+		return j.Blame("optimizer."+dense.Kind()+".exclude_from_weight_decay", err)
+	}
+	if sparse, ok := j.SparseOptimizer.(optim.Spec); ok {
+		return j.Blame("sparse_optimizer."+sparse.Kind()+".exclude_from_weight_decay", optim.CheckExcluded(sparse, all))
+	}
+	return nil
+}
+
+// rowOptimizers are the optimizers that can update some rows of a table, and leave the others unchanged.
+var rowOptimizers = []string{"adagrad", "adam", "adamw", "sgd"}
+
+// checkSparse returns an error for the first field of a job that does not suit the sparse tables of its model.
+func checkSparse(j *job.Job, model *nn.Model) error {
+	const layer = "an embedding with sparse: true"
+	hasTables, kind := len(model.SparseTables()) > 0, cmp.Or(j.SparseOptimizer, j.Optimizer).Kind()
+	switch updatesRows := slices.Contains(rowOptimizers, kind); {
+	case !hasTables && j.SparseOptimizer != nil:
+		return j.Blame("sparse_optimizer", fmt.Errorf("has nothing to update: it needs %s that is trainable", layer))
+	case !hasTables:
+		return nil
+	case !updatesRows && j.SparseOptimizer != nil:
+		return j.Blame("sparse_optimizer", fmt.Errorf("%s cannot update %s (use %s)", kind, layer, field.Either(rowOptimizers)))
+	case !updatesRows:
+		const text = "%s cannot update %s (add a sparse_optimizer for it: %s)"
+		return j.Blame("optimizer", fmt.Errorf(text, kind, layer, field.Either(rowOptimizers)))
+	case j.ClipNorm != 0:
+		return j.Blame("clip_norm", fmt.Errorf("is not supported with %s (remove one of the two)", layer))
+	case j.Sync != nil && j.Sync.LocalSteps > 1:
+		return j.Blame("sync.local_steps", fmt.Errorf("must be 1 with %s", layer))
+	}
+	return nil
+}
+
+// setOptimizers sets Optimizer and TableOptimizers.
+func (t *Task) setOptimizers() {
+	j := t.Job
+	build := func(spec optim.Spec, windows []optim.Window) optim.Optimizer {
+		o := optim.OfVersion(numerics.Of(j.Numerics), spec, windows, j.ClipNorm)
+		return o.ForRun(t.TotalSteps(), t.StepsPerEpoch())
+	}
+	t.Optimizer, t.TableOptimizers = build(j.Optimizer.(optim.Spec), OptimizerWindows(t.Trained)), nil
+	for _, table := range tableWindows(t.Trained) {
+		spec := cmp.Or(j.SparseOptimizer, j.Optimizer).(optim.Spec)
+		t.TableOptimizers = append(t.TableOptimizers, build(spec, []optim.Window{table}))
+	}
+}
+
+// OptimizerWindows describes how the optimizer updates each tensor of a model, except for its sparse tables. Batch
+// statistics are treated like gradients: they are summed, averaged and applied in the same way.
+func OptimizerWindows(m *nn.Model) (all []optim.Window) {
+	for _, t := range m.Tensors() {
+		if !t.Sparse {
+			all = append(all, windowOf(t, t.Off))
+		}
+	}
+	return all
+}
+
+// tableWindows describes each sparse table of a model as a vector of its own.
+func tableWindows(m *nn.Model) (all []optim.Window) {
+	for _, t := range m.SparseTables() {
+		all = append(all, windowOf(t.Tensor, 0))
+	}
+	return all
+}
+
+// windowOf describes a tensor that begins at element lo.
+func windowOf(t nn.Tensor, lo int) optim.Window {
+	uses := map[nn.Use]optim.Use{nn.Weight: optim.Learned, nn.Frozen: optim.Kept, nn.Statistic: optim.Averaged}
+	w := optim.Window{
+		Lo:       lo,
+		Hi:       lo + t.Len,
+		Name:     t.Name,
+		Axes:     len(t.Shape),
+		Use:      uses[t.Use],
+		Momentum: t.Momentum,
+		L1:       t.Regularizer.L1,
+		L2:       t.Regularizer.L2,
+	}
+	if w.Axes > 0 {
+		w.Columns = t.Shape[w.Axes-1]
+	}
+	return w
+}
+
+// ExchangedParams estimates the size of the dense model whose step sends as many bytes as a step of this task. Without
+// sparse tables, that is the number of trained parameters.
+func (t *Task) ExchangedParams() int {
+	// In logs of clicks, about a third of a node's lookups are distinct. Their rows are sent once, with a third of
+	// the bytes that an element takes in the two phases of an all-reduce.
+	const lookupsPerRow = 9
+	n := t.Trained.NumDenseParams()
+	for _, table := range t.Trained.SparseTables() {
+		n += min(table.Shape[0], t.Plan.Global*table.Lookups/lookupsPerRow) * table.Shape[1]
+	}
+	return n
+}
