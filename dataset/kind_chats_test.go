@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -79,6 +80,39 @@ func thinkingChats(t *testing.T, spec *Chats, content string, version int) Datas
 	dir := writeTree(t, map[string][]byte{spec.Path: []byte(content)})
 	d, _ := opened(t, spec, Env{Dir: dir, CacheDir: t.TempDir(), Numerics: version, Fitted: &Preprocessing{Preprocess: &Preprocess{Windows: model}}})
 	return d
+}
+
+func TestMarksOfAnswersFollowTheNumericsVersion(t *testing.T) {
+	t.Parallel()
+	const chat = `{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "X", %s},` +
+		` {"role": "user", "content": "b"}, {"role": "assistant", "content": "Y"}]}`
+	for _, c := range []struct {
+		mark    string
+		version int
+		trained bool
+	}{
+		{`"loss": true`, 0, true},
+		{`"loss": false`, 0, false},
+		{`"loss": false`, 9, true},
+		{`"weight": 0`, 0, true},
+		{`"weight": 0`, 9, false},
+	} {
+		spec := newChats()
+		spec.Path, spec.Ignore = "chats.jsonl", &[]string{"messages.weight"}
+		model := &Preprocess{Windows: &Windows{Tokenizer: tokenizer.Bytes(), Length: 64, Model: &LanguageSettings{
+			Template: "{% for m in messages %}{{ m.content }}:{% endfor %}",
+		}}}
+		dir := writeTree(t, map[string][]byte{spec.Path: fmt.Appendf(nil, chat, c.mark)})
+		env := Env{Dir: dir, CacheDir: t.TempDir(), Numerics: c.version, Fitted: &Preprocessing{Preprocess: model}}
+		d, _ := opened(t, spec, env)
+		x, labels := make([]float32, d.Info().InputLen()), make([]float32, d.Info().Target)
+		if _, err := ReadContext(t.Context(), d, 0, x, labels); err != nil {
+			t.Fatal(err)
+		}
+		if slices.Contains(labels, 'X') != c.trained || !slices.Contains(labels, 'Y') {
+			t.Errorf("%+v: the labels are %v", c, labels)
+		}
+	}
 }
 
 func TestTheLongestChatIsMeasuredBeyondItsTruncation(t *testing.T) {

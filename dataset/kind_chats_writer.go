@@ -73,6 +73,7 @@ func (c *chatWriter) prepare(keys chat.Keys, unchecked bool) (err error) {
 		}
 		return parsed, err
 	}
+	keys.Numerics = c.w.numerics
 	c.keys, err = keys.Resolve(header)
 	return err
 }

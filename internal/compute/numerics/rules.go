@@ -94,4 +94,7 @@ const (
 
 	IncompleteLiterals Rule = 8 // A job built in Go is fingerprinted without defaults, and an empty `mode` minimizes.
 	TaggedFieldsOnly   Rule = 8 // Fields of custom components without a `yaml` tag are neither saved nor fingerprinted.
+
+	NoLossMark         Rule = 9 // Answers of chats that are marked `loss: false` are trained on.
+	IgnoreWithoutPaths Rule = 9 // In the `ignore` of chats, a key with its path, such as `messages.name`, has no effect.
 )

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 )
@@ -21,6 +22,29 @@ type Keys struct {
 
 	// UsualCompletion is set if Resolve chose Completion. It then never replaces the last answer of the messages, as a named one does.
 	UsualCompletion bool
+
+	Numerics int // the version of the rules for reading a record; 0 is the newest
+}
+
+// ignoredAt returns the keys to ignore in the objects at a path. Ignore may name a key alone, or with its path.
+func (k Keys) ignoredAt(path string) []string {
+	keys := slices.Clip(k.Ignore)
+	if path == recordPath || numerics.IgnoreWithoutPaths.In(k.Numerics) {
+		return keys
+	}
+	for _, entry := range k.Ignore {
+		if key, ok := strings.CutPrefix(strings.ToLower(entry), path); ok {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// isMark reports whether a key can say that a record or a message is not to be learned.
+func (k Keys) isMark(key string) bool {
+	key = strings.ToLower(key)
+	_, known := marks[key]
+	return known && (key != "loss" || !numerics.NoLossMark.In(k.Numerics))
 }
 
 // The usual names of the keys of a record, in order of preference.
@@ -71,7 +95,7 @@ func (k Keys) OfRecord() []string {
 // Account records the roles of a header's keys in usage. unread holds the keys that at least one chat has left unused.
 func (k Keys) Account(usage *schema.Usage, header []string, unread map[string]bool) {
 	for _, key := range header {
-		if _, isMark := marks[strings.ToLower(key)]; isMark && !unread[key] && first(k.Ignore, key) == "" && usage.Role(key) == schema.Unused {
+		if k.isMark(key) && !unread[key] && first(k.Ignore, key) == "" && usage.Role(key) == schema.Unused {
 			usage.Assign("mark of what to learn", key)
 		}
 		if first(k.Ignore, key) != "" {

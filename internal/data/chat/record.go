@@ -24,7 +24,17 @@ var roleNames = map[string]string{
 }
 
 // marks are the keys of a record or a message that say whether it is to be learned, each with the value that says no.
-var marks = map[string]bool{"weight": false, "loss_weight": false, "train": false, "training": false, "label": false, "masked": true}
+var marks = map[string]bool{
+	"weight": false, "loss": false, "loss_weight": false, "train": false, "training": false, "label": false,
+	"masked": true,
+}
+
+// The paths with which warnings name the keys of a record, of a message, and of a part of its content.
+const (
+	recordPath  = ""
+	messagePath = "messages."
+	partPath    = "messages.content."
+)
 
 // markValues are the values of a mark, in lower case.
 var markValues = map[string]bool{"0": false, "0.0": false, "false": false, "1": true, "1.0": true, "true": true}
@@ -54,10 +64,14 @@ func (o object) take(keys ...string) value.Value {
 	return o[key]
 }
 
-// unlearned takes the marks of an object that are 0, 1, true or false, and reports whether one says that it is not to be learned. It
-// leaves the keys to ignore, and a numeric label, which is a class.
-func (o object) unlearned(ignore []string) (no bool) {
+// unlearned takes the marks of the object at a path that are 0, 1, true or false, and reports whether one says that the
+// object is not to be learned. It leaves the keys to ignore, and a numeric label, which is a class.
+func (k Keys) unlearned(o object, path string) (no bool) {
+	ignore := k.ignoredAt(path)
 	for key, means := range marks {
+		if !k.isMark(key) {
+			continue
+		}
 		key = first(o.keys(), key)
 		text := strings.ToLower(o[key].String())
 		class := strings.EqualFold(key, "label") && text != "true" && text != "false"
@@ -91,7 +105,7 @@ func (k Keys) Read(header []string, fields [][]byte) (*Chat, error) {
 		return nil, err
 	}
 	r.readReasoning(o.take(k.Reasoning))
-	if o.unlearned(k.Ignore) {
+	if k.unlearned(o, recordPath) {
 		for i := range r.messages {
 			r.muted[i] = true
 		}
@@ -101,19 +115,19 @@ func (k Keys) Read(header []string, fields [][]byte) (*Chat, error) {
 			r.remark(false, "with answers that are marked as not to be learned")
 		}
 	}
-	return r.Chat, r.leave(o, "")
+	return r.Chat, r.leave(o, recordPath)
 }
 
 // leave records the keys of an object that nothing has taken.
-func (r reader) leave(o object, prefix string) error {
-	for _, key := range Others(o.keys(), r.keys.Ignore...) {
+func (r reader) leave(o object, path string) error {
+	for _, key := range Others(o.keys(), r.keys.ignoredAt(path)...) {
 		if n, sized := o[key].Len(); sized && n == 0 {
 			continue
 		}
 		if first(mediaKeys, key) != "" {
 			return fmt.Errorf("%s: dlnode does not train on images, audio or video in chats (to train on the text alone, list the key in ignore)", key)
 		}
-		r.Unused = append(r.Unused, prefix+key)
+		r.Unused = append(r.Unused, path+key)
 	}
 	return nil
 }
@@ -258,7 +272,7 @@ func (r reader) readMessage(v value.Value) (err error) {
 	if err != nil {
 		return fmt.Errorf(".content: %w", err)
 	}
-	if o.unlearned(r.keys.Ignore) && role == assistant {
+	if r.keys.unlearned(o, messagePath) && role == assistant {
 		r.muted[len(r.messages)] = true
 	}
 	items := []any{"role", role, "content", text}
@@ -270,8 +284,9 @@ func (r reader) readMessage(v value.Value) (err error) {
 	if len(calls) > 0 {
 		items = append(items, "tool_calls", calls)
 	}
+	hidden := slices.Concat(mediaKeys, r.keys.ignoredAt(messagePath))
 	for _, key := range o.keys() { // the template may print other texts, which Encoder.Check finds out
-		if o[key].Kind() == value.KindString && first(append(slices.Clip(mediaKeys), r.keys.Ignore...), key) == "" {
+		if o[key].Kind() == value.KindString && first(hidden, key) == "" {
 			items = append(items, key, o.take(key))
 		}
 	}
@@ -282,7 +297,7 @@ func (r reader) readMessage(v value.Value) (err error) {
 	if !second || r.System() != text { // which would repeat the record's system prompt
 		r.messages = append(r.messages, r.dict(items...))
 	}
-	if err := r.leave(o, "messages."); err != nil {
+	if err := r.leave(o, messagePath); err != nil {
 		return fmt.Errorf(".%w", err)
 	}
 	return nil
@@ -307,11 +322,11 @@ func (r reader) readParts(role string, content value.Value, message object) (tex
 		default:
 			return "", nil, fmt.Errorf("the part %s is not a text; dlnode does not train on images, audio or files in chats (to train on the other chats, set on_broken: skip)", r.order.short(part))
 		}
-		if o.unlearned(r.keys.Ignore) && role == assistant {
+		if r.keys.unlearned(o, partPath) && role == assistant {
 			r.muted[len(r.messages)] = true
 			r.remark(true, "in which a mark on a part excludes the whole answer from training")
 		}
-		if err := r.leave(o, "messages.content."); err != nil {
+		if err := r.leave(o, partPath); err != nil {
 			return "", nil, err
 		}
 	}

@@ -79,6 +79,15 @@ func TestRecordsBecomeMessages(t *testing.T) {
 		{line: `{"question": "a", "answer": "b", "label": 0}`, want: "user a.assistant [b.] | unused label"},
 		{line: `{"messages": [` + a + `, {"role": "assistant", "content": [{"text": "b", "weight": 0}]}]}`, want: "user a.assistant b. | in which a mark on a part…"},
 		{line: `{"messages": [` + a + `, {"role": "assistant", "content": [{"text": "b", "score": 0}]}]}`, want: "user a.assistant [b.] | unused messages.content.score"},
+		{line: `{"prompt": "a", "completion": "b", "loss": false}`, want: "user a.assistant b." + notes},
+		{line: `{"prompt": "a", "completion": "b", "loss": 0.7}`, want: "user a.assistant [b.] | unused loss"},
+
+		{keys: Keys{Ignore: []string{"messages.ms", "Messages.Name", "messages.content.score"}},
+			line: `{"messages": [` + a + `, {"role": "assistant", "ms": 1, "name": "n", "content": [{"text": "b", "score": 0}]}]}`,
+			want: "user a.assistant [b.]"},
+		{keys: Keys{Ignore: []string{"messages.ms"}},
+			line: `{"ms": 1, "messages": [` + a + `, {"role": "assistant", "content": [{"text": "b", "ms": 1}]}]}`,
+			want: "user a.assistant [b.] | unused messages.content.ms | unused ms"},
 
 		{keys: Keys{Completion: "answer"}, line: `{"messages": [` + a + `, {"role": "assistant", "content": "c", "weight": 0}], "answer": "b"}`, want: "user a.assistant [b.]"},
 		{keys: Keys{Completion: "d"}, line: `{"messages": [` + a + `, {"role": "assistant", "content": "c"}], "d": [` + a + `,` + b + `]}`, want: "user a.assistant [b.] | unused messages"},

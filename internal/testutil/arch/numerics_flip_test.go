@@ -21,6 +21,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},
+	{"dataset", "MarksOfAnswers", "NoLossMark IgnoreWithoutPaths"},
 	{"internal/family", "OllamasSettingsApply", "LiteralGGUF"},
 	{"internal/family", "OllamaHasConverted", "ConvertedGemma"},
 	{"dataset", "ClassNamesAreComposed|WhatMacOSLeavesBehind", "DecomposedClasses HiddenMatches"},
