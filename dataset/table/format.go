@@ -130,7 +130,8 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 			return nil, 0, errLongField
 		}
 		if i < 0 {
-			return nil, 0, errUnclosed
+			firstLine, _ := line(b)
+			return nil, 0, f.withEscapeHint(errUnclosed, firstLine)
 		}
 		if at += i + 1; at == len(b) || b[at] != f.quote {
 			break
@@ -140,7 +141,7 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	}
 	after, n := f.plain(b[at:])
 	if after = bytes.TrimRight(after, " "); len(after) > 0 {
-		return nil, 0, fmt.Errorf("unexpected %q after the closing quote", short(after))
+		return nil, 0, f.withEscapeHint(fmt.Errorf("unexpected %q after the closing quote", short(after)), b[:at])
 	}
 	field = b[1 : at-1 : at-1]
 	if doubled {
@@ -150,6 +151,15 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 		field = bytes.ReplaceAll(field, []byte("\r\n"), []byte("\n"))
 	}
 	return field, at + n, nil
+}
+
+// withEscapeHint adds the likely cause to the error of a quoted field, if the field has a backslash before a quote.
+func (f format) withEscapeHint(err error, field []byte) error {
+	if !bytes.Contains(field, []byte{'\\', f.quote}) {
+		return err
+	}
+	const text = `%w (a quote must be doubled, not escaped with a backslash; in Spark, write with escape='%c')`
+	return fmt.Errorf(text, err, f.quote)
 }
 
 // short truncates a field or row for use in a message.
