@@ -142,7 +142,13 @@ func (p *probe) listFolder(ctx context.Context) error {
 type labeledRows struct {
 	rows Table
 	*guess.Task
+
+	opened      bool // the table could be opened in this form
+	equalFields bool // it has no header, and two fields of its first row are equal
 }
+
+// missingHeaderHint completes the error for a header with equal names.
+const missingHeaderHint = "if this row is a sample, add a header line above it, or set header: false in a job"
 
 func (t *labeledRows) roles() RowRoles {
 	return RowRoles{SplitByTime: t.SplitByTime, SplitByGroup: t.SplitByGroup, MultiLabel: t.MultiLabel}
@@ -161,6 +167,7 @@ func (p *probe) surveyLabeled(ctx context.Context) (_ *labeledRows, first error)
 	}
 	rows := *p.rows
 	for _, rows.Delimiter = range []string{rows.Delimiter, reader.Blank} {
+		opened := false // with a header
 		for _, rows.Header = range []bool{true, false} {
 			switch t, err := p.surveyRows(ctx, rows); {
 			case err == nil && rows.Delimiter == reader.Blank && len(t.Columns) < 2: // whole lines, which would hide the first error
@@ -170,8 +177,10 @@ func (p *probe) surveyLabeled(ctx context.Context) (_ *labeledRows, first error)
 				return nil, err
 			case buffer.IsShortage(err):
 				return nil, cmp.Or(first, err)
+			case t.equalFields && !opened && rows.Delimiter == p.rows.Delimiter:
+				return nil, fmt.Errorf("%w (%s)", first, missingHeaderHint)
 			default:
-				first = cmp.Or(first, err)
+				first, opened = cmp.Or(first, err), t.opened
 			}
 		}
 	}
@@ -179,12 +188,17 @@ func (p *probe) surveyLabeled(ctx context.Context) (_ *labeledRows, first error)
 }
 
 func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error) {
+	t := &labeledRows{rows: rows}
 	src, err := rows.source(p.env)
 	if err != nil {
-		return nil, err
+		return t, err
 	}
-	t := &labeledRows{rows: rows}
 	return t, src.With(ctx, func(table *source.Records) (err error) {
+		t.opened = true
+		if !rows.Header && table.Len() > 0 {
+			fields, err := table.Fields(0, nil)
+			t.equalFields = err == nil && hasEqualFields(fields) // guess.Table reports a malformed row
+		}
 		if p.Target == "" {
 			if err := guess.CheckColumns(table.Header, rows.Path); err != nil {
 				return err
@@ -197,4 +211,17 @@ func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error
 		}
 		return err
 	})
+}
+
+// hasEqualFields reports whether two fields of a row have the same text, and are not empty.
+func hasEqualFields(fields [][]byte) bool {
+	seen := map[string]bool{}
+	for _, field := range fields {
+		text := strings.TrimSpace(string(field))
+		if seen[text] {
+			return true
+		}
+		seen[text] = text != ""
+	}
+	return false
 }
