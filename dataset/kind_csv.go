@@ -294,7 +294,7 @@ func (c *CSV) openFor(ctx context.Context, env Env, o *Other) (train, test Datas
 		return nil, nil, o.wrongKind("a table")
 	}
 	options, images := c.options(env), pictureNames(o.Like.Preprocess.Table)
-	options.Given = tabular.Given{Features: o.Like.Preprocess.Table, Targets: givenTargets(o.Like)}
+	options.Given = tabular.Given{Features: o.Like.Preprocess.Table, Targets: evaluatedTargets(o.Like)}
 	if len(o.Like.Labels) > 0 {
 		options.Targets = mapped(o.Like.Labels, func(l Label) string { return l.Name })
 	}

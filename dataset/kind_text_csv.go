@@ -135,7 +135,7 @@ func (t *TextCSV) openFor(ctx context.Context, env Env, o *Other) (train, test D
 		return nil, nil, o.wrongKind("texts")
 	}
 	options := t.fitting(env)
-	options.Given = tabular.Given{Features: t.features(o.Like.Preprocess.Text), Targets: givenTargets(o.Like)}
+	options.Given = tabular.Given{Features: t.features(o.Like.Preprocess.Text), Targets: evaluatedTargets(o.Like)}
 	if options.Given.Targets == nil {
 		return nil, nil, errors.New("the model records neither classes nor the units of its label")
 	}

@@ -31,6 +31,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		src, err := d.folder.source(ctx, spec, d.files, env)
 		if err == nil && other != nil {
 			src.Model = match.NewClasses(other.Like.ClassNames, other.Like.Classes)
+			src.Model.AllowSigns()
 			src.Part = other.Part
 		}
 		return src, err

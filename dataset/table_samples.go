@@ -103,6 +103,17 @@ func (m *Preprocessing) labels() Info {
 	return info
 }
 
+// evaluatedTargets is givenTargets for the data on which a model is evaluated.
+func evaluatedTargets(model Info) []tabular.GivenTarget {
+	all := givenTargets(model)
+	for _, t := range all {
+		if t.Classes != nil {
+			t.Classes.AllowSigns()
+		}
+	}
+	return all
+}
+
 // givenTargets returns the preprocessing of each target column that info describes, or nil if it describes none.
 func givenTargets(info Info) (all []tabular.GivenTarget) {
 	columns, labels := info.Preprocess.TargetColumns(), info.Labels

@@ -32,10 +32,13 @@ func Set(lists ...[]string) map[string]bool {
 }
 
 // Folded maps the folded form of each name to its index, or to -1 if several names fold to it.
-func Folded(names []string) map[string]int {
+func Folded(names []string) map[string]int { return indexBy(names, column.Fold) }
+
+// indexBy is [Folded] with another function that folds a name.
+func indexBy(names []string, fold func(string) string) map[string]int {
 	places := make(map[string]int, len(names))
 	for i, name := range names {
-		folded := column.Fold(name)
+		folded := fold(name)
 		if _, twice := places[folded]; twice {
 			i = -1
 		}
@@ -118,6 +121,7 @@ type Classes struct {
 	Names   []string
 	exact   map[string]int
 	folded  map[string]int
+	signed  map[string]int // the classes by signedKey; nil unless AllowSigns was called
 	truth   map[bool]int   // the classes for true and false, if the model has exactly these; else nil
 	Counts  []int          // samples per class
 	Unknown map[string]int // samples per label that matches no class
@@ -131,6 +135,11 @@ func (c *Classes) Find(name string) int {
 	if i, known := c.folded[column.Fold(name)]; known {
 		return i
 	}
+	if c.signed != nil {
+		if i, known := c.signed[signedKey(name)]; known {
+			return i
+		}
+	}
 	if whole, ok := strings.CutSuffix(name, ".0"); ok {
 		if i, known := c.exact[whole]; known {
 			return i
@@ -140,6 +149,27 @@ func (c *Classes) Find(name string) int {
 		return c.truth[yes]
 	}
 	return -1
+}
+
+// AllowSigns makes [Classes.Find] also match the spellings of an integer with a sign: -1 and -1.0, or +1 and 1.0. It is
+// for evaluation only, because it would change the samples of existing runs.
+func (c *Classes) AllowSigns() {
+	c.signed = indexBy(c.Names, signedKey)
+}
+
+// signedKey is [column.Fold] for a name that may be a number with a sign.
+func signedKey(name string) string {
+	name = strings.TrimSpace(name)
+	if len(name) < 2 || name[1] < '0' || name[1] > '9' {
+		return column.Fold(name)
+	}
+	switch name[0] {
+	case '+':
+		return column.Fold(name[1:])
+	case '-':
+		return "-" + column.Fold(name[1:])
+	}
+	return column.Fold(name)
 }
 
 // renumbered reports whether the model and the data number their classes differently, so that equal numbers may be different
@@ -198,7 +228,7 @@ func NewClasses(names []string, n int) *Classes {
 			names = append(names, strconv.Itoa(i))
 		}
 	}
-	return &Classes{names, Index(names), Folded(names), truthOf(names), make([]int, len(names)), map[string]int{}}
+	return &Classes{names, Index(names), Folded(names), nil, truthOf(names), make([]int, len(names)), map[string]int{}}
 }
 
 // truthOf returns the classes for true and false, or nil if the names are not such a pair.
