@@ -355,7 +355,9 @@ func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 	case info.Sequence && y.Width() != shape[0]:
 		return fmt.Errorf("%s: %d targets per sample, want one for each of the %d time steps", y.Name, y.Width(), shape[0])
 	case classPerSample && y.Width() != 1 && y.Width() != z.Classes:
-		return fmt.Errorf("%s: %d targets per sample, want 1 or %d, or one for each of the %d time steps", y.Name, y.Width(), z.Classes, shape[0])
+		const text = "%s: %d targets per sample, want 1, or one for each class (classes is %d), " +
+			"or one for each of the %d time steps"
+		return fmt.Errorf(text, y.Name, y.Width(), z.Classes, shape[0])
 	}
 	return nil
 }

@@ -161,6 +161,11 @@ func (t *Task) buildModel() error {
 		spec.Frozen = true
 		model, err = t.build(spec)
 	}
+	if err != nil {
+		if cause := t.checkDeclaredClasses(spec); cause != nil {
+			return cause
+		}
+	}
 	if layer := (*nn.LayerError)(nil); errors.As(err, &layer) {
 		return j.Blame("model"+layer.Path(), err)
 	}
