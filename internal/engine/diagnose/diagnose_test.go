@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path"
 	"path/filepath"
@@ -243,14 +244,50 @@ func TestSamplesInTwoSplitsAreCounted(t *testing.T) {
 		return memory(t, dataset.Info{Input: []int{1}, Target: 1}, x, y)
 	}
 	many := make([]float32, 200)
-	many[0] = 30
-	train, validation, test := split(10, 10, 20, 40, 30), split(10, 10, 21, 30), split(many...)
+	many[0] = 33
+	train, validation, test := split(11, 66, 22, 44, 33), split(11, 11, 25, 33), split(many...)
 	wantTexts(t, textsOf(diagnose.Overlap(t.Context(), train, validation, test, diagnose.Thorough)),
 		"warning: 3 of 4 validation samples and 1 of 200 test samples also occur in the training set")
 	if notes := diagnose.Overlap(t.Context(), train, nil, test, diagnose.Quick); len(notes) != 1 || notes[0].Warning {
 		t.Errorf("got %+v, want no warning for 0.5 %%", notes)
 	}
 	wantTexts(t, textsOf(diagnose.Overlap(t.Context(), train, validation, nil, 280)), "warning: at least 2 of 4 validation samples")
+}
+
+func TestEqualSamplesOfAClickLogAreNoDuplicates(t *testing.T) {
+	const seed, trained, heldOut = 1, 3000, 800
+	t.Log("seed", seed)
+	for _, c := range []struct {
+		name    string
+		inputs  int     // the number of possible inputs
+		rate    float64 // of the positive class, in the mean
+		copies  int     // held-out samples that repeat a training sample
+		warning bool
+	}{
+		{"few inputs, rare clicks", 27, 0.02, 0, false},
+		{"few inputs, balanced classes", 27, 0.5, 0, false},
+		{"many inputs, rare clicks", 200_000, 0.02, 0, false},
+		{"copies, rare clicks", 200_000, 0.02, 200, true},
+		{"copies, balanced classes", 200_000, 0.5, 100, true},
+	} {
+		random := rand.New(rand.NewPCG(seed, 0))
+		x, y := make([]float32, trained+heldOut), make([]float32, trained+heldOut)
+		for i := range x {
+			input := random.IntN(c.inputs)
+			x[i] = float32(input)
+			if random.Float64() < c.rate*float64(1+input%3)/2 { // the input is informative
+				y[i] = 1
+			}
+		}
+		copy(x[trained:], x[:c.copies])
+		copy(y[trained:], y[:c.copies])
+		info := dataset.Info{Input: []int{1}, Target: 1}
+		train, test := memory(t, info, x[:trained], y[:trained]), memory(t, info, x[trained:], y[trained:])
+		notes := diagnose.Overlap(t.Context(), train, nil, test, diagnose.Thorough)
+		if warning := len(notes) > 0 && notes[0].Warning; warning != c.warning {
+			t.Errorf("%s: got the notes %+v", c.name, notes)
+		}
+	}
 }
 
 // huge is a dataset of a billion samples that counts its reads.

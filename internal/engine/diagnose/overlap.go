@@ -27,14 +27,15 @@ const (
 
 // Overlap reports how many validation and test samples also occur in the training set: as a related record, or with the
 // same input and label after preprocessing. The note is a warning if there are related records, or if several samples and at least
-// 1 % of a split overlap. validation and test may be nil. It does not read a remote dataset.
+// 1 % of a split overlap. Samples that are equal by coincidence do not count. validation and test may be nil. It does not
+// read a remote dataset.
 func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit int64) []dataset.Note {
 	if validation == nil && test == nil || dataset.Remote(train) {
 		return nil
 	}
-	held, sizes := map[uint64][2]int32{}, [2]int{} // how often each sample occurs in the two splits; how many samples were read
+	found := newRepeats()
+	var sizes [2]int // how many samples of the two splits were read
 	var related [2][]bool
-	var equal [2]int32
 	splits, trained := [2]dataset.Dataset{validation, test}, 0
 	err := guarded(func() (err error) {
 		if related, err = relatives(ctx, train, splits); err != nil {
@@ -44,33 +45,28 @@ func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit
 			limit /= 4
 		}
 		for i, d := range splits {
-			sizes[i], err = eachHash(ctx, d, limit, maxHeld, func(sample int, h uint64) {
+			sizes[i], err = eachHash(ctx, d, limit, maxHeld, func(sample int, h sampleHash) {
 				if related[i] == nil || !related[i][sample] {
-					n := held[h]
-					n[i]++
-					held[h] = n
+					found.addHeldOut(i, h)
 				}
 			})
 			if err != nil {
 				return err
 			}
 		}
-		trained, err = eachHash(ctx, train, limit, train.Len(), func(_ int, h uint64) {
-			n := held[h]
-			equal[0], equal[1] = equal[0]+n[0], equal[1]+n[1]
-			delete(held, h)
-		})
+		trained, err = eachHash(ctx, train, limit, train.Len(), func(_ int, h sampleHash) { found.addTraining(h) })
 		return err
 	})
 	if err != nil {
 		return []dataset.Note{{Text: "the splits could not be checked for duplicates: " + err.Error()}}
 	}
+	equal := found.copies()
 	var counts []string
 	var atLeast, form string
 	var matters bool
 	for i, name := range []string{"validation", "test"} {
 		alike := len(slices.DeleteFunc(related[i], func(is bool) bool { return !is }))
-		shared := alike + int(equal[i])
+		shared := alike + equal[i]
 		if shared == 0 {
 			continue
 		}
@@ -116,7 +112,7 @@ func relatives(ctx context.Context, train dataset.Dataset, splits [2]dataset.Dat
 }
 
 // eachHash passes the hashes of the first samples of d to use, and returns their number. d may be nil.
-func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int, use func(sample int, hash uint64)) (int, error) {
+func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int, use func(int, sampleHash)) (int, error) {
 	if d == nil {
 		return 0, nil
 	}
@@ -127,7 +123,7 @@ func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int,
 		if _, err := dataset.ReadContext(ctx, d, i, xy[:nx], xy[nx:]); err != nil {
 			return 0, fmt.Errorf("dataset %s: sample %d: %w", d.Info().Name, i, err)
 		}
-		use(i, hash(xy))
+		use(i, sampleHash{hash(xy[:nx]), hash(xy[nx:])})
 	}
 	return n, nil
 }
