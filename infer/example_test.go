@@ -134,6 +134,8 @@ func ExampleModel_Score() {
 	// Output:
 	// 20 of 48 records
 	// accuracy 1.00 (0.83 to 1.00)
+	// log loss 0.00 (0.00 to 0.00)
+	// AUC 1.00 (0.71 to 1.00)
 }
 
 func ExampleModel_Generate() {

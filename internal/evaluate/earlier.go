@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -44,9 +45,9 @@ func WithEarlier(ctx context.Context, saved *run.Saved, card *scorecard.Card, re
 		reason, _, _ := strings.Cut(cmp.Or(context.Cause(ctx), err).Error(), "\n") // the rest is advice for dlnode eval
 		both.Notes = append(both.Notes, fmt.Sprintf("the held-out records of %s %s: %s", name, unscored, reason))
 	case len(card.Scores) > 0 && isWorse(card.Scores[0]): // a model that is also worse on its own data has another problem
-	case slices.ContainsFunc(both.Earlier.Scores, isWorse):
+	case slices.ContainsFunc(withoutLogLoss(both.Earlier.Scores), isWorse):
 		both.Earlier.Notes = append(both.Earlier.Notes, fmt.Sprintf("warning: the model has forgotten some of what %s learned"+trainOnBoth, name))
-	case slices.ContainsFunc(both.Earlier.Scores, collapsedOnFew):
+	case slices.ContainsFunc(withoutLogLoss(both.Earlier.Scores), collapsedOnFew):
 		both.Earlier.Notes = append(both.Earlier.Notes,
 			fmt.Sprintf("warning: the model seems to have forgotten what %s learned, though the records are too few to be sure"+trainOnBoth, name))
 	}
@@ -54,6 +55,12 @@ func WithEarlier(ctx context.Context, saved *run.Saved, card *scorecard.Card, re
 }
 
 const trainOnBoth = " (to keep it, put the data of both runs into one folder, and train on that folder, again starting from %[1]s)"
+
+// withoutLogLoss returns the scores that can show forgetting. The log loss also grows if a model is only less confident.
+func withoutLogLoss(scores []scorecard.Score) []scorecard.Score {
+	isLogLoss := func(s scorecard.Score) bool { return strings.HasSuffix(s.Name, recipe.LogLoss) }
+	return slices.DeleteFunc(slices.Clone(scores), isLogLoss)
+}
 
 func isWorse(s scorecard.Score) bool { return s.Verdict == scorecard.Worse }
 

@@ -53,10 +53,11 @@ func TestARequestComputesWhatItAsksForInTwoPasses(t *testing.T) {
 		worstLines string
 	}{
 		{"nothing", Request{}, 0, 0, ""},
-		{"metrics, which tell as much as the scores", Request{Metrics: true, Scores: UsualScores}, 1, 0, ""},
+		{"metrics", Request{Metrics: true}, 1, 0, ""},
+		{"metrics, and the usual scores of two classes", Request{Metrics: true, Scores: UsualScores}, 2, samples, ""},
 		{"scores", Request{Scores: AllScores}, 1, samples, ""},
 		{"answers", Request{Scores: UsualScores, Answers: true}, 1, samples, ""},
-		{"mistakes", Request{Metrics: true, Scores: UsualScores, Worst: 2}, 2, 0, "19 7"},
+		{"mistakes", Request{Metrics: true, Worst: 2}, 2, 0, "19 7"},
 		{"mistakes and scores", Request{Metrics: true, Scores: AllScores, Worst: 5}, 2, samples, "19 7 14"},
 		{"mistakes among all, and scores of some", Request{Metrics: true, Scores: AllScores, Records: 4, Worst: 5}, 2, 4, "19 7 14"},
 	} {

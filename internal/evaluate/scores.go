@@ -32,14 +32,23 @@ func (e *evaluation) recordsToScore(ctx context.Context) (int, error) {
 		return 0, nil
 	case UsualScores:
 		needed := e.Against != nil || e.Answers || e.listsWorstAnswers()
-		if !needed && !e.set.task.Outputs()[0].Kind.ShowsScores() {
+		switch first := e.set.task.Outputs()[0]; {
+		case needed || first.Kind.ShowsScores():
+		case first.Classes() == 2: // the metrics of the job may lack the log loss and the AUC
+			return e.affordableRecords(ctx)
+		default:
 			return 0, nil
 		}
 	case AffordableScores:
-		cost, err := e.set.cost(ctx)
-		return e.set.affordable(cost, e.Model.Snapshot.Step), err
+		return e.affordableRecords(ctx)
 	}
 	return cmp.Or(e.Records, e.set.scoredRecords()), nil
+}
+
+// affordableRecords returns the number of records on which the end of a run is scored.
+func (e *evaluation) affordableRecords(ctx context.Context) (int, error) {
+	cost, err := e.set.cost(ctx)
+	return e.set.affordable(cost, e.Model.Snapshot.Step), err
 }
 
 // listsWorstAnswers reports whether the worst records are chosen by their scores, and not by the probabilities of a classifier.

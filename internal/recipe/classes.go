@@ -127,26 +127,51 @@ func (o Output) class(p []float32) int {
 func (o Output) HasThreshold() bool { return o.Classes() == 2 && !o.loss.Custom }
 
 // Margin returns a value that grows with a binary classifier's confidence in class 1.
-func (o Output) Margin(out []float32) float32 {
-	p := o.Of(out)
+func (o Output) Margin(out []float32) float32 { return o.margin(o.Of(out)) }
+
+// margin is Margin for the values of the output alone.
+func (o Output) margin(p []float32) float32 {
 	if o.loss.Custom { // the values need not sum to 1
 		return p[1] - p[0]
 	}
 	return p[len(p)-1]
 }
 
-// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it.
+// watched is a model that also shows its predictions to a function.
+type watched struct {
+	Model
+	see func(label, values []float32)
+}
+
+func (w watched) Predict(ctx context.Context, visit func(x, label, values []float32)) error {
+	return w.Model.Predict(ctx, func(x, label, values []float32) {
+		w.see(label, values)
+		visit(x, label, values)
+	})
+}
+
+// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it. With two classes, the log
+// loss and the AUC follow it.
 func (classes) Score(ctx context.Context, o Output, s Model) (*Results, error) {
-	names := o.Label.ClassNames
+	names, classOf := o.Label.ClassNames, o.Kind.Baseline(o).Truth
+	var binary *binaryResults
+	if o.Classes() == 2 {
+		binary = &binaryResults{}
+		s = watched{s, func(label, values []float32) { binary.add(o, int(classOf(label)[0]), values) }}
+	}
 	results, err := scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		return RecordResult{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: []float64{binaryValue(truth[0] == predicted[0])}}
 	}, Measure{"accuracy", "accuracy", Binary})
 	if err != nil {
 		return nil, err
 	}
-	sizes, truth := map[float32]int{}, o.Kind.Baseline(o).Truth
-	if err := s.Training(ctx, func(_, label []float32) { sizes[truth(label)[0]]++ }); err != nil {
+	sizes := map[float32]int{}
+	if err := s.Training(ctx, func(_, label []float32) { sizes[classOf(label)[0]]++ }); err != nil {
 		return nil, err
+	}
+	if binary != nil {
+		binary.prior = float64(sizes[1]) / float64(sizes[0]+sizes[1])
+		results.binary = []*binaryResults{binary}
 	}
 	if n := slices.Sorted(maps.Values(sizes)); o.weighted || n[len(n)-1] >= imbalance*n[0] {
 		own := tallyByClass(results.Records, func(r RecordResult) float64 { return r.Values[0] })

@@ -16,7 +16,7 @@ func baselineNote(c *scorecard.Card) string {
 	var values []string
 	var remark, first, scope string
 	for _, s := range c.Scores {
-		if s.Baseline == nil || len(values) == listed {
+		if s.Baseline == nil {
 			continue
 		}
 		if values == nil {
@@ -36,7 +36,7 @@ func baselineNote(c *scorecard.Card) string {
 	if remark != "" {
 		remark = "; " + scope + remark
 	}
-	return fmt.Sprintf("baseline (%s): %s%s", c.Baseline, strings.Join(values, ", "), remark)
+	return fmt.Sprintf("baseline (%s): %s%s", c.Baseline, strings.Join(values[:min(listed, len(values))], ", "), remark)
 }
 
 // baselineRemark tells a model that does not beat its baseline from one whose lead is uncertain. It returns "" for a clear lead.

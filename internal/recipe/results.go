@@ -44,6 +44,7 @@ func (s *Results) Card(base *Results) *scorecard.Card {
 	for k, m := range s.Measures {
 		m.addScore(card, k, own, theirs)
 	}
+	s.addBinaryScores(card, base)
 	s.conclude(card, base)
 	return card
 }
@@ -61,9 +62,13 @@ func (m Measure) addScore(card *scorecard.Card, k int, own, theirs []*RecordResu
 			}
 		}
 	}
-	if values == nil {
-		return
+	if values != nil {
+		m.addMean(card, values, others, trivial)
 	}
+}
+
+// addMean adds the score for the values of two models to a card. The score has a baseline if trivial is complete.
+func (m Measure) addMean(card *scorecard.Card, values, others, trivial []float64) {
 	score := m.compare(values, others)
 	if math.IsNaN(score.Tuned.High + score.Base.High) {
 		card.Notes = append(card.Notes, m.Title+" is not shown: it needs at least two records, and finite predictions")
@@ -189,6 +194,10 @@ func (s *Results) Join(output string, part *Results) {
 	for _, statistic := range part.Statistics {
 		statistic.Name, statistic.Title = output+"_"+statistic.Name, output+": "+statistic.Title
 		s.Statistics = append(s.Statistics, statistic)
+	}
+	for _, b := range part.binary {
+		b.output = output
+		s.binary = append(s.binary, b)
 	}
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	if part.Baseline != "" {

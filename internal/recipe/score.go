@@ -65,6 +65,7 @@ type Results struct {
 	Statistics []Statistic // they precede the measures on a card
 	Documents  int         // as in scorecard.Card
 
+	binary   []*binaryResults   // one for each output with two classes
 	tagger   *tagger            // nil for other tasks
 	excluded scorecard.Excluded // set by Reconcile
 }

@@ -109,6 +109,23 @@ func CautiousMean(values []float64, least, most float64) Interval {
 	return Interval{Mean(values).Value, Mean(append(values, least)).Low, Mean(append(values, most)).High}
 }
 
+// AUC returns the interval of an area under the ROC curve, or of the difference of two, from the placements of the
+// records of each class (DeLong et al. 1988). The area is the mean of either list, and neither may be empty. On each
+// side, the margins of both lists add up like standard deviations. The shorter list has those of CautiousMean.
+func AUC(a, b []float64, least, most float64) Interval {
+	if len(a) > len(b) {
+		a, b = b, a
+	}
+	if len(b) == 1 {
+		return Interval{a[0], least, most}
+	}
+	rare, common := CautiousMean(a, least, most), Mean(b)
+	other := common.High - common.Value
+	combined := func(margin float64) float64 { return math.Sqrt(float64(margin*margin) + float64(other*other)) }
+	below, above := combined(rare.Value-rare.Low), combined(rare.High-rare.Value)
+	return Interval{rare.Value, rare.Value - below, rare.Value + above}.Within(least, most)
+}
+
 // Within returns the part of the interval that is possible.
 func (i Interval) Within(least, most float64) Interval {
 	return Interval{i.Value, max(i.Low, least), min(i.High, most)}
