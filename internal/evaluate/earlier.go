@@ -56,7 +56,7 @@ func WithEarlier(ctx context.Context, saved *run.Saved, card *scorecard.Card, re
 
 const trainOnBoth = " (to keep it, put the data of both runs into one folder, and train on that folder, again starting from %[1]s)"
 
-// withoutLogLoss returns the scores that can show forgetting. The log loss also grows if a model is only less confident.
+// withoutLogLoss returns the scores that can show forgetting. A mere loss of confidence also raises the log loss.
 func withoutLogLoss(scores []scorecard.Score) []scorecard.Score {
 	isLogLoss := func(s scorecard.Score) bool { return strings.HasSuffix(s.Name, recipe.LogLoss) }
 	return slices.DeleteFunc(slices.Clone(scores), isLogLoss)

@@ -88,7 +88,7 @@ func (b *binaryResults) addLogLoss(card *scorecard.Card, other *binaryResults) {
 func (b *binaryResults) addAUC(card *scorecard.Card, other *binaryResults) {
 	m := b.measure("auc", "AUC", Fraction)
 	if !b.hasAUC() || !other.hasAUC() {
-		card.Notes = append(card.Notes, m.Title+" is not shown: it needs records of both classes, and finite predictions")
+		card.Notes = append(card.Notes, m.Title+" is not shown: it needs both classes, and finite predictions")
 		return
 	}
 	own, theirs := b.placements(), other.placements()

@@ -150,8 +150,8 @@ func (w watched) Predict(ctx context.Context, visit func(x, label, values []floa
 	})
 }
 
-// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it. With two classes, the log
-// loss and the AUC follow it.
+// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it. With two classes, the
+// log loss and the AUC follow it.
 func (classes) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	names, classOf := o.Label.ClassNames, o.Kind.Baseline(o).Truth
 	var binary *binaryResults

@@ -83,7 +83,8 @@ func TestRecordsBecomeMessages(t *testing.T) {
 		{line: `{"prompt": "a", "completion": "b", "loss": 0.7}`, want: "user a.assistant [b.] | unused loss"},
 
 		{keys: Keys{Ignore: []string{"messages.ms", "Messages.Name", "messages.content.score"}},
-			line: `{"messages": [` + a + `, {"role": "assistant", "ms": 1, "name": "n", "content": [{"text": "b", "score": 0}]}]}`,
+			line: `{"messages": [` + a + `, {"role": "assistant", "ms": 1, "name": "n", ` +
+				`"content": [{"text": "b", "score": 0}]}]}`,
 			want: "user a.assistant [b.]"},
 		{keys: Keys{Ignore: []string{"messages.ms"}},
 			line: `{"ms": 1, "messages": [` + a + `, {"role": "assistant", "content": [{"text": "b", "ms": 1}]}]}`,

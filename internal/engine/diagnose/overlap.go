@@ -27,8 +27,8 @@ const (
 
 // Overlap reports how many validation and test samples also occur in the training set: as a related record, or with the
 // same input and label after preprocessing. The note is a warning if there are related records, or if several samples and at least
-// 1 % of a split overlap. Samples that are equal by coincidence do not count. validation and test may be nil. It does not
-// read a remote dataset.
+// 1 % of a split overlap. Samples that are equal by coincidence do not count. validation and test may be nil. It does
+// not read a remote dataset.
 func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit int64) []dataset.Note {
 	if validation == nil && test == nil || dataset.Remote(train) {
 		return nil
@@ -112,7 +112,9 @@ func relatives(ctx context.Context, train dataset.Dataset, splits [2]dataset.Dat
 }
 
 // eachHash passes the hashes of the first samples of d to use, and returns their number. d may be nil.
-func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int, use func(int, sampleHash)) (int, error) {
+func eachHash(
+	ctx context.Context, d dataset.Dataset, values int64, samples int, use func(sample int, hash sampleHash),
+) (int, error) {
 	if d == nil {
 		return 0, nil
 	}
