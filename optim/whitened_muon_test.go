@@ -212,6 +212,51 @@ func TestWhitenedMuonStaysFiniteWithExtremeGradients(t *testing.T) {
 	}
 }
 
+// The normalization removes the size that all gradients share, but not the ratios between tensors and within them.
+func TestWhitenedMuonStaysFiniteWithGradientsOfVeryDifferentSizes(t *testing.T) {
+	windows, n := adapterWindows(9, 4, 6)
+	a, b := windows[0], windows[1]
+	for name, isScaled := range map[string]func(i int) bool{
+		"the factor A":     func(i int) bool { return i < a.Hi },
+		"both factors":     func(i int) bool { return i < b.Hi },
+		"all but an input": func(i int) bool { return i >= a.Columns && i < a.Hi },
+		"a unit":           func(i int) bool { return i >= b.Lo && i < b.Hi && (i-b.Lo)%b.Columns == 0 },
+	} {
+		for _, size := range []float32{0, 1e-43, 1e-38, 1e-30, 1e-20, 1e30} {
+			o, _ := newWhitenedMuon(windows)
+			params, grads, slots := make([]float32, n), make([]float32, n), newSlots(o, n)
+			for step := range uint64(3) {
+				draw(grads, step)
+				for i := range grads {
+					if isScaled(i) {
+						grads[i] *= size
+					}
+				}
+				o.Step(params, grads, slots, step, 1)
+			}
+			if norm := GlobalNorm(slices.Concat(params, slots[0], slots[1])); !(norm < 100) {
+				t.Errorf("with the gradient of %s times %g, the state has the norm %g", name, size, norm)
+			}
+		}
+	}
+}
+
+// Unlike the other rules, this one allocates in each step, since several factors may be updated at once.
+func TestWhitenedMuonAllocatesAFewBuffersForEachFactor(t *testing.T) {
+	const factors, most = 2, 10
+	windows, n := adapterWindows(90, 4, 60)
+	o, _ := newWhitenedMuon(windows)
+	params, given, grads, slots := make([]float32, n), make([]float32, n), make([]float32, n), newSlots(o, n)
+	draw(given, 1)
+	allocations := testing.AllocsPerRun(10, func() {
+		copy(grads, given)
+		o.Step(params, grads, slots, 0, 1)
+	})
+	if allocations > factors*most {
+		t.Errorf("a step allocates %v times for %d factors", allocations, factors)
+	}
+}
+
 // BenchmarkWhitenedMuon updates the adapters of rank 8 of SmolLM2-135M.
 func BenchmarkWhitenedMuon(b *testing.B) {
 	const blocks, rank = 30, 8

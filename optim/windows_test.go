@@ -83,6 +83,7 @@ func TestLambMovesATensorByItsLength(t *testing.T) {
 	}
 }
 
+// These windows have no adapter. For those, see TestWhitenedMuonAllocatesAFewBuffersForEachFactor.
 func TestAStepOverWindowsAllocatesNothing(t *testing.T) {
 	for _, kind := range Kinds() {
 		spec, _ := NewSpec(kind)
@@ -96,10 +97,13 @@ func TestAStepOverWindowsAllocatesNothing(t *testing.T) {
 
 // The pieces of an update may be done in any order and at the same time.
 func TestPiecesMayBeDoneInAnyOrder(t *testing.T) {
-	const n = 3*pieceLen + 333
+	const adapter, rank, width = 3*pieceLen + 333, 4, 512 // it has two factors of one size
+	const middle, n = adapter + rank*width, adapter + 2*rank*width
 	cut := []Window{
 		{Lo: 0, Hi: pieceLen + 7, L2: 1e-2}, {Lo: pieceLen + 7, Hi: pieceLen + 19, Use: Averaged, Momentum: 0.9},
-		{Lo: pieceLen + 19, Hi: 2 * pieceLen, Use: Kept}, {Lo: 2 * pieceLen, Hi: n, L1: 1e-3},
+		{Lo: pieceLen + 19, Hi: 2 * pieceLen, Use: Kept}, {Lo: 2 * pieceLen, Hi: adapter, L1: 1e-3},
+		{Lo: adapter, Hi: middle, Name: "dense/lora_kernel_a", Axes: 2, Columns: rank},
+		{Lo: middle, Hi: n, Name: "dense/lora_kernel_b", Axes: 2, Columns: width},
 	}
 	for _, kind := range Kinds() {
 		for _, limit := range []float64{0, 0.5} {
