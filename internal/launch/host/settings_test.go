@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/testutil/fields"
 )
 
@@ -12,4 +13,16 @@ func TestEverySettingReachesTheNode(t *testing.T) {
 	const ofSearch = "Workers"
 	fields.CheckCopied(t, apply, ofSearch)
 	fields.CheckCopied(t, func(s Settings) Settings { return SettingsOf(apply(s)) }, ofSearch)
+}
+
+// A new setting of nodes must either be sent to hosts, or be listed here.
+func TestEverySettingOfANodeIsSentOrLeftOutOnPurpose(t *testing.T) {
+	send := func(s agent.Settings) agent.Settings {
+		return SettingsOf(runner.Options{Settings: s}).applyTo(runner.Options{}).Settings
+	}
+	fields.CheckCopied(t, send,
+		"ReserveProc",         // each process decides it by its own environment
+		"Expect", "ExpectFor", // dlnode train rejects their flags together with hosts
+		"Zone", "MinNodes", "NoStandby", "Stay", // dlnode train has no flags for these
+	)
 }
