@@ -26,8 +26,8 @@ import (
 
 // These tests keep what scripts and other programs rely on: the commands, their flags, the fields
 // of their JSON, and the exit codes. The lists in testdata/released hold what releases have
-// offered. New names may be added to the program at any time; with -update they are added to the
-// lists. No test removes a line from a list.
+// offered, and what has been added since. A test fails until -update has added a new name to its
+// list. No test removes a line from a list.
 
 // checkReleased compares a list of testdata/released with what the program offers now.
 func checkReleased(t *testing.T, name string, offered []string) {
@@ -44,6 +44,11 @@ func checkReleased(t *testing.T, name string, offered []string) {
 		}
 	}
 	if !*update {
+		for _, line := range offered {
+			if !slices.Contains(released, line) {
+				t.Errorf("%s lacks a line; to add it, run %s with -update: %s", path, t.Name(), line)
+			}
+		}
 		return
 	}
 	all := slices.Concat(released, offered)

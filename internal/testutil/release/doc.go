@@ -7,7 +7,6 @@
 // For a new release, remove its names from added.txt, and record them with
 //
 //	DLNODE_LONG_TESTS=1 go test ./internal/testutil/release -run ExportedNames -record COMMIT
-//	go test ./cmd/dlnode -run 'ReleasedCommands|ReleasedJSON' -update
 //
 // Commands, flags and exit codes are tested in cmd/dlnode; stored runs and data in e2e; the files of hosts in internal/launch.
 package release
