@@ -1,6 +1,10 @@
 package chaos
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+	"time"
+)
 
 // Job is the trained job. Its steps are short, so that faults cost time of the cluster and not of the model.
 type Job struct {
@@ -36,6 +40,11 @@ func (j Job) Micro() int {
 
 // Steps returns the number of steps in an epoch.
 func (j Job) Steps() int { return (j.Samples + globalBatch - 1) / globalBatch }
+
+// epochsFor returns a number of epochs that lasts longer than d at a rate of steps per second.
+func (j Job) epochsFor(d time.Duration, rate float64) int {
+	return 1 + int(math.Ceil(rate*d.Seconds()/float64(j.Steps())))
+}
 
 func (j Job) yaml() string {
 	flatten := "  - flatten\n"

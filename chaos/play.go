@@ -41,13 +41,16 @@ func (p *play) at(when time.Time, do func() error) {
 	p.todo = slices.Insert(p.todo, i, task{when, do})
 }
 
+// calm is how long the nodes train without faults, before the script and after it.
+const calm = 2 * time.Second
+
 // run plays the script, from the start of the nodes to the end of the job.
 func (p *play) run(script Script, bed *testbed) (err error) {
 	p.bed = bed
 	if err := p.await("all nodes in one view", p.fleet.together); err != nil {
 		return err
 	}
-	if err := p.wait(2 * time.Second); err != nil {
+	if err := p.wait(calm); err != nil {
 		return err
 	}
 	if p.report.Before, err = p.fleet.usage(); err != nil {
@@ -82,7 +85,7 @@ func (p *play) settle() error {
 	}
 	p.report.Settled = time.Since(healed)
 	p.cfg.Log("the script has ended; all nodes were in one view %.1f s later, at step %d of %d", p.report.Settled.Seconds(), p.fleet.step(), p.cfg.Job.Epochs*p.cfg.Job.Steps())
-	if err := p.wait(2 * time.Second); err != nil || p.over {
+	if err := p.wait(calm); err != nil || p.over {
 		return err
 	}
 	p.report.After, err = p.fleet.usage()

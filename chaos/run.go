@@ -35,12 +35,12 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	if cfg.Kinds, err = bed.choose(cfg); err != nil {
 		return nil, err
 	}
+	script := Draw(cfg.Options)
 	if cfg.Job.Epochs == 0 {
-		if cfg.Job.Epochs, err = chooseEpochs(ctx, cfg, bed); err != nil {
+		if cfg.Job.Epochs, err = chooseEpochs(ctx, cfg, bed, script); err != nil {
 			return nil, err
 		}
 	}
-	script := Draw(cfg.Options)
 	if err := os.WriteFile(filepath.Join(cfg.Dir, "script.txt"), []byte(script.String()), 0o644); err != nil {
 		return nil, err
 	}
@@ -70,31 +70,44 @@ func withFleet(ctx context.Context, cfg Config, name string, machines []machine,
 	return p, use(p)
 }
 
-// jobFraction is the length of the job relative to what the nodes would compute during the script without faults. With faults they
-// compute about 0.6 of that.
-const jobFraction = 0.9
+// chooseEpochs chooses a number of epochs that outlasts a script, by the speed of the nodes in two trials. Nodes that
+// share the cores of one machine may be faster while faults have removed some, so the second trial has the fewest nodes
+// that faults leave.
+func chooseEpochs(ctx context.Context, cfg Config, bed *testbed, script Script) (epochs int, err error) {
+	var fastest float64
+	for _, nodes := range []int{cfg.Nodes, cfg.Nodes - cfg.Nodes/2} {
+		rate, err := measureRate(ctx, cfg, bed.machines[:nodes])
+		if err != nil {
+			return 0, err
+		}
+		cfg.Log("%d nodes do %.0f steps a second without faults", nodes, rate)
+		fastest = max(fastest, rate)
+	}
+	epochs = cfg.Job.epochsFor(script.end()+2*calm, fastest)
+	cfg.Log("the job gets %d epochs of %d steps", epochs, cfg.Job.Steps())
+	return epochs, nil
+}
 
-// chooseEpochs chooses the number of epochs by the speed of the nodes in a trial.
-func chooseEpochs(ctx context.Context, cfg Config, bed *testbed) (epochs int, err error) {
+// measureRate returns the steps per second of the nodes on some machines.
+func measureRate(ctx context.Context, cfg Config, machines []machine) (rate float64, err error) {
 	var diskless []machine // so that the run finds no checkpoints of the trial
-	for _, m := range bed.machines {
+	for _, m := range machines {
 		diskless = append(diskless, machine{place: m.place})
 	}
 	cfg.Job.Epochs = 1000
-	_, err = withFleet(ctx, cfg, "trial", diskless, func(p *play) error {
+	_, err = withFleet(ctx, cfg, fmt.Sprint("trial-", len(machines)), diskless, func(p *play) error {
 		if err := p.await("all nodes in one view", p.fleet.together); err != nil {
 			return err
 		}
-		first, began := p.fleet.step(), time.Now()
-		if err := p.wait(4 * time.Second); err != nil {
+		if err := p.wait(calm); err != nil { // the first steps are slower
 			return err
 		}
-		rate := float64(p.fleet.step()-first) / time.Since(began).Seconds()
-		epochs = 2 + int(jobFraction*rate*cfg.Every.Seconds()*float64(cfg.Faults)/float64(cfg.Job.Steps()))
-		cfg.Log("%.0f steps a second without faults; the job gets %d epochs of %d steps", rate, epochs, cfg.Job.Steps())
-		return nil
+		first, began := p.fleet.step(), time.Now()
+		err := p.wait(4 * time.Second)
+		rate = float64(p.fleet.step()-first) / time.Since(began).Seconds()
+		return err
 	})
-	return epochs, err
+	return rate, err
 }
 
 // oracle trains the job with one process alone.

@@ -142,6 +142,14 @@ func (s Script) String() string {
 	return text.String()
 }
 
+// end returns the time at which the last fault ends.
+func (s Script) end() (last time.Duration) {
+	for _, f := range s {
+		last = max(last, f.At+f.Lasts)
+	}
+	return last
+}
+
 // overlapping is the share of faults that begin before the last one ends.
 const overlapping = 0.2
 

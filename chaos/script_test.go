@@ -94,3 +94,16 @@ func TestFaultsAddUpToLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobOutlastsItsScriptEvenIfNoFaultSlowsItDown(t *testing.T) {
+	const seed, rate = 4254, 300 // steps per second
+	o := options(seed)
+	o.Faults = 30
+	script, job := Draw(o), MNIST()
+	lasts := time.Duration(job.epochsFor(script.end(), rate)*job.Steps()) * time.Second / rate
+	for _, f := range script {
+		if f.At+f.Lasts >= lasts {
+			t.Errorf("seed %d: the job ends after %v, before this fault does: %v", seed, lasts, f)
+		}
+	}
+}
