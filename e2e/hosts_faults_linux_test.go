@@ -196,6 +196,29 @@ func TestAnyDiskCanFillAtAnyTime(t *testing.T) {
 	onDesks(t, scenarios)
 }
 
+// This is the only test of the package that is not long. It has real gossip, a ring over gRPC, and a host that fails.
+func TestThreeHostsOfWhichOneFailsTrainTheModelOfOneProcess(t *testing.T) {
+	t.Parallel()
+	buildProgram(t)
+	d := newDesk(t, "a", "b", "c")
+	want := d.start("train job.yaml --threads 1 --http off --dir alone").exits(0).says(modelSum)
+
+	const slowFrom = 2 // early, since quick steps of so small a job would send nodes to standby
+	check(t, d.brake.Halt(d.dir, slowFrom, 115))
+	c := d.start("train job.yaml --threads 1 --http off --bind 127.0.0.1:0 --all-reduce ring --hosts a,b,c")
+	for _, host := range []string{"a", "b", "c"} {
+		d.journalPasses(host+"/.dlnode/runs/*/run", slowFrom)
+	}
+	d.start("status runs/job --json").exits(0, `"all_reduce": "ring"`)
+	check(t, os.Rename(d.path("b"), d.path("b.off"))) // ssh no longer reaches it
+	d.powerOff("b")
+	c.says(`b lost at step \d+: .* continues? with step`)
+	d.release()
+	if got := c.exits(0, "finished at step 120").says(modelSum); got != want {
+		t.Errorf("the model is %s, but that of one process is %s:\n%s", got, want, c)
+	}
+}
+
 func TestAnyNodeCanFallSilentOrDie(t *testing.T) {
 	onDesks(t, map[string]func(*desk){
 		"a frozen node is named, and a long step is not": func(d *desk) {

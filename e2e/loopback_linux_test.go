@@ -322,8 +322,14 @@ func (c *deskCommand) detach() {
 // journalReachesBrake waits until the node with a directory that matches a pattern is slowed down.
 func (d *desk) journalReachesBrake(pattern string) {
 	d.t.Helper()
-	reached := func(r journal.Record) bool { return r.T == "step" && r.Step > brakeStep }
-	d.await("the run to reach the brake", func() bool {
+	d.journalPasses(pattern, brakeStep)
+}
+
+// journalPasses waits until the node with a directory that matches a pattern has computed a later step than some step.
+func (d *desk) journalPasses(pattern string, step uint64) {
+	d.t.Helper()
+	reached := func(r journal.Record) bool { return r.T == "step" && r.Step > step }
+	d.await(fmt.Sprintf("%s to pass step %d", pattern, step), func() bool {
 		return slices.ContainsFunc(d.find(rundir.Dir(pattern).Journal()), func(path string) bool {
 			j, err := journal.Read(path)
 			return err == nil && slices.ContainsFunc(j.Records, reached)

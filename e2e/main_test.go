@@ -6,10 +6,12 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"io/fs"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -43,6 +45,9 @@ func TestMain(m *testing.M) {
 }
 
 var build = sync.OnceValues(func() ([]byte, error) {
+	if err := statSources(); err != nil {
+		return nil, err
+	}
 	return exec.Command("go", "build", "-tags=flips,grpcnotrace", "-ldflags=-w", fmt.Sprint("-race=", longtest.Raced), "-o", program, "../cmd/dlnode").CombinedOutput()
 })
 
@@ -52,9 +57,31 @@ func needProgram(t *testing.T) {
 	if !*full && flag.Lookup("test.run").Value.String() == "" {
 		longtest.Only(t)
 	}
+	buildProgram(t)
+}
+
+// buildProgram builds the program, unless another test has.
+func buildProgram(t *testing.T) {
+	t.Helper()
 	if out, err := build(); err != nil {
 		t.Fatalf("building the program: %v\n%s", err, out)
 	}
+}
+
+// statSources looks at each source file of the module. go test records that, and so does not use a cached result after
+// a change of the program. It knows nothing of the files that go build reads.
+func statSources() error {
+	return filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case slices.Contains([]string{".git", "bin", "dist", "testdata"}, entry.Name()) && entry.IsDir():
+			return fs.SkipDir
+		case slices.Contains([]string{".go", ".s"}, filepath.Ext(path)):
+			_, err = os.Stat(path)
+		}
+		return err
+	})
 }
 
 // inParallel is needProgram for a test that depends on no time, and so may run beside others. With -full it runs alone, since it
