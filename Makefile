@@ -55,16 +55,15 @@ dist: ## build a release in dist/: archives, wheels, Debian packages, an image, 
 packages: ## build the packages for this machine twice, compare and test them
 	cd packaging && go vet . && go test -count=1 -timeout 30m .
 
-# The packages of make test. If there are none, scripts/test.sh chooses them. A test that -run names may be in any.
-PACKAGES ?= $(if $(findstring -run,$(TESTFLAGS)),./...)
+PACKAGES ?= ./...
 
 .PHONY: test
-test: ## the quick tests, and those of changed packages; PACKAGES=./nn for others, TESTFLAGS=-v for flags of go test
-	$(if $(PACKAGES),go test $(TESTFLAGS) $(PACKAGES),scripts/test.sh $(TESTFLAGS))
+test: ## the tests of all packages, but not the long ones; PACKAGES=./nn for some, TESTFLAGS=-v for flags of go test
+	go test $(TESTFLAGS) $(PACKAGES)
 
+# Another name of test.
 .PHONY: test-all
-test-all: ## the tests of all packages, but not the long ones
-	go test $(TESTFLAGS) ./...
+test-all: test
 
 .PHONY: test-long
 test-long: ## all tests, long ones too
@@ -73,9 +72,11 @@ test-long: ## all tests, long ones too
 # The long tests that compile for other processors or systems.
 CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound|EachPackageCompilesOn.*)$$
 
-.PHONY: test-native
-test-native: ## test-long without the tests of test-cross
-	DLNODE_LONG_TESTS=1 go test -timeout 20m -skip '$(CROSS)' $(TESTFLAGS) ./...
+# The command list prints a pattern of tests, and then their packages.
+.PHONY: test-rest
+test-rest: ## what test-long runs beyond test and test-cross
+	selection=$$(go run ./internal/testutil/longtest/list); \
+	DLNODE_LONG_TESTS=only go test -timeout 20m -skip '$(CROSS)' $(TESTFLAGS) -run $$selection
 
 .PHONY: test-cross
 test-cross: ## the long tests that compile for other processors or systems (needs qemu-user-static)

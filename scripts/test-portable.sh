@@ -36,7 +36,7 @@ chmod 755 "$dir"
 mkdir -p "$home/a checkout" "$home/tmp"
 ln -s tmp "$home/a link to the tmp folder"
 
-# The copy has the files that a commit would have, without their history. So no package counts as changed.
+# The copy has the files that a commit would have, without their history.
 git ls-files -z --cached --others --exclude-standard |
 	tar --null --files-from=- --ignore-failed-read --create --file=- |
 	tar --extract --file=- --directory="$home/a checkout"

@@ -16,7 +16,7 @@ jobs:
       matrix:
         stages: # each job compiles the program for as few targets as possible
           - build lint generated bench manifests packages
-          - build test
+          - build test test-rest
           - build demo browser chaos tensorboard
           - race
           - amd64 arm64 cross
@@ -32,9 +32,9 @@ jobs:
           go-version: "1.26"
       - name: Allow user namespaces, for the chaos test and Chromium's sandbox
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - if: matrix.stages != 'build test'
+      - if: matrix.stages != 'build test test-rest'
         run: bash .ci/run ${{ matrix.stages }}
-      - if: matrix.stages == 'build test'
+      - if: matrix.stages == 'build test test-rest'
         name: Run the tests as root, since many need network namespaces, cgroups or mounts
         run: |
           sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)" \
@@ -61,7 +61,6 @@ jobs:
           go-version: "1.26"
       - run: make demo
       - run: make test
-      - run: make test-all # go test reuses the results of make test
 
   windows:
     runs-on: windows-2025

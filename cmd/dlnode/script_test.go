@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,8 +81,13 @@ func TestTuneScripts(t *testing.T) { runScripts(t, "tune") }
 // runScripts runs the sessions in a directory of testdata. They need no network: there is no go command to fetch modules, and no cache.
 func runScripts(t *testing.T, dir string) {
 	t.Parallel()
+	scripts := scriptsIn(t, filepath.Join("testdata", dir))
+	if len(scripts) == 0 && longtest.Rest() {
+		return
+	}
 	p := testscript.Params{
-		Dir: filepath.Join("testdata", dir), UpdateScripts: *update, RequireExplicitExec: true, RequireUniqueNames: true, Setup: isolate, Condition: longtest.Condition,
+		Files: scripts, UpdateScripts: *update, RequireExplicitExec: true, RequireUniqueNames: true,
+		Setup: isolate, Condition: longtest.Condition,
 	}
 	p.Cmds = map[string]func(*testscript.TestScript, bool, []string){}
 	for use, do := range scriptCommands {
@@ -95,6 +101,23 @@ func runScripts(t *testing.T, dir string) {
 		}
 	}
 	testscript.Run(t, p)
+}
+
+// longCondition matches the conditions with which a script asks whether long tests run.
+var longCondition = regexp.MustCompile(`\[!?long(orraced)?\] `)
+
+// scriptsIn returns the scripts in a directory. If the short tests have already run, it returns only the long scripts.
+func scriptsIn(t *testing.T, dir string) []string {
+	scripts, err := filepath.Glob(filepath.Join(dir, "*.txtar"))
+	check(t, err)
+	if !longtest.Rest() {
+		return scripts
+	}
+	return slices.DeleteFunc(scripts, func(path string) bool {
+		text, err := os.ReadFile(path)
+		check(t, err)
+		return !longCondition.Match(text)
+	})
 }
 
 // scriptCommands are the commands of scripts, by their usage.

@@ -10,9 +10,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // fakeTools stand in for the programs that .ci/run calls. make fails for the targets in $FAIL, and prints $SAY.
+// For the target $BUSY, it uses a second of CPU time.
 var fakeTools = map[string]string{
 	"tools/go":      `echo go1.26.0`,
 	"tools/sudo":    `shift; exec "$@"`,
@@ -20,6 +23,7 @@ var fakeTools = map[string]string{
 	"tools/make": `echo "make $*" >>"$CALLS"; printf 'ok  \ta/package\n%s\n' "$SAY"
 		for target; do case " $FAIL " in *" $target "*) printf 'trouble in %s\nFAIL\ta/package\n' "$target"; exit 2 ;; esac; done
 		[ "$3" != chaos ] || echo equal
+		[ "$3" != "$BUSY" ] || sh -c 'ulimit -t 1; while :; do :; done' || true
 		[ -z "$LEAVE" ] || touch "$DLNODE_TEST_DATA/$LEAVE"`,
 	"data/photos.tar":    ``,
 	"data/mnist/partial": ``,
@@ -32,7 +36,10 @@ var fakeTools = map[string]string{
 func runCI(t *testing.T, env, args string) (output, calls string, code int) {
 	t.Helper()
 	dir := t.TempDir()
-	files := map[string]string{".ci/run": readText(t, ".ci/run"), "scripts/failures.awk": readText(t, "scripts/failures.awk"), "calls": ""}
+	files := map[string]string{"calls": ""}
+	for _, name := range []string{".ci/run", "scripts/failures.awk", "scripts/skipped.awk"} {
+		files[name] = readText(t, name)
+	}
 	for name, script := range fakeTools {
 		files[name] = "#!/bin/sh\n" + script
 	}
@@ -88,11 +95,11 @@ func stagesWith(result, output string) (stages []string) {
 // The tests of .ci/run are not parallel: a file cannot be executed while a child of another test has inherited it for writing.
 func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
 	for _, c := range []struct{ env, args, passed, failed, says string }{
-		{"", "quick", "tools build lint test-short demo race-core arm64-core data", "", "ok  \ta/package"},
+		{"", "quick", "tools build lint test demo race-core arm64-core data", "", "ok  \ta/package"},
 		{"", "arm64 race lint race", "tools lint race arm64 data", "", "all stages passed"},
 		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64 data", "lint amd64", "trouble in oldcpus"},
 		{"FAIL=build", "build demo bench", "tools bench data", "build demo", "trouble in build"}, // not their last step
-		{"FAIL=test-native", "test race", "tools race data", "test", "trouble in test-native"},
+		{"FAIL=test-rest", "test test-rest race", "tools test race data", "test-rest", "trouble in test-rest"},
 		{"FAIL=apt-get", "wine", "wine data", "tools", "bin/ci/tools.log"},
 		{"HASH=2", "demo", "tools data", "demo", "the demo's models differ"},
 		{"SAY=[no tests to run]", "arm64", "tools data", "arm64", "matches no test"},
@@ -107,6 +114,32 @@ func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
 			t.Errorf("%s .ci/run %s exits with %d; want %q passed, %q failed, and the text %q:\n%s",
 				c.env, c.args, code, c.passed, c.failed, c.says, output)
 		}
+	}
+}
+
+// The stage bench runs in the background, beside race.
+func TestCIPrintsTheProcessorAndTheCPUTimeOfEachStage(t *testing.T) {
+	longtest.Only(t)
+	output, _, _ := runCI(t, "BUSY=bench-tests", "race bench")
+	for _, want := range []string{
+		`processor: \S.*, \d+ CPUs`, `race +passed +\d+ s +0 s`, `bench +passed +\d+ s +1 s`, `.* and 1 s of CPU time`,
+	} {
+		if !regexp.MustCompile(`(?m)^` + want + `$`).MatchString(output) {
+			t.Errorf("no line matches %q:\n%s", want, output)
+		}
+	}
+}
+
+func TestCIListsTheSkippedTestsThatAreNotLong(t *testing.T) {
+	const say = `=== RUN   TestLong
+    a_test.go:1: long test: set DLNODE_LONG_TESTS=1
+--- SKIP: TestLong (0.00s)
+=== RUN   TestRoot
+    a_test.go:2: needs root
+--- SKIP: TestRoot (0.00s)`
+	output, _, _ := runCI(t, "SAY="+say, "test")
+	if !strings.Contains(output, "skipped TestRoot: a_test.go:2: needs root\n") || strings.Contains(output, "TestLong") {
+		t.Errorf("the output is:\n%s", output)
 	}
 }
 

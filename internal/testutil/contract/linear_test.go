@@ -59,12 +59,13 @@ var cells = map[string][]string{
 }
 
 func TestTimeIsLinearInTheColumns(t *testing.T) {
+	longtest.Only(t)
 	const rows = 60
 	f := fixture{kind: "csv", lines: []fixtureLine{{"path", "wide.csv"}, {"target", "label"}}}
 	for name, values := range cells {
 		t.Run(name, func(t *testing.T) {
 			c := &contract{T: t, fixture: f}
-			c.checkLinear(longtest.Or(150, 400), func(columns int) string {
+			c.checkLinear(400, func(columns int) string {
 				var text strings.Builder
 				for i := range columns {
 					fmt.Fprintf(&text, "Gene %d,", i)

@@ -1,4 +1,5 @@
 // Package longtest marks long tests, which run only if DLNODE_LONG_TESTS is set, as in .ci/run and make test-long.
+// Only test files may use it, since the command in the directory list looks for long tests only there.
 package longtest
 
 import (
@@ -12,6 +13,10 @@ const Variable = "DLNODE_LONG_TESTS"
 
 // Enabled reports whether long tests run.
 func Enabled() bool { return os.Getenv(Variable) != "" }
+
+// Rest reports whether the short tests have already run, as they have in make test-rest. A test that runs many scripts
+// then leaves out those that are the same in both runs.
+func Rest() bool { return os.Getenv(Variable) == "only" }
 
 // Or returns long if long tests run, and short otherwise. Tests use it to choose their size.
 func Or[T any](short, long T) T {
