@@ -174,7 +174,8 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 	if len(g.losses) > 0 {
 		env.Targets = g.losses
 	}
-	if train, test, err = Open(ctx, g.Spec, env); err == nil || ctx.Err() != nil || buffer.IsShortage(err) {
+	train, test, err = Open(ctx, g.Spec, env)
+	if err == nil || ctx.Err() != nil || buffer.IsShortage(err) || errors.Is(err, errNoSpace) {
 		return train, test, err
 	}
 	split, was := t.testSplit, *t.testSplit

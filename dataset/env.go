@@ -26,13 +26,16 @@ type Env struct {
 	Progress  func(Progress)                       // called during downloading and decoding, on the goroutine doing the work; may be nil
 	Log       *slog.Logger                         // nil discards log messages
 
-	bufferBytes int // for tests: size in bytes of the buffer of encoded rows
+	bufferBytes int                                        // for tests: size in bytes of the buffer of encoded rows
+	freeSpace   func(dir string) (bytes int64, known bool) // for tests: replaces disk.Free
 }
 
 // Progress reports the progress of work on a file or dataset.
 //
 // "reading" encloses the other steps of opening or detecting data, not all of which can be counted. It is reported
 // twice, as 0 of 1 and as 1 of 1, even if the data is cached. These pairs may be nested.
+//
+// "reserving" is reported once before a gigabyte or more is written, with the directory as File and the bytes as Total.
 type Progress struct {
 	Doing  string // "fetching" (downloading) a file; "reading", "decoding", "packing" or "checking" a dataset
 	Source string // where the file is downloaded from; empty otherwise

@@ -134,6 +134,9 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 			metas[k], records[k] = packedForm(d)
 			total += len(records[k].IDs)
 		}
+		if err := w.reserve(metas[0], total); err != nil {
+			return err
+		}
 		for k, from := range records {
 			p, err := w.part(metas[k])
 			if err != nil {

@@ -40,6 +40,9 @@ func (w *setWriter) write(ctx context.Context, r *source.Records, info Info, enc
 
 // writeAs is like write, with a given encoding.
 func (w *setWriter) writeAs(ctx context.Context, r *source.Records, meta packMeta, encode sampler) error {
+	if err := w.reserve(meta, len(r.Train)+len(r.Test)); err != nil {
+		return err
+	}
 	done := 0
 	for k, rows := range [][]int{r.Train, r.Test} {
 		if k > 0 && rows == nil {

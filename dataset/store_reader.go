@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -24,6 +25,7 @@ type packed struct {
 	r      *pack.Reader
 	at     string    // directory, for messages
 	width  int       // length of x
+	stored int       // values of x in a record, which are fewer if it is compact
 	tokens int       // token IDs are less than this
 	recs   sync.Pool // *[]byte of a record
 	digest [sha256.Size]byte
@@ -58,6 +60,10 @@ func (d *packed) readMeta() error {
 		info.Preprocess = imageSteps(info.Input)
 	}
 	d.width, d.tokens = info.InputLen(), maxToken
+	d.stored = d.width
+	if d.Compact {
+		d.stored = tabular.CompactLen(info.Preprocess.Table)
+	}
 	if p := info.Preprocess; p != nil && p.Text != nil {
 		d.tokens = p.Text.Vocabulary()
 	} else if d.Text != nil {
@@ -116,8 +122,11 @@ func (d *packed) decode(x, y []float32, payload []byte) error {
 		return readChat(x, y, payload, d.packMeta.Info.Classes)
 	}
 	getFloats(y, payload)
-	d.values(payload[4*len(y):], x)
-	return d.checkSample(x, y)
+	d.values(payload[4*len(y):], x[:d.stored])
+	if err := d.checkSample(x[:d.stored], y); err != nil || !d.Compact {
+		return err
+	}
+	return tabular.Expand(d.packMeta.Info.Preprocess.Table, x, d.stored)
 }
 
 // checkSample validates a sample against Info. A checksum only shows that the record is unchanged since it was written.
@@ -174,6 +183,10 @@ func (d *packed) fingerprint() ([sha256.Size]byte, error) {
 	}
 	if d.Weights() {
 		name += ", weights"
+	}
+	if d.Compact { // equal indices stand for other vectors if the columns have other numbers of categories
+		sizes := mapped(info.Preprocess.Table.Columns, func(c Column) int { return len(c.Names) })
+		name += fmt.Sprint(", categories ", sizes)
 	}
 	f := newFingerprinter(name, info, d.Len())
 	if d.Text != nil {

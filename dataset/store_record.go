@@ -3,11 +3,14 @@ package dataset
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 // encoding is how x is stored in a record. y precedes it, as float32, except in inChats.
@@ -59,6 +62,16 @@ type packMeta struct {
 	Encoding encoding `json:"encoding"`
 	Info     Info     `json:"info"`
 	Text     *stream  `json:"text,omitempty"` // layout of a corpus; nil if each record is a sample
+
+	// Compact says that a record of a table has the index of each category instead of its one-hot vector.
+	Compact bool `json:"compact,omitempty"`
+}
+
+// tableMeta describes the records of a table under a numerics version.
+func tableMeta(info Info, version int) packMeta {
+	t := info.Preprocess.Table
+	compact := t != nil && tabular.HasCategories(t) && !numerics.StoredOneHot.In(version)
+	return packMeta{Encoding: encodingOf(info.Preprocess), Info: info, Compact: compact}
 }
 
 // payload returns the length of one record in bytes, without its ID, or the maximum if the lengths vary.
@@ -83,6 +96,16 @@ func (m packMeta) payload() (int, error) {
 		}
 		n *= d
 	}
+	if m.Compact {
+		p := m.Info.Preprocess
+		if p == nil || p.Table == nil || m.Encoding != inFloats && m.Encoding != inParts {
+			return 0, errors.New("the records are compact, but the samples are not rows of a table")
+		}
+		if err := m.Info.checkSteps(p); err != nil {
+			return 0, err
+		}
+		n = tabular.CompactLen(p.Table)
+	}
 	return 4*m.Info.Target + size*n - 3*m.pixels(), nil
 }
 
@@ -94,7 +117,8 @@ func (m *packMeta) pixels() int {
 	return 0
 }
 
-// Put checks a sample and writes it to a record, from which [packed.Read] returns the same bits. It is safe for concurrent use.
+// Put checks a sample and writes it to a record, from which [packed.Read] returns the same bits. If the records
+// are compact, so must x be. It is safe for concurrent use.
 func (m *packMeta) Put(record []byte, x, y []float32) error {
 	if len(y) != m.Info.Target {
 		panic(fmt.Sprintf("dataset: a target of %d values, want %d", len(y), m.Info.Target))
@@ -121,15 +145,10 @@ func (m *packMeta) Put(record []byte, x, y []float32) error {
 
 // getFloats fills dst from little-endian float32 values.
 func getFloats(dst []float32, b []byte) {
-	for j := range dst {
-		dst[j] = math.Float32frombits(binary.LittleEndian.Uint32(b[4*j:]))
-	}
+	floats.Values{Float32: dst}.SetBytes(b)
 }
 
 // appendFloats appends values as little-endian float32.
 func appendFloats(dst []byte, values ...float32) []byte {
-	for _, f := range values {
-		dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f))
-	}
-	return dst
+	return append(dst, floats.Values{Float32: values}.Bytes()...)
 }

@@ -25,6 +25,8 @@ import (
 type setWriter struct {
 	*diag.Log      // points to set.Notes
 	dir            string
+	doing          string // as in Progress
+	env            Env
 	manifest       manifest
 	parts          []*part
 	validationFrom uint64                 // training samples from this ID onward are the validation set; 0 for none
@@ -150,7 +152,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	if err := os.Mkdir(tmp, 0o777); err != nil {
 		return err
 	}
-	w := &setWriter{dir: tmp, manifest: *m}
+	w := &setWriter{dir: tmp, doing: doing, env: env, manifest: *m}
 	w.Log = &w.manifest.Notes
 	w.progress = func(done, total int) {
 		env.report(Progress{Doing: doing, File: spec.Kind(), Done: int64(done), Total: int64(total)})
@@ -225,8 +227,10 @@ func (p *part) addFloats(id uint64, x, y []float32) error {
 	return p.add(id, p.record)
 }
 
-// RecordSize, AddRecords and Weigh complete the interface [tabular.Sink].
+// RecordSize, TakesCompact, AddRecords and Weigh complete the interface [tabular.Sink].
 func (p *part) RecordSize() int { return p.size }
+
+func (p *part) TakesCompact() bool { return p.Compact }
 
 func (p *part) AddRecords(ids []uint64, records []byte) error {
 	for i := range ids {

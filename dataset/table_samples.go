@@ -68,9 +68,11 @@ func fillTable(ctx context.Context, env Env, w *setWriter, t *source.Records, o 
 	info := describe(r)
 	r.Account()
 	w.account(t.Usage)
-	next := func() (tabular.Sink, error) {
-		return w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
+	meta := tableMeta(info, w.numerics)
+	if err := w.reserve(meta, len(t.Train)+len(t.Test)); err != nil {
+		return err
 	}
+	next := func() (tabular.Sink, error) { return w.part(meta) }
 	if err := r.Write(ctx, next, env.bufferBytes, w.progress); err != nil {
 		return err
 	}

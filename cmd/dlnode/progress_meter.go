@@ -29,6 +29,8 @@ type progressMeter struct {
 
 func (m *progressMeter) show(p dataset.Progress) {
 	switch {
+	case p.Doing == "reserving":
+		m.announce(p)
 	case p.Doing != "reading":
 		m.showWithETA(p, 0)
 	case p.Done < p.Total:
@@ -36,6 +38,14 @@ func (m *progressMeter) show(p dataset.Progress) {
 	default:
 		m.endReading()
 	}
+}
+
+// announce says how much data will be written.
+func (m *progressMeter) announce(p dataset.Progress) {
+	m.end()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.printf("writing %s of samples to %s\n", byteCount(p.Total), p.File)
 }
 
 // The times without output after which the elapsed time is shown.

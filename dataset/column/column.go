@@ -60,9 +60,19 @@ var missing = setOf(`
 // longestMark is the length of the longest marker in missing.
 const longestMark = 14
 
+// endsMark says for each byte whether a marker in missing may end with it.
+var endsMark = func() (set [256]bool) {
+	for mark := range missing {
+		if n := len(mark); n > 0 {
+			set[mark[n-1]], set[strings.ToUpper(mark[n-1:])[0]] = true, true
+		}
+	}
+	return set
+}()
+
 // IsMissing reports whether a trimmed field is a missing-value marker.
 func IsMissing(b []byte) bool {
-	if len(b) > longestMark {
+	if len(b) > longestMark || len(b) > 0 && !endsMark[b[len(b)-1]] {
 		return false
 	}
 	var low [longestMark]byte

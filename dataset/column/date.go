@@ -23,6 +23,9 @@ func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 	if len(b) < 6 || len(b) > 40 || !hasDigit(b) {
 		return t, 0, false
 	}
+	if !mayBeDate(b) {
+		return t, 0, false
+	}
 	s := string(b)
 	if strings.Contains(s, "年") || strings.Contains(s, "년") {
 		s = eastAsian.Replace(s)
@@ -80,6 +83,25 @@ func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 		return t, 0, false
 	}
 	return t.Add(clock), read, true
+}
+
+// mayBeDate reports false for most codes: without separators, a date has eight digits or the name of a month.
+func mayBeDate(b []byte) bool {
+	letters := 0
+	for i, c := range b {
+		if !isLetter(c) && c-'0' > 9 {
+			return true
+		}
+		if !isLetter(c) {
+			letters = 0
+		} else if letters++; letters == 3 {
+			name := [3]byte{b[i-2] | 0x20, b[i-1] | 0x20, c | 0x20}
+			if strings.Contains(months, string(name[:])) {
+				return true
+			}
+		}
+	}
+	return isDigits(b)
 }
 
 // TwoOrders reports whether a date is ambiguous: valid in both orders, with different results.

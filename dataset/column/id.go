@@ -59,7 +59,8 @@ func (s *identities) add(b []byte) {
 	}
 	s.nonIntegers = true
 	whole, fraction, _ := bytes.Cut(id, []byte{'.'})
-	s.nonCodes = len(id) > maxCode || bytes.IndexByte(id, ' ') >= 0 || isInteger(whole) && isDigits(fraction)
+	s.nonCodes = len(id) > maxCode || bytes.IndexByte(id, ' ') >= 0 || isInteger(whole) && isDigits(fraction) ||
+		id[0] == '[' || bytes.HasPrefix(id, []byte(`{"`))
 }
 
 func (s *identities) merge(o *identities) {
@@ -76,5 +77,5 @@ func (s *Survey) Distinct() int { return min(s.ids.distinct.count(), s.Rows-s.Bl
 func (s *Survey) AllIntegers() bool { return !s.ids.nonIntegers }
 
 // AllCodes reports whether every field is missing or a code: an integer, or a text of at most 64 bytes that has no
-// space and is no decimal fraction, such as 377e5019, N14228 or a UUID.
+// space and is no decimal fraction, list or object, such as 377e5019, N14228 or a UUID.
 func (s *Survey) AllCodes() bool { return !s.ids.nonCodes }

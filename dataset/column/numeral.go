@@ -41,8 +41,11 @@ func (n *Numeral) Value(comma bool) float64 {
 
 // Parse parses a trimmed field as a finite number.
 func Parse(b []byte) (n Numeral, ok bool) {
-	if n, ok = parseSimple(b); ok || len(b) > maxNumeral || !hasDigit(b) {
+	if n, ok = parseSimple(b); ok || len(b) > maxNumeral || isPlainCode(b) || !hasDigit(b) {
 		return n, ok
+	}
+	if n, ok = parseLong(b); ok {
+		return n, true
 	}
 	return parseFormatted(string(b))
 }
@@ -214,6 +217,9 @@ func float(digits string, negative bool) (v float64, ok bool) {
 
 // infinite reports whether a field overflows float64 or spells infinity.
 func infinite(b []byte) bool {
+	if !mayBeFloat(b) {
+		return false // the error of ParseFloat takes long
+	}
 	v, _ := strconv.ParseFloat(string(b), 64) // v is 0 if the field is not a number
 	return math.IsInf(v, 0)
 }
@@ -319,14 +325,14 @@ func allDigits(s string) bool {
 var ordinals = []string{"st", "nd", "rd", "th"}
 
 // monthNames are not units: spreadsheets convert 3.1 to 3. Jan.
-var monthNames = strings.Fields(`jan feb mar apr may jun jul aug sep sept oct nov dec mär mrz mai okt dez janv févr fév avr juil août déc ene abr ago dic
+var monthNames = setOf(`jan feb mar apr may jun jul aug sep sept oct nov dec mär mrz mai okt dez janv févr fév avr juil août déc ene abr ago dic
 	january february march april june july august september october november december januar februar märz juni juli oktober dezember
 	janvier février mars avril juin juillet septembre octobre novembre décembre enero febrero marzo abril mayo junio julio agosto septiembre octubre
 	noviembre diciembre`)
 
 func namesMonth(s string) bool {
 	first, _, _ := strings.Cut(s, " ")
-	return slices.Contains(monthNames, strings.TrimSuffix(first, "."))
+	return monthNames[strings.TrimSuffix(first, ".")]
 }
 
 // isUnit reports whether s may be a unit: at most three short words of letters and symbols, such as

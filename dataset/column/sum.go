@@ -13,7 +13,10 @@ type Sum struct {
 }
 
 // Add adds a finite value.
-func (s *Sum) Add(x float64) {
+func (s *Sum) Add(x float64) { s.add(x, 1) }
+
+// add adds a value several times.
+func (s *Sum) add(x float64, times int64) {
 	bits := math.Float64bits(x)
 	exponent, m := int(bits>>52)&0x7ff, bits&(1<<52-1)
 	if exponent > 0 {
@@ -30,15 +33,12 @@ func (s *Sum) Add(x float64) {
 	shift := uint(exponent & 31)
 	low, high := m<<shift, m>>(64-shift)
 	l := s.limbs[at : at+3]
-	if int64(bits) >= 0 {
-		l[0] += int64(low & math.MaxUint32)
-		l[1] += int64(low >> 32)
-		l[2] += int64(high)
-	} else {
-		l[0] -= int64(low & math.MaxUint32)
-		l[1] -= int64(low >> 32)
-		l[2] -= int64(high)
+	if int64(bits) < 0 {
+		times = -times
 	}
+	l[0] += times * int64(low&math.MaxUint32)
+	l[1] += times * int64(low>>32)
+	l[2] += times * int64(high)
 }
 
 // grow makes room for three limbs starting at place, plus one for the carry. It returns the index of the first.
@@ -88,22 +88,25 @@ type Stats struct {
 }
 
 // Add adds a finite number.
-func (g *Stats) Add(v float64) {
+func (g *Stats) Add(v float64) { g.AddCopies(v, 1) }
+
+// AddCopies adds a finite number several times. times must be at least 1.
+func (g *Stats) AddCopies(v float64, times int) {
 	if g.N == 0 {
 		g.Low, g.High = v, v
 	}
-	g.N++
+	g.N += int64(times)
 	if v <= g.Low { // min alone is slower
 		g.Low = min(g.Low, v)
 	}
 	if v >= g.High {
 		g.High = max(g.High, v)
 	}
-	g.sum.Add(v)
+	g.sum.add(v, int64(times))
 	square := float64(v * v)
 	if square <= math.MaxFloat64 {
-		g.squares.Add(square)
-		g.squares.Add(math.FMA(v, v, -square)) // the rounding error of square
+		g.squares.add(square, int64(times))
+		g.squares.add(math.FMA(v, v, -square), int64(times)) // the rounding error of square
 	}
 }
 

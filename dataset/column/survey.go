@@ -26,8 +26,8 @@ type Tally struct {
 	Field string // the field in that row
 }
 
-func (t *Tally) add(row int, b []byte) {
-	if t.N++; t.N == 1 {
+func (t *Tally) add(row int, b []byte, times int) {
+	if t.N += times; t.N == times {
 		t.Row, t.Field = row, string(b[:min(len(b), maxName)])
 	}
 }
@@ -67,71 +67,74 @@ type Survey struct {
 }
 
 // Add adds the field of a row. Rows may come in any order.
-func (s *Survey) Add(row int, field []byte) {
-	s.Rows++
+func (s *Survey) Add(row int, field []byte) { s.AddCopies(row, field, 1) }
+
+// AddCopies is like Add for a field that occurs several times, first in the given row. times must be at least 1.
+func (s *Survey) AddCopies(row int, field []byte, times int) {
+	s.Rows += times
 	b := Trim(field)
 	if len(b) == 0 {
-		s.Blank.add(row, b)
-		s.Missing.add(row, b)
+		s.Blank.add(row, b, times)
+		s.Missing.add(row, b, times)
 		return
 	}
 	s.ids.add(b)
 	if !s.Exact {
 		if n, ok := parseSimple(b); ok { // fast path
-			s.number(row, b, &n)
+			s.number(row, b, &n, times)
 			return
 		}
 	}
 	if t := s.names[string(b)]; t != nil { // most categories repeat
-		s.Others.add(row, b)
-		t.add(row, b)
+		s.Others.add(row, b, times)
+		t.add(row, b, times)
 		return
 	}
 	if !s.Exact {
 		if n, ok := Parse(b); ok {
-			s.number(row, b, &n)
+			s.number(row, b, &n, times)
 			return
 		}
 		if IsMissing(b) {
-			s.Missing.add(row, b)
+			s.Missing.add(row, b, times)
 			return
 		}
 		if infinite(b) {
-			s.Endless.add(row, b)
+			s.Endless.add(row, b, times)
 			return
 		}
 	}
-	s.Others.add(row, b)
+	s.Others.add(row, b, times)
 	s.prepare()
 	if len(s.names) >= cmp.Or(s.Limit, MaxNames) || len(b) > maxName {
 		s.Many = true
 		return
 	}
 	t := &Tally{}
-	t.add(row, b)
+	t.add(row, b, times)
 	s.names[t.Field] = t
 }
 
-func (s *Survey) number(row int, b []byte, n *Numeral) {
-	s.marks[n.Mark].add(row, b)
+func (s *Survey) number(row int, b []byte, n *Numeral, times int) {
+	s.marks[n.Mark].add(row, b, times)
 	if n.Unit != "" {
-		s.unit(n.Unit, row, b)
+		s.unit(n.Unit, row, b, times)
 	}
 	if n.Mark == PointOrGroup || n.Mark == CommaOrGroup {
-		s.readings[0].Add(n.Value(false))
-		s.readings[1].Add(n.Value(true))
+		s.readings[0].AddCopies(n.Value(false), times)
+		s.readings[1].AddCopies(n.Value(true), times)
 		return
 	}
 	if n.Mark == Whole && len(b) > 1 && b[0] == '0' && '0' <= b[1] && b[1] <= '9' {
-		s.zeros.add(row, b)
+		s.zeros.add(row, b, times)
 	}
 	if v := n.decimal; v != math.Trunc(v) {
-		s.parts.add(row, b)
+		s.parts.add(row, b, times)
 	}
 	if n.Mark == Whole && isDay(b) {
-		s.days++
+		s.days += times
 	}
-	s.plain.Add(n.decimal)
+	s.plain.AddCopies(n.decimal, times)
 }
 
 // prepare allocates the maps, which a column of plain numbers does not need.
@@ -141,7 +144,7 @@ func (s *Survey) prepare() {
 	}
 }
 
-func (s *Survey) unit(unit string, row int, b []byte) {
+func (s *Survey) unit(unit string, row int, b []byte, times int) {
 	s.prepare()
 	if len(s.codes) <= fewCodes && !s.codes[string(b)] {
 		s.codes[string(b)] = true
@@ -150,7 +153,7 @@ func (s *Survey) unit(unit string, row int, b []byte) {
 	if !known && len(s.units) == maxUnits {
 		return // too many already
 	}
-	t.add(row, b)
+	t.add(row, b, times)
 	s.units[unit] = t
 }
 

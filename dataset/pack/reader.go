@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -22,7 +23,7 @@ type Reader struct {
 	sum     Sum
 	dir     string
 	store   store
-	ids     []uint64  // nil if they are consecutive
+	ids     []byte    // the content of their file; nil if they are consecutive
 	weights []float32 // nil if there are none
 	from    *origin   // the source of missing blocks; nil if the whole pack is local
 	locks   locks
@@ -65,6 +66,7 @@ func Open(dir string) (*Reader, error) {
 	if err := files.open(os.O_RDONLY, checkShard); err != nil {
 		return nil, errors.Join(fmt.Errorf("pack: %w", err), r.Close())
 	}
+	files.mapSmallRecords()
 	return r, nil
 }
 
@@ -111,15 +113,8 @@ func (r *Reader) readColumns(read func(name string, want Sum, limit int64) ([]by
 		}
 	}
 	r.blocks = newBuffers(r.index.longestBlock())
-	ids, err := column(IDsName, r.index.IDs, idSize)
-	if err != nil {
+	if r.ids, err = column(IDsName, r.index.IDs, idSize); err != nil {
 		return err
-	}
-	if ids != nil {
-		r.ids = make([]uint64, n)
-		for i := range r.ids {
-			r.ids[i] = binary.LittleEndian.Uint64(ids[idSize*i:])
-		}
 	}
 	weights, err := column(WeightsName, r.index.Weights, weightSize)
 	if err != nil || weights == nil {
@@ -145,7 +140,7 @@ func (r *Reader) Sum() Sum { return r.sum }
 // ID returns the id of record i from the index.
 func (r *Reader) ID(i int) uint64 {
 	if r.ids != nil {
-		return r.ids[i]
+		return binary.LittleEndian.Uint64(r.ids[idSize*i:])
 	}
 	return r.index.FirstID + uint64(i)
 }
@@ -161,7 +156,12 @@ func (r *Reader) PayloadLen(i int) int { return int(r.index.span(i, 1)) - idSize
 
 // Prefetch asks the operating system to start loading record i, which will be read soon. Disks are faster with several requests
 // in flight.
-func (r *Reader) Prefetch(i int) { r.store.prefetch(i) }
+func (r *Reader) Prefetch(i int) {
+	if r.ids != nil {
+		kernel.PrefetchNow(r.ids[idSize*i:][:idSize])
+	}
+	r.store.prefetch(i)
+}
 
 // Read is ReadContext without a context.
 func (r *Reader) Read(i int, rec []byte) (payload []byte, err error) {

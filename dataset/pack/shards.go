@@ -17,6 +17,8 @@ type shards struct {
 	index *Index
 	files []*os.File
 	seen  []atomic.Uint32 // one bit per verified block
+
+	mapped mapping
 }
 
 func newShards(r *Reader) *shards {
@@ -86,6 +88,9 @@ func (s *shards) record(i int, rec []byte) (here bool, err error) {
 	if !s.checked(i / s.index.PerBlock) {
 		return false, nil
 	}
+	if s.mapped.read(s.index, i, rec) {
+		return true, nil
+	}
 	return true, s.readAt(i, rec)
 }
 
@@ -126,13 +131,15 @@ func (s *shards) prefetch(i int) {
 	first, length := i, s.index.span(i, 1)
 	if b := i / s.index.PerBlock; !s.checked(b) { // the whole block will be read
 		first, length = b*s.index.PerBlock, int64(s.index.blockBytes(b))
+	} else if s.mapped.prefetch(s.index, i) {
+		return
 	}
 	n, off := s.index.place(first)
 	paging.WillNeed(s.files[n], off, length)
 }
 
 func (s *shards) close() error {
-	var errs []error
+	errs := []error{s.mapped.close()}
 	for _, f := range s.files {
 		errs = append(errs, f.Close())
 	}

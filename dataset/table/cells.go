@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
-// cellFormat is the text format that workbooks, JSON and Parquet files are converted to, one line per row, so that the rest of the
+// cellFormat is the text format that workbooks and JSON files are converted to, one line per row, so that the rest of the
 // package can treat them as delimited text.
 var cellFormat = format{sep: '\x1f', quote: '"'}
 
@@ -38,9 +38,7 @@ func (c *cells) add(cell []byte) {
 		c.text = append(c.text, cellFormat.sep)
 	}
 	c.started = true
-	if bytes.ContainsAny(cell, "\r\n") {
-		cell = bytes.Join(bytes.FieldsFunc(cell, func(r rune) bool { return r == '\r' || r == '\n' }), []byte{' '})
-	}
+	cell = inOneLine(cell)
 	if bytes.IndexByte(cell, '"') < 0 && bytes.IndexByte(cell, cellFormat.sep) < 0 {
 		c.text = append(c.text, cell...)
 		return
@@ -48,6 +46,14 @@ func (c *cells) add(cell []byte) {
 	c.text = append(c.text, '"')
 	c.text = append(c.text, bytes.ReplaceAll(cell, []byte{'"'}, []byte(`""`))...)
 	c.text = append(c.text, '"')
+}
+
+// inOneLine replaces the line breaks within a cell by spaces.
+func inOneLine(cell []byte) []byte {
+	if bytes.IndexByte(cell, '\n') < 0 && bytes.IndexByte(cell, '\r') < 0 {
+		return cell
+	}
+	return bytes.Join(bytes.FieldsFunc(cell, func(r rune) bool { return r == '\r' || r == '\n' }), []byte{' '})
 }
 
 // addRow appends a whole row.

@@ -37,7 +37,7 @@ func (t *Table) warnGarbled() {
 	rows := sort.Search(t.Len(), func(i int) bool { return int(t.starts[i]) >= len(text) })
 	var fields [][]byte
 	for i, c := range text {
-		if c != '?' && c != 0xc2 && c != 0xc3 && c != 0xef || !isGarbled(text, i) {
+		if !mayBeGarbled(c) || !isGarbled(text, i) {
 			continue
 		}
 		if found++; found == garbledMatches {
@@ -84,6 +84,19 @@ func (t *Table) warnGarbled() {
 		t.notes.Warn("column %s: characters appear to be garbled, as in %q in line %d (the file may have been saved in the wrong encoding; export it again as UTF-8)",
 			short([]byte(t.columns[d.column])), d.example, c.to(d.at))
 	}
+}
+
+// mayBeGarbled reports whether a garbled character may begin with a byte.
+func mayBeGarbled(c byte) bool { return c == '?' || c == 0xc2 || c == 0xc3 || c == 0xef }
+
+// hasGarbled reports whether a text has a garbled character.
+func hasGarbled(text []byte) bool {
+	for i, c := range text {
+		if mayBeGarbled(c) && isGarbled(text, i) {
+			return true
+		}
+	}
+	return false
 }
 
 // isGarbled reports whether the character at offset i is a sign of an encoding error: a question mark between letters, U+FFFD, a

@@ -48,6 +48,7 @@ type jsonRows struct {
 // parseJSON finds the rows of t.text. If t has columns already, other keys are ignored.
 func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
 	j := &jsonRows{places: map[string]int{}, fixed: t.columns != nil, raw: o.JSONFields, errs: map[int]error{}}
+	t.hasNulls = true
 	for i, name := range t.columns {
 		j.places[name] = i
 	}

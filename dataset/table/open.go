@@ -29,6 +29,11 @@ func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
+	if head := make([]byte, len(parquetMagic)); !o.Released {
+		if _, err := f.ReadAt(head, 0); err == nil && string(head) == parquetMagic {
+			return decodeParquet(ctx, f, path, tmp, o)
+		}
+	}
 	b, unmap, err := content(f)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -53,6 +58,27 @@ func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 		return nil, errors.Join(cmp.Or(unchanged(), err), release())
 	}
 	t.release, t.unchanged = release, unchanged
+	return t, nil
+}
+
+// decodeParquet decodes a Parquet file page by page, and closes it.
+func decodeParquet(ctx context.Context, f *os.File, path, tmp string, o Options) (*Table, error) {
+	defer f.Close() // only read from
+	unchanged, err := watch(f, path)
+	if err != nil {
+		return nil, err
+	}
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, err
+	}
+	t := &Table{name: path, version: o.Numerics}
+	if err := t.parseParquet(ctx, f, size, tmp, o); err != nil {
+		return nil, cmp.Or(unchanged(), fmt.Errorf("%s: %w", path, err))
+	}
+	if err := unchanged(); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
 	return t, nil
 }
 

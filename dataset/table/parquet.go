@@ -1,60 +1,69 @@
 package table
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"strings"
 
-	"github.com/parquet-go/jsonlite"
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/columnar"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
-// parseParquet finds the rows of a Parquet file, which needs no layout.
-func (t *Table) parseParquet(ctx context.Context, b []byte, o Options) error {
-	p, err := openParquet(bytes.NewReader(b), int64(len(b)), o)
+// This file decodes the row groups of a Parquet file into the blocks of package columnar.
+
+const (
+	parquetMagic = "PAR1"
+
+	blockBytes  = 32 << 20 // the size of a block's pages, uncompressed
+	blockFields = 4 << 20
+	heapBytes   = 4 << 20 // the decoded size from which a file is kept in a temporary file
+)
+
+// parseParquet decodes a whole Parquet file. It needs in only during the call.
+func (t *Table) parseParquet(ctx context.Context, in io.ReaderAt, size int64, tmp string, o Options) error {
+	p, err := openParquet(in, size, o)
 	if err != nil {
 		return err
 	}
-	return errors.Join(p.read(ctx, t, math.MaxInt), p.rows.Close())
+	err = p.read(ctx, t, &columnar.Store{Dir: tmp, HeapBytes: heapBytes}, math.MaxInt)
+	if err = errors.Join(err, p.close()); err != nil {
+		return errors.Join(err, t.Close())
+	}
+	return nil
 }
 
-// parquetSize estimates the size of a Parquet file from its metadata. A field takes at least two bytes of text. The result is zero
-// for a corrupt file, which is reported when it is read.
+// parquetSize estimates the size of a Parquet file from its metadata. A field takes at least two bytes. The result is
+// zero for a corrupt file, which is reported when it is read.
 func parquetSize(in io.ReaderAt, size int64) Size {
 	f, err := parquet.OpenFile(in, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 	if err != nil {
 		return Size{}
 	}
-	s := Size{Rows: f.NumRows(), Columns: len(f.Root().Columns()), inMemory: true}
+	s := Size{Rows: f.NumRows(), Columns: len(f.Root().Columns()), inBlocks: true}
 	for _, group := range f.Metadata().RowGroups {
 		s.Bytes += max(group.TotalByteSize, 2*group.NumRows*int64(s.Columns))
 	}
 	return s
 }
 
-// parquetFile converts the rows of a Parquet file to cellFormat.
+// parquetFile reads the row groups of a file in order. A row group depends on no other.
 type parquetFile struct {
-	names   []string
-	columns []*parquetColumn
-	rows    parquet.Rows
-	json    bool              // as Options.JSONFields
-	done    bool              // all rows have been read
-	values  [][]parquet.Value // for each leaf column, the values of the current row that have not been written
+	file     *parquet.File
+	names    []string
+	columns  []*parquetColumn
+	builders []*columnar.Builder // those of the columns
 
-	features string // as in Table
-}
+	features    map[string]feature // as in Table
+	categorical map[int]bool       // likewise
 
-// parquetColumn is a column, or a part of a nested one.
-type parquetColumn struct {
-	*parquet.Column
-	children   []*parquetColumn
-	first, end int         // range of its leaf columns
-	write      valueWriter // of a leaf
+	group int   // the number of row groups that have been started
+	left  int64 // the rows of the last of them that have not been read
 }
 
 func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
@@ -62,8 +71,8 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading a Parquet file: %w", err)
 	}
-	p := &parquetFile{json: o.JSONFields}
-	p.features, _ = f.Lookup("huggingface")
+	features, _ := f.Lookup("huggingface")
+	p := &parquetFile{file: f, features: featuresOf(features), categorical: map[int]bool{}}
 	metadata, _ := f.Lookup("ARROW:schema")
 	schema := arrowSchemaOf(metadata)
 	var head [][]byte
@@ -75,151 +84,125 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 				return nil, fmt.Errorf("column %s: %w", c.Name(), err)
 			}
 			writerOf = func(t parquet.Type) valueWriter { return typedWriterOf(t, arrow) }
+			p.categorical[i] = arrow.categorical
 		}
-		p.columns = append(p.columns, p.newColumn(c, writerOf))
+		column := &parquetColumn{json: o.JSONFields}
+		column.root = column.newNode(c, writerOf)
+		if c.Leaf() && p.features[c.Name()].Names != nil && !o.JSONFields && !numerics.UndeclaredTypes.In(o.Numerics) {
+			column.root.write = withoutLabel(column.root.write)
+		}
+		p.columns, p.builders = append(p.columns, column), append(p.builders, &column.Builder)
 		name := c.Name()
 		if strings.HasPrefix(name, "__index_level_") { // the row names of pandas
 			name = ""
 		}
 		head = append(head, []byte(name))
 	}
-	if p.names, err = names(head, false); err != nil {
-		return nil, err
+	if len(head) == 0 {
+		return nil, errors.New("the Parquet file has no columns")
 	}
-	p.rows = parquet.MultiRowGroup(f.RowGroups()...).Rows()
-	return p, nil
+	p.names, err = names(head, false)
+	return p, err
 }
 
-// newColumn returns the tree of a column, and adds its leaves to p.values.
-func (p *parquetFile) newColumn(c *parquet.Column, writerOf func(parquet.Type) valueWriter) *parquetColumn {
-	tree := &parquetColumn{Column: c, first: len(p.values)}
-	if c.Leaf() {
-		tree.write, p.values = writerOf(c.Type()), append(p.values, nil)
-	}
-	for _, child := range c.Columns() {
-		tree.children = append(tree.children, p.newColumn(child, writerOf))
-	}
-	tree.end = len(p.values)
-	return tree
-}
+// done reports whether all rows have been read.
+func (p *parquetFile) done() bool { return p.left <= 0 && p.group == len(p.file.RowGroups()) }
 
-// read fills t with the next rows, until their text has at least size bytes or the file ends.
-func (p *parquetFile) read(ctx context.Context, t *Table, size int) (err error) {
-	defer func() {
-		if r := recover(); r != nil { // the library does not validate all pages
-			err = fmt.Errorf("the Parquet file is corrupt: %v", r)
+// close releases the pages that are being read.
+func (p *parquetFile) close() (err error) {
+	for _, c := range p.columns {
+		for _, leaf := range c.leaves {
+			err = errors.Join(err, leaf.close())
 		}
-	}()
-	var out cells
-	var cell []byte
-	for rows := make([]parquet.Row, 64); !p.done && len(out.text) < size; {
-		n, err := p.rows.ReadRows(rows)
-		if p.done = err == io.EOF; err != nil && !p.done || ctx.Err() != nil {
-			return fmt.Errorf("reading a Parquet file: %w", errors.Join(err, ctx.Err()))
-		}
-		for _, row := range rows[:n] {
-			for i, values := range row.Range {
-				p.values[i] = values
-			}
-			for _, c := range p.columns {
-				cell = p.appendCell(cell[:0], c)
-				out.add(cell)
-			}
-			out.endRow()
-		}
-		if out.err != nil {
-			return out.err
-		}
-	}
-	t.columns, t.format, t.text = p.names, cellFormat, out.text
-	t.features = p.features
-	err = t.findRows(ctx)
-	if t.before == 0 {
-		t.warnGarbled()
 	}
 	return err
 }
 
-// peek returns the next value of the first leaf of a column, or a null value if there is none.
-func (p *parquetFile) peek(c *parquetColumn) parquet.Value {
-	if c.first == c.end || len(p.values[c.first]) == 0 {
-		return parquet.Value{}
-	}
-	return p.values[c.first][0]
-}
-
-// skip drops the next value of each leaf of a column.
-func (p *parquetFile) skip(c *parquetColumn) {
-	for i, values := range p.values[c.first:c.end] {
-		p.values[c.first+i] = values[min(1, len(values)):]
-	}
-}
-
-// appendCell appends the field of a top-level column. A struct {bytes, path}, which is how Hugging Face stores a file, becomes a data
-// URL, or the path if the bytes are missing. Other nested values become JSON.
-func (p *parquetFile) appendCell(b []byte, c *parquetColumn) []byte {
-	switch v := p.peek(c); {
-	case p.json && (c.Repeated() || v.DefinitionLevel() >= c.MaxDefinitionLevel()):
-	case c.isFile() && !v.IsNull():
-		return appendDataURL(b, v.ByteArray())
-	case c.isFile():
-		return p.appendCell(b, c.children[1])
-	case !c.Repeated() && v.DefinitionLevel() < c.MaxDefinitionLevel():
-		return b
-	case c.Leaf() && !c.Repeated():
-		return c.write(b, v)
-	}
-	return p.appendJSON(b, c)
-}
-
-func (c *parquetColumn) isFile() bool {
-	return len(c.children) == 2 && !c.Repeated() && c.children[0].Name() == "bytes" && c.children[1].Name() == "path" &&
-		c.children[0].Leaf() && c.children[0].Type().Kind() == parquet.ByteArray
-}
-
-// appendJSON assembles the next value of a column from its definition and repetition levels (Melnik et al., "Dremel", section 4).
-func (p *parquetFile) appendJSON(b []byte, c *parquetColumn) []byte {
-	switch absent := p.peek(c).DefinitionLevel() < c.MaxDefinitionLevel(); {
-	case absent && c.Repeated():
-		p.skip(c)
-		return append(b, "[]"...)
-	case absent:
-		p.skip(c)
-		return append(b, "null"...)
-	case !c.Repeated():
-		return p.appendElement(b, c)
-	}
-	b = p.appendElement(append(b, '['), c)
-	for p.peek(c).RepetitionLevel() == c.MaxRepetitionLevel() {
-		b = p.appendElement(append(b, ','), c)
-	}
-	return append(b, ']')
-}
-
-// appendElement appends one occurrence of a column as JSON.
-func (p *parquetFile) appendElement(b []byte, c *parquetColumn) []byte {
-	if c.Leaf() {
-		v := p.peek(c)
-		p.skip(c)
-		if v.IsNull() {
-			return append(b, "null"...)
+// read fills t with the next blocks, until they have at least size bytes or the file ends.
+func (p *parquetFile) read(ctx context.Context, t *Table, store *columnar.Store, size int) (err error) {
+	t.columns, t.width, t.format = p.names, len(p.names), cellFormat
+	t.hasNulls, t.features, t.categorical = true, p.features, p.categorical
+	t.release = store.Close
+	for !p.done() && store.Bytes() < size {
+		if p.left <= 0 {
+			err = p.nextGroup()
+		} else {
+			err = p.readBlock(ctx, t, store, p.blockRows(min(size, blockBytes)))
 		}
-		text := c.write(nil, v)
-		if v.Kind() != parquet.ByteArray && json.Valid(text) {
-			return append(b, text...)
+		if err != nil {
+			return err
 		}
-		return jsonlite.AppendQuote(b, string(text))
 	}
-	if len(c.children) == 1 && (c.children[0].Repeated() || c.Repeated() && c.Name() == "list") { // the groups that wrap a list
-		return p.appendJSON(b, c.children[0])
+	if t.blocks, err = store.Blocks(); err == nil && t.before == 0 {
+		t.warnGarbledBlock()
 	}
-	b = append(b, '{')
-	for _, child := range c.children {
-		if p.json && !child.Repeated() && p.peek(child).DefinitionLevel() < child.MaxDefinitionLevel() { // a field of other rows
-			p.skip(child)
-			continue
-		}
-		b = append(p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child), ',')
-	}
-	return append(bytes.TrimSuffix(b, []byte{','}), '}')
+	return err
 }
+
+// nextGroup starts the next row group.
+func (p *parquetFile) nextGroup() error {
+	if err := p.close(); err != nil {
+		return err
+	}
+	group := p.file.RowGroups()[p.group]
+	p.group, p.left = p.group+1, group.NumRows()
+	chunks := group.ColumnChunks()
+	for _, c := range p.columns {
+		if len(chunks) < len(c.leaves) {
+			return fmt.Errorf("the Parquet file is corrupt: row group %d lacks column %s", p.group, c.root.Name())
+		}
+		for i, leaf := range c.leaves {
+			leaf.pages = chunks[i].Pages()
+		}
+		chunks = chunks[len(c.leaves):]
+	}
+	return nil
+}
+
+// blockRows returns the number of rows for the next block, whose pages should have at most size bytes. The rest of the
+// row group is divided evenly.
+func (p *parquetFile) blockRows(size int) int {
+	group := &p.file.Metadata().RowGroups[p.group-1]
+	width := int64(len(p.columns))
+	rowBytes := max(group.TotalByteSize/group.NumRows, 2*width)
+	most := max(1, min(columnar.MaxRows, blockFields/width, int64(size)/rowBytes))
+	blocks := (p.left-1)/most + 1
+	return int((p.left-1)/blocks + 1)
+}
+
+// readBlock decodes the next rows of the row group, and adds the valid ones to the store.
+func (p *parquetFile) readBlock(ctx context.Context, t *Table, store *columnar.Store, rows int) error {
+	if store.Rows()+len(t.dropped)+rows > maxRows {
+		return fmt.Errorf("more than %d rows", maxRows)
+	}
+	p.left -= int64(rows)
+	var all valueTraits
+	columnsPerTask := 1 + 1024/rows
+	err := parallel.Chunks(ctx, p.columns, columnsPerTask, func(columns []*parquetColumn) (some valueTraits, _ error) {
+		for _, c := range columns {
+			if err := c.read(rows, len(p.columns), p.left == 0); err != nil {
+				return some, err
+			}
+			some.add(valueTraits{c.odd, !c.blank})
+		}
+		return some, nil
+	}, func(some valueTraits) error {
+		all.add(some)
+		return nil
+	})
+	if err == nil && (all.odd || !all.filled) {
+		err = t.dropInvalid(p.builders, store.Rows(), rows, all.odd)
+	}
+	if err != nil {
+		return err
+	}
+	return store.Add(p.builders)
+}
+
+// valueTraits tells whether the rows of a block must be checked.
+type valueTraits struct {
+	odd    bool // some value may make its row malformed
+	filled bool // some column has content in every row
+}
+
+func (v *valueTraits) add(o valueTraits) { v.odd, v.filled = v.odd || o.odd, v.filled || o.filled }

@@ -9,13 +9,14 @@ import (
 	_ "time/tzdata" // for machines and containers without a time zone database
 )
 
-// Parquet has no types for time zones and durations. Arrow-based programs, such as pandas and Polars, record them in the metadata
-// ARROW:schema, a FlatBuffers message that is defined in Arrow's Message.fbs and Schema.fbs. This file reads just these two facts.
+// Parquet has no types for time zones, durations and categories. Arrow-based programs, such as pandas and Polars, record them in the metadata
+// ARROW:schema, a FlatBuffers message that is defined in Arrow's Message.fbs and Schema.fbs. This file reads just these facts.
 
 // arrowType is what Arrow's schema adds to the type of a column.
 type arrowType struct {
-	zone      *time.Location // of a timestamp; may be nil
-	perSecond float64        // units per second of a duration; 0 for other types
+	zone        *time.Location // of a timestamp; may be nil
+	perSecond   float64        // units per second of a duration; 0 for other types
+	categorical bool           // the column is dictionary-encoded in Arrow, as pandas' categories are
 }
 
 // flatBuffer is a FlatBuffers message. Its methods take and return offsets, where -1 stands for an absent value. Reading outside
@@ -34,6 +35,7 @@ func arrowSchemaOf(metadata string) flatBuffer {
 func (b flatBuffer) typeOf(i int) (t arrowType, err error) {
 	const (
 		messageHeader, schemaFields, fieldTypeID, fieldType = 2, 1, 2, 3
+		fieldDictionary                                     = 4
 		timestampID, timestampZone                          = 10, 1
 		durationID, durationUnit                            = 18, 0
 	)
@@ -42,6 +44,7 @@ func (b flatBuffer) typeOf(i int) (t arrowType, err error) {
 		return t, nil
 	}
 	field := b.follow(fields + 4 + 4*i)
+	t.categorical = b.field(field, fieldDictionary) >= 0
 	details := b.follow(b.field(field, fieldType))
 	switch b.int(b.field(field, fieldTypeID), 1) {
 	case timestampID:

@@ -50,8 +50,8 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 	var l *layout
 	candidates := []format{cellFormat}
 	switch {
-	case bytes.HasPrefix(b, []byte("PAR1")):
-		return t.parseParquet(ctx, b, o)
+	case bytes.HasPrefix(b, []byte(parquetMagic)):
+		return t.parseParquet(ctx, bytes.NewReader(b), int64(len(b)), tmp, o)
 	case isWorkbook(b):
 		if t.text, err = t.workbook(ctx, b, tmp, o); err == nil {
 			l, err = findLayout(t.text, 0, 1, candidates, o.NoHeader)

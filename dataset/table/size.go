@@ -17,6 +17,7 @@ type Size struct {
 	Columns int
 
 	inMemory bool // the text is converted or decompressed, so it cannot be memory-mapped
+	inBlocks bool // the table is stored by column, and memory-mapped from heapBytes on
 }
 
 // Estimate estimates the size of the table in a text, gzip or Parquet file by reading only a small part of it. The
@@ -108,7 +109,10 @@ func (s Size) Memory() int64 {
 		parts     = 16 // chunks processed concurrently
 	)
 	need := s.Rows*perRow + int64(s.Columns)*perColumn*(1+min(parts, s.Rows/partRows+1))
-	if s.Bytes < mapBytes || s.inMemory {
+	switch {
+	case s.inBlocks:
+		need += min(s.Bytes, heapBytes)
+	case s.Bytes < mapBytes || s.inMemory:
 		need += s.Bytes
 	}
 	return need

@@ -46,7 +46,7 @@ func TestTheTextOfConvertedTablesCountsAsMemory(t *testing.T) {
 		if err != nil || s.Rows != want.Rows || s.Columns != want.Columns || s.Bytes < 4*s.Rows || s.Bytes > 30*s.Rows {
 			t.Errorf("%.10q: %+v, %v; want %+v", text, s, err, want)
 		}
-		if s.Bytes = 1 << 30; s.Memory() < s.Bytes {
+		if s.Bytes = 1 << 30; s.Memory() < s.Bytes != strings.HasPrefix(text, parquetMagic) { // its columns are mapped
 			t.Errorf("%.10q: %d bytes of memory for %d bytes of text", text, s.Memory(), s.Bytes)
 		}
 	}

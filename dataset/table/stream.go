@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -48,9 +50,8 @@ func (s *Stream) Next(ctx context.Context) (t *Table, err error) {
 	case s.first == nil:
 		t, err = s.firstBlock(ctx)
 		s.first = t
-	case s.parquet != nil && !s.parquet.done:
-		t = &Table{before: s.lines, listAll: true}
-		err = s.parquet.read(ctx, t, s.size)
+	case s.parquet != nil && !s.parquet.done():
+		t, err = s.nextParquet(ctx)
 	case s.parquet != nil || s.eof && len(s.rest) == 0:
 		err = io.EOF
 	default:
@@ -66,7 +67,7 @@ func (s *Stream) Next(ctx context.Context) (t *Table, err error) {
 // Close releases the temporary file, if any.
 func (s *Stream) Close() (err error) {
 	if s.parquet != nil {
-		err = s.parquet.rows.Close()
+		err = s.parquet.close()
 	}
 	if s.spool != nil {
 		err = errors.Join(err, s.spool.Close())
@@ -82,7 +83,7 @@ func (s *Stream) firstBlock(ctx context.Context) (*Table, error) {
 	o, head := s.options, s.rest[:bytes.LastIndexByte(s.rest, '\n')+1]
 	switch {
 	case o.Released || !o.typed():
-	case bytes.HasPrefix(s.rest, []byte("PAR1")):
+	case bytes.HasPrefix(s.rest, []byte(parquetMagic)):
 		return s.openParquet(ctx)
 	case !s.eof && isText(head):
 		// A block must end with a row, which depends on the format. If the first lines don't parse, the whole input decides.
@@ -180,6 +181,12 @@ func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 	if s.parquet, err = openParquet(in, size, s.options); err != nil {
 		return nil, err
 	}
-	t = &Table{listAll: true}
-	return t, s.parquet.read(ctx, t, s.size)
+	return s.nextParquet(ctx)
+}
+
+func (s *Stream) nextParquet(ctx context.Context) (*Table, error) {
+	t := &Table{before: s.lines, listAll: true}
+	err := s.parquet.read(ctx, t, &columnar.Store{HeapBytes: math.MaxInt}, s.size)
+	s.lines += t.Len() + len(t.dropped)
+	return t, err
 }

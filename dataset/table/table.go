@@ -1,6 +1,7 @@
 // Package table is the low-level reader of CSV, TSV, JSON, Excel and Parquet tables behind package dataset; most users don't need it.
 // It detects the encoding, the separator, the header and any surrounding titles, footnotes and totals, and reports what it
 // detected as notes. A [Table] keeps the text of the file and the offset of each row; fields are split when a row is read.
+// A Parquet file is kept by column instead, with a dictionary for each.
 package table
 
 import (
@@ -8,11 +9,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"sort"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -57,7 +58,9 @@ type Table struct {
 	first   string // first line of the text
 	notes   diag.Log
 
-	features string // the metadata of Hugging Face in a Parquet file
+	hasNulls    bool               // the file is JSON or Parquet
+	features    map[string]feature // the metadata of Hugging Face in a Parquet file
+	categorical map[int]bool       // the columns of a Parquet file that Arrow declares as such
 
 	text      []byte // in UTF-8
 	release   func() error
@@ -70,6 +73,9 @@ type Table struct {
 	before    int    // number of lines before the text, if it is a block of a [Stream]
 	plain     bool   // the fields are text, which Row converts for Options.JSONFields
 	rows
+
+	blocks  []columnar.Block // of a Parquet file, which has no text and no starts
+	dropped []uint32         // for each of its malformed or empty rows, the number of valid rows before it
 }
 
 // Columns returns the names of the columns.
@@ -79,11 +85,19 @@ func (t *Table) Columns() []string { return t.columns }
 func (t *Table) FirstLine() string { return t.first }
 
 // Len returns the number of rows, excluding the header and malformed rows.
-func (t *Table) Len() int { return len(t.starts) }
+func (t *Table) Len() int {
+	if n := len(t.blocks); n > 0 {
+		return t.blocks[n-1].First + t.blocks[n-1].Rows
+	}
+	return len(t.starts)
+}
 
 // Row returns the fields of row i, one per column. They are valid until Close and must not be modified. dst is reused if it is
 // large enough; otherwise Row allocates only for fields with escaped quotes.
 func (t *Table) Row(i int, dst [][]byte) ([][]byte, error) {
+	if t.blocks != nil {
+		return t.blockRow(i, dst), nil
+	}
 	fields, _, err := t.format.split(t.text[t.starts[i]:], dst[:0])
 	if err == nil && len(fields) < t.width {
 		err = fmt.Errorf("%d fields, want %d", len(fields), t.width) // the file has changed since it was opened
@@ -98,12 +112,15 @@ func (t *Table) Row(i int, dst [][]byte) ([][]byte, error) {
 }
 
 // Number returns the zero-based index of row i among all rows of the table, including malformed ones.
-func (t *Table) Number(i int) int {
-	return i + sort.Search(len(t.gaps), func(k int) bool { return int(t.gaps[k]) > i })
-}
+func (t *Table) Number(i int) int { return i + countUpTo(t.gaps, i) }
 
 // Line returns the one-based line of the file where row i starts.
-func (t *Table) Line(i int) int { return t.before + t.line(t.text, i) }
+func (t *Table) Line(i int) int {
+	if t.blocks != nil {
+		return t.before + i + countUpTo(t.dropped, i) + 1
+	}
+	return t.before + t.line(t.text, i)
+}
 
 // Broken returns the first malformed rows and their total number. The caller decides whether to continue without them.
 func (t *Table) Broken() (first []Broken, n int) { return t.broken, len(t.gaps) }

@@ -97,4 +97,9 @@ const (
 
 	NoLossMark         Rule = 9 // Answers of chats that are marked `loss: false` are trained on.
 	IgnoreWithoutPaths Rule = 9 // In the `ignore` of chats, a key with its path, such as `messages.name`, has no effect.
+
+	StoredOneHot     Rule = 9 // The categories of a table are packed, and fingerprinted, as one-hot vectors instead of indices.
+	UndeclaredTypes  Rule = 9 // In Parquet and JSON, the category `NA` is missing; Parquet's categories and class names are ignored.
+	NestedAsText     Rule = 9 // Lists of numbers and objects in a table are texts or categories instead of several columns.
+	OverflowingCodes Rule = 9 // A category such as `377e5019` or `inf` is unknown, unless its column also has numbers.
 )

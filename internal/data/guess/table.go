@@ -61,6 +61,8 @@ type evidence struct {
 
 	input string // as in Known
 	task  string // likewise
+
+	nested map[int]bool // the features that are vectors or objects; nil until the targets are known
 }
 
 // The tasks that a user can ask for if the type of a target is ambiguous, as that of a few integers is.
@@ -139,6 +141,9 @@ func (l *evidence) guess(ctx context.Context, path, target string) error {
 	}
 	for _, at := range targets {
 		l.Targets, l.used[at] = append(l.Targets, l.Header[at]), true
+	}
+	if err := l.guessNested(ctx); err != nil {
+		return err
 	}
 	for _, at := range targets {
 		same, err := l.copiesOf(ctx, at)
@@ -408,6 +413,9 @@ func (l *evidence) guessImages() {
 
 // hasTexts reports whether a column contains free text.
 func (l *evidence) hasTexts(i int) bool {
+	if l.nested[i] {
+		return false
+	}
 	s := &l.surveys[i]
 	return s.Kind() == column.Text || s.Kind() == column.Name && l.words[i] >= sentence && 2*len(s.Names()) > s.Rows
 }
@@ -438,13 +446,16 @@ func (l *evidence) hasValues(i int) bool {
 	case column.Truth, column.Name:
 		return len(s.Names())+s.Numbers() > 1 && !l.hasTexts(i)
 	}
-	return false
+	return l.nested[i]
 }
 
 // hasClasses reports whether a column holds categories or a few integers, such as star ratings.
 func (l *evidence) hasClasses(i int) bool {
 	s := &l.surveys[i]
 	stats := s.Stats(false)
+	if l.Type(i).Categorical {
+		return true
+	}
 	return s.Kind() != column.Number || s.Parts(false).N == 0 && stats.High-stats.Low < tabular.MaxIntegerClasses
 }
 
@@ -460,11 +471,14 @@ func (l *evidence) describe(i int) string {
 		return "empty"
 	case column.Number:
 		text = "numeric"
+		if l.Type(i).Categorical {
+			text = "categorical"
+		}
 	case column.Truth:
 		text = "boolean"
 	case column.Name:
 		text = "categorical"
-		if s.Numbers() == 0 { // otherwise some, such as 1st, look like numbers, and were not counted
+		if s.Numbers()+s.Endless.N == 0 { // otherwise some, such as 1st, look like numbers, and were not counted
 			text = fmt.Sprintf("%d categories", len(s.Names()))
 		}
 	case column.Date:
@@ -475,8 +489,12 @@ func (l *evidence) describe(i int) string {
 			text = fmt.Sprintf("image paths (set %s to load the images)", advice.Set("pictures", l.Header[i:i+1]))
 		}
 	}
-	if s.Missing.N > 0 {
-		text += fmt.Sprintf(", %d missing", s.Missing.N)
+	missing := s.Missing.N
+	if kind == column.Name && l.Type(i).HasNulls && missing > s.Blank.N { // NA is one of the categories
+		text, missing = "categorical", s.Blank.N
+	}
+	if missing > 0 {
+		text += fmt.Sprintf(", %d missing", missing)
 	}
 	return text
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/text/unicode/norm"
@@ -71,7 +72,10 @@ func (k Key) With(next Key) Key {
 // AppendText appends a text in a form that an editor doesn't change: in NFC, without ASCII whitespace, and with ASCII letters in lower
 // case.
 func AppendText(dst, text []byte) []byte {
-	for _, c := range norm.NFC.Bytes(text) {
+	if slices.ContainsFunc(text, func(c byte) bool { return c >= utf8.RuneSelf }) {
+		text = norm.NFC.Bytes(text)
+	}
+	for _, c := range text {
 		switch {
 		case 'A' <= c && c <= 'Z':
 			dst = append(dst, c+'a'-'A')

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/record"
@@ -26,8 +27,27 @@ type Inputs func(dst []byte, row int, fields [][]byte) []byte
 
 // Identify sets Scheme, Keys, Kin and Repeats. A record that can't be read gets some key, and is reported when it is encoded.
 func (r *Records) Identify(ctx context.Context, scheme record.Scheme, rule record.MatchRule, inputs Inputs) error {
-	raw := *r
-	raw.Clean = nil // it depends on the job
+	const rowsPerTask = 512
+	return r.identify(ctx, scheme, rule, rowsPerTask, func(rows []int, use func(row int, content []byte)) error {
+		var fields [][]byte
+		var content []byte
+		for _, row := range rows {
+			var broken error
+			if fields, broken = r.rawFields(row, fields); broken == nil { // Clean depends on the job
+				content = inputs(content[:0], row, fields)
+				use(row, content)
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// An inputReader calls use with what the model reads of each row. It is called concurrently.
+type inputReader func(rows []int, use func(row int, content []byte)) error
+
+func (r *Records) identify(
+	ctx context.Context, scheme record.Scheme, rule record.MatchRule, rowsPerTask int, read inputReader,
+) error {
 	rows := split.Permutation(0, 0, r.Len())
 	var ids uint64
 	for _, row := range rows {
@@ -42,28 +62,20 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, rule recor
 	} else if r.omitted != nil {
 		rows = slices.DeleteFunc(rows, r.isOmitted)
 	}
-	const rowsPerTask = 512
-	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (starts []record.Start, _ error) {
-		var fields [][]byte
-		var content []byte
-		for _, row := range rows {
-			var broken error
-			if fields, broken = raw.Fields(row, fields); broken != nil {
-				continue
-			}
+	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (starts []record.Start, err error) {
+		err = read(rows, func(row int, content []byte) {
 			id := r.ID(row)
-			content = inputs(content[:0], row, fields)
 			r.Keys[id] = record.OfBytes(content)
 			if rule == record.Unrelated {
-				continue
+				return
 			}
 			var forms []record.Key
 			r.Kin.Forms[id], forms = rule.NormalizedKey(content)
 			for _, form := range forms {
 				starts = append(starts, record.Start{Record: int(id), Form: form})
 			}
-		}
-		return starts, ctx.Err()
+		})
+		return starts, err
 	}, func(starts []record.Start) error {
 		r.Kin.Starts = append(r.Kin.Starts, starts...)
 		return nil
@@ -96,12 +108,11 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.
 	if len(places) == 1 { // it may be named differently in another file, or come from a folder
 		scheme = record.Text
 	}
-	err := r.Identify(ctx, scheme, rule, func(dst []byte, _ int, fields [][]byte) []byte {
-		for _, at := range places {
-			dst = record.AppendField(dst, fields[at])
-		}
-		return dst
-	})
+	rowsPerTask := 1 << 15        // the more rows a batch has, the more of them share a value
+	if rule != record.Unrelated { // texts take longer, and rarely repeat
+		rowsPerTask = 1 << 10
+	}
+	err := r.identify(ctx, scheme, rule, rowsPerTask, r.fieldReader(ctx, places))
 	if err != nil || r.Dereference == nil {
 		return err
 	}
@@ -114,6 +125,26 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.
 	})
 	r.Kin = byContent.Kin
 	return err
+}
+
+// fieldReader returns the reader of inputs that consist of [record.AppendField] for each of some columns.
+func (r *Records) fieldReader(ctx context.Context, columns []int) inputReader {
+	raw := *r
+	raw.Clean = nil // it depends on the job
+	return func(rows []int, use func(row int, content []byte)) error {
+		var content []byte
+		inputs := make([]columnar.Mapped, len(columns))
+		return raw.EachBatch(ctx, rows, columns, func(b *Batch) error {
+			for k := range inputs {
+				inputs[k].Fill(&b.Columns[k], record.AppendField)
+			}
+			for i, row := range b.Rows {
+				content = columnar.AppendRow(content[:0], inputs, i)
+				use(row, content)
+			}
+			return nil
+		})
+	}
 }
 
 // Arrange shuffles the rows of the training files by their keys, and cuts off the test set again. The splits keep their sizes, unless that

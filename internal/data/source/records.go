@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -65,8 +66,8 @@ type Records struct {
 	Evaluated   []int         // if not nil, the only rows to identify, so that a copy of a training row has the key of that row
 	SplitColumn string        // the column that named the splits, and is hidden; "" if there is none
 
-	// Clean, if set, changes the fields of each row before they are returned. It must be safe for concurrent use.
-	Clean func(fields [][]byte)
+	// Clean, if set, replaces each field before it is returned. It must be safe for concurrent use.
+	Clean func(column int, field []byte) []byte
 	// Dereference, if set, returns the text by which [Records.IdentifyBy] finds copies of a field that names a file, and any other
 	// field as it is. It must be safe for concurrent use.
 	Dereference func(row, column int, field []byte) []byte
@@ -78,6 +79,10 @@ type Records struct {
 	groups  []record.Key // by ID; see Group
 	inputs  []int        // the columns from which Keys were computed
 	several bool         // the path of a table matched several files
+
+	spread       []spreadColumn
+	spreadParts  int        // their number of parts
+	batchReaders *sync.Pool // nil for a folder
 }
 
 // part is a run of consecutive rows: a file of a table, or a whole folder.
@@ -130,6 +135,15 @@ func (r *Records) Select(part string) { r.Train, r.Test, r.ValidationID = r.Rows
 
 // Fields returns the fields of a row, reusing dst. They are valid until the next call with dst. An error includes the row's origin.
 func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
+	all, err := r.rawFields(row, dst)
+	for i := 0; r.Clean != nil && i < len(all); i++ {
+		all[i] = r.Clean(i, all[i])
+	}
+	return all, err
+}
+
+// rawFields is Fields without Clean.
+func (r *Records) rawFields(row int, dst [][]byte) ([][]byte, error) {
 	p, at := r.locate(row)
 	all, err := p.Row(at, dst)
 	if p.order != nil && err == nil {
@@ -142,14 +156,14 @@ func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
 		}
 		all = append(all[:0], all[n:]...)
 	}
-	for err == nil && len(all) < len(r.Header) { // the keys of later files
+	for err == nil && len(all) < r.OwnColumns() { // the keys of later files
 		all = append(all, nil)
 	}
 	if err == nil && r.filter.Prunes() {
 		r.filter.Apply(all)
 	}
-	if r.Clean != nil {
-		r.Clean(all)
+	for i := 0; err == nil && i < len(r.spread); i++ {
+		all = r.spread[i].Append(all, all[r.spread[i].at])
 	}
 	return all, err
 }

@@ -126,6 +126,7 @@ func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) 
 		}
 	}
 	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Usage: &schema.Usage{}}, anyKeys: s.AnyKeys}
+	g.batchReaders = newBatchReaders()
 	defer func() {
 		for _, f := range g.files {
 			err = errors.Join(err, f.Close())
@@ -145,7 +146,10 @@ func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) 
 
 // Of returns the rows of a single open file, in file order.
 func Of(t *reader.Table) *Records {
-	return &Records{Header: t.Columns(), Train: split.Permutation(0, 0, t.Len()), Commas: t.Separator() == ',', parts: []part{{rowReader: &tableFile{Table: t}}}}
+	return &Records{
+		Header: t.Columns(), Train: split.Permutation(0, 0, t.Len()), Commas: t.Separator() == ',',
+		parts: []part{{rowReader: &tableFile{Table: t}}}, batchReaders: newBatchReaders(),
+	}
 }
 
 // openTable collects the records of the files of a table.

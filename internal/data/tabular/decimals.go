@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // findDecimals decides for each column whether its decimal separator is a comma, so that 1.234 is not read as 1234. The declared
@@ -81,7 +82,8 @@ func (g Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column, 
 	if !slices.ContainsFunc(columns, isNumber) {
 		return columns, nil
 	}
-	surveys, err := g.SurveyAll(ctx, rows)
+	own := split.Permutation(0, 0, g.OwnColumns()) // the parts of nested columns have decimal points
+	surveys, err := g.survey(ctx, rows, own, func(int) column.Survey { return column.Survey{} })
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +93,7 @@ func (g Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column, 
 	header := match.NewHeader(g.Header)
 	for k, c := range columns {
 		at := header.Find(c.Name)
-		if at < 0 || !isNumber(c) {
+		if at < 0 || at >= len(own) || !isNumber(c) {
 			continue
 		}
 		s, read := &surveys[at], *c.Read

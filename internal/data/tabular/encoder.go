@@ -17,16 +17,28 @@ import (
 // Encoder converts rows to input vectors. It is safe for concurrent use.
 type Encoder struct {
 	*Transform
-	places []int                   // index in a row of each column of Fields
-	alike  []func() map[string]int // folded categories of each feature
-	images rowImages
+	places   []int                   // index in a row of each column of featureNames
+	alike    []func() map[string]int // folded categories of each feature
+	images   rowImages
+	spreader spreader
+
+	length, compact int // of the two forms of x
 
 	ownTexts bool // the vocabulary was built from this table, whose texts Fitted.TextStats reports on
 }
 
 // NewEncoder returns an encoder for rows that have the columns of [Fields] at the given indices.
 func NewEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
+	spreader, places := newSpreader(t, places)
+	c := newEncoder(t, places, budget)
+	c.spreader = spreader
+	return c
+}
+
+// newEncoder is like NewEncoder for rows that have the columns of [featureNames].
+func newEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 	c := &Encoder{Transform: t, places: places, images: rowImages{t.Pictures, places[len(t.Columns):], budget}}
+	c.length, c.compact = t.Len(), CompactLen(t)
 	for _, col := range t.Columns {
 		c.alike = append(c.alike, sync.OnceValue(func() map[string]int { return match.Folded(col.Names) }))
 	}
@@ -36,36 +48,43 @@ func NewEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 // Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, the IDs and the other
 // features. It calls warn, unless that is nil, for each field that is unlike those of the training rows.
 func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, warn func(column.Warning)) error {
-	x, err := c.images.values(ctx, dir, fields, x)
+	rest, err := c.images.values(ctx, dir, fields, x)
+	if err == nil {
+		err = c.features(c.spreader.spread(fields), rest, warn)
+	}
 	if err != nil {
 		return err
 	}
-	return c.features(fields, x, warn)
+	return Expand(c.Transform, x[:c.length], c.compact)
 }
 
-// features fills x with the values that follow the images.
-func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warning)) error {
-	warnOfText := warn
+// texts fills the start of x with the token IDs of the text columns, and returns the rest of x.
+func (c *Encoder) texts(fields [][]byte, x []float32, warn func(column.Warning)) (rest []float32) {
 	if c.ownTexts {
-		warnOfText = nil
+		warn = nil
 	}
 	texts := c.places[len(c.Columns)+len(c.Pictures):][:len(c.Texts)]
 	for k, name := range Sequences(c.Transform) {
 		if c.Tokenizer.Joins(len(texts)) {
-			encodePair(c.Tokenizer, c.Texts, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warnOfText)
+			encodePair(c.Tokenizer, c.Texts, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warn)
 		} else {
-			EncodeText(c.Tokenizer, name, string(fields[texts[k]]), x[:c.Tokenizer.MaxLen], warnOfText)
+			EncodeText(c.Tokenizer, name, string(fields[texts[k]]), x[:c.Tokenizer.MaxLen], warn)
 		}
 		x = x[c.Tokenizer.MaxLen:]
 	}
+	return x
+}
+
+// features fills x with the compact form of the values that follow the images.
+func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warning)) error {
+	x = c.texts(fields, x, warn)
 	for k, at := range c.places[len(c.places)-len(c.IDs):] {
 		x[k] = c.IDs[k].index(fields[at], c.IDBins)
 	}
 	x = x[len(c.IDs):]
 	for k := range c.Columns {
 		col, field := &c.Columns[k], fields[c.places[k]]
-		n := max(1, len(col.Names))
-		doubt, err := c.feature(k, field, x[:n])
+		v, doubt, err := c.feature(k, field)
 		if err != nil {
 			return fmt.Errorf("column %s: %w", col.Name, err)
 		}
@@ -73,19 +92,20 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 			doubt.Column, doubt.Value = col.Name, column.Short(field)
 			warn(*doubt)
 		}
-		x = x[n:]
+		x[k] = v
 	}
 	return nil
 }
 
-// feature encodes feature k. The warning, if any, lacks the column and the value.
-func (c *Encoder) feature(k int, field []byte, x []float32) (doubt *column.Warning, err error) {
+// feature returns the compact form of feature k. The warning, if any, lacks the column and the value.
+func (c *Encoder) feature(k int, field []byte) (x float32, doubt *column.Warning, err error) {
 	col := &c.Columns[k]
 	switch {
 	case col.Read == nil:
-		return nil, col.encodeNumerics2(strings.TrimSpace(string(field)), x)
+		x, err = col.encodeNumerics2(strings.TrimSpace(string(field)))
+		return x, nil, err
 	case len(col.Names) > 0:
-		return c.oneHot(k, field, x)
+		return c.categorical(k, field)
 	}
 	v, missing, err := col.Read.Number(field)
 	switch {
@@ -97,10 +117,10 @@ func (c *Encoder) feature(k int, field []byte, x []float32) (doubt *column.Warni
 		v = col.Seen.Median
 		doubt = warning(column.MissingValue, "the value is missing and is replaced by the median of the training rows")
 	default:
-		return nil, err
+		return 0, nil, err
 	}
-	x[0], err = col.normalized(v, field)
-	return doubt, err
+	x, err = col.normalized(v, field)
+	return x, doubt, err
 }
 
 func warning(kind column.WarningKind, format string, args ...any) *column.Warning {
@@ -126,19 +146,18 @@ func (c *Column) check(v float64, field []byte) *column.Warning {
 	return nil
 }
 
-// oneHot encodes categorical feature k.
-func (c *Encoder) oneHot(k int, field []byte, x []float32) (*column.Warning, error) {
-	clear(x)
+// categorical is feature for a categorical column.
+func (c *Encoder) categorical(k int, field []byte) (float32, *column.Warning, error) {
 	switch i, err := c.category(k, column.Trim(field)); {
 	case err != nil && c.Impute:
-		return warning(column.MissingValue, "the category is missing and is encoded as all zeros"), nil
+		return -1, warning(column.MissingValue, "the category is missing and is encoded as all zeros"), nil
 	case err != nil:
-		return nil, err
+		return 0, nil, err
 	case i < 0:
-		return warning(column.UnseenCategory, "the category %q was not seen in training and is encoded as all zeros", column.Short(field)), nil
+		const text = "the category %q was not seen in training and is encoded as all zeros"
+		return -1, warning(column.UnseenCategory, text, column.Short(field)), nil
 	default:
-		x[i] = 1
-		return nil, nil
+		return float32(i), nil, nil
 	}
 }
 

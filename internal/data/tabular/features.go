@@ -14,7 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
-	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/nested"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -71,7 +71,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 				plans, errs = append(plans, parts...), append(errs, err)
 				continue
 			}
-			plans = append(plans, r.planned(i, r.surveys[i].Kind()))
+			plans = append(plans, r.planned(i, r.kindOf(i)))
 		}
 	}
 	for _, p := range plans {
@@ -109,13 +109,23 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 	return plans, errors.Join(errs...)
 }
 
+// kindOf returns the type of a feature that the job does not name.
+func (r *Fitted) kindOf(at int) column.Kind {
+	s := &r.surveys[at]
+	const estimated = column.MaxNames * 9 / 10 // leaves room for the error of Distinct
+	if s.Kind() == column.Number && r.Type(at).Categorical && s.Distinct() <= estimated {
+		return column.Name
+	}
+	return s.Kind()
+}
+
 // reportUnused reports an uninformative column. It warns only if dates, sentences or images are lost. The list of columns names the others.
 func (r *Fitted) reportUnused(at int, text string) {
 	const sentence = 3 // words; shorter values that rarely repeat are codes
 	s, name := &r.surveys[at], r.Header[at]
 	content := s.Kind() == column.Text && (imagefile.IsPath(s.Others.Field) || len(strings.Fields(s.Others.Field)) >= sentence)
 	switch {
-	case content, s.Kind() == column.Date && name != r.Grouping.Time:
+	case content, s.Kind() == column.Text && isNested(s), s.Kind() == column.Date && name != r.Grouping.Time:
 		r.log.Warn("%s", text)
 	case s.Kind() == column.Text && !IsID(name):
 		r.log.Note("%s", text)
@@ -147,7 +157,8 @@ func (r *Fitted) mergedCells(at int) error {
 }
 
 func (r *Fitted) planned(at int, kind column.Kind) featurePlan {
-	p := featurePlan{at: at, kind: kind, read: column.Reading{Comma: r.comma[at], Open: r.open[at] && kind == column.Number, Truth: kind == column.Truth, Marks: kind == column.Name && r.Missing != "error", NA: r.marksOf(r.Header[at])}}
+	p := featurePlan{at: at, kind: kind, read: column.Reading{Comma: r.comma[at], Open: r.open[at] && kind == column.Number, Truth: kind == column.Truth, NA: r.marksOf(r.Header[at])}}
+	p.read.Marks = kind == column.Name && r.Missing != "error" && !r.Type(at).HasNulls
 	if r.imputes() {
 		p.read.Fill = new(float64)
 	}
@@ -218,10 +229,13 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 	case kind == column.Text && imagefile.IsPath(s.Others.Field):
 		return fmt.Sprintf("it contains image paths, such as %s (set %s to load the images)",
 			r.example(s.Others), advice.Set("pictures", []string{name})), nil
+	case kind == column.Text && isNested(s):
+		return fmt.Sprintf("it contains lists or objects, such as %s, but only objects and lists of equally many numbers "+
+			"are read, with at most %d values (store the values in columns of their own)", r.example(s.Others), nested.MaxParts), nil
 	case kind == column.Text:
 		return fmt.Sprintf("it contains free text, such as %s (set %s to tokenize it, or %s to treat it as categorical)",
 			r.example(s.Others), advice.Set("texts", []string{name}), advice.Set("names", []string{name})), nil
-	case kind == column.Name && len(s.Names()) == 1 && s.Numbers()+s.Missing.N == 0:
+	case kind == column.Name && len(s.Names()) == 1 && s.Numbers()+s.Missing.N == 0 && !r.hasOverflows(s):
 		return fmt.Sprintf("it is always %q", s.Others.Field), nil
 	case kind == column.Number && stats.N > 1 && stats.Low == stats.High && s.Others.N+s.Missing.N == 0:
 		return fmt.Sprintf("it is always %v", stats.Low), nil
@@ -243,35 +257,16 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 	return "", nil
 }
 
+// isNested reports whether the first text in a column begins like a JSON list or object.
+func isNested(s *column.Survey) bool { return nestedStart.MatchString(s.Others.Field) }
+
+var nestedStart = regexp.MustCompile(`^(\[\s*([\[{"]|-?[\d.e+-]+[,\]]|\])|\{\s*"|\(\d+,\[)`)
+
 // allDifferent reports whether all values of an integer column are distinct.
 func (r *Fitted) allDifferent(ctx context.Context, at int) (bool, error) {
 	all, err := r.values(ctx, r.Train, featurePlan{at: at, read: column.Reading{Comma: r.comma[at]}})
 	slices.Sort(all[0])
 	return len(all[0]) > 1 && len(slices.Compact(all[0])) == len(r.Train), err
-}
-
-// values returns the non-missing values of each of the numeric features, in file order.
-func (r *Fitted) values(ctx context.Context, rows []int, plans ...featurePlan) ([][]float64, error) {
-	all := make([][]float64, len(plans))
-	if len(plans) == 0 {
-		return all, nil
-	}
-	return all, parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerTask, func(rows []int) ([][]float64, error) {
-		some := make([][]float64, len(plans))
-		return some, r.Each(ctx, rows, func(_ int, fields [][]byte) error {
-			for k := range plans {
-				if v, missing, err := plans[k].read.Number(fields[plans[k].at]); err == nil && !missing {
-					some[k] = append(some[k], v)
-				}
-			}
-			return nil
-		})
-	}, func(some [][]float64) error {
-		for k := range all {
-			all[k] = append(all[k], some[k]...)
-		}
-		return nil
-	})
 }
 
 // mayHaveInvalidRows reports whether some rows may be invalid.
@@ -341,6 +336,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 			cols.Columns = append(cols.Columns, Column{Name: r.Header[p.at], Scale: 1, Read: &column.Reading{Absent: true, NA: p.read.NA}})
 		}
 	}
+	addNested(cols, r.nested, r.log)
 	if imputed != nil {
 		r.log.Note("missing values that are imputed with the %s: %s", r.Missing, diag.List(imputed))
 	}
@@ -375,10 +371,11 @@ func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int
 	for _, c := range columns {
 		plans = append(plans, featurePlan{at: r.header.Find(c.Name), read: *c.Read})
 	}
-	values, err := r.values(ctx, usable, plans...)
+	usable = source.InFileOrder(usable)
+	values, err := r.frequencies(ctx, usable, plans...)
 	for k, c := range columns {
-		if len(values[k]) > 0 {
-			c.Seen.Median = median(values[k])
+		if len(values[k]) > 0 && err == nil {
+			c.Seen.Median, err = r.median(ctx, usable, plans[k], values[k])
 		}
 		if c.Log1p {
 			c.normalizeLog1p(r.Normalize, values[k])
@@ -389,14 +386,15 @@ func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int
 
 // A reread holds what the survey of a column lacks to compute the preprocessing of a feature.
 type reread struct {
-	values     []float64      // of dates, Booleans, and numbers that are imputed with their median
+	stats      *column.Stats  // of the feature, unless it is a category or a number that is not imputed with its median
+	median     float64        // of a feature that is imputed with it
 	categories *column.Survey // in which no category is taken for a number or a missing value
 }
 
 // readAgain returns a reread for each of the first plans: as many as fit in memory, and at least one. Finding a field
 // takes as long as reading its row, so one pass for each feature would take quadratic time.
 func (r *Fitted) readAgain(ctx context.Context, plans []featurePlan, rows []int) ([]reread, error) {
-	const bytesPerValue = 16 // with the room that append leaves
+	const bytesPerValue = 24 // with the room that append leaves
 	together := max(1, min(maxBuffer, memlimit.Bytes()/source.BufferShare)/bytesPerValue/int64(len(rows)))
 	all := make([]reread, min(int64(len(plans)), together))
 	var numbers []featurePlan
@@ -404,7 +402,7 @@ func (r *Fitted) readAgain(ctx context.Context, plans []featurePlan, rows []int)
 	var ofNumbers, ofCategories []*reread
 	for k, p := range plans[:len(all)] {
 		switch s := &r.surveys[p.at]; {
-		case p.kind == column.Name && (s.Numbers() > 0 || s.Missing.N > s.Blank.N):
+		case p.kind == column.Name && (s.Numbers() > 0 || s.Missing.N > s.Blank.N || r.hasOverflows(s)):
 			categorical, ofCategories = append(categorical, p.at), append(ofCategories, &all[k])
 		case p.kind == column.Name:
 			all[k].categories = s
@@ -412,9 +410,16 @@ func (r *Fitted) readAgain(ctx context.Context, plans []featurePlan, rows []int)
 			numbers, ofNumbers = append(numbers, p), append(ofNumbers, &all[k])
 		}
 	}
-	values, err := r.values(ctx, rows, numbers...)
+	rows = source.InFileOrder(rows)
+	values, err := r.frequencies(ctx, rows, numbers...)
 	for k, of := range ofNumbers {
-		of.values = values[k]
+		of.stats = &column.Stats{}
+		for _, f := range values[k] {
+			of.stats.AddCopies(f.value, f.rows)
+		}
+		if len(values[k]) > 0 && r.Missing == "median" && err == nil {
+			of.median, err = r.median(ctx, rows, numbers[k], values[k])
+		}
 	}
 	if err != nil || categorical == nil {
 		return all, err
@@ -426,19 +431,21 @@ func (r *Fitted) readAgain(ctx context.Context, plans []featurePlan, rows []int)
 	return all, err
 }
 
+// hasOverflows reports whether a survey has taken categories such as 377e5019 and inf for infinite numbers.
+func (r *Fitted) hasOverflows(s *column.Survey) bool {
+	return s.Endless.N > 0 && !numerics.OverflowingCodes.In(r.Numerics)
+}
+
 // column computes the preprocessing of one feature. It returns nil for a constant part of a date.
 func (r *Fitted) column(p *featurePlan, found reread) (*Column, error) {
-	read, values := p.read, found.values
+	read := p.read
 	col := &Column{Name: r.Header[p.at], Scale: 1, Read: &read}
 	if p.kind == column.Name {
 		return col, r.findCategories(col, found.categories)
 	}
 	stats := r.surveys[p.at].Stats(p.read.Comma)
 	if p.kind != column.Number {
-		stats = &column.Stats{}
-		for _, v := range values {
-			stats.Add(v)
-		}
+		stats = found.stats
 	}
 	if stats.N == 0 {
 		return nil, fmt.Errorf("column %s: no row has a numeric value", col.Name)
@@ -450,9 +457,7 @@ func (r *Fitted) column(p *featurePlan, found reread) (*Column, error) {
 	p.checkbox = oneTruth && gaps > 0 && read.Fill != nil && !numerics.ImputedCheckboxes.In(r.Numerics)
 	if p.checkbox { // imputation would make the column constant
 		read.Fill = new(1 - stats.Low)
-		for range gaps {
-			stats.Add(*read.Fill)
-		}
+		stats.AddCopies(*read.Fill, gaps)
 	}
 	col.normalize(r.Normalize, stats)
 	mean, _ := stats.Moments()
@@ -464,19 +469,12 @@ func (r *Fitted) column(p *featurePlan, found reread) (*Column, error) {
 	}
 	read.Fill = &mean
 	if r.Missing == "median" {
-		*read.Fill = median(values)
+		*read.Fill = found.median
 	}
 	if gaps > 0 {
 		r.log.Detail("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, gaps, *read.Fill, r.Missing)
 	}
 	return col, nil
-}
-
-// median sorts values and returns their median.
-func median(values []float64) float64 {
-	slices.Sort(values)
-	n := len(values)
-	return float64(values[(n-1)/2]/2) + float64(values[n/2]/2)
 }
 
 // findCategories sets the categories of a column.

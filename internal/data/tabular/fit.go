@@ -13,6 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/nested"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -98,6 +100,7 @@ type Fitted struct {
 	header match.Header // of Table
 
 	features []string         // the columns that identify a row; nil until they are selected
+	nested   []nested.Shape   // the columns that were spread for fitting
 	surveys  []column.Survey  // of the training rows; empty for an ignored column
 	labels   []*column.Survey // distinct values of each target in all training rows; nil for a regression target
 	comma    []bool           // for each column, whether its decimal separator is a comma; nil until that is known
@@ -113,8 +116,12 @@ type Fitted struct {
 
 // Fit fits the preprocessing to the training rows of t, and records its decisions in log.
 func Fit(ctx context.Context, t *source.Records, o Options, budget *imagefile.Budget, log *diag.Log) (*Fitted, error) {
+	shapes, err := spreadNested(ctx, t, &o)
+	if err != nil {
+		return nil, err
+	}
 	attempt := func(features []string) (*Fitted, error) {
-		r := &Fitted{Options: o, Table: Table{t}, log: log, features: features, images: rowImages{room: budget}}
+		r := &Fitted{Options: o, Table: Table{t}, log: log, features: features, nested: shapes, images: rowImages{room: budget}}
 		r.header = match.NewHeader(t.Header)
 		r.drops = diag.Failures{Skip: true, Total: t.Failures.Total}
 		return r, r.fit(ctx)
@@ -142,9 +149,11 @@ func (r *Fitted) fit(ctx context.Context) error {
 	if err := r.repeatedHeader(r.surveys...); err != nil {
 		return err
 	}
-	if r.comma, r.open, err = r.findDecimals(r.surveys, r.Decimal); err != nil {
+	if r.comma, r.open, err = r.findDecimals(r.surveys[:r.OwnColumns()], r.Decimal); err != nil {
 		return err
 	}
+	parts := make([]bool, len(r.Header)-r.OwnColumns()) // they have decimal points
+	r.comma, r.open = append(r.comma, parts...), append(r.open, parts...)
 	if len(r.NAValues) > 0 && slices.Contains(r.comma, true) { // now markers such as -999,000 match too
 		if r.surveys, err = r.surveyColumns(ctx, r.Train, wanted); err != nil {
 			return err
@@ -347,17 +356,39 @@ func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, err
 	if !r.mayHaveInvalidRows(plans) {
 		return r.withImages(ctx, r.Train, plans)
 	}
-	rows, err := r.Filter(ctx, source.InFileOrder(r.Train), rowsPerTask, func() func(int, [][]byte) bool {
-		y := make([]float32, r.target.width())
-		return func(_ int, fields [][]byte) bool {
-			_, err := r.target.encode(fields, y)
-			return err == nil && !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) })
-		}
+	rows := make([]int, 0, len(r.Train))
+	err := parallel.Chunks(ctx, source.InFileOrder(r.Train), rowsPerScan, func(rows []int) ([]int, error) {
+		return r.keepValid(ctx, rows, plans)
+	}, func(valid []int) error {
+		rows = append(rows, valid...)
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	return r.withImages(ctx, rows, plans)
+}
+
+// keepValid returns those of some rows whose features and targets are valid.
+func (r *Fitted) keepValid(ctx context.Context, rows []int, plans []featurePlan) (valid []int, err error) {
+	labels := r.target.places()
+	fields, y := make([][]byte, len(r.Header)), make([]float32, r.target.width())
+	err = r.EachBatch(ctx, rows, append(placesOf(plans), labels...), func(b *source.Batch) error {
+		invalid := make([]bool, len(b.Rows))
+		for k := range plans {
+			b.Columns[k].Mark(invalid, func(value []byte) bool { return !plans[k].accepts(value) })
+		}
+		for i, row := range b.Rows {
+			for k, at := range labels {
+				fields[at] = b.Columns[len(plans)+k].Field(i)
+			}
+			if _, err := r.target.encode(fields, y); err == nil && !invalid[i] {
+				valid = append(valid, row)
+			}
+		}
+		return nil
+	})
+	return valid, err
 }
 
 // rejected is an invalid row.

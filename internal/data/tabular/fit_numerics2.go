@@ -101,7 +101,7 @@ func trimmed(field []byte) string { return strings.TrimSpace(string(field)) }
 
 // Encode fills x from a row and returns its target.
 func (f *FittedNumerics2) Encode(fields [][]byte, x []float32) (y float32, err error) {
-	if err := f.coder.features(fields, x, nil); err != nil {
+	if err := f.coder.Encode(context.Background(), "", fields, x, nil); err != nil {
 		return 0, err
 	}
 	v := trimmed(fields[f.at])
@@ -199,23 +199,21 @@ func classNames(seen map[string]bool) []string {
 	return names
 }
 
-// encodeNumerics2 encodes a field by the rules of numerics version 2.
-func (c *Column) encodeNumerics2(v string, x []float32) error {
+// encodeNumerics2 encodes a field by the rules of numerics version 2. A category becomes its index.
+func (c *Column) encodeNumerics2(v string) (float32, error) {
 	if len(c.Names) == 0 {
 		f, err := parseNumerics2(v)
-		x[0] = float32((f - c.Center) / c.Scale)
-		if err == nil && !(math.Abs(float64(x[0])) <= math.MaxFloat32) {
+		x := float32((f - c.Center) / c.Scale)
+		if err == nil && !(math.Abs(float64(x)) <= math.MaxFloat32) {
 			err = fmt.Errorf("%q is out of range for float32 after normalization (center %v, scale %v)", diag.Short(v), c.Center, c.Scale)
 		}
-		return err
+		return x, err
 	}
 	i, known := slices.BinarySearch(c.Names, v)
 	if !known {
-		return fmt.Errorf("%q is not among the %d categories of the training set", diag.Short(v), len(c.Names))
+		return 0, fmt.Errorf("%q is not among the %d categories of the training set", diag.Short(v), len(c.Names))
 	}
-	clear(x)
-	x[i] = 1
-	return nil
+	return float32(i), nil
 }
 
 // parseNumerics2 parses a number in the range of float32, by the rules of numerics version 2.

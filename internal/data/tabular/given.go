@@ -84,7 +84,7 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 			continue
 		}
 		wanted := uses[i] != noInput || slices.Contains(slices.Concat(r.Pictures, r.Texts, r.IDs), name)
-		if wanted && !r.Given.Evaluation && !isInput[i] {
+		if wanted && !r.Given.Evaluation && !isInput[i] && i < r.OwnColumns() {
 			r.log.Warn("column %s is not used as a feature: the weights were trained without it", ShownName(name))
 		}
 		uses[i] = noInput
@@ -130,6 +130,7 @@ func (r *Fitted) givenTarget(k, at int) labelColumn {
 		return l
 	}
 	l.classes, l.class = l.given.Names, match.Index(l.given.Names)
+	l.translateIDs(r.Type(at).Classes)
 	return l
 }
 
@@ -139,7 +140,7 @@ func (r *Fitted) encoder() *Encoder {
 	if r.Given.Features != nil {
 		t.Columns, t.Impute = r.adapted[len(r.Given.Targets):], r.imputes()
 	}
-	c := NewEncoder(&t, r.places(Fields(&t)), r.images.room)
+	c := newEncoder(&t, r.places(featureNames(&t)), r.images.room)
 	c.ownTexts = r.Given.Features == nil
 	return c
 }

@@ -32,7 +32,7 @@ func (r *Fitted) likelyFeatures() []string {
 			names = append(names, name)
 		}
 	}
-	return names
+	return wholeColumns(r.nested, names)
 }
 
 // splitByRecord identifies the rows by their features, as far as these are known, and orders them by that.
@@ -95,6 +95,7 @@ func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error
 	for _, p := range plans {
 		r.features = append(r.features, r.Header[p.at])
 	}
+	r.features = wholeColumns(r.nested, r.features)
 	if err := r.IdentifyBy(ctx, r.features, r.matchRule(r.features)); err != nil {
 		return err
 	}

@@ -38,13 +38,13 @@ func (r *Fitted) markLog1p(columns []Column) error {
 func (c *Column) isAmount() bool { return len(c.Names) == 0 && !c.Read.Truth && c.Read.Date == "" }
 
 // normalizeLog1p sets Center and Scale from some values of a column with Log1p. how is as for normalize.
-func (c *Column) normalizeLog1p(how string, values []float64) {
+func (c *Column) normalizeLog1p(how string, values frequencies) {
 	var stats column.Stats
 	if len(values) == 0 { // the sample has missed the few rows that have a value
-		values = []float64{c.Seen.Low, c.Seen.High}
+		values = frequencies{{c.Seen.Low, 1}, {c.Seen.High, 1}}
 	}
-	for _, v := range values {
-		stats.Add(log1p(v))
+	for _, f := range values {
+		stats.AddCopies(log1p(f.value), f.rows)
 	}
 	stats.Low, stats.High = log1p(c.Seen.Low), log1p(c.Seen.High)
 	c.normalize(how, &stats)

@@ -42,12 +42,11 @@ func (r *Fitted) applyMarkers() error {
 			marks[i] = r.marksOf(name)
 		}
 	}
-	r.Clean = func(fields [][]byte) {
-		for i, field := range fields {
-			if marks[i].Has(column.Trim(field), r.comma != nil && r.comma[i]) {
-				fields[i] = nil
-			}
+	r.Clean = func(i int, field []byte) []byte {
+		if marks[i].Has(column.Trim(field), r.comma != nil && r.comma[i]) {
+			return nil
 		}
+		return field
 	}
 	return nil
 }

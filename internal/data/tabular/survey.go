@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
@@ -32,9 +33,13 @@ func (g Table) survey(ctx context.Context, rows, columns []int, fresh func(k int
 	total := empty()
 	err := parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerTask, func(rows []int) ([]column.Survey, error) {
 		part := empty()
-		return part, g.Each(ctx, rows, func(row int, fields [][]byte) error {
-			for k, i := range columns {
-				part[k].Add(row, fields[i])
+		var occurrences []columnar.Occurrence
+		return part, g.EachBatch(ctx, rows, columns, func(b *source.Batch) error {
+			for k, c := range b.Columns {
+				occurrences = c.Occurrences(occurrences)
+				for i, o := range occurrences {
+					part[k].AddCopies(b.Rows[o.First], c.Values[i], int(o.Count))
+				}
 			}
 			return nil
 		})

@@ -56,6 +56,17 @@ func (t *target) width() int {
 	return len(t.columns)
 }
 
+// places returns the indices of the columns that encode reads.
+func (t *target) places() (all []int) {
+	for _, l := range t.columns {
+		all = append(all, l.at)
+	}
+	if t.weight != nil {
+		all = append(all, t.weight.at)
+	}
+	return all
+}
+
 // storedTargets returns the value of [Transform.Targets].
 func (r *Fitted) storedTargets() (all []Column) {
 	for k, l := range r.target.columns {
@@ -96,7 +107,9 @@ func (l *labelColumn) encode(field []byte, marks bool, y []float32) error {
 	case l.separator != "":
 		return l.encodeLabels(field, y)
 	case l.number != nil && l.number.Read == nil:
-		return l.number.encodeNumerics2(string(column.Trim(field)), y)
+		v, err := l.number.encodeNumerics2(string(column.Trim(field)))
+		y[0] = v
+		return err
 	case l.number != nil:
 		v, _, err := l.number.Read.Number(field)
 		if errors.Is(err, column.ErrMissing) {
@@ -229,7 +242,7 @@ func (r *Fitted) isRegression(l *labelColumn) (bool, error) {
 			name, different, r.example(s.Others))
 	case kind == column.Text && 2*different > s.Rows:
 		return false, fmt.Errorf("target: column %s has %d distinct values in %d rows, such as %s, which is free text rather than class labels", name, different, s.Rows, r.example(s.Others))
-	case kind != column.Number:
+	case kind != column.Number, wanted == "" && r.Type(l.at).Categorical:
 		return false, nil
 	case wanted == "" && (parts.N > 0 || different > MaxIntegerClasses || fewRowsEach):
 		return true, nil
@@ -292,6 +305,7 @@ func (r *Fitted) findClasses() (err error) {
 		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, r.labelRemedy("set missing: drop to skip these rows")); err != nil {
 			return err
 		}
+		l.nameClasses(r.Type(l.at).Classes)
 		if !numerics.SeenLabelSpellings.In(r.Numerics) {
 			l.given = match.NewClasses(l.classes, 0)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/nested"
 )
 
 // Transform is the fitted preprocessing of a table. It converts a row to the input vector x: the pixels of each image column, the token
@@ -33,6 +34,8 @@ type Transform struct {
 	IDs    []IDColumn `json:"ids,omitempty"`     // ID columns, which are hashed into one table
 	IDBins int        `json:"id_bins,omitempty"` // rows of that table; 0 without ID columns
 
+	Nested []nested.Shape `json:"nested,omitempty"` // columns of vectors or objects, whose parts are among the other columns
+
 	Impute bool `json:"-"` // set by Preprocessing.Imputing
 }
 
@@ -49,7 +52,10 @@ type Column struct {
 }
 
 // Fields returns the table column that each feature is read from, followed by the image, text and ID columns.
-func Fields(t *Transform) (all []string) {
+func Fields(t *Transform) []string { return wholeColumns(t.Nested, featureNames(t)) }
+
+// featureNames is like Fields, but names the parts of nested columns.
+func featureNames(t *Transform) (all []string) {
 	for _, c := range t.Columns {
 		all = append(all, c.Name)
 	}
@@ -113,6 +119,11 @@ func Validate(t *Transform) error {
 	if t.Tokenizer != nil {
 		if err := t.Tokenizer.Ready(); err != nil {
 			return err
+		}
+	}
+	for _, shape := range t.Nested {
+		if err := shape.Validate(); err != nil {
+			return fmt.Errorf("nested column: %w", err)
 		}
 	}
 	for _, p := range t.Pictures {

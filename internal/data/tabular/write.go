@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -25,6 +26,8 @@ const (
 type Sink interface {
 	// RecordSize returns the size of a record in bytes.
 	RecordSize() int
+	// TakesCompact reports whether Put takes the compact form of x, in which a category is its index.
+	TakesCompact() bool
 	// Put writes a sample to a record. It is safe for concurrent use.
 	Put(record []byte, x, y []float32) error
 	// AddRecords appends one record per ID.
@@ -41,6 +44,7 @@ type recordWriter struct {
 	coder *Encoder
 	done  func(rows int)
 
+	buffer   records
 	warnings warnings
 	weights  []float32 // of the samples in part, if the table has sample weights
 	written  []int     // rows of the samples in part, if the table has a Grouping
@@ -85,19 +89,17 @@ func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory in
 // write appends the samples of rows to the sink.
 func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	first, last := slices.Min(rows), slices.Max(rows)
-	place := make([]int32, last-first+1) // position of each row among the samples, from 1; 0 for other rows
-	for i, row := range rows {
-		place[row-first] = int32(i + 1)
-	}
-	size := e.part.RecordSize()
-	some := &records{make([]uint64, len(rows)), make([]float32, len(rows)), make([]bool, len(rows)), make([]byte, len(rows)*size)}
-	chunk := rowsPerTask
+	some := &e.buffer
+	some.reset(first, last, rows, e.part.RecordSize())
+	size, chunk := e.part.RecordSize(), rowsPerScan
 	if len(e.Pictures) > 0 {
 		chunk = imageRowsPerTask
+	} else if len(e.Transform.Texts) > 0 {
+		chunk = rowsPerTask
 	}
-	err := parallel.Ordered(ctx, (len(place)+chunk-1)/chunk, func(k int) (*chunkReport, error) {
-		return e.encode(ctx, first+k*chunk, place[k*chunk:min(len(place), (k+1)*chunk)], some)
-	}, func(_ int, odd *chunkReport) error {
+	err := parallel.Chunks(ctx, source.InFileOrder(rows), chunk, func(rows []int) (*chunkReport, error) {
+		return e.encode(ctx, rows)
+	}, func(odd *chunkReport) error {
 		for _, w := range odd.warnings {
 			e.warnings.add(w)
 		}
@@ -132,10 +134,35 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 
 // records are encoded samples.
 type records struct {
+	first int     // the first of their rows in the file
+	place []int32 // the position among the samples of each row from first on; undefined for other rows
+
 	ids      []uint64
 	weights  []float32
 	valid    []bool
 	payloads []byte // concatenated
+}
+
+// reset makes room for the samples of rows, which lie between first and last. A record has size bytes.
+func (r *records) reset(first, last int, rows []int, size int) {
+	r.first, r.place = first, resized(r.place, last-first+1)
+	for i, row := range rows {
+		r.place[row-first] = int32(i)
+	}
+	r.ids, r.weights, r.valid = resized(r.ids, len(rows)), resized(r.weights, len(rows)), resized(r.valid, len(rows))
+	if cap(r.payloads) < len(rows)*size {
+		r.payloads = pages.Make[byte](len(rows) * size) // in huge pages, since it is written at random
+	}
+	r.payloads = r.payloads[:len(rows)*size]
+	clear(r.valid)
+}
+
+// resized returns s with the length n, and undefined content.
+func resized[T any](s []T, n int) []T {
+	if n > cap(s) {
+		return make([]T, n)
+	}
+	return s[:n]
 }
 
 // chunkReport reports on a chunk of encoded rows.
@@ -145,47 +172,49 @@ type chunkReport struct {
 	warnings warnings
 }
 
-// encode encodes the rows from first onward to their positions in some.
-func (e *recordWriter) encode(ctx context.Context, first int, place []int32, some *records) (*chunkReport, error) {
-	odd, size := &chunkReport{warnings: warnings{}}, e.part.RecordSize()
-	x, y := make([]float32, e.Transform.Len()), make([]float32, e.target.width())
-	features := x[ImagesLen(e.images.columns):]
+// encode encodes some rows, which are in file order, to their positions in the buffer.
+func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, error) {
+	odd, size, some := &chunkReport{rows: len(rows), warnings: warnings{}}, e.part.RecordSize(), &e.buffer
+	coder := newBatchEncoder(e.coder, len(e.Header), e.target.places())
+	x, y := make([]float32, coder.length), make([]float32, e.target.width())
+	features, expands := x[ImagesLen(e.images.columns):coder.compact], !e.part.TakesCompact() && HasCategories(e.Transform)
+	if !expands {
+		x = x[:coder.compact]
+	}
 	var doubts []column.Warning // of the current row
 	warn := func(w column.Warning) { doubts = append(doubts, w) }
-	var fields [][]byte
-	for i, at := range place {
-		if at == 0 {
-			continue
-		}
-		row := first + i
+	sample := func(i, row int) (weight float32, err error) {
 		doubts = doubts[:0]
-		var err error
-		if fields, err = e.Fields(row, fields); err != nil {
-			return nil, err
-		}
-		if err = e.coder.features(fields, features, warn); err == nil {
-			some.weights[at-1], err = e.target.encode(fields, y)
+		if err = coder.row(i, features, warn); err == nil {
+			weight, err = e.target.encode(coder.fields, y)
 		}
 		if err == nil && len(e.Pictures) > 0 {
-			_, err = e.images.values(ctx, e.ImageDir(e.Directory, row), fields, x)
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
+			_, err = e.images.values(ctx, e.ImageDir(e.Directory, row), coder.fields, x)
 		}
-		if err != nil {
-			odd.broken = append(odd.broken, rejected{row, err})
-		} else {
-			some.ids[at-1], some.valid[at-1] = e.ID(row), true
+		if err == nil && expands {
+			err = Expand(e.Transform, x, coder.compact)
+		}
+		return weight, err
+	}
+	return odd, e.EachBatch(ctx, rows, coder.columns, func(b *source.Batch) error {
+		coder.start(b)
+		for i, row := range b.Rows {
+			weight, err := sample(i, row)
+			if err != nil {
+				odd.broken = append(odd.broken, rejected{row, err})
+				continue
+			}
+			at := int(some.place[row-some.first])
+			some.ids[at], some.weights[at], some.valid[at] = e.ID(row), weight, true
 			for order, w := range doubts {
 				odd.warnings.add(rowWarning{Warning: w, row: row, n: 1, order: order})
 			}
-			if err := e.part.Put(some.payloads[int(at-1)*size:int(at)*size], x, y); err != nil {
-				return nil, err
+			if err := e.part.Put(some.payloads[at*size:(at+1)*size], x, y); err != nil {
+				return err
 			}
 		}
-		odd.rows++
-	}
-	return odd, nil
+		return ctx.Err()
+	})
 }
 
 // rowWarning is a warning of the encoder, with the number of its kind in its column.

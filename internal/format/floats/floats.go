@@ -214,6 +214,15 @@ func (v Values) Bytes() []byte {
 	return v.Type().swap(slices.Clone(v.memory()))
 }
 
+// SetBytes fills v from the start of b, which holds little-endian elements of its type.
+func (v Values) SetBytes(b []byte) {
+	memory := v.memory()
+	copy(memory, b[:len(memory)])
+	if !littleEndian && !v.Quantized() {
+		v.Type().swap(memory)
+	}
+}
+
 // Read fills v with little-endian elements of its type.
 func (v Values) Read(r io.Reader) error {
 	_, err := io.ReadFull(r, v.memory())

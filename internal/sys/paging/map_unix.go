@@ -8,6 +8,9 @@ import (
 	"syscall"
 )
 
+// Maps says that [Map] does not read the file.
+const Maps = true
+
 // Map memory-maps a file of size bytes. The kernel loads pages on demand and may evict them under memory pressure.
 func Map(f *os.File, size int) (b []byte, unmap func() error, err error) {
 	if b, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ, syscall.MAP_PRIVATE); err != nil {

@@ -1,0 +1,41 @@
+package dataset
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/sys/disk"
+)
+
+// announcedBytes is the size from which packed data is announced before it is written.
+const announcedBytes = 1e9
+
+var errNoSpace = errors.New("not enough disk space")
+
+// reserve is called before so many samples are written. It fails if they don't fit on the disk, and announces them if
+// they are large.
+func (w *setWriter) reserve(meta packMeta, samples int) error {
+	const beside = 3 * 8 // the ID in the record and in the index, and the key
+	payload, err := meta.payload()
+	if err != nil || meta.Encoding == inChats { // the length of chats is not known in advance
+		return err
+	}
+	need, dir := int64(samples)*int64(payload+beside), filepath.Dir(w.dir)
+	freeIn := disk.Free
+	if w.env.freeSpace != nil {
+		freeIn = w.env.freeSpace
+	}
+	if free, known := freeIn(dir); known && need > free {
+		remedy := "free some space, or set DLNODE_DATA to a directory on a larger disk"
+		if w.doing == "packing" {
+			remedy = "free some space, or choose a directory on a larger disk"
+		}
+		return fmt.Errorf("%w: %d samples of %d bytes need %.0f MB, but %s has %.0f MB free (%s)",
+			errNoSpace, samples, payload, float64(need)/1e6, dir, float64(free)/1e6, remedy)
+	}
+	if need >= announcedBytes {
+		w.env.report(Progress{Doing: "reserving", File: dir, Done: need, Total: need})
+	}
+	return nil
+}

@@ -1,0 +1,220 @@
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/parquet-go/jsonlite"
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/dlnode/dlnode/internal/data/columnar"
+)
+
+// parquetColumn converts the values of a top-level column to fields. It converts an entry of a dictionary only once for
+// each block.
+type parquetColumn struct {
+	columnar.Builder // of the current block
+	root             *parquetNode
+	leaves           []*parquetLeaf
+	json             bool // as Options.JSONFields
+
+	numbers    []uint16 // 1 + the number in the block of null, and of each entry of the dictionary; 0 if it has none
+	odd, blank bool     // whether mayBeMalformed and mayBeSkipped are true of some value of the block
+	cell       []byte
+}
+
+// parquetNode is a column, or a part of a nested one.
+type parquetNode struct {
+	*parquet.Column
+	children []*parquetNode
+	leaves   []*parquetLeaf
+	write    valueWriter // of a leaf
+}
+
+// newNode returns the tree of a column, and adds its leaves to p.leaves.
+func (p *parquetColumn) newNode(c *parquet.Column, writerOf func(parquet.Type) valueWriter) *parquetNode {
+	node, first := &parquetNode{Column: c}, len(p.leaves)
+	if c.Leaf() {
+		node.write = writerOf(c.Type())
+		p.leaves = append(p.leaves, &parquetLeaf{flat: len(c.Path()) == 1 && !c.Repeated()})
+	}
+	for _, child := range c.Columns() {
+		node.children = append(node.children, p.newNode(child, writerOf))
+	}
+	node.leaves = p.leaves[first:]
+	return node
+}
+
+// read replaces the block by the next rows of the row group. The table has width columns. last says that
+// the row group ends with these rows.
+func (p *parquetColumn) read(rows, width int, last bool) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // the library does not validate all pages
+			err = fmt.Errorf("the Parquet file is corrupt: %v", r)
+		}
+	}()
+	p.Reset()
+	p.numbers, p.odd, p.blank = p.numbers[:0], false, false
+	for rows > 0 && err == nil {
+		if err = p.checkLeaves(true); err != nil {
+			break
+		}
+		if len(p.leaves) > 0 && len(p.leaves[0].entries) > 0 {
+			n := min(rows, len(p.leaves[0].entries))
+			rows, err = rows-n, p.addEntries(p.leaves[0], n, width)
+			continue
+		}
+		var k uint16
+		k, err = p.addValue(width)
+		p.AddRow(k)
+		rows--
+	}
+	if err != nil {
+		return err
+	}
+	return p.checkLeaves(!last)
+}
+
+// checkLeaves returns an error if a page could not be read. Each leaf must be at the start of a row if wantRow is
+// set, and otherwise at its end.
+func (p *parquetColumn) checkLeaves(wantRow bool) error {
+	for _, leaf := range p.leaves {
+		more := leaf.fill()
+		switch {
+		case leaf.err != nil && leaf.err != io.EOF:
+			return fmt.Errorf("reading a Parquet file: %w", leaf.err)
+		case more != wantRow, len(leaf.values) > 0 && leaf.values[0].RepetitionLevel() > 0:
+			return fmt.Errorf("the Parquet file is corrupt: column %s does not have the rows of its row group", p.root.Name())
+		}
+	}
+	return nil
+}
+
+// addEntries adds the next n rows of a flat column, which refer to its dictionary.
+func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
+	dictionary := leaf.page.Dictionary()
+	if len(p.numbers) == 0 {
+		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
+		clear(p.numbers)
+	}
+	var one [1]parquet.Value
+	for _, entry := range leaf.entries[:n] {
+		if p.numbers[entry+1] == 0 {
+			one[0] = parquet.Value{}
+			if entry >= 0 {
+				one[0] = dictionary.Index(entry).Level(0, p.root.MaxDefinitionLevel(), 0)
+			}
+			leaf.values = one[:]
+			k, err := p.addValue(width)
+			if err != nil {
+				return err
+			}
+			p.numbers[entry+1] = k + 1
+		}
+		p.AddRow(p.numbers[entry+1] - 1)
+	}
+	leaf.entries = leaf.entries[n:]
+	return nil
+}
+
+// addValue converts the values of the next row to a value of the block, and returns its number.
+func (p *parquetColumn) addValue(width int) (uint16, error) {
+	p.cell = p.appendCell(p.cell[:0], p.root)
+	value := inOneLine(p.cell)
+	p.odd, p.blank = p.odd || mayBeMalformed(value, width), p.blank || mayBeSkipped(value)
+	return p.AddValue(value)
+}
+
+// peek returns the next value of the first leaf of a column, or a null value if there is none.
+func (c *parquetNode) peek() parquet.Value {
+	if len(c.leaves) == 0 {
+		return parquet.Value{}
+	}
+	return c.leaves[0].peek()
+}
+
+// skip drops the next value of each leaf of a column.
+func (c *parquetNode) skip() {
+	for _, leaf := range c.leaves {
+		leaf.skip()
+	}
+}
+
+// appendCell appends the next field of a top-level column. A struct {bytes, path}, which is how Hugging Face stores a
+// file, becomes a data URL, or the path if the bytes are missing. Other nested values become JSON.
+func (p *parquetColumn) appendCell(b []byte, c *parquetNode) []byte {
+	switch v := c.peek(); {
+	case p.json && (c.Repeated() || v.DefinitionLevel() >= c.MaxDefinitionLevel()):
+	case c.isFile() && !v.IsNull():
+		b = appendDataURL(b, v.ByteArray())
+		c.children[0].skip()
+		p.appendJSON(nil, c.children[1]) // skips the path
+		return b
+	case c.isFile():
+		c.children[0].skip()
+		return p.appendCell(b, c.children[1])
+	case !c.Repeated() && v.DefinitionLevel() < c.MaxDefinitionLevel():
+		c.skip()
+		return b
+	case c.Leaf() && !c.Repeated():
+		c.skip()
+		return c.write(b, v)
+	}
+	return p.appendJSON(b, c)
+}
+
+func (c *parquetNode) isFile() bool {
+	return len(c.children) == 2 && !c.Repeated() && c.children[0].Name() == "bytes" && c.children[1].Name() == "path" &&
+		c.children[0].Leaf() && c.children[0].Type().Kind() == parquet.ByteArray
+}
+
+// appendJSON assembles the next value of a column from its definition and repetition levels (Melnik et al., "Dremel", section 4).
+func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
+	switch absent := c.peek().DefinitionLevel() < c.MaxDefinitionLevel(); {
+	case absent && c.Repeated():
+		c.skip()
+		return append(b, "[]"...)
+	case absent:
+		c.skip()
+		return append(b, "null"...)
+	case !c.Repeated():
+		return p.appendElement(b, c)
+	}
+	b = p.appendElement(append(b, '['), c)
+	for c.peek().RepetitionLevel() == c.MaxRepetitionLevel() {
+		b = p.appendElement(append(b, ','), c)
+		b = b[:min(len(b), MaxRow+1)] // such a row is malformed
+	}
+	return append(b, ']')
+}
+
+// appendElement appends one occurrence of a column as JSON.
+func (p *parquetColumn) appendElement(b []byte, c *parquetNode) []byte {
+	if c.Leaf() {
+		v := c.peek()
+		c.skip()
+		if v.IsNull() {
+			return append(b, "null"...)
+		}
+		text := c.write(nil, v)
+		if v.Kind() != parquet.ByteArray && json.Valid(text) {
+			return append(b, text...)
+		}
+		return jsonlite.AppendQuote(b, string(text))
+	}
+	if len(c.children) == 1 && (c.children[0].Repeated() || c.Repeated() && c.Name() == "list") { // the groups that wrap a list
+		return p.appendJSON(b, c.children[0])
+	}
+	b = append(b, '{')
+	for _, child := range c.children {
+		if p.json && !child.Repeated() && child.peek().DefinitionLevel() < child.MaxDefinitionLevel() { // a field of other rows
+			child.skip()
+			continue
+		}
+		b = append(p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child), ',')
+	}
+	return append(bytes.TrimSuffix(b, []byte{','}), '}')
+}

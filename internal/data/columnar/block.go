@@ -1,0 +1,88 @@
+package columnar
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
+)
+
+// A Block holds consecutive rows of a table.
+type Block struct {
+	First  int // the number of its first row in the table
+	Rows   int
+	Chunks []Chunk // one for each column
+}
+
+// A Chunk is a column of a [Block]. It consists of bytes, so that it can lie in a memory-mapped file.
+type Chunk struct {
+	index   []byte // for each row, the number of its value as a uint16
+	offsets []byte // where each value begins in text, and where the last one ends, each as a uint32
+	text    []byte
+}
+
+// Field returns the field of row i of the block.
+func (c *Chunk) Field(i int) []byte { return c.value(binary.LittleEndian.Uint16(c.index[2*i:])) }
+
+func (c *Chunk) value(k uint16) []byte {
+	bounds := binary.LittleEndian.Uint64(c.offsets[4*int(k):])
+	begin, end := uint32(bounds), uint32(bounds>>32)
+	return c.text[begin:end:end]
+}
+
+// Text returns the concatenated values.
+func (c *Chunk) Text() []byte { return c.text }
+
+// A Gatherer selects rows of chunks.
+type Gatherer struct {
+	slots [MaxRows + 1]uint16 // for each value of the chunk, 1 + its index in the column, or 0
+}
+
+// Gather fills dst with some rows of a chunk, which are numbered from first.
+func (g *Gatherer) Gather(dst *Column, c *Chunk, rows []int, first int) {
+	values, index := dst.Values[:0], slices.Grow(dst.Index[:0], len(rows))[:len(rows)]
+	for i, row := range rows {
+		k := binary.LittleEndian.Uint16(c.index[2*(row-first):])
+		if g.slots[k] == 0 {
+			values = append(values, c.value(k))
+			g.slots[k] = uint16(len(values))
+		}
+		index[i] = g.slots[k] - 1
+	}
+	clear(g.slots[:len(c.offsets)/4-1])
+	dst.Values, dst.Index = values, index
+}
+
+// A Builder builds a [Chunk] of at most [MaxRows] rows. Call Reset first.
+type Builder struct{ Chunk }
+
+// Reset removes all rows and values.
+func (b *Builder) Reset() {
+	b.index, b.offsets, b.text = b.index[:0], append(b.offsets[:0], 0, 0, 0, 0), b.text[:0]
+}
+
+// AddValue copies a value, and returns its number.
+func (b *Builder) AddValue(value []byte) (k uint16, err error) {
+	if len(b.text)+len(value) > math.MaxInt32 {
+		return 0, errors.New("the values of consecutive rows exceed 2 GB (write smaller row groups)")
+	}
+	if b.text, err = buffer.Grow(b.text, len(value)); err != nil {
+		return 0, err
+	}
+	b.text = append(b.text, value...)
+	b.offsets = binary.LittleEndian.AppendUint32(b.offsets, uint32(len(b.text)))
+	return uint16(len(b.offsets)/4 - 2), nil
+}
+
+// AddRow appends a row that has value k.
+func (b *Builder) AddRow(k uint16) { b.index = binary.LittleEndian.AppendUint16(b.index, k) }
+
+// Keep removes all rows but the given ones, which are in ascending order.
+func (b *Builder) Keep(rows []int) {
+	for i, row := range rows {
+		copy(b.index[2*i:][:2], b.index[2*row:])
+	}
+	b.index = b.index[:2*len(rows)]
+}

@@ -1,0 +1,123 @@
+package columnar
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/paging"
+)
+
+// A Store collects the blocks of a table. It moves a large table to a temporary file and maps that into memory, so that
+// the table may be larger than the memory.
+type Store struct {
+	Dir       string // of the temporary file, as for [files.Scratch]
+	HeapBytes int    // the size from which the table is moved there
+
+	blocks  []Block
+	lengths []int  // of the index, the offsets and the text of each chunk
+	pending []byte // what follows the content of file
+	file    *os.File
+	written int
+	unmap   func() error
+}
+
+// Bytes returns the size of the blocks.
+func (s *Store) Bytes() int { return s.written + len(s.pending) }
+
+// Rows returns the number of rows in the blocks.
+func (s *Store) Rows() int {
+	if len(s.blocks) == 0 {
+		return 0
+	}
+	last := &s.blocks[len(s.blocks)-1]
+	return last.First + last.Rows
+}
+
+// Add copies a block, given its columns. It ignores a block without rows.
+func (s *Store) Add(columns []*Builder) (err error) {
+	rows := len(columns[0].index) / 2
+	if rows == 0 {
+		return nil
+	}
+	s.blocks = append(s.blocks, Block{First: s.Rows(), Rows: rows, Chunks: make([]Chunk, len(columns))})
+	for _, c := range columns {
+		for _, part := range [...][]byte{c.index, c.offsets, c.text} {
+			s.lengths = append(s.lengths, len(part))
+			if err := s.write(part); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Store) write(b []byte) (err error) {
+	if s.pending, err = buffer.Grow(s.pending, len(b)); err != nil {
+		return err
+	}
+	s.pending = append(s.pending, b...)
+	const writeBytes = 256 << 10 // so much stays in the processor's cache
+	if s.Bytes() < s.HeapBytes || s.file != nil && len(s.pending) < writeBytes {
+		return nil
+	}
+	return s.flush()
+}
+
+// flush moves the pending bytes to the file.
+func (s *Store) flush() (err error) {
+	if s.file == nil && s.Dir != "" {
+		err = os.MkdirAll(s.Dir, 0o777)
+	}
+	if s.file == nil && err == nil {
+		s.file, err = files.Scratch(s.Dir)
+	}
+	if err == nil {
+		_, err = s.file.Write(s.pending)
+	}
+	if err != nil {
+		return fmt.Errorf("writing the decoded columns to a temporary file: %w", err)
+	}
+	s.written, s.pending = s.Bytes(), s.pending[:0]
+	return nil
+}
+
+// Blocks completes the store. The blocks are valid until Close.
+func (s *Store) Blocks() (_ []Block, err error) {
+	content := s.pending
+	if s.file != nil {
+		if err := s.flush(); err != nil {
+			return nil, err
+		}
+		content, s.unmap, err = paging.Map(s.file, s.written)
+		err = errors.Join(err, s.file.Close()) // a table may have more files than a process can open
+		s.file, s.pending = nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	next := func() (part []byte) {
+		part, content, s.lengths = content[:s.lengths[0]], content[s.lengths[0]:], s.lengths[1:]
+		return part
+	}
+	for _, b := range s.blocks {
+		for i := range b.Chunks {
+			b.Chunks[i] = Chunk{index: next(), offsets: next(), text: next()}
+		}
+	}
+	return s.blocks, nil
+}
+
+// Close removes the temporary file, if there is one.
+func (s *Store) Close() (err error) {
+	if s.unmap != nil {
+		err = s.unmap()
+	}
+	if s.file != nil {
+		err = errors.Join(err, s.file.Close())
+	}
+	s.unmap, s.file = nil, nil
+	return err
+}

@@ -1,0 +1,96 @@
+package source
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/dlnode/dlnode/internal/data/columnar"
+)
+
+// A Batch holds some columns of some rows of a table.
+type Batch struct {
+	Rows    []int
+	Columns []columnar.Column // in the order in which they were asked for
+}
+
+// The limits on the number of fields in a batch. The rows of a text are interned, which needs a hash table for each
+// column at once.
+const (
+	batchFields     = 2 << 20
+	textBatchFields = 512 << 10
+)
+
+// batchReader holds the memory of a [Batch].
+type batchReader struct {
+	Batch
+	gatherer  columnar.Gatherer
+	interners []columnar.Interner
+	fields    [][]byte
+}
+
+func newBatchReaders() *sync.Pool { return &sync.Pool{New: func() any { return new(batchReader) }} }
+
+// EachBatch calls use with the given columns of the rows of a table, which must be in file order. A batch is valid only
+// during the call. EachBatch stops at the first error.
+func (r *Records) EachBatch(ctx context.Context, rows, columns []int, use func(*Batch) error) error {
+	b := r.batchReaders.Get().(*batchReader)
+	defer r.batchReaders.Put(b)
+	b.Columns = slices.Grow(b.Columns[:0], len(columns))[:len(columns)]
+	for ; len(rows) > 0; rows = rows[len(b.Rows):] {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if !b.gather(r, rows, columns) {
+			if err := b.intern(r, rows, columns); err != nil {
+				return err
+			}
+		}
+		for k := 0; r.Clean != nil && k < len(columns); k++ {
+			for i, value := range b.Columns[k].Values {
+				b.Columns[k].Values[i] = r.Clean(columns[k], value)
+			}
+		}
+		if err := use(&b.Batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gather fills the batch with the first rows, if they are stored by column. It reports whether they are.
+func (b *batchReader) gather(r *Records, rows, columns []int) bool {
+	p, at := r.locate(rows[0])
+	block := p.rowReader.(*tableFile).Block(at)
+	if block == nil || r.filter.Prunes() {
+		return false
+	}
+	first := p.firstRow + block.First
+	n, _ := slices.BinarySearch(rows, first+block.Rows)
+	b.Rows = rows[:min(n, 1+batchFields/max(1, len(columns)))]
+	for k, i := range columns {
+		if i = p.column(i); i < 0 { // it is a part of another column, or the file lacks it
+			return false
+		}
+		b.gatherer.Gather(&b.Columns[k], &block.Chunks[i], b.Rows, first)
+	}
+	return true
+}
+
+// intern fills the batch with the first rows, whose fields it reads one by one.
+func (b *batchReader) intern(r *Records, rows, columns []int) (err error) {
+	b.Rows = rows[:min(len(rows), columnar.MaxRows, 1+textBatchFields/max(1, len(columns)))]
+	b.interners = slices.Grow(b.interners[:0], len(columns))[:len(columns)]
+	for k := range columns {
+		b.interners[k].Reset(&b.Columns[k], len(b.Rows))
+	}
+	for _, row := range b.Rows {
+		if b.fields, err = r.rawFields(row, b.fields); err != nil {
+			return err
+		}
+		for k, i := range columns {
+			b.interners[k].Add(b.fields[i])
+		}
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package tabular
+
+import (
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// batchEncoder encodes the rows of a batch as its [Encoder] does, but each value of a column only once. Rows that have
+// an invalid or doubtful field are left to the Encoder, which reports them.
+type batchEncoder struct {
+	*Encoder
+	columns []int // the columns of the table that a batch has, in ascending order
+	rowWise []int // those of them, by their index in the batch, that are encoded for each row
+
+	batch   *source.Batch
+	lookups []lookup // one for each ID column and then for each feature, as in the compact form of x
+	fields  [][]byte // of the current row, by their index in the table
+}
+
+// A lookup holds one element of x for all rows of a batch.
+type lookup struct {
+	index   []uint16
+	encoded []float32 // for each value; NaN if it is invalid or doubtful
+}
+
+// newBatchEncoder returns an encoder for a table of width columns. The caller needs the fields of the other columns.
+func newBatchEncoder(c *Encoder, width int, others []int) *batchEncoder {
+	e := &batchEncoder{Encoder: c, fields: make([][]byte, width), lookups: make([]lookup, len(c.IDs)+len(c.Columns))}
+	e.columns = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.places, others))))
+	for _, at := range slices.Concat(c.places[len(c.Columns):len(c.places)-len(c.IDs)], others) {
+		e.rowWise = append(e.rowWise, e.inBatch(at))
+	}
+	return e
+}
+
+// inBatch returns the index in a batch of a column of the table.
+func (e *batchEncoder) inBatch(at int) int {
+	k, _ := slices.BinarySearch(e.columns, at)
+	return k
+}
+
+// start encodes the values of a batch, which must have e.columns.
+func (e *batchEncoder) start(b *source.Batch) {
+	e.batch = b
+	fill := func(l *lookup, at int, encode func(value []byte) float32) {
+		c := &b.Columns[e.inBatch(at)]
+		l.index, l.encoded = c.Index, slices.Grow(l.encoded[:0], len(c.Values))
+		for _, value := range c.Values {
+			l.encoded = append(l.encoded, encode(value))
+		}
+	}
+	for k, at := range e.places[len(e.places)-len(e.IDs):] {
+		fill(&e.lookups[k], at, func(value []byte) float32 { return e.IDs[k].index(value, e.IDBins) })
+	}
+	for k, at := range e.places[:len(e.Columns)] {
+		fill(&e.lookups[len(e.IDs)+k], at, func(value []byte) float32 {
+			v, doubt, err := e.feature(k, value)
+			if doubt != nil || err != nil {
+				return float32(math.NaN())
+			}
+			return v
+		})
+	}
+}
+
+// row is [Encoder.features] for row i of the batch. It sets the fields of the images and of the other columns.
+func (e *batchEncoder) row(i int, x []float32, warn func(column.Warning)) error {
+	values, usual := x[len(x)-len(e.lookups):], true
+	for k := range e.lookups {
+		l := &e.lookups[k]
+		v := l.encoded[l.index[i]]
+		values[k] = v
+		if v != v {
+			usual = false
+		}
+	}
+	if !usual {
+		for k, at := range e.columns {
+			e.fields[at] = e.batch.Columns[k].Field(i)
+		}
+		return e.features(e.fields, x, warn)
+	}
+	for _, k := range e.rowWise {
+		e.fields[e.columns[k]] = e.batch.Columns[k].Field(i)
+	}
+	e.texts(e.fields, x, warn)
+	return nil
+}

@@ -1,0 +1,126 @@
+package tabular
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/columnar"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// This file collects the numbers of a column, for the statistics that a survey does not have.
+
+// rowsPerScan is the number of rows per parallel task of a pass whose result does not depend on it. The more rows a
+// batch has, the more of them share a value.
+const rowsPerScan = 1 << 15
+
+// A frequency is a number, and how many rows have it.
+type frequency struct {
+	value float64
+	rows  int
+}
+
+// frequencies holds the numbers of a column in no particular order. A number may be listed several times.
+type frequencies []frequency
+
+// numbers returns the number in each value of a column, or NaN if it is missing or invalid. It reuses dst.
+func (p *featurePlan) numbers(dst []float64, c *columnar.Column) []float64 {
+	dst = dst[:0]
+	for _, value := range c.Values {
+		v, missing, err := p.read.Number(value)
+		if missing || err != nil {
+			v = math.NaN()
+		}
+		dst = append(dst, v)
+	}
+	return dst
+}
+
+func placesOf(plans []featurePlan) (places []int) {
+	for _, p := range plans {
+		places = append(places, p.at)
+	}
+	return places
+}
+
+// collect returns a list for each of the numeric features. It calls add concurrently, with the numbers in the values of
+// each batch, and concatenates the results in file order.
+func collect[List ~[]E, E any](
+	ctx context.Context, g Table, rows []int, plans []featurePlan, add func(List, *columnar.Column, []float64) List,
+) ([]List, error) {
+	all := make([]List, len(plans))
+	if len(plans) == 0 {
+		return all, nil
+	}
+	return all, parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerScan, func(rows []int) ([]List, error) {
+		some := make([]List, len(plans))
+		var numbers []float64
+		return some, g.EachBatch(ctx, rows, placesOf(plans), func(b *source.Batch) error {
+			for k := range plans {
+				numbers = plans[k].numbers(numbers, &b.Columns[k])
+				some[k] = add(some[k], &b.Columns[k], numbers)
+			}
+			return nil
+		})
+	}, func(some []List) error {
+		for k := range all {
+			all[k] = append(all[k], some[k]...)
+		}
+		return nil
+	})
+}
+
+// values returns the non-missing values of each of the numeric features, in file order.
+func (g Table) values(ctx context.Context, rows []int, plans ...featurePlan) ([][]float64, error) {
+	return collect(ctx, g, rows, plans, func(list []float64, c *columnar.Column, numbers []float64) []float64 {
+		for _, k := range c.Index {
+			if !math.IsNaN(numbers[k]) {
+				list = append(list, numbers[k])
+			}
+		}
+		return list
+	})
+}
+
+// frequencies is like values, but counts equal values.
+func (g Table) frequencies(ctx context.Context, rows []int, plans ...featurePlan) ([]frequencies, error) {
+	return collect(ctx, g, rows, plans, func(list frequencies, c *columnar.Column, numbers []float64) frequencies {
+		for k, o := range c.Occurrences(nil) {
+			if !math.IsNaN(numbers[k]) {
+				list = append(list, frequency{numbers[k], int(o.Count)})
+			}
+		}
+		return list
+	})
+}
+
+// median returns the median of a feature in some rows, given its frequencies in them, which it sorts. There must be
+// at least one.
+func (g Table) median(ctx context.Context, rows []int, p featurePlan, all frequencies) (float64, error) {
+	slices.SortFunc(all, func(a, b frequency) int { return cmp.Compare(a.value, b.value) })
+	n, negativeZero := 0, false
+	for _, f := range all {
+		n, negativeZero = n+f.rows, negativeZero || f.value == 0 && math.Signbit(f.value)
+	}
+	low, high := all.at((n-1)/2), all.at(n/2)
+	if negativeZero && low == 0 && high == 0 { // the sign of the result depends on how the rows are sorted
+		values, err := g.values(ctx, rows, p)
+		if err != nil {
+			return 0, err
+		}
+		slices.Sort(values[0])
+		low, high = values[0][(n-1)/2], values[0][n/2]
+	}
+	return float64(low/2) + float64(high/2), nil
+}
+
+// at returns the value of row i, if each number is repeated as often as it occurs.
+func (all frequencies) at(i int) float64 {
+	for i >= all[0].rows {
+		i, all = i-all[0].rows, all[1:]
+	}
+	return all[0].value
+}
