@@ -3,6 +3,8 @@ package allreduce
 import (
 	"fmt"
 	"math/bits"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
@@ -80,5 +82,46 @@ func TestMessagesOfARankGrowWithTheLogarithmOfTheWorld(t *testing.T) {
 				t.Errorf("%d links, want at most %d", got, 2*depth)
 			}
 		})
+	}
+}
+
+// splitting returns rank 1 of 3, which accepts headers of up to 40 bytes in pieces of 16.
+func splitting() *Reducer {
+	return New(Config{Rank: 1, World: 3, Fence: testFence, SegmentBytes: 16, MaxElements: 12, MaxHeader: 40, SplitHeaders: true})
+}
+
+func TestThePiecesOfALongHeaderAreForwardedAsTheyArrive(t *testing.T) {
+	r := splitting()
+	startThree(t, r, Ring)
+	const from = 2 // whose header rank 1 forwards to rank 0
+	for _, piece := range []Frame{
+		frameOf(Ring, Header, from, 1, 16), frameOf(Ring, Header, from, 2, 16), frameOf(Ring, Header, from, 0, 5),
+	} {
+		var forwarded []string
+		err := r.Receive(from, piece, func(_ []int, f Frame) { forwarded = append(forwarded, f.String()) })
+		if err != nil || !slices.Equal(forwarded, []string{piece.String()}) {
+			t.Errorf("%v: forwarded %v, with the error %v", piece, forwarded, err)
+		}
+	}
+}
+
+func TestInvalidPiecesOfAHeaderAreRejected(t *testing.T) {
+	piece := func(number uint32, bytes int) Frame { return frameOf(Direct, Header, 0, number, bytes) }
+	for want, frames := range map[string][]Frame{
+		"expected piece 1 of the header":       {piece(2, 16)},
+		"expected piece 2 of the header, with": {piece(1, 16), piece(2, 15)},
+		"a piece of a header has at most 16":   {piece(0, 17)},
+		"a header has at most 40 bytes":        {piece(1, 16), piece(2, 16), piece(0, 9)},
+		"duplicate header":                     {piece(0, 3), piece(1, 16)},
+	} {
+		r := splitting()
+		meshed(r)
+		startThree(t, r, Direct)
+		for i, f := range frames {
+			err := r.Receive(0, f, nowhere)
+			if isLast := i == len(frames)-1; isLast != (err != nil) || isLast && !strings.Contains(err.Error(), want) {
+				t.Errorf("frame %d: got %v, want %q for the last frame", i+1, err, want)
+			}
+		}
 	}
 }

@@ -340,6 +340,11 @@ func TestEveryRankGetsTheSumAndAllHeadersInAnyOrderOfDelivery(t *testing.T) {
 		}
 		segment := 8*rapid.IntRange(1, 30).Draw(t, "segment") + rapid.IntRange(0, 7).Draw(t, "odd bytes")
 		w := newWorld(size, segment, zones, func(seq uint64) Op { return ops[seq-1] })
+		if rapid.Bool().Draw(t, "split headers") {
+			for _, n := range w.nodes {
+				n.sum.cfg.SplitHeaders = true
+			}
+		}
 		order := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "order"), 0)) // thousands of draws of rapid would take most of the time
 		w.shuffle = func(n int) int { return order.IntN(max(1, n)) }
 		if rapid.Bool().Draw(t, "packed") {
