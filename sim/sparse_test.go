@@ -63,7 +63,7 @@ func TestANodeFindsAFlippedBitInAnyRowWithoutAMajority(t *testing.T) {
 	table := w.Task.Trained.SparseTables()[0]
 	for _, large := range []bool{false, true} {
 		for nodes := 1; nodes <= 2; nodes++ {
-			for _, row := range []int{1, 7, 150, table.Shape[0] - 1} { // no sample uses the last row
+			for _, row := range []int{1, 7, 40, table.Shape[0] - 1} { // no sample uses the last row
 				o := quietOptions(uint64(row), w, nodes)
 				o.Trace, o.Large = true, large
 				r := mustRun(t, o, func(c *Cluster) {

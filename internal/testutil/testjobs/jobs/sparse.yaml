@@ -2,11 +2,11 @@
 name: sparse
 numerics: 10
 seed: 21
-data: {synthetic: {samples: 90, test_samples: 4, features: 9, classes: 3, vocabulary: 300}}
+data: {synthetic: {samples: 90, test_samples: 4, features: 6, classes: 3, vocabulary: 50}}
 model:
-  - embedding: {input_dim: 400, output_dim: 19, mask_zero: true, sparse: true}
+  - embedding: {input_dim: 60, output_dim: 7, mask_zero: true, sparse: true}
   - global_average_pooling1d: {name: deep}
-  - embedding: {input_dim: 300, output_dim: 1, sparse: true, inputs: input}
+  - embedding: {input_dim: 50, output_dim: 1, sparse: true, inputs: input}
   - flatten: {name: wide}
   - concatenate: {inputs: [deep, wide]}
   - dense: {units: 7, activation: relu}

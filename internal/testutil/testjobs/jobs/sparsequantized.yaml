@@ -2,9 +2,9 @@
 name: sparsequantized
 numerics: 10
 seed: 22
-data: {synthetic: {samples: 78, test_samples: 4, features: 6, classes: 3, vocabulary: 200}}
+data: {synthetic: {samples: 78, test_samples: 4, features: 3, classes: 3, vocabulary: 40}}
 model:
-  - embedding: {input_dim: 200, output_dim: 18, sparse: true}
+  - embedding: {input_dim: 40, output_dim: 9, sparse: true}
   - flatten
   - dense: {units: 3, activation: softmax}
 loss: sparse_categorical_crossentropy
