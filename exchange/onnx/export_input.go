@@ -40,7 +40,8 @@ func (e *exporter) inputs(m *Model, parts []nn.Input, prep *dataset.Preprocessin
 	return values
 }
 
-// stepsOf returns the preprocessing of input i. A table has one input per image column and per text column, and one for all other columns.
+// stepsOf returns the preprocessing of input i. A table has one input per image column and per text column, one for
+// the ID columns, and one for all other columns.
 func stepsOf(p *dataset.Preprocess, i int) *dataset.Preprocess {
 	switch {
 	case p == nil || p.Table == nil:
@@ -49,6 +50,8 @@ func stepsOf(p *dataset.Preprocess, i int) *dataset.Preprocess {
 		return &dataset.Preprocess{Image: &p.Table.Pictures[i].Steps}
 	case i < len(p.Table.Pictures)+len(p.Table.Texts):
 		return &dataset.Preprocess{Text: p.Table.Tokenizer}
+	case i == len(p.Table.Pictures)+len(p.Table.Texts) && len(p.Table.IDs) > 0:
+		return &dataset.Preprocess{Table: &dataset.Columns{IDs: p.Table.IDs, IDBins: p.Table.IDBins}}
 	}
 	return &dataset.Preprocess{Table: &dataset.Columns{Columns: p.Table.Columns}}
 }
@@ -124,6 +127,11 @@ func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d words, 0 for none; metadata has the vocabulary and how a text becomes words", p.Text.MaxLen)
 		return onnxpb.Int64
+	case len(p.Table.IDs) > 0:
+		v.ids = in.Name
+		const text = "for each column that the entry id_columns of the metadata lists, XXH64 of COLUMN=VALUE modulo %d"
+		in.Content = fmt.Sprintf(text, p.Table.IDBins)
+		return onnxpb.Int64
 	}
 	return e.table(in, v, p.Table)
 }
@@ -160,7 +168,7 @@ func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.Dat
 // and one-hot, and the right result is selected.
 func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataType {
 	var from []int
-	var fill, center, scale, name, named []float64
+	var fill, center, scale, name, named, logarithm []float64
 	for i, c := range t.Columns {
 		missing := math.NaN()
 		if c.Read != nil && c.Read.Fill != nil {
@@ -171,6 +179,10 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 		}
 		for j := range max(1, len(c.Names)) {
 			from, fill, name = append(from, i), append(fill, missing), append(name, float64(j))
+			logarithm = append(logarithm, 0)
+			if c.Log1p {
+				logarithm[len(logarithm)-1] = 1
+			}
 			if len(c.Names) > 0 {
 				center, scale, named = append(center, 0), append(scale, 1), append(named, 1)
 			} else {
@@ -182,6 +194,9 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 	in.Content = "a number for each column that metadata lists; for a name its place in the list there, from 0; NaN for a missing value"
 	x := e.node("Gather", []string{in.Name, e.ints(from...)}, integer("axis", 1))
 	x = e.on("Where", e.on("IsNaN", x), e.doubles("input/fill", fill...), x)
+	if slices.Contains(logarithm, 1) {
+		x = e.on("Where", e.cast(e.doubles("input/log1p", logarithm...), onnxpb.Bool), e.log1p(x), x)
+	}
 	numbers := e.on("Div", e.on("Sub", x, e.doubles("input/center", center...)), e.doubles("input/scale", scale...))
 	if slices.Contains(named, 1) {
 		is := e.cast(e.on("Equal", x, e.doubles("input/name", name...)), onnxpb.Double)
@@ -189,6 +204,12 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 	}
 	v.last = e.cast(numbers, onnxpb.Float)
 	return onnxpb.Double
+}
+
+// log1p appends log(1 + |x|) with the sign of x, in double precision.
+func (e *exporter) log1p(x string) string {
+	size := e.on("Log", e.on("Add", e.on("Abs", x), e.doubles("input/one", 1)))
+	return e.on("Mul", e.on("Sign", x), size)
 }
 
 // tuple formats a shape as a Python tuple.

@@ -76,6 +76,9 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 		text, windows := prep.Preprocess.Text, prep.Preprocess.Windows
 		if t := prep.Preprocess.Table; t != nil {
 			props["columns"] = encoded(columnsOf(t))
+			if len(t.IDs) > 0 {
+				props["id_columns"], props["id_bins"] = encoded(t.IDs), strconv.Itoa(t.IDBins)
+			}
 			text = t.Tokenizer
 		}
 		switch {
@@ -100,7 +103,11 @@ type columnInfo struct {
 	Names []string `json:"names,omitempty"` // the categories; the input value is an index into them
 }
 
-func columnsOf(t *dataset.Columns) (all []columnInfo) {
+func columnsOf(t *dataset.Columns) []columnInfo {
+	var all []columnInfo
+	if len(t.IDs) > 0 {
+		all = []columnInfo{} // a list even without columns; other models keep the bytes of their earlier exports
+	}
 	for _, c := range t.Columns {
 		one := columnInfo{Name: c.Name, Names: c.Names}
 		switch r := c.Read; {
