@@ -46,6 +46,13 @@ model:
   - dense: {units: 1, name: price}
   - dense: {units: 2, activation: softmax, name: kind, inputs: home}
 outputs: [{layer: price, loss: mean_squared_error}, {layer: kind, loss: sparse_categorical_crossentropy}]`,
+	"visits": `
+data: {csv: {path: houses.csv, target: price, ids: [rooms, town], id_bins: 4096, ignore: [kind, photo]}}
+model:
+  - embedding: {input_dim: 4096, output_dim: 4, sparse: true, embeddings_initializer: zeros, inputs: ids}
+  - flatten
+  - dense: {units: 1}
+loss: mean_squared_error`,
 	"colors": `
 data: {image_folder: {path: photos, size: [4, 4]}}
 model: [flatten, {dense: {units: 2, activation: softmax}}]
