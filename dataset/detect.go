@@ -41,6 +41,9 @@ type Hints struct {
 	Where    string // selects the rows of a table, as in [Table]
 	Task     string // as in dlnode init --task, for data that can be read in several ways; guessed if empty
 
+	// IDs names columns of a table that get an embedding, besides those that are detected, separated by commas.
+	IDs string
+
 	Embeds bool     // the model was published as an embedding model
 	Model  *Windows // the preprocessing of a published language model, or nil
 }
@@ -131,6 +134,8 @@ func (p *probe) applyHints(g *Guess) error {
 		return fmt.Errorf("where selects labeled rows or chats, but %s is read as %s", p.path, g.Spec.Kind())
 	case p.Prompt != "" && d.Samples != trait.Chats && d.Samples != trait.Pairs:
 		return fmt.Errorf("prompt: %s is not read as chats for a published language model", p.path)
+	case p.IDs != "" && d.Samples != trait.Rows:
+		return fmt.Errorf("ids names columns of a table, but %s is read as %s", p.path, g.Spec.Kind())
 	case p.Encoding != "":
 		*d.encoding = p.Encoding
 	}

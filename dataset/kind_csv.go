@@ -97,7 +97,8 @@ func detectCSV(_ context.Context, p *probe) (*Guess, error) {
 	if t.Texts != nil {
 		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
 	}
-	spec.Names = t.Categories
+	spec.Names, spec.Log1p = t.Categories, t.Log1p
+	spec.IDs, spec.Numeric, spec.IDBins = t.IDs, t.NumericIDs, t.IDBins
 	if t.LogTarget {
 		spec.NormalizeTarget = "log"
 	}

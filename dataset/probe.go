@@ -24,7 +24,7 @@ import (
 )
 
 // guessedTestSplit is the fraction for the test set, if the data has none.
-const guessedTestSplit = 0.2
+const guessedTestSplit = guess.UsualTestSplit
 
 // A probe holds what detection has read of a path. The kinds share its listing of the path and its surveys of a table. Only tagged texts
 // and pairs survey a table on their own.
@@ -204,10 +204,10 @@ func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error
 				return err
 			}
 		}
-		known := guess.Known{Header: rows.Header, Target: p.Target, Input: p.Input, Task: p.Task}
+		known := guess.Known{Header: rows.Header, Target: p.Target, IDs: p.IDs, Input: p.Input, Task: p.Task}
 		t.Task, err = guess.Table(ctx, table, rows.Path, known)
 		if len(table.Test) == 0 {
-			t.rows.TestSplit = guessedTestSplit
+			t.rows.TestSplit = guess.TestSplit(len(table.Train))
 		}
 		return err
 	})

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	python  = flag.String("python", "", "`interpreter` with onnx and onnxruntime; without one, the test is skipped")
+	python  = flag.String("python", "", "`interpreter` with onnx, onnxruntime and xxhash; without one, the test is skipped")
 	opset   = flag.Int("opset", onnx.DefaultOpset, "version of ONNX' operators")
 	samples = flag.Int("samples", 200, "number of samples for each model")
 )

@@ -42,6 +42,7 @@ type initCommand struct {
 	from     string
 	task     string
 	target   []string // each may be a comma-separated list
+	ids      []string // likewise
 	where    []string
 	encoding string
 	prompt   string
@@ -68,8 +69,8 @@ func newInitCommand(m *Main) *cobra.Command {
 			"(CSV, TSV, Excel, Parquet or JSON Lines, in one file or several), NumPy arrays, a built-in dataset\n" +
 			"such as mnist, or an example (see --list). For unlabeled text, in a file or a folder, the job trains\n" +
 			"a language model. The network, loss and metrics are standard choices for the kind of data. A table is\n" +
-			"split by time if it is sorted by a date, and by group if an ID repeats. Review the comments, then\n" +
-			"train the job.\n\n" +
+			"split by time if it is sorted by a date, and by group if its only ID repeats. Other columns of IDs\n" +
+			"get an embedding. Review the comments, then train the job.\n\n" +
 			"With --from, the job fine-tunes a published model, given as a directory, a GGUF file, a model of Ollama\n" +
 			"or of the Hugging Face Hub: an image model on images, a text encoder on labeled texts or on queries with their\n" +
 			"documents, or a language model on chats or unlabeled text. --task chooses if the data allows several\n" +
@@ -94,10 +95,13 @@ func newInitCommand(m *Main) *cobra.Command {
 func (cmd *initCommand) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
-	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, a GGUF file, ollama:NAME[:TAG], or OWNER/NAME[:TYPE][@REVISION] on the Hugging Face Hub")
+	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, a GGUF file, ollama:NAME[:TAG], or OWNER/NAME[:TYPE][@REVISION] on the Hugging Face Hub; or a run to train further")
 	fl.StringVar(&cmd.task, "task", "", "`task` to learn, if the data allows several: "+strings.Join(recipe.Tasks(), ", ")+" (default inferred from the data)")
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
+	addIDs := func(names string) error { cmd.ids = append(cmd.ids, names); return nil }
+	fl.Var(funcFlag{"string", addIDs}, "ids", "`columns` of IDs that get an embedding, besides those that are "+
+		"detected; repeat the flag or separate them by commas")
 	addWhereFlag(c, &cmd.where)
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	setLink := func(text string) (err error) {
@@ -153,6 +157,7 @@ func (cmd *initCommand) flags() (args []string) {
 	add("from", filepath.ToSlash(cmd.from), "")
 	add("task", cmd.task, "")
 	add("target", strings.Join(cmd.target, ","), "")
+	add("ids", strings.Join(cmd.ids, ","), "")
 	add("where", strings.Join(cmd.where, "; "), "")
 	add("encoding", cmd.encoding, "")
 	add("optimizer", cmd.optimizer, "")
@@ -299,6 +304,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 
 		Optimizer: cmd.optimizer,
 	}
+	r.Hints.IDs = strings.Join(cmd.ids, ",")
 	if cmd.opened != nil {
 		r.Opened, r.Notify = cmd.opened, cmd.notify
 	}
@@ -329,6 +335,9 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	}
 	if cmd.where != nil {
 		return nil, usage("--where applies only to files, but there is no file %s", name)
+	}
+	if cmd.ids != nil {
+		return nil, usage("--ids applies only to tables, but there is no file %s", name)
 	}
 	if cmd.task != "" {
 		return nil, usage("--task applies only to files, but there is no file %s", name)

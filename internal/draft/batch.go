@@ -63,6 +63,10 @@ func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) error 
 	if err != nil {
 		return err
 	}
+	if f.Passes > 0 && j.StepsPerEpoch > 0 { // the run keeps its samples, and not its steps
+		j.Epochs, j.StepsPerEpoch = f.Passes, 0
+		w.FewestSteps = fewestStepsInRun / f.Passes
+	}
 	r.layOut(f, j, w)
 	r.Notify(newForecast(j, w, *f.Layout).String())
 	if text := f.Layout.fleets(); text != "" {

@@ -26,6 +26,8 @@ type subject struct {
 	Columns []string // of a table
 	Takes   string   // upper estimate of the training time, such as "3 minutes"; "" if unknown
 
+	Earlier *earlierJob // whose model is trained further; nil for a new model
+
 	Settings Settings
 }
 
@@ -35,6 +37,7 @@ type firstJob struct {
 	From string      // the name or directory of a published model; "" trains from scratch
 	Plan recipe.Plan // for that model
 
+	Passes  int // over a large table; 0 for other data
 	Batch   job.Batch
 	Shared  bool    // the microbatch is enlarged, since its samples share a prefix
 	Layout  *layout // for several machines; it replaces Batch
@@ -43,11 +46,22 @@ type firstJob struct {
 
 // fromScratch returns the job that trains a randomly initialized network.
 func fromScratch(d subject) firstJob {
-	batch := 16
-	if !d.isCorpus() {
-		batch = batchFor(d.Samples, kindOf(d))
+	if d.isCorpus() {
+		return firstJob{subject: d, Batch: job.Batch{Global: 16, Microbatch: 4}}
+	}
+	batch := batchFor(d.Samples, kindOf(d))
+	if passes := passesFor(d); passes > 0 {
+		return firstJob{subject: d, Passes: passes, Batch: largeBatch(batch, passes*d.Samples)}
 	}
 	return firstJob{subject: d, Batch: job.Batch{Global: batch, Microbatch: batch / 4}}
+}
+
+// globalBatch returns the number of samples in a step.
+func (f firstJob) globalBatch() int {
+	if f.Layout != nil {
+		return f.Layout.batch.Global
+	}
+	return f.Batch.Global
 }
 
 func (d subject) isCorpus() bool { return trait.Of(d.Spec).Samples == trait.Corpus }
@@ -92,19 +106,25 @@ func (b *writer) batch(f firstJob) {
 func (b *writer) networkJob(f firstJob) {
 	d := f.subject
 	b.header(d, summary(d), "To test:     "+advice.Dlnode("eval", d.runDir()).String())
-	b.data(d)
-	b.line("")
 	kind := kindOf(d)
-	if kind == photos && d.Samples < fewImages {
-		b.line("# Data augmentation, because the dataset is small. Remove transforms that can change the class, such as flips of digits.")
-		b.line("augment: {horizontal_flip: true, rotation_range: 15, zoom_range: 0.1, width_shift_range: 0.1, height_shift_range: 0.1}")
-		b.line("")
+	isSparse := hasIDs(d)
+	if d.Earlier != nil {
+		b.WriteString(d.Earlier.text)
+		isSparse = d.Earlier.isSparse()
+	} else {
+		b.newModel(d, kind)
 	}
-	b.model(d, kind)
 	b.line("")
-	b.line("optimizer: %s", usual[kind].optimizer)
+	b.line("optimizer: "+usual[kind].optimizer, f.schedule(usual[kind].rate))
+	if isSparse {
+		b.tableOptimizer(f)
+	}
 	b.batch(f)
 	b.line("")
+	if f.Passes > 0 {
+		b.passes(f)
+		return
+	}
 	monitor := "loss"
 	if kind == texts && d.Info.Classes > 2 { // the loss of an overconfident model rises while its accuracy still improves
 		monitor = "accuracy"
@@ -112,12 +132,29 @@ func (b *writer) networkJob(f firstJob) {
 	b.line("# Early stopping ends training when the validation %s stops improving, and restores the best weights.", monitor)
 	epochs, patience := lengthFor(d.Split(validationFor(d.Samples)).Train, f.Batch.Global, kind)
 	b.line("epochs: %d", epochs)
+	b.validation(d, validationFor(d.Samples))
+	b.line("early_stopping: {monitor: val_%s, patience: %d, restore_best: true}", monitor, patience)
+}
+
+// newModel writes the data section, the augmentation and the model.
+func (b *writer) newModel(d subject, k kind) {
+	b.data(d)
+	b.line("")
+	if k == photos && d.Samples < fewImages {
+		b.line("# Data augmentation, because the dataset is small. Remove transforms that can change the class, such as flips of digits.")
+		b.line("augment: {horizontal_flip: true, rotation_range: 15, zoom_range: 0.1, width_shift_range: 0.1, height_shift_range: 0.1}")
+		b.line("")
+	}
+	b.model(d, k)
+}
+
+// validation writes the validation section, with a split unless the dataset has its own validation set.
+func (b *writer) validation(d subject, split float64) {
 	if d.Held > 0 {
 		b.line("validation: {split: 0.2} # the dataset has its own validation set, which is used instead")
 	} else {
-		b.line("validation: {split: %v}", validationFor(d.Samples))
+		b.line("validation: {split: %v}", split)
 	}
-	b.line("early_stopping: {monitor: val_%s, patience: %d, restore_best: true}", monitor, patience)
 }
 
 // kind is the modality of the samples.
@@ -125,6 +162,7 @@ type kind int
 
 const (
 	tabular kind = iota
+	ids          // a table with ID columns
 	texts        // possibly beside other columns
 	digits       // small images
 	photos
@@ -132,14 +170,18 @@ const (
 
 // usual holds the training settings for each kind. bench/firstjobs compares those for tables and texts with scikit-learn.
 var usual = map[kind]struct {
-	optimizer        string
+	optimizer        string // with a verb for the rate
+	rate             string
 	epochs, patience int // in epochs
 	patienceSteps    int // minimum patience, for small datasets whose epochs have few steps
+	enoughSamples    int // for a run on a large table; 0 for other data
 }{
-	tabular: {"{adamw: {learning_rate: 0.003, weight_decay: 0.1}} # try 0.01 and 0.001", 100, 10, 500},
-	texts:   {"{adam: {learning_rate: 0.01}} # high, because the vector of a word is updated only by the texts that contain it", 30, 3, 300},
-	digits:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 30, 4, 0},
-	photos:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 40, 10, 400},
+	tabular: {"{adamw: {learning_rate: %s, weight_decay: 0.1}} # try 0.01 and 0.001", "0.003", 100, 10, 500, 8e6},
+	ids:     {"{adamw: {learning_rate: %s, weight_decay: 0.1}} # try 0.003 and 0.0003", "0.001", 30, 3, 500, 2e6},
+	texts: {"{adam: {learning_rate: %s}} # high, because the vector of a word is updated only by the texts that contain it",
+		"0.01", 30, 3, 300, 0},
+	digits: {"{adam: {learning_rate: %s}} # try 0.003 and 0.0003", "0.001", 30, 4, 0, 0},
+	photos: {"{adam: {learning_rate: %s}} # try 0.003 and 0.0003", "0.001", 40, 10, 400, 0},
 }
 
 // lengthFor returns the number of epochs and the early stopping patience for a number of training samples.
@@ -173,6 +215,8 @@ func kindOf(d subject) kind {
 	switch {
 	case trait.Of(d.Spec).Text != nil && len(input) == 1:
 		return texts
+	case hasIDs(d) && len(input) == 1:
+		return ids
 	case len(input) < 2, len(input) > 3, slices.Min(input[:2]) < smallestSide:
 		return tabular
 	case input[0] > smallSide || input[0] > colourSide && inColor:
@@ -201,7 +245,7 @@ func summary(d subject) string {
 // minimum, since the overhead of a step would otherwise exceed its computation.
 func batchFor(samples int, k kind) int {
 	batch := 16
-	if k == tabular && samples >= 500 {
+	if (k == tabular || k == ids) && samples >= 500 {
 		batch = 32
 	}
 	for batch < 128 && samples/(2*batch) >= 40 {

@@ -98,7 +98,8 @@ func (l layout) exchange(j *job.Job, w Work) float64 {
 	case l.units() > l.workers(), l.localSteps > 1 && j.Lora != nil:
 		bits = summedBits
 	}
-	return float64(w.Params)/packingRate + l.link.seconds(float64(bits)*float64(w.Params))
+	params := float64(w.Params) + float64(w.RowParams*float64(l.batch.Global))
+	return params/packingRate + l.link.seconds(float64(bits)*params)
 }
 
 // waiting returns how much longer than the average the machine with the longest samples takes for a step, as a share

@@ -73,7 +73,7 @@ func (r Request) largestBatch(j *job.Job, w Work) int {
 	case samples == 0:
 		return math.MaxInt
 	}
-	return min(samples, max(j.Batch.Global, samples/minStepsPerEpoch))
+	return min(samples, max(j.Batch.Global, samples/max(minStepsPerEpoch, w.FewestSteps)))
 }
 
 func keepsMicrobatch(j *job.Job) bool { return recipe.NeedsMicrobatch(recipe.OfLoss(j.Loss)) }
@@ -121,7 +121,7 @@ func longestRound(j *job.Job, w Work, l layout) int {
 	}
 	isAdam := j.Optimizer.Kind() == "adam" || j.Optimizer.Kind() == recipe.AdamW
 	isLong := steps*epochs >= minStepsInRounds && 2*steps >= localSteps
-	if !isAdam || !isLong || j.TrainableFrom != "" {
+	if !isAdam || !isLong || j.TrainableFrom != "" || w.RowParams > 0 {
 		return 0
 	}
 	forLink := max(localSteps, int(localSteps*Gigabit/l.link))

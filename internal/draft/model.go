@@ -24,7 +24,7 @@ func isTable(p dataset.Part) bool { return p.Name == table.InputTable }
 
 // hasTable reports whether the samples have features other than images and texts.
 func hasTable(d subject, k kind) bool {
-	return k == tabular || slices.ContainsFunc(d.Info.Inputs, isTable)
+	return k == tabular || hasIDs(d) || slices.ContainsFunc(d.Info.Inputs, isTable)
 }
 
 // network is a list of layers, each in the notation of a job and possibly followed by a comment.
@@ -35,6 +35,7 @@ func (n *network) add(format string, args ...any) { *n = append(*n, fmt.Sprintf(
 // set adds a field to layer i, which must have its fields in braces.
 func (n network) set(i int, field, value string) {
 	n[i] = strings.Replace(n[i], "}", fmt.Sprintf(", %s: %s}", field, quote(value)), 1)
+	n[i] = strings.Replace(n[i], "{, ", "{", 1) // the layer had no fields
 }
 
 // name names the last layer, and returns the name.
@@ -56,6 +57,8 @@ func features(d subject, k kind) (n network) {
 			if len(parts) > 1 {
 				n.add("dense: {units: 32, activation: relu}")
 			}
+		case isIDs(d, p):
+			n = append(n, idLayers(d)...)
 		case o != nil && !isTable(p):
 			n.add("embedding: {input_dim: %d, output_dim: 32, mask_zero: true} # one vector per word; the padding is masked", o.NumWords)
 			n.add("global_average_pooling1d # to model word order, replace this layer with gru: {units: 32}")
@@ -66,7 +69,7 @@ func features(d subject, k kind) (n network) {
 		default:
 			vectors = append(vectors, p.Name)
 		}
-		if len(parts) > 1 && len(n) > first {
+		if (len(parts) > 1 || hasIDs(d)) && len(n) > first {
 			n.set(first, "inputs", p.Name)
 			vectors = append(vectors, n.name(layerName("from_"+p.Name, i)))
 		}
@@ -88,7 +91,8 @@ var validName = regexp.MustCompile(`^[\w.-]{1,64}$`)
 
 // layerName returns name if a layer can have it, and otherwise a name with the number i.
 func layerName(name string, i int) string {
-	if !validName.MatchString(name) || slices.Contains([]string{"input", table.InputTable, "deep", "trunk"}, name) {
+	taken := []string{"input", table.InputTable, table.InputIDs, "deep", "trunk"}
+	if !validName.MatchString(name) || slices.Contains(taken, name) {
 		return fmt.Sprint("column_", i+1)
 	}
 	return name
@@ -98,16 +102,17 @@ func layerName(name string, i int) string {
 func (b *writer) model(d subject, k kind) {
 	n := features(d, k)
 	rest := &writer{}
+	startsAtZero := hasTable(d, k) && !hasIDs(d) // an embedding of zeros gets no gradient through weights of zero
 	if len(d.Info.Labels) == 0 {
 		p := planOf(d.Data)
-		n = append(n, outputLayer(p, hasTable(d, k)))
+		n = append(n, outputLayer(p, startsAtZero))
 		rest.objective(p)
 	} else {
 		trunk := n.name("trunk")
 		rest.line("outputs:")
 		for i, l := range d.Info.Labels {
 			p := planOf(recipe.Data{Info: dataset.Info{Target: l.Len, Classes: l.Classes}})
-			n = append(n, outputLayer(p, hasTable(d, k)))
+			n = append(n, outputLayer(p, startsAtZero))
 			n.set(len(n)-1, "inputs", trunk)
 			rest.line("  - {layer: %s, target: %s, loss: %s, metrics: %s}", quote(n.name(layerName(l.Name, i))), quote(l.Name), p.Loss, list(p.Metrics))
 		}

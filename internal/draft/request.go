@@ -18,7 +18,7 @@ import (
 type Request struct {
 	Name     string        // of the run
 	File     string        // of the job, for its comments
-	From     string        // the published model to fine-tune; "" trains from scratch
+	From     string        // the published model or the run to train further; "" trains from scratch
 	Hints    dataset.Hints // what the user says about the files
 	Machines int           // 1 to MaxMachines
 	Link     Link          // of each machine; 0 is Gigabit
@@ -52,6 +52,12 @@ func (r Request) withSettings(text string) (string, *job.Job, error) {
 // ForFiles returns the text of a job for the data at a path.
 func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	if r.From != "" {
+		switch earlier, err := findEarlier(r.From); {
+		case err != nil:
+			return "", err
+		case earlier != nil:
+			return r.continuing(ctx, earlier, path)
+		}
 		return r.fineTuning(ctx, path)
 	}
 	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
@@ -70,12 +76,23 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return r.networkText(ctx, d)
+}
+
+// networkText returns the text of the job for data that has been read, if there is no published model.
+func (r Request) networkText(ctx context.Context, d subject) (string, error) {
 	if err := recipe.CheckTask(r.Hints.Task, d.Data); err != nil {
 		return "", err
 	}
 	r.addNotes(&d, splitNotes(d)...)
+	for _, text := range fromScratch(d).passesNote() { // the job has its own comment
+		r.Notify(text)
+	}
 	if r.Machines > 1 {
 		return r.measuredForMachines(ctx, fromScratch(d))
+	}
+	if d.Earlier != nil { // measuring a step would load its weights
+		return fromScratch(d).String(), nil
 	}
 	return r.Timer.timedJob(ctx, d)
 }

@@ -55,6 +55,9 @@ func searchAround(text, file string) (string, error) {
 // fromScratch searches the learning rate and the regularization. The ranges are wide, since the best values differ much between datasets.
 func (s *firstSearch) fromScratch(rate float64) {
 	s.vary(LearningRate, "learning_rate", aroundValue(rate))
+	if rate, err := strconv.ParseFloat(Setting(s.text, tableRate), 64); err == nil {
+		s.vary(tableRate, "table_learning_rate", aroundValue(rate))
+	}
 	s.vary(dropout, "dropout", "min: 0, max: 0.7, step: 0.05")
 	if decay, err := strconv.ParseFloat(Setting(s.text, weightDecay), 64); err == nil && decay > 0 {
 		s.vary(weightDecay, "weight_decay", aroundValue(decay))

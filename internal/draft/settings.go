@@ -31,6 +31,7 @@ const (
 	loss        = "loss"
 	dropout     = "dropout"
 	weightDecay = "weight-decay"
+	tableRate   = "table-rate"
 )
 
 // settingFields matches the paths of the fields that hold each setting.
@@ -43,6 +44,7 @@ var settingFields = map[string]*regexp.Regexp{
 	loss:         regexp.MustCompile(`^\.loss$`),
 	dropout:      regexp.MustCompile(`^\.model\.dropout\.rate$`),
 	weightDecay:  regexp.MustCompile(`^\.optimizer\.\w+\.weight_decay$`),
+	tableRate:    regexp.MustCompile(`^\.sparse_optimizer\.\w+\.learning_rate(\.initial)?$`),
 	global:       regexp.MustCompile(`^\.batch\.global$`),
 	microbatch:   regexp.MustCompile(`^\.batch\.microbatch$`),
 	workers:      regexp.MustCompile(`^\.sync\.virtual_workers$`),
@@ -72,8 +74,11 @@ func (s Settings) Apply(text string) (string, error) {
 		if text = set(text, name, s[name]); Setting(text, name) != s[name] {
 			return "", SettingError{fmt.Errorf("--%s does not apply: the job for this data does not set such a field", name)}
 		}
-		if name == BatchSize {
+		switch name {
+		case BatchSize:
 			text = fitBatch(text, before)
+		case Epochs:
+			text = wholePasses(text)
 		}
 		if _, err := job.Parse("the job", []byte(text)); err != nil {
 			return "", SettingError{fmt.Errorf("--%s %s: %v", name, s[name], err)} // not wrapped: no file has that line
@@ -97,7 +102,7 @@ func sizesMicrobatch(text string) bool {
 	return recipe.NeedsMicrobatch(recipe.OfLoss(Setting(text, loss)))
 }
 
-// fitBatch adapts the other number of the batch section, and its comment, to a new batch size.
+// fitBatch adapts the other number of the batch section, its comment and the steps of an epoch to a new batch size.
 func fitBatch(text string, before job.Batch) string {
 	b := batchOf(text)
 	if before.Microbatch < 1 {
@@ -105,6 +110,10 @@ func fitBatch(text string, before job.Batch) string {
 	}
 	if sizesMicrobatch(text) {
 		return set(text, global, strconv.Itoa(before.Microbatches()*b.Microbatch))
+	}
+	if b.Global > 0 && partOfPassLine.MatchString(text) {
+		text = keepPasses(text, before.Global, b.Global)
+		b.Microbatch = min(b.Microbatch, b.Global/before.Microbatches()) // as many nodes as before have work
 	}
 	b.Microbatch = max(1, min(b.Microbatch, b.Global))
 	if n, err := strconv.Atoi(Setting(text, workers)); err == nil && n > 0 {

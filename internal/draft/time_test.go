@@ -103,11 +103,11 @@ func TestTheTimeOfShortStepsIsKnown(t *testing.T) {
 	table := spec.(*dataset.CSV)
 	table.Path, table.Target = "table.csv", "y"
 	took, err := timer.trainingTime(context.Background(), subject{Name: "table", Data: recipe.Data{
-		Spec: table, Samples: 1e8, Info: dataset.Info{Name: "table", Input: []int{3}, Target: 1, Classes: 2},
+		Spec: table, Samples: 1e6, Info: dataset.Info{Name: "table", Input: []int{3}, Target: 1, Classes: 2},
 	}})
 	check(t, err)
 	t.Log(took)
-	if took < time.Hour/2 { // 14 microseconds for each step
-		t.Errorf("training with a hundred million rows takes %v", took)
+	if took < 10*time.Second { // 14 microseconds for each step
+		t.Errorf("training with a million rows takes %v", took)
 	}
 }

@@ -17,7 +17,9 @@ const countedSamples = 512 // whose tokens are counted
 // Work describes what a job computes. Fields are 0 if they are unknown.
 type Work struct {
 	Samples       int     // in the dataset
-	Params        int     // that nodes exchange
+	Params        int     // that nodes exchange, without sparse tables
+	RowParams     float64 // in the distinct rows of sparse tables that a step exchanges, for each of its samples
+	FewestSteps   int     // to which a larger batch may shorten a pass, if that is more than usual
 	BaseParams    int     // that a joining node copies
 	FLOPs         float64 // to train on an average sample, without the prefix that it shares with others
 	Spread        float64 // the standard deviation of that among the samples, divided by it
@@ -48,7 +50,7 @@ func withoutValidation(t *task.Task) *job.Job {
 // the tokens of some samples.
 func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error) {
 	m := t.Model
-	w := Work{Samples: t.Train.Len(), Params: t.Trained.NumParams(), FLOPs: forwardFLOPs(t.Trained)}
+	w := Work{Samples: t.Train.Len(), Params: t.Trained.NumDenseParams(), FLOPs: forwardFLOPs(t.Trained)}
 	if t.Job.Pretrained != nil {
 		for _, layer := range m.Summary() {
 			w.BaseParams += layer.Params
@@ -60,8 +62,8 @@ func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error
 	} else {
 		w.FLOPs *= 3
 	}
-	if !m.SkipsPadding() {
-		return w, nil
+	if err := w.addSparseTables(ctx, t); err != nil || !m.SkipsPadding() {
+		return w, err
 	}
 	tokens, deviation, err := countTokens(ctx, t, 1)
 	if err != nil {
@@ -84,6 +86,44 @@ func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error
 	w.FLOPs, w.PrefixFLOPs = perToken*(tokens-prefix), perToken*prefix
 	w.Spread = deviation / (tokens - prefix)
 	return w, nil
+}
+
+// lookupFLOPs is the arithmetic that takes as long as to read and update one row of a sparse table.
+const lookupFLOPs = 2500
+
+// addSparseTables adds the costs of the rows that the steps of a task use.
+func (w *Work) addSparseTables(ctx context.Context, t *task.Task) error {
+	tables := t.Trained.SparseTables()
+	if len(tables) == 0 {
+		return nil
+	}
+	share, err := distinctShare(ctx, t.Train, t.Job.Batch.Global)
+	for _, table := range tables {
+		rows := min(share*float64(table.Lookups), float64(table.Shape[0])/float64(t.Job.Batch.Global))
+		w.RowParams += float64(rows * float64(table.Shape[1]))
+		w.FLOPs += float64(lookupFLOPs * table.Lookups)
+	}
+	return err
+}
+
+// distinctShare returns the share of the IDs in a batch that are distinct. It is 1 for data without ID columns.
+func distinctShare(ctx context.Context, d dataset.Dataset, batch int) (float64, error) {
+	info, n := d.Info(), min(batch, d.Len())
+	lo, hi, bins := info.IDs()
+	if bins == 0 {
+		return 1, nil
+	}
+	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
+	seen := map[float32]bool{}
+	for i := range n {
+		if _, err := dataset.ReadContext(ctx, d, i*(d.Len()/n), x, y); err != nil {
+			return 0, err
+		}
+		for _, row := range x[lo:hi] {
+			seen[row] = true
+		}
+	}
+	return float64(len(seen)) / float64(n*(hi-lo)), nil
 }
 
 func forwardFLOPs(m *nn.Model) (sum float64) {

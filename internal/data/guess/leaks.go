@@ -2,68 +2,35 @@ package guess
 
 import (
 	"context"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // This file finds what would make the validation and test scores better than those on new data.
 
-const (
-	minTimes  = 10 // a split by time needs this many times, none of which has more than its share of the rows
-	minGroups = 10 // fewer groups cannot fill three splits
-	minIDs    = 20 // a column with fewer distinct IDs, such as type_id, holds categories
-)
+const minTimes = 10 // a split by time needs this many times, none of which has more than its share of the rows
 
-// groupColumn matches the plain names of columns that identify who or what a row is about.
-var groupColumn = regexp.MustCompile(`^(patient|subject|participant|speaker|user|customer|session)(id)?$`)
-
-// guessSplit selects a split by time if the rows are sorted by a date. Otherwise it selects a split by group if an ID repeats; of
-// several such IDs it takes the one with the most groups. That ID is no feature in either case, unless it identifies a time series.
-func (l *evidence) guessSplit(ctx context.Context) error {
-	most := minGroups - 1
+// guessTime selects a split by time if the rows are sorted by a date.
+func (l *evidence) guessTime(ctx context.Context) error {
 	for i, name := range l.Header {
 		s := &l.surveys[i]
-		if l.used[i] || s.Missing.N > 0 {
+		order, known := dateOrder(s)
+		if l.used[i] || s.Missing.N > 0 || !known {
 			continue
 		}
-		if order, known := dateOrder(s); known {
-			sorted, err := l.isSorted(ctx, i, order)
-			if err != nil {
-				return err
-			}
-			if sorted && l.SplitByTime == "" {
-				l.SplitByTime = name
-				l.note("The rows are sorted by column %s, so the latest are held out: shuffling would leak future data into training", name)
-			}
-		} else if named := groupColumn.MatchString(plainName(name)); named || tabular.IsID(name) && strings.HasSuffix(plainName(name), "id") {
-			groups, err := l.distinct(ctx, i)
-			if err != nil {
-				return err
-			}
-			if n := len(groups); n > most && (named || n >= minIDs) && 10*n <= 9*len(l.sample) {
-				l.SplitByGroup, most = name, n
-			}
+		sorted, err := l.isSorted(ctx, i, order)
+		if err != nil {
+			return err
+		}
+		if sorted {
+			l.SplitByTime = name
+			l.note("The rows are sorted by column %s, so the latest are held out: shuffling would leak future data into training", name)
+			break
 		}
 	}
-	if err := l.guessSeries(ctx); err != nil {
-		return err
-	}
-	switch id := l.SplitByGroup; {
-	case id == "":
-	case slices.Contains(l.Categories, id):
-		l.SplitByGroup = ""
-	case l.SplitByTime != "":
-		l.SplitByGroup, l.Ignore, l.used[slices.Index(l.Header, id)] = "", append(l.Ignore, id), true
-		l.note("Column %s is an ID that repeats, so it is not a feature: the model would memorize it", id)
-	default:
-		l.note("Column %s has repeated IDs, so validation and testing use IDs that are not in the training set", l.SplitByGroup)
-	}
-	return nil
+	return l.guessSeries(ctx)
 }
 
 // groupPairs selects a split by the first text of a pair if it repeats, as a query does, and no other split is selected.

@@ -28,11 +28,31 @@ func (l *evidence) guessSeries(ctx context.Context) error {
 			return err
 		}
 		if s := &l.surveys[i]; !l.used[i] && s.Kind() == column.Number && s.Parts(false).N == 0 && len(values) <= maxSeries {
+			l.hasSeries = true
 			l.Categories = append(l.Categories, l.Header[i])
 			l.note("Column %s identifies a time series, so it is categorical", l.Header[i])
 		}
 	}
 	return nil
+}
+
+// guessLongTails selects the logarithm of the features that are not negative, and vary by more than their mean, as
+// counts do. A table without IDs trains for enough epochs to learn such a curve itself.
+func (l *evidence) guessLongTails() {
+	const smallest = 20 // maximum value of a long tail; up to it, the logarithm changes little
+	if l.IDs == nil {
+		return
+	}
+	for _, i := range l.unused(l.isFeature) {
+		s, name := &l.surveys[i], l.Header[i]
+		if s.Kind() != column.Number || l.nested[i] || l.Type(i).Categorical || slices.Contains(l.Categories, name) {
+			continue
+		}
+		stats := s.Stats(s.Seen(column.Comma).N > 0)
+		if mean, deviation := stats.Moments(); stats.Low >= 0 && stats.High > smallest && deviation > mean {
+			l.Log1p = append(l.Log1p, name)
+		}
+	}
 }
 
 // longTail is the ratio of the 95th percentile to the median from which a squared error would ignore most rows.

@@ -3,6 +3,7 @@ package guess
 import (
 	slashpath "path"
 	"slices"
+	"strconv"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
@@ -86,4 +87,21 @@ func Texts(n int, read func(i int) string) text.Options {
 	o.NumWords = min(max(len(tokens.Words)-s.Once+1, 2), maxVocabulary)
 	o.MaxLen = min(tokens.MaxLen, maxLength)
 	return o
+}
+
+// UsualTestSplit is the fraction for the test set, if the data has none.
+const UsualTestSplit = 0.2
+
+// TestSplit returns the fraction for the test set of a table, which is smaller if the table is large.
+func TestSplit(rows int) float64 {
+	const enough = 100_000
+	return HeldOut(UsualTestSplit, enough, rows)
+}
+
+// HeldOut returns the fraction of some samples to hold out: usual, or less if that would be more than enough samples.
+// The result has two significant digits.
+func HeldOut(usual float64, enough, samples int) float64 {
+	fraction := min(usual, float64(enough)/float64(samples))
+	fraction, _ = strconv.ParseFloat(strconv.FormatFloat(fraction, 'g', 2, 64), 64) // a formatted number is valid
+	return fraction
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/advice"
-	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Task is the likely task for a table.
@@ -47,6 +46,11 @@ type Task struct {
 
 	Categories []string // columns that identify a time series, and would not be read as categorical
 
+	IDs        []string // columns whose values get an embedding
+	NumericIDs []string // those of them that may be quantities, and also stay numeric
+	IDBins     int      // the number of rows in that embedding
+	Log1p      []string // numeric features with a long tail; only in a table with IDs
+
 	SplitByTime, SplitByGroup string // at most one is set
 }
 
@@ -57,7 +61,9 @@ type evidence struct {
 	surveys []column.Survey
 	sample  []int     // runs of consecutive rows from the whole table, in file order
 	words   []float64 // mean number of words in the first fields of each column
-	used    []bool    // whether each column is a target, a copy of one, a text or an image
+	used    []bool    // whether each column is a target, a copy of one, a text, an image or only an ID
+
+	hasSeries bool // some integer columns identify time series
 
 	input string // as in Known
 	task  string // likewise
@@ -75,6 +81,7 @@ const (
 type Known struct {
 	Header bool   // it was opened with a header row
 	Target string // one column, or several separated by commas; guessed if empty
+	IDs    string // columns of IDs that are features besides those that are guessed, separated by commas
 	Input  string // "text", "pair" (of a reranker) or "image" if the model takes nothing else
 	Task   string // Classification or Regression; any other value leaves that to the targets
 }
@@ -131,11 +138,11 @@ func (l *evidence) note(format string, args ...any) {
 	l.Notes = append(l.Notes, fmt.Sprintf(format, args...))
 }
 
-func (l *evidence) guess(ctx context.Context, path, target string) error {
+func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	for i, name := range l.Header {
 		l.Columns = append(l.Columns, fmt.Sprintf("%s: %s", tabular.ShownName(name), l.describe(i)))
 	}
-	targets, err := l.findTargets(target)
+	targets, err := l.findTargets(known.Target)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -156,10 +163,14 @@ func (l *evidence) guess(ctx context.Context, path, target string) error {
 		}
 	}
 	l.guessImages()
-	if err := l.guessSplit(ctx); err != nil {
+	if err := l.guessTime(ctx); err != nil {
 		return err
 	}
+	if err := l.guessIDs(ctx, known.IDs, targets[0]); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
 	l.guessFeatures()
+	l.guessLongTails()
 	if err := l.groupPairs(ctx); err != nil {
 		return err
 	}
@@ -180,17 +191,7 @@ func (l *evidence) findTargets(target string) (all []int, err error) {
 		l.note("Column %s is assumed to be the target", l.Header[at])
 		return []int{at}, nil
 	}
-	names := []string{target}
-	if !slices.Contains(l.Header, target) {
-		names = strings.Split(target, ",")
-	}
-	for _, name := range names {
-		if err := field.OneOf("target", name, l.Header...); err != nil {
-			return nil, err
-		}
-		all = append(all, slices.Index(l.Header, name))
-	}
-	return all, nil
+	return l.columnsNamed("target", target)
 }
 
 // guessLosses finds several labels in one target, and decides which targets are classes if the reader would not infer
@@ -304,7 +305,7 @@ func (l *evidence) guessFeatures() {
 func (l *evidence) selectInput(texts, others []int) {
 	why, unused := "the model takes only "+l.input+"s", slices.Concat(texts, others)
 	shorter := func(a, b int) int { return cmp.Compare(l.words[a], l.words[b]) }
-	alone := len(texts) == 1 && l.Images == nil && !slices.ContainsFunc(others, l.isFeature)
+	alone := len(texts) == 1 && l.Images == nil && l.IDs == nil && !slices.ContainsFunc(others, l.isFeature)
 	switch {
 	case l.input == "image" && l.Images != nil:
 		l.Texts = nil
@@ -353,8 +354,8 @@ var timeColumn = regexp.MustCompile(`^(date|timestamp|year|quarter|month|week|pe
 
 // clues returns what the recognizers of unsupported data need to know about the table.
 func (l *evidence) clues(targets []int) *clues {
-	c := &clues{series: true}
-	features := len(l.Texts)+len(l.Images) > 0
+	c := &clues{series: l.IDs == nil || l.hasSeries}
+	features := len(l.Texts)+len(l.Images)+len(l.IDs) > 0
 	for i, name := range l.Header {
 		s := &l.surveys[i]
 		if slices.Contains(targets, i) {
@@ -538,7 +539,7 @@ func Table(ctx context.Context, t *source.Records, path string, known Known) (*T
 	if isSample(first, l.surveys) == known.Header {
 		return nil, errHeader
 	}
-	return &l.Task, l.guess(ctx, path, known.Target)
+	return &l.Task, l.guess(ctx, path, known)
 }
 
 // ErrNoTarget is matched by the error for a table in which no column looks like a target.
@@ -589,7 +590,7 @@ const (
 var usualTargets = []string{
 	"target", "label", "labels", "y", "outcome", "survived", "species", "diagnosis", "churn", "exited", "attrition", "default",
 	"fraud", "is fraud", "sale price", "price", "median house value", "med house val", "medv", "mpg", "sentiment", "class", "category",
-	"quality", "income", "charges", "salary", "count", "cnt",
+	"quality", "income", "charges", "salary", "count", "cnt", "click", "clicked", "rating",
 }
 
 // plainName returns a name in lower case, without spaces and separators.

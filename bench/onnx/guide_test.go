@@ -1,0 +1,109 @@
+package onnx
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/bench/internal/harness"
+)
+
+// newClicks has known, unseen and missing IDs in several spellings, an unseen category, and a gap in a logged count.
+const newClicks = `user_id,ad_id,views,device
+17,ad3,5,phone
+17.0, ad3 ,5,phone
+017,ad4,0,desktop
+9007199254740993,größe,900,tv
+,ad5,,phone
+`
+
+func TestThePythonProgramForIDsAgreesWithPredict(t *testing.T) {
+	if *python == "" {
+		t.Skip("needs -python")
+	}
+	guide, err := os.ReadFile("../../docs/guides/tables-of-ids.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	snippet := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(guide)
+	if snippet == nil {
+		t.Fatal("the guide has no Python program")
+	}
+	var program harness.Program
+	if err := program.Build(t.Context(), "dlnode"); err != nil {
+		t.Fatal(err)
+	}
+	for name, columns := range map[string]int{"only IDs": 2, "IDs and other columns": 4} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			for file, text := range map[string]string{"clicks.csv": clicks(t, columns), "new.csv": newClicks} {
+				if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			linesOf(t, dir, string(program), "train", "clicks.csv", "--epochs", "2", "--threads", "1")
+			linesOf(t, dir, string(program), "export", "runs/clicks", "clicks.onnx")
+			want := linesOf(t, dir, string(program), "predict", "runs/clicks", "new.csv", "--json")
+			comparePredictions(t, linesOf(t, dir, *python, "-c", string(snippet[1])), want)
+		})
+	}
+}
+
+// clicks returns a log with a target and the first columns of newClicks.
+func clicks(t *testing.T, columns int) string {
+	const seed = 1
+	t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	header, _, _ := strings.Cut(newClicks, "\n")
+	lines := []string{"clicked," + strings.Join(strings.Split(header, ",")[:columns], ",")}
+	for row := range 2000 {
+		user, ad, views := random.IntN(50), random.IntN(40), int(math.Exp(2+1.5*random.NormFloat64()))
+		device := []string{"phone", "desktop"}[row%2]
+		fields := []string{fmt.Sprint(user), fmt.Sprint("ad", ad), fmt.Sprint(views), device}
+		if row%10 == 0 {
+			fields[2] = ""
+		}
+		clicked := min(1, (user%2+ad%2+random.IntN(2))/2)
+		lines = append(lines, fmt.Sprint(clicked, ",", strings.Join(fields[:columns], ",")))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// linesOf runs a command in dir, and returns the lines of its output.
+func linesOf(t *testing.T, dir, program string, args ...string) []string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Dir, cmd.Stderr = dir, t.Output()
+	cmd.Env = append(os.Environ(), "DLNODE_DATA="+filepath.Join(dir, "cache"))
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %s: %v", program, args[0], err)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
+}
+
+// comparePredictions compares printed probabilities with the JSON lines of dlnode predict.
+func comparePredictions(t *testing.T, got, want []string) {
+	t.Helper()
+	if rows := strings.Count(newClicks, "\n") - 1; len(got) != rows || len(want) != rows {
+		t.Fatalf("got %d predictions of Python and %d of dlnode, want %d", len(got), len(want), rows)
+	}
+	for i := range want {
+		var predicted struct{ Output [1]float64 }
+		if err := json.Unmarshal([]byte(want[i]), &predicted); err != nil {
+			t.Fatal(err)
+		}
+		probability, err := strconv.ParseFloat(got[i], 64)
+		if err != nil || !(math.Abs(probability-predicted.Output[0]) < 1e-5) {
+			t.Errorf("row %d: Python printed %s, and dlnode %s", i+1, got[i], want[i])
+		}
+	}
+}

@@ -1,0 +1,268 @@
+package guess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// This file finds the ID columns of a table, and decides whether they are features or split the rows.
+
+// The numbers of distinct values from which a column has IDs.
+const (
+	minGroups  = 10  // for a name such as patient; fewer groups cannot fill three splits
+	minIDs     = 20  // for a name such as ad_id; a column with fewer, such as type_id, holds categories
+	manyValues = 100 // for any name
+	wideOneHot = 17  // for categories beside other IDs; their one-hot vector is wider than an embedding
+)
+
+// The plain names of columns that identify who a row is about. A model for the subjects of a study is meant for new
+// subjects, but one for users also serves those that it knows.
+var (
+	subjectColumn = regexp.MustCompile(`^(patient|subject|participant|speaker)(id)?$`)
+	userColumn    = regexp.MustCompile(`^(user|customer|session)(id)?$`)
+)
+
+// guessIDs selects the ID columns that are features, and the one that splits the rows instead. given has the names of
+// columns that the user wants as features. target is the first target.
+func (l *evidence) guessIDs(ctx context.Context, given string, target int) error {
+	ids, err := l.givenIDs(given)
+	if err != nil {
+		return err
+	}
+	named := l.unused(func(i int) bool { return !slices.Contains(ids, i) && l.isNamedID(i) })
+	group := l.largestGroup(named)
+	if l.input != "" {
+		l.splitByGroup(group)
+		return nil
+	}
+	isGiven := len(ids) > 0
+	ids = slices.Concat(ids, named, l.unused(l.hasManyCategories))
+	rest := l.unused(func(i int) bool { return !slices.Contains(ids, i) && !l.hasCategories(i) })
+	sure, integers, err := l.integerIDs(ctx, target, rest)
+	if err != nil {
+		return err
+	}
+	ids = append(ids, sure...)
+	if group >= 0 {
+		others := slices.DeleteFunc(slices.Clone(ids), func(i int) bool { return i == group })
+		crossed, err := l.variesWithin(ctx, group, others)
+		if err != nil {
+			return err
+		}
+		isAlone := len(l.Images) == 0 && len(l.unused(func(int) bool { return true })) == 1
+		if l.isSubject(group) || !(isGiven || crossed || isAlone) {
+			l.splitByGroup(group)
+			ids = others
+		}
+	}
+	if len(ids) > 0 {
+		l.embed(append(ids, integers...), integers)
+	}
+	return nil
+}
+
+// givenIDs returns the columns that the user has named.
+func (l *evidence) givenIDs(names string) ([]int, error) {
+	if names == "" {
+		return nil, nil
+	}
+	if l.input != "" {
+		return nil, errors.New("ids: a published model reads no IDs")
+	}
+	all, err := l.columnsNamed("ids", names)
+	for _, i := range all {
+		if l.used[i] {
+			return nil, fmt.Errorf("ids: column %s is a target, a copy of one, or has images", l.Header[i])
+		}
+	}
+	return all, err
+}
+
+// columnsNamed returns the columns that the value of a flag names, alone or in a comma-separated list.
+func (l *evidence) columnsNamed(flag, value string) (all []int, err error) {
+	names := []string{value}
+	if !slices.Contains(l.Header, value) {
+		names = strings.Split(value, ",")
+	}
+	for _, name := range names {
+		if err := field.OneOf(flag, name, l.Header...); err != nil {
+			return nil, err
+		}
+		all = append(all, slices.Index(l.Header, name))
+	}
+	return all, nil
+}
+
+// unused returns the columns that have no role yet and meet a condition.
+func (l *evidence) unused(is func(i int) bool) (all []int) {
+	for i := range l.Header {
+		if !l.used[i] && is(i) {
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// The mean numbers of rows for each value with which the values of a column count as repeated.
+const (
+	someRepeats = 10.0 / 9
+	manyRepeats = 2
+	nameRepeats = 5 // for values of several words, such as titles, which are otherwise texts
+)
+
+// repeats reports whether a column has at least so many values, with at least so many rows for each on average.
+func (l *evidence) repeats(i, values int, rows float64) bool {
+	s := &l.surveys[i]
+	return s.Distinct() >= values && float64(s.Rows-s.Missing.N) >= rows*float64(s.Distinct())
+}
+
+func (l *evidence) isSubject(i int) bool { return subjectColumn.MatchString(plainName(l.Header[i])) }
+
+// isNamedID reports whether a column is named like an ID, and its values repeat. A column that identifies a few time
+// series stays categorical.
+func (l *evidence) isNamedID(i int) bool {
+	name := l.Header[i]
+	switch {
+	case l.surveys[i].Kind() == column.Date, slices.Contains(l.Categories, name):
+		return false
+	case l.isSubject(i), userColumn.MatchString(plainName(name)):
+		return l.repeats(i, minGroups, someRepeats)
+	}
+	return tabular.IsID(name) && strings.HasSuffix(plainName(name), "id") && l.repeats(i, minIDs, someRepeats)
+}
+
+// hasCategories reports whether the values of a column are neither quantities, dates, files nor free text.
+func (l *evidence) hasCategories(i int) bool {
+	s := &l.surveys[i]
+	switch kind := s.Kind(); {
+	case l.nested[i]:
+		return false
+	case slices.Contains(l.Categories, l.Header[i]), l.Type(i).Categorical:
+		return true
+	case kind == column.Number:
+		return s.AllIntegers() && s.LeadingZeros().N > 0
+	case imagefile.IsPath(s.Others.Field), audioFile.MatchString(s.Others.Field):
+		return false
+	case l.hasTexts(i):
+		return l.words[i] < phrase || s.AllCodes() || l.words[i] < sentence && l.repeats(i, 1, nameRepeats)
+	default:
+		return kind == column.Name
+	}
+}
+
+func (l *evidence) hasManyCategories(i int) bool {
+	return l.hasCategories(i) && l.repeats(i, manyValues, manyRepeats)
+}
+
+// largestGroup returns the one of some ID columns that could split the rows best, or -1 if all have gaps. Subjects come
+// first, and then the column with the most values.
+func (l *evidence) largestGroup(ids []int) int {
+	if subjects := slices.DeleteFunc(slices.Clone(ids), func(i int) bool { return !l.isSubject(i) }); len(subjects) > 0 {
+		ids = subjects
+	}
+	largest, most := -1, 0
+	for _, i := range ids {
+		if s := &l.surveys[i]; s.Missing.N == 0 && s.Distinct() > most {
+			largest, most = i, s.Distinct()
+		}
+	}
+	return largest
+}
+
+// variesWithin reports whether any of some columns varies among the rows of one group, as the item does among those of
+// a user. A column that only describes the group, such as the user's town, does not.
+func (l *evidence) variesWithin(ctx context.Context, group int, columns []int) (bool, error) {
+	if len(columns) == 0 {
+		return false, nil
+	}
+	first := map[string]uint64{} // the hash of the columns in the first row of each group
+	repeated, changed := 0, 0
+	err := l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+		var hash uint64
+		for _, i := range columns {
+			hash += column.HashID(l.Header[i], fields[i])
+		}
+		id := string(column.CanonicalID(fields[group]))
+		before, known := first[id]
+		if !known {
+			first[id] = hash
+			return nil
+		}
+		repeated++
+		if hash != before {
+			changed++
+		}
+		return nil
+	})
+	return 10*changed >= repeated, err
+}
+
+// splitByGroup keeps the rows of each ID in one split, or ignores the ID if the rows are split by time. at may be -1.
+func (l *evidence) splitByGroup(at int) {
+	if at < 0 {
+		return
+	}
+	name, remedy := l.Header[at], ""
+	if l.input == "" {
+		remedy = fmt.Sprintf("; to predict for known IDs, make it a feature with %s", advice.Flag("ids", name))
+	}
+	if l.SplitByTime != "" {
+		l.Ignore, l.used[at] = append(l.Ignore, name), true
+		l.note("Column %s is an ID that repeats, so it is not a feature: the model would memorize it%s", name, remedy)
+		return
+	}
+	l.SplitByGroup = name
+	const text = "Column %s has repeated IDs, so validation and testing use IDs that are not in the training set%s"
+	l.note(text, name, remedy)
+}
+
+// embed makes ID features of some columns, and of the other categorical columns with more than a few values. Those in
+// quantities also stay numeric.
+func (l *evidence) embed(ids, quantities []int) {
+	values := 0
+	for _, i := range l.unused(func(i int) bool { return l.Header[i] != l.SplitByGroup }) {
+		if !slices.Contains(ids, i) && !(l.hasCategories(i) && l.repeats(i, wideOneHot, someRepeats)) {
+			continue
+		}
+		name, n := l.Header[i], l.surveys[i].Distinct()
+		values += n
+		l.IDs = append(l.IDs, name)
+		l.Columns[i] = fmt.Sprintf("%s: about %d IDs", tabular.ShownName(name), n)
+		if slices.Contains(quantities, i) {
+			l.NumericIDs = append(l.NumericIDs, name)
+			l.Columns[i] += ", also numeric"
+		} else {
+			l.used[i] = true
+		}
+	}
+	l.Categories = slices.DeleteFunc(l.Categories, func(name string) bool { return slices.Contains(l.IDs, name) })
+	l.IDBins = binsFor(values)
+	const text = "Each value of %s gets an embedding; the scores include IDs that are also in the training set"
+	l.note(text, diag.List(l.IDs))
+}
+
+// binsFor returns the number of rows in the table for some number of distinct IDs. A small table has many rows for each
+// ID, so that few IDs share a row. In a large one, most IDs are too rare to be learned, so sharing costs little.
+func binsFor(values int) int {
+	const (
+		fewest    = 1 << 12
+		rowsPerID = 16
+		large     = 1 << 20
+	)
+	bins := fewest
+	for bins < tabular.MaxIDBins && bins < max(min(rowsPerID*values, large), values/2) {
+		bins *= 2
+	}
+	return bins
+}

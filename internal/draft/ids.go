@@ -1,0 +1,45 @@
+package draft
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/dataset"
+	table "github.com/dlnode/dlnode/internal/data/tabular"
+)
+
+// This file writes the embedding for the ID columns of a table, and its optimizer. bench/tables compares the scores
+// with other models.
+
+func hasIDs(d subject) bool {
+	_, _, bins := d.Info.IDs()
+	return bins > 0
+}
+
+func isIDs(d subject, p dataset.Part) bool { return hasIDs(d) && p.Name == table.InputIDs }
+
+// idLayers returns the layers that turn the IDs of a sample into one vector. The table starts with zeros, so that an ID
+// that was not trained on contributes nothing.
+func idLayers(d subject) network {
+	lo, hi, bins := d.Info.IDs()
+	const embedding = "embedding: {input_dim: %d, output_dim: %d, sparse: true, embeddings_initializer: zeros}"
+	return network{fmt.Sprintf(embedding, bins, embeddingWidth(hi-lo)), "flatten: {}"}
+}
+
+// embeddingWidth returns the size of the vector of an ID. Many columns get narrower vectors, since the time of a step
+// grows with their total.
+func embeddingWidth(columns int) int {
+	const narrowest, widest, total = 4, 16, 160
+	width := widest
+	for width > narrowest && width*columns > total {
+		width /= 2
+	}
+	return width
+}
+
+// tableOptimizer writes the optimizer of the embedding. The loss is a mean, so the gradient of a rare ID is tiny, and
+// the default accumulator and epsilon would keep its row from learning.
+func (b *writer) tableOptimizer(f firstJob) {
+	b.line("# The optimizer of the embedding. With Adagrad, a rare ID takes large steps, and a frequent one small steps.")
+	const adagrad = "{adagrad: {learning_rate: %s, initial_accumulator_value: 0, epsilon: 1e-12}}"
+	b.line("sparse_optimizer: "+adagrad, f.schedule("0.1"))
+}
