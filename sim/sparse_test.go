@@ -7,6 +7,8 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
 // sparseWorkloads returns workloads with sparse tables, in exact and in quantized steps.
@@ -40,6 +42,26 @@ func TestSparseTablesEndTheSameOnAnyNodesWithAKill(t *testing.T) {
 	}
 }
 
+func TestAModelOfOnlyATableSurvivesAKillAndAJoin(t *testing.T) {
+	t.Parallel()
+	w := workloadOfTestJob(t, testjobs.File{Name: "table", Text: []byte(`
+data: {synthetic: {samples: 60, test_samples: 1, features: 4, classes: 3, vocabulary: 30}}
+model: [embedding: {input_dim: 30, output_dim: 3, sparse: true}, global_average_pooling1d, activation: softmax]
+loss: sparse_categorical_crossentropy
+optimizer: sgd
+batch: {global: 8, microbatch: 2}
+epochs: 9`)})
+	o := quietOptions(1, w, 3)
+	o.Compute = 200 * time.Millisecond
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(3)
+		c.killProcess(c.running()[0], killed)
+		c.awaitView(2)
+		c.startLate("late")
+		c.awaitView(3)
+	})
+}
+
 func TestALearnerAppliesTheRowsInLogEntries(t *testing.T) {
 	t.Parallel()
 	for _, w := range sparseWorkloads(t) {
@@ -63,11 +85,11 @@ func TestANodeFindsAFlippedBitInAnyRowWithoutAMajority(t *testing.T) {
 	table := w.Task.Trained.SparseTables()[0]
 	for _, large := range []bool{false, true} {
 		for nodes := 1; nodes <= 2; nodes++ {
-			for _, row := range []int{1, 7, 40, table.Shape[0] - 1} { // no sample uses the last row
+			for row := 1; row < table.Shape[0]; row += longtest.Or(9, 1) { // no sample uses the last ten rows
 				o := quietOptions(uint64(row), w, nodes)
 				o.Trace, o.Large = true, large
 				r := mustRun(t, o, func(c *Cluster) {
-					c.begin(5)
+					c.begin(7) // between two validations
 					p := c.running()[0]
 					c.await(time.Minute, "the end of a checkpoint", func() bool { return !p.saving })
 					c.checks.flipped = &bitFlip{node: p, what: "a row", at: p.state().Transition}

@@ -31,7 +31,7 @@ func FitStates(ctx context.Context, t *Task, threads int, epoch func(EpochState)
 
 // Fitted is the result of [Fit].
 type Fitted struct {
-	Params  []float32 // all parameters, in the order of nn.Model.Tensors
+	Params  []float32 // all parameters, at the offsets of nn.Model.Tensors
 	History []Epoch   // the results of each epoch
 	Steps   uint64    // number of completed optimizer steps
 	Model   [32]byte  // SHA-256 of model.safetensors in the final checkpoint

@@ -30,7 +30,7 @@ type Task struct {
 	Validation dataset.Dataset // the validation set; nil if there is none
 	Test       dataset.Dataset // the test set; nil if there is none. It does not affect training
 	Model      *nn.Model       // the architecture; it holds no parameters
-	Optimizer  optim.Optimizer // the optimizer; it holds no state
+	Optimizer  optim.Optimizer // the optimizer of all tensors but the sparse tables; it holds no state
 	Plan       shard.Plan      // which samples each step trains on
 	EvalPlan   shard.EvalPlan  // the microbatches of Validation
 	Trajectory [32]byte        // the run fingerprint; nodes and checkpoints with a different one are rejected
@@ -156,7 +156,7 @@ func (t *Task) Predict(ctx context.Context, params, x []float32) ([]float32, err
 	return t.engine().Predict(ctx, params, x)
 }
 
-// LoadModel returns the parameters in a checkpoint as one vector, in the order of [nn.Model.Tensors].
+// LoadModel returns the parameters in a checkpoint as one vector, at the offsets of [nn.Model.Tensors].
 func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
 	if snap == nil {
 		return nil, errors.New("train: the checkpoint is nil")

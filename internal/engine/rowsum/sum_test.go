@@ -87,11 +87,11 @@ func TestTheMeanIsThatOfADenseSumOnAnyRanks(t *testing.T) {
 	})
 }
 
-// smallSum returns a sum of one term.
+// smallSum returns a sum of one term. The values of its first row add up to 0, however they are scaled.
 func smallSum() *Sum {
 	s := New(100, 3, 4)
 	s.Reset(testExponent)
-	s.Add(Rows{Indices: []uint32{7, 39, 2}, Values: []float32{1, -2, 0.3, 5, 0, 1e-3, -7, 0.5, 2}}, new(Scratch))
+	s.Add(Rows{Indices: []uint32{7, 39, 2}, Values: []float32{1, -3, 2, 5, 0, 1e-3, -7, 0.5, 2}}, new(Scratch))
 	return s
 }
 

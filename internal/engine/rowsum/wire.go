@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // The encoding of a sum is the length of each stripe in 4 bytes, followed by the stripes. All integers are
@@ -12,7 +14,7 @@ import (
 //	4 bytes     the number of rows
 //	each row    its index in 3 bytes, a shift s and a size b in 1 byte each, and its values as signed integers of
 //	            b bits, padded to whole bytes. A total is such an integer times 2^s.
-//	8 bytes     the sum of the indices
+//	8 bytes     the sum of the indices, plus the CRC-32C of the bytes before
 //
 // One format suits both kinds of steps: the totals of an exact step need about 32 bits, and quantized ones 4 or a few more.
 const (
@@ -50,7 +52,7 @@ func (p *stripe) encode() {
 		b = append(b, byte(index), byte(index>>8), byte(index>>16), byte(shift), byte(size))
 		b = appendBits(b, p.row, shift, size)
 	}
-	p.encoded = binary.LittleEndian.AppendUint64(b, p.indexSum)
+	p.encoded = binary.LittleEndian.AppendUint64(b, p.indexSum+uint64(kernel.CRC32C(0, b)))
 }
 
 // toIntegers converts a row of totals, and returns its shift and size. A row that has overflowed its grid may have any
@@ -134,7 +136,7 @@ func (s *Sum) decode(i int, b []byte) (ok bool) {
 	out.Indices, out.Values = resize(out.Indices, int(count)), resize(out.Values, int(count)*s.width)
 	at := 4
 	for k := range out.Indices {
-		head := binary.LittleEndian.Uint64(b[at:]) // the sum of the indices follows, so 8 bytes are there
+		head := binary.LittleEndian.Uint64(b[at:]) // the checksum follows, so 8 bytes are there
 		index, shift, size := uint32(head&0xffffff), uint(byte(head>>24)), uint(byte(head>>32))
 		next := at + rowOverhead + valueBytes(s.width, int(size))
 		if next > end || size > maxBits || int(index) >= s.tableRows || int(index%stripes) != i {
@@ -144,7 +146,7 @@ func (s *Sum) decode(i int, b []byte) (ok bool) {
 		readBits(out.Values[k*s.width:][:s.width], b[at+rowOverhead:], shift, size)
 		at = next
 	}
-	return at == end && sumOf(out.Indices) == binary.LittleEndian.Uint64(b[end:])
+	return at == end && sumOf(out.Indices)+uint64(kernel.CRC32C(0, b[:end])) == binary.LittleEndian.Uint64(b[end:])
 }
 
 // readBits is the inverse of appendBits. b has at least 8 bytes after the values.

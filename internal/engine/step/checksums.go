@@ -22,6 +22,11 @@ func ChecksumsOf(s *State, parallel ParallelFor) Checksums {
 	return Checksums{WatchSum(s, parallel), AuditSum(s, parallel)}
 }
 
+// IsIntact reports whether a state has the given checksums, and each row of its sparse tables its own.
+func IsIntact(s *State, sums Checksums, parallel ParallelFor) bool {
+	return ChecksumsOf(s, parallel) == sums && CheckAllRows(s, parallel) == nil
+}
+
 // watchBlocks is the number of blocks into which WatchSum divides the optimizer state and the best weights. It covers one per state change.
 const watchBlocks = 16
 

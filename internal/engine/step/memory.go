@@ -188,7 +188,7 @@ func (t *Task) besideWorkers(nodes int) (loading, training int64) {
 		cluster := 8*sum*int64(nodes-1)/int64(nodes) + // summands of other nodes that arrive before this node's are complete
 			min(12*sum, linkBytes*int64(min(nodes-1, maxBusyLinks))) +
 			m.Copy + min(m.Copy, m.Mean) + // for a learner: the state, and one log entry
-			2*t.attachedLen() // the rows of all ranks, as encoded and as received
+			t.exchangedRowBytes(nodes)
 		return loading, max(loading, m.Total(0)+cluster)
 	case t.Job.Sync != nil:
 	case units == 1: // see Engine.resetSum and Engine.collect
@@ -210,10 +210,11 @@ func (t *Task) EpochCopyBytes(gradients bool) int64 {
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		vectors++
 	}
+	bytes := 4 * vectors * int64(t.Trained.NumParams())
 	if gradients { // in EpochGradient and in EpochMemory
-		vectors += 2
+		bytes += 2 * 4 * int64(t.Trained.NumDenseParams())
 	}
-	return 4 * vectors * int64(t.Trained.NumParams())
+	return bytes
 }
 
 // EpochPredictorBytes returns the memory that EpochState.Predictor uses on some threads, which Resident excludes.

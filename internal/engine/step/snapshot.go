@@ -140,7 +140,7 @@ func overwrite(t *Task, s *State, snap *checkpoint.Snapshot, fillState func(dst,
 	return fillState(t.stateTensors(s), snap.State)
 }
 
-// LoadModel returns the weights in a checkpoint as one vector, in the order of nn.Model.Tensors.
+// LoadModel returns the weights in a checkpoint as one vector, at the offsets of nn.Model.Tensors.
 func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
 	p := make([]float32, t.Model.NumParams())
 	return p, tensors.Copy(tensors.Of(t.Model, "", p), snap.Model)

@@ -14,7 +14,8 @@ import (
 // A step cannot afford a checksum of a whole sparse table. So a node keeps one for each row, and renews it with the row:
 //
 //   - A bit that flips in memory makes a row differ from its checksum. The node compares the rows that it has read before
-//     it sends their gradient, and all rows in a validation, in an audit, and before it saves or serves the state.
+//     it sends the header without which no rank applies their gradient. It compares the rows that it updates, and all
+//     rows in a validation, in an audit, and before it saves or serves the state.
 //   - An incorrect update makes the checksums differ from those of the other nodes. Their digest is part of WatchSum,
 //     which the ranks compare before they apply the next gradient.
 //
@@ -30,6 +31,8 @@ type stateTable struct {
 	checksums []uint32 // of each row of params; meaningless unless isSummed
 	digest    uint64   // the sum of weighted(row, checksum) over all rows
 	isSummed  bool
+
+	corruption error // found by an update, which cannot fail; every later check reports it
 }
 
 // weighted returns the term of a row in stateTable.digest. The factor is odd, so any other checksum gives another term.
@@ -68,10 +71,8 @@ func (t *stateTable) ensureChecksums(parallel ParallelFor) {
 
 // storeChecksums renews the checksums of some rows, given their values. It returns the change of the digest.
 func (t *stateTable) storeChecksums(indices []uint32, rows []float32) (change uint64) {
-	for _, index := range indices { // a short loop waits for many cache misses at once
-		change -= weighted(index, t.checksums[index])
-	}
 	for i, index := range indices {
+		change -= weighted(index, t.checksums[index])
 		t.checksums[index] = t.checksumOf(rows, i)
 		change += weighted(index, t.checksums[index])
 	}
@@ -81,7 +82,7 @@ func (t *stateTable) storeChecksums(indices []uint32, rows []float32) (change ui
 // forgetChecksums must be called when the weights of the tables are replaced.
 func (s *State) forgetChecksums() {
 	for i := range s.tables {
-		s.tables[i].isSummed = false
+		s.tables[i].isSummed, s.tables[i].corruption = false, nil
 	}
 }
 
@@ -90,7 +91,7 @@ func copyChecksums(dst, src *State) {
 	for i, from := range src.tables {
 		if to := &dst.tables[i]; from.isSummed {
 			to.checksums = append(to.checksums[:0], from.checksums...)
-			to.digest, to.isSummed = from.digest, true
+			to.digest, to.isSummed, to.corruption = from.digest, true, from.corruption
 		}
 	}
 }
@@ -109,7 +110,7 @@ func CheckRows(s *State, a *Attempt, c Contribution, parallel ParallelFor) error
 		table.ensureChecksums(parallel)
 		errs := make([]error, len(lists))
 		parallel(len(lists), func(k int) { errs[k] = table.check(lists[k]) })
-		if err := cmp.Or(errs...); err != nil {
+		if err := cmp.Or(table.corruption, cmp.Or(errs...)); err != nil {
 			return err
 		}
 	}
@@ -120,16 +121,24 @@ func CheckRows(s *State, a *Attempt, c Contribution, parallel ParallelFor) error
 func (t *stateTable) check(rows []uint32) error {
 	b := rowBufferPool.Get().(*rowBuffers)
 	defer rowBufferPool.Put(b)
-	var stored [256]uint32
-	for indices := range slices.Chunk(rows, min(len(stored), rowsAtOnce(t.width))) {
-		for i, index := range indices { // a short loop waits for many cache misses at once
-			stored[i] = t.checksums[index]
+	for indices := range slices.Chunk(rows, rowsAtOnce(t.width)) {
+		if err := t.gatherChecked(b, indices); err != nil {
+			return err
 		}
-		b.params = gatherRows(b.params, t.params, indices, t.width)
-		for i, index := range indices {
-			if t.checksumOf(b.params, i) != stored[i] {
-				return t.corrupt(int(index))
-			}
+	}
+	return nil
+}
+
+// gatherChecked copies some rows to b.params. It returns an error if one differs from its checksum.
+func (t *stateTable) gatherChecked(b *rowBuffers, indices []uint32) error {
+	b.checksums = slices.Grow(b.checksums[:0], len(indices))[:len(indices)]
+	for i, index := range indices { // a short loop waits for many cache misses at once
+		b.checksums[i] = t.checksums[index]
+	}
+	b.params = gatherRows(b.params, t.params, indices, t.width)
+	for i, index := range indices {
+		if t.checksumOf(b.params, i) != b.checksums[i] {
+			return t.corrupt(int(index))
 		}
 	}
 	return nil
@@ -150,6 +159,9 @@ func CheckAllRows(s *State, parallel ParallelFor) error {
 		})
 		if row := corrupt.Load(); row > 0 {
 			return table.corrupt(int(row - 1))
+		}
+		if table.corruption != nil {
+			return table.corruption
 		}
 	}
 	return nil

@@ -1,9 +1,9 @@
 package step
 
 import (
+	"cmp"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/engine/rowsum"
@@ -11,8 +11,9 @@ import (
 
 // rowBuffers holds copies of some rows of a table, which fit in the L1 cache together.
 type rowBuffers struct {
-	params []float32
-	slots  [][]float32
+	params    []float32
+	slots     [][]float32
+	checksums []uint32 // as stored
 }
 
 var rowBufferPool = sync.Pool{New: func() any { return new(rowBuffers) }}
@@ -33,25 +34,31 @@ func (t *Task) updateTables(s *State, means [][]rowsum.Rows, parallel ParallelFo
 		table, optimizer := &s.tables[i], t.TableOptimizers[i]
 		rate := t.reducedRate(s, optimizer.LR(s.Step, t.StepsPerEpoch()))
 		table.ensureChecksums(parallel)
-		var change atomic.Uint64
-		parallel(len(parts), func(k int) {
-			change.Add(table.update(parts[k], func(params, grads []float32, slots [][]float32) {
-				optimizer.UpdateRows(rate, params, grads, slots, s.Inherited+s.Step)
-			}))
-		})
-		table.digest += change.Load()
+		rule := func(params, grads []float32, slots [][]float32) {
+			optimizer.UpdateRows(rate, params, grads, slots, s.Inherited+s.Step)
+		}
+		changes, errs := make([]uint64, len(parts)), make([]error, len(parts))
+		parallel(len(parts), func(k int) { changes[k], errs[k] = table.update(parts[k], rule) })
+		for k, change := range changes {
+			table.digest += change
+			table.corruption = cmp.Or(table.corruption, errs[k])
+		}
 	}
 }
 
+// rowRule applies an optimizer to some rows.
+type rowRule func(params, grads []float32, slots [][]float32)
+
 // update gathers the rows of a gradient from the weights and the optimizer state, calls rule on them, and stores them
-// with their new checksums. It returns the change of stateTable.digest.
-func (t *stateTable) update(mean rowsum.Rows, rule func(params, grads []float32, slots [][]float32)) (change uint64) {
+// with their new checksums. It returns the change of stateTable.digest, and an error if a row was corrupt before. That
+// can be a row which only other ranks have read.
+func (t *stateTable) update(mean rowsum.Rows, rule rowRule) (change uint64, corruption error) {
 	b := rowBufferPool.Get().(*rowBuffers)
 	defer rowBufferPool.Put(b)
 	b.slots = slices.Grow(b.slots[:0], len(t.slots))[:len(t.slots)]
 	grads := mean.Values
 	for indices := range slices.Chunk(mean.Indices, rowsAtOnce(t.width)) {
-		b.params = gatherRows(b.params, t.params, indices, t.width)
+		corruption = cmp.Or(corruption, t.gatherChecked(b, indices))
 		for k, slot := range t.slots {
 			b.slots[k] = gatherRows(b.slots[k], slot, indices, t.width)
 		}
@@ -64,5 +71,5 @@ func (t *stateTable) update(mean rowsum.Rows, rule func(params, grads []float32,
 		}
 		change += t.storeChecksums(indices, b.params)
 	}
-	return change
+	return change, corruption
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/rowset"
@@ -45,7 +46,6 @@ type RowSums struct {
 	task    *Task
 	sums    []*rowsum.Sum // by table
 	encoded []byte        // of all sums; empty if the rank is alone
-	header  []byte        // memory for attach
 }
 
 func newRowSums(t *Task) *RowSums {
@@ -98,15 +98,16 @@ func (r *RowSums) noteSeen(seen []int16) {
 	}
 }
 
-// attach returns what a rank sends in place of its header, in a task with sparse tables: the header, the encoded sums,
-// and the length of the header in 4 bytes. r is nil unless the attempt is an update. The result is valid until the next call.
+// attach returns what a rank sends in place of its header, in a task with sparse tables: the encoded sums, the header,
+// and the length of the header in 4 bytes. r is nil unless the attempt is an update. The result is valid until the next
+// attempt begins.
 func (r *RowSums) attach(header []byte) []byte {
-	if r == nil {
-		return binary.LittleEndian.AppendUint32(header, uint32(len(header)))
+	b := header
+	if r != nil {
+		r.encoded = slices.Grow(r.encoded, len(header)+4)
+		b = append(r.encoded, header...)
 	}
-	r.header = append(append(r.header[:0], header...), r.encoded...)
-	r.header = binary.LittleEndian.AppendUint32(r.header, uint32(len(header)))
-	return r.header
+	return binary.LittleEndian.AppendUint32(b, uint32(len(header)))
 }
 
 // detach is the inverse of attach. Of invalid bytes it returns an empty header, which Judge rejects.
@@ -115,8 +116,8 @@ func detach(b []byte) (header, encoded []byte) {
 	if end < 0 || uint64(binary.LittleEndian.Uint32(b[end:])) > uint64(end) {
 		return nil, nil
 	}
-	n := binary.LittleEndian.Uint32(b[end:])
-	return b[:n:n], b[n:end]
+	start := end - int(binary.LittleEndian.Uint32(b[end:]))
+	return b[start:end:end], b[:start]
 }
 
 // attachedLen returns the most bytes that attach adds to a header.
@@ -211,6 +212,16 @@ func (w *worker) contributeRows(unit int) {
 func (t *Task) rowSumBytes() (n int64) {
 	for _, table := range t.tables() {
 		n += rowsum.Bytes(maxRows(table, t.Plan.Global), table.Shape[1])
+	}
+	return n
+}
+
+// exchangedRowBytes estimates the most memory for the encoded rows in a cluster of some nodes. A node has those of all
+// ranks as it has received them, and as frames that wait to be sent or have arrived early. It has its own twice more.
+func (t *Task) exchangedRowBytes(nodes int) (n int64) {
+	for _, table := range t.tables() {
+		each := maxRows(table, (t.Plan.Global+nodes-1)/nodes)
+		n += int64(2*nodes+2) * rowsum.MaxEncoded(each, table.Shape[1])
 	}
 	return n
 }

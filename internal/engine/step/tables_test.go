@@ -170,6 +170,24 @@ func TestAFlippedBitInAnyRowIsFoundBeforeItsGradientIsApplied(t *testing.T) {
 	}
 }
 
+// Between the check and the update, the row is one that only another rank has read.
+func TestAnUpdateDoesNotHideAFlippedBit(t *testing.T) {
+	t.Parallel()
+	task := must(lookupTask(t, 4, "optimizer: adagrad"))(t)
+	r := solo(t, task, 1)
+	must(r.Compute(t.Context()))(t)
+	r.state.params[3] = math.Float32frombits(math.Float32bits(r.state.params[3]) ^ 1)
+	r.Commit()
+	spare := NewState(task)
+	CopyState(spare, r.state, Sequential)
+	if err := r.next(t.Context()); !strings.Contains(fmt.Sprint(err), "row 3 of embedding/embeddings is corrupt") {
+		t.Errorf("the next step returns %v", err)
+	}
+	if IsIntact(spare, ChecksumsOf(spare, Sequential), Sequential) {
+		t.Error("a copy of the state counts as intact")
+	}
+}
+
 // A node that resumes or joins computes the checksums from the weights, while the others have renewed theirs row by row.
 func TestTheChecksumOfAStateDoesNotDependOnItsHistory(t *testing.T) {
 	t.Parallel()

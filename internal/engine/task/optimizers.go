@@ -111,16 +111,3 @@ func windowOf(t nn.Tensor, lo int) optim.Window {
 	}
 	return w
 }
-
-// ExchangedParams estimates the size of the dense model whose step sends as many bytes as a step of this task. Without
-// sparse tables, that is the number of trained parameters.
-func (t *Task) ExchangedParams() int {
-	// In logs of clicks, about a third of a node's lookups are distinct. Their rows are sent once, with a third of
-	// the bytes that an element takes in the two phases of an all-reduce.
-	const lookupsPerRow = 9
-	n := t.Trained.NumDenseParams()
-	for _, table := range t.Trained.SparseTables() {
-		n += min(table.Shape[0], t.Plan.Global*table.Lookups/lookupsPerRow) * table.Shape[1]
-	}
-	return n
-}

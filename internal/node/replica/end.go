@@ -134,7 +134,7 @@ func (n *Node) serveFinal(now time.Time, r wire.FollowRequest, p wire.Piece) (wi
 // its two copies still matches the checksum, or nil.
 func (n *Node) finalItem() *catchup.Item {
 	for _, s := range []*step.State{n.state, n.snapshots.spare} {
-		if s != nil && s.Transition == n.state.Transition && step.ChecksumsOf(s, n.parallel) == n.proof.sums {
+		if s != nil && s.Transition == n.state.Transition && step.IsIntact(s, n.proof.sums, n.parallel) {
 			return stateItem(s, n.proof.sums)
 		}
 	}

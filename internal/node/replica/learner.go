@@ -253,7 +253,7 @@ func (l *learner) willOverflowLog() bool {
 		return false
 	}
 	part := t.part()
-	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.ExchangedLen(l.node.task)) // by steps that began and ended during the copy
+	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.SumLen(l.node.task)+l.node.task.UsualRowElements()) // by steps that began and ended during the copy
 	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                             // logged lags behind, and omits the heads of the entries
 	return max(part, logged/limit) >= 0.25 && logged > part*limit
 }
@@ -329,7 +329,8 @@ func (n *Node) catchUpInView() bool {
 	if l == nil || !l.hasState() || n.state.Transition >= start.Transition { // a learner that is not behind has another state
 		return false
 	}
-	if entries := start.Transition - n.state.Transition; entries*uint64(n.task.ExchangedParams()) > uint64(catchup.Elements(step.Vectors(n.state))) {
+	entry := n.task.Trained.NumDenseParams() + n.task.UsualRowElements()
+	if entries := start.Transition - n.state.Transition; entries*uint64(entry) > uint64(catchup.Elements(step.Vectors(n.state))) {
 		return false
 	}
 	for i := range l.donors {

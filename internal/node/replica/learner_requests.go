@@ -262,7 +262,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 	case t.isState && h.State != nil && h.State.Meta.Transition == p.Transition:
 		switch sums := sumsOf(h.State); {
 		case l.inView:
-		case l.final() && p.Transition == n.state.Transition && sums == step.ChecksumsOf(n.state, n.parallel):
+		case l.final() && p.Transition == n.state.Transition && step.IsIntact(n.state, sums, n.parallel):
 			n.stopLearning() // the members of its last view could not confirm this state any more
 			n.endWith(now, sums)
 			return nil

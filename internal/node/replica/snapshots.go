@@ -145,7 +145,7 @@ func (n *Node) restoreSound() bool {
 		return false
 	case k.large():
 		return n.reloadSound()
-	case step.ChecksumsOf(k.spare, n.parallel) != k.sums:
+	case !step.IsIntact(k.spare, k.sums, n.parallel):
 		return false
 	}
 	step.CopyState(n.state, n.snapshots.spare, n.parallel)
