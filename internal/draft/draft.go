@@ -115,7 +115,7 @@ func (b *writer) networkJob(f firstJob) {
 		b.newModel(d, kind)
 	}
 	b.line("")
-	b.line("optimizer: "+usual[kind].optimizer, f.schedule(usual[kind].rate))
+	b.line("optimizer: %s", f.optimizer(kind))
 	if isSparse {
 		b.tableOptimizer(f)
 	}
@@ -170,18 +170,15 @@ const (
 
 // usual holds the training settings for each kind. bench/firstjobs compares those for tables and texts with scikit-learn.
 var usual = map[kind]struct {
-	optimizer        string // with a verb for the rate
-	rate             string
+	optimizer        string
 	epochs, patience int // in epochs
 	patienceSteps    int // minimum patience, for small datasets whose epochs have few steps
-	enoughSamples    int // for a run on a large table; 0 for other data
 }{
-	tabular: {"{adamw: {learning_rate: %s, weight_decay: 0.1}} # try 0.01 and 0.001", "0.003", 100, 10, 500, 8e6},
-	ids:     {"{adamw: {learning_rate: %s, weight_decay: 0.1}} # try 0.003 and 0.0003", "0.001", 30, 3, 500, 2e6},
-	texts: {"{adam: {learning_rate: %s}} # high, because the vector of a word is updated only by the texts that contain it",
-		"0.01", 30, 3, 300, 0},
-	digits: {"{adam: {learning_rate: %s}} # try 0.003 and 0.0003", "0.001", 30, 4, 0, 0},
-	photos: {"{adam: {learning_rate: %s}} # try 0.003 and 0.0003", "0.001", 40, 10, 400, 0},
+	tabular: {"{adamw: {learning_rate: 0.003, weight_decay: 0.1}} # try 0.01 and 0.001", 100, 10, 500},
+	ids:     {"{adamw: {learning_rate: 0.001, weight_decay: 0.1}} # try 0.003 and 0.0003", 30, 3, 500},
+	texts:   {"{adam: {learning_rate: 0.01}} # high, because the vector of a word is updated only by the texts that contain it", 30, 3, 300},
+	digits:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 30, 4, 0},
+	photos:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 40, 10, 400},
 }
 
 // lengthFor returns the number of epochs and the early stopping patience for a number of training samples.

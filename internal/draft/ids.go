@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -36,10 +37,15 @@ func embeddingWidth(columns int) int {
 	return width
 }
 
-// tableOptimizer writes the optimizer of the embedding. The loss is a mean, so the gradient of a rare ID is tiny, and
-// the default accumulator and epsilon would keep its row from learning.
+// tableOptimizer writes the optimizer of the embedding.
+//
+// Adagrad's epsilon keeps a rare ID from fitting its few samples at once. The loss is a mean, so the squared gradient
+// of one sample falls with the square of the batch, and for large batches epsilon must fall too.
 func (b *writer) tableOptimizer(f firstJob) {
+	const largestEpsilon = 1e-7
+	batch := float64(cmp.Or(f.Settings.count(BatchSize), f.globalBatch()))
+	epsilon := twoDigits(min(largestEpsilon, 1/(batch*batch)))
 	b.line("# The optimizer of the embedding. With Adagrad, a rare ID takes large steps, and a frequent one small steps.")
-	const adagrad = "{adagrad: {learning_rate: %s, initial_accumulator_value: 0, epsilon: 1e-12}}"
-	b.line("sparse_optimizer: "+adagrad, f.schedule("0.1"))
+	const adagrad = "{adagrad: {learning_rate: %s, initial_accumulator_value: 0, epsilon: %g}}"
+	b.line("sparse_optimizer: "+adagrad, f.schedule("0.1"), epsilon)
 }

@@ -22,10 +22,13 @@ const (
 	tableUnits       = 16 // microbatches in a step, which are enough for eight unequal machines
 )
 
+// enoughSamples is the length of a run on a large table. Further passes would overfit the rare IDs.
+var enoughSamples = map[kind]int{tabular: 8e6, ids: 2e6}
+
 // passesFor returns the number of passes over a large table, or 0 for other data. A table is large if a few passes give
 // the model enough samples.
 func passesFor(d subject) int {
-	enough := usual[kindOf(d)].enoughSamples
+	enough := enoughSamples[kindOf(d)]
 	if enough == 0 || enough > maxPasses*d.Samples {
 		return 0
 	}
@@ -49,6 +52,14 @@ func (f firstJob) schedule(rate string) string {
 	return fmt.Sprintf("{schedule: linear, initial: %s, warmup_ratio: 0.02}", rate)
 }
 
+// optimizer returns the optimizer of the dense layers. The large batch and the decay allow a large table a high rate.
+func (f firstJob) optimizer(k kind) string {
+	if f.Passes == 0 {
+		return usual[k].optimizer
+	}
+	return fmt.Sprintf("{adamw: {learning_rate: %s, weight_decay: 0.1}}", f.schedule("0.01"))
+}
+
 // partOfPass ends the line that divides the passes into epochs.
 const partOfPass = " # an epoch is an eighth of a pass over the data, so that validation is frequent"
 
@@ -61,9 +72,7 @@ func (b *writer) passes(f firstJob) {
 	b.line("epochs: %d", f.Passes*epochsPerPass)
 	b.line("steps_per_epoch: %.0f%s", math.Ceil(samples/float64(epochsPerPass*f.globalBatch())), partOfPass)
 	b.validation(f.subject, split)
-	if f.Passes > 1 { // a single pass cannot overfit
-		b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", epochsPerPass)
-	}
+	b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", epochsPerPass)
 }
 
 // passesNote says how long the run on a large table is, which its epochs don't show.

@@ -80,7 +80,9 @@ func features(d subject, k kind) (n network) {
 	if hasTable(d, k) {
 		for range 2 {
 			n.add("dense: {units: 64, activation: relu}")
-			n.add("dropout: {rate: 0.2}")
+			if passesFor(d) != 1 { // a single pass cannot overfit
+				n.add("dropout: {rate: 0.2}")
+			}
 		}
 		n.add("concat: {inputs: %s} # a skip connection, which gives the output a linear path from the features", list(append(vectors, n.name("deep"))))
 	}
