@@ -45,7 +45,11 @@ func (b *writer) tableOptimizer(f firstJob) {
 	const largestEpsilon = 1e-7
 	batch := float64(cmp.Or(f.Settings.count(BatchSize), f.globalBatch()))
 	epsilon := twoDigits(min(largestEpsilon, 1/(batch*batch)))
+	rate := "0.1"
+	if f.Earlier != nil { // the accumulators start again, so large steps would undo what the rows have learned
+		rate = "0.02"
+	}
 	b.line("# The optimizer of the embedding. With Adagrad, a rare ID takes large steps, and a frequent one small steps.")
 	const adagrad = "{adagrad: {learning_rate: %s, initial_accumulator_value: 0, epsilon: %g}}"
-	b.line("sparse_optimizer: "+adagrad, f.schedule("0.1"), epsilon)
+	b.line("sparse_optimizer: "+adagrad, f.schedule(rate), epsilon)
 }
