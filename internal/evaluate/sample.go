@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/record"
 )
 
 // sample chooses at most n records, and returns the first sample of each, in file order. Records are chosen by their
@@ -17,7 +18,14 @@ func (s *set) sample(ctx context.Context, n int) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		slices.SortStableFunc(all, func(a, b int) int { return cmp.Compare(records.Keys[a].With(0), records.Keys[b].With(0)) })
+		ranks := make([]record.Key, len(all))
+		for k, i := range all {
+			records.Keys[i] = records.Keys[i].With(0)
+			ranks[k] = records.Keys[i]
+		}
+		slices.Sort(ranks) // integers sort much faster than the samples
+		all = slices.DeleteFunc(all, func(i int) bool { return records.Keys[i] > ranks[n] })
+		slices.SortStableFunc(all, func(a, b int) int { return cmp.Compare(records.Keys[a], records.Keys[b]) })
 		all = all[:n]
 	}
 	slices.SortFunc(all, func(a, b int) int { return cmp.Compare(s.data.ID(a), s.data.ID(b)) })

@@ -7,6 +7,7 @@ package record
 import (
 	"cmp"
 	"encoding/binary"
+	"maps"
 	"math"
 	"math/bits"
 	"slices"
@@ -156,20 +157,51 @@ func repeatsIn(lists ...[]Key) func(Key) bool {
 	return func(k Key) bool { return twice[k/64%words]>>(k%64)&1 == 1 }
 }
 
-// Among reports for each key whether it is in any of the lists.
+// Among returns the set of those keys that are in any of the lists.
 func Among(keys []Key, lists ...[]Key) map[Key]bool {
-	found := make(map[Key]bool, len(keys))
-	for _, k := range keys {
+	var candidates []Key // few, unless the keys are in the lists
+	wanted := newFilter(keys)
+	for _, list := range lists {
+		candidates = wanted.appendPassing(candidates, list)
+	}
+	found := map[Key]bool{}
+	for _, k := range newFilter(candidates).appendPassing(nil, keys) {
 		found[k] = false
 	}
-	for _, list := range lists {
-		for _, k := range list {
-			if _, wanted := found[k]; wanted {
-				found[k] = true
-			}
+	for _, k := range candidates {
+		if _, wanted := found[k]; wanted {
+			found[k] = true
 		}
 	}
+	maps.DeleteFunc(found, func(_ Key, is bool) bool { return !is })
 	return found
+}
+
+// A filter is a Bloom filter with two bits for a key, in one word. Unlike a map, it stays in the processor's cache.
+type filter []uint64
+
+func newFilter(keys []Key) filter {
+	f := make(filter, 1<<bits.Len(uint(len(keys)/8)))
+	for _, k := range keys {
+		word, mask := f.locate(k)
+		*word |= mask
+	}
+	return f
+}
+
+func (f filter) locate(k Key) (word *uint64, mask uint64) {
+	mixed := uint64(k) * 0x9e3779b97f4a7c15 // the keys of data without records are consecutive
+	return &f[mixed>>12&uint64(len(f)-1)], 1<<(mixed>>58) | 1<<(mixed>>52&63)
+}
+
+// appendPassing appends those keys that may be in the filter.
+func (f filter) appendPassing(dst, keys []Key) []Key {
+	for _, k := range keys {
+		if word, mask := f.locate(k); *word&mask == mask {
+			dst = append(dst, k)
+		}
+	}
+	return dst
 }
 
 // Shuffle sorts rows by a random function of their keys, so that no row changes the order of the others. Seed 0 keeps the order.
@@ -182,10 +214,33 @@ func Shuffle(seed uint64, rows []int, key func(row int) Key) {
 	for i, row := range rows {
 		ranked[i] = uint64(key(row).With(Key(seed)))&^low | uint64(row)
 	}
-	slices.Sort(ranked)
-	for i, rank := range ranked {
+	for i, rank := range sortRandom(ranked) {
 		rows[i] = int(rank & low)
 	}
+}
+
+// sortRandom returns numbers in ascending order. It is fast if their highest bits are random: these bits divide them
+// into buckets, which are then sorted in the processor's cache.
+func sortRandom(numbers []uint64) []uint64 {
+	bucketBits := min(16, bits.Len(uint(len(numbers)/16)))
+	shift, next := 64-bucketBits, make([]int, 1<<bucketBits+1)
+	for _, n := range numbers {
+		next[n>>shift+1]++
+	}
+	for b := 1; b < len(next); b++ {
+		next[b] += next[b-1]
+	}
+	sorted := make([]uint64, len(numbers))
+	for _, n := range numbers {
+		sorted[next[n>>shift]] = n
+		next[n>>shift]++
+	}
+	begin := 0
+	for _, end := range next {
+		slices.Sort(sorted[begin:end])
+		begin = end
+	}
+	return sorted
 }
 
 // AppendKeys appends keys in little-endian byte order.

@@ -1,34 +1,54 @@
 package diagnose
 
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/record"
+)
+
 // A sampleHash identifies the input and the label of a sample.
 type sampleHash struct{ input, label uint64 }
 
-// repeats counts how often the inputs and the labels of held-out samples occur in the training set. All held-out
-// samples must be added first.
+// repeats counts how often the inputs and the labels of held-out samples occur in the training set.
 type repeats struct {
-	heldOut [2][]sampleHash // of the validation set and the test set
+	heldOut  [2][]sampleHash // of the validation set and the test set
+	training []sampleHash
 
-	// These count training samples. Their keys are those of the held-out samples.
+	// These count training samples. Their keys are those of the held-out samples whose inputs are in the training set.
 	samples        map[sampleHash]int32
 	inputs, labels map[uint64]int32
-
-	trained int // the number of training samples
 }
 
 func newRepeats() *repeats {
 	return &repeats{samples: map[sampleHash]int32{}, inputs: map[uint64]int32{}, labels: map[uint64]int32{}}
 }
 
-func (r *repeats) addHeldOut(split int, h sampleHash) {
-	r.heldOut[split] = append(r.heldOut[split], h)
-	r.samples[h], r.inputs[h.input], r.labels[h.label] = 0, 0, 0
+func (r *repeats) addHeldOut(split int, h sampleHash) { r.heldOut[split] = append(r.heldOut[split], h) }
+
+func (r *repeats) addTraining(h sampleHash) { r.training = append(r.training, h) }
+
+func inputsOf(samples []sampleHash) []record.Key {
+	keys := make([]record.Key, len(samples))
+	for i, h := range samples {
+		keys[i] = record.Key(h.input)
+	}
+	return keys
 }
 
-func (r *repeats) addTraining(h sampleHash) {
-	r.trained++
-	incrementIfPresent(r.labels, h.label)
-	if incrementIfPresent(r.inputs, h.input) {
-		incrementIfPresent(r.samples, h)
+// count fills the maps, and drops the held-out samples whose inputs are new.
+func (r *repeats) count() {
+	shared := record.Among(inputsOf(slices.Concat(r.heldOut[:]...)), inputsOf(r.training))
+	for i := range r.heldOut {
+		r.heldOut[i] = slices.DeleteFunc(r.heldOut[i], func(h sampleHash) bool { return !shared[record.Key(h.input)] })
+		for _, h := range r.heldOut[i] {
+			r.samples[h], r.inputs[h.input], r.labels[h.label] = 0, 0, 0
+		}
+	}
+	for _, h := range r.training {
+		incrementIfPresent(r.labels, h.label)
+		if incrementIfPresent(r.inputs, h.input) {
+			incrementIfPresent(r.samples, h)
+		}
 	}
 }
 
@@ -42,6 +62,7 @@ func incrementIfPresent[K comparable](counts map[K]int32, key K) bool {
 
 // copies returns how many samples of each held-out split equal a training sample, unless that is a coincidence.
 func (r *repeats) copies() (n [2]int) {
+	r.count()
 	if r.coincidental() {
 		return n
 	}
@@ -65,13 +86,10 @@ func (r *repeats) coincidental() bool {
 	var sameByChance, otherByChance float64 // likewise with any training sample
 	for _, split := range r.heldOut {
 		for _, h := range split {
-			if r.inputs[h.input] == 0 {
-				continue
-			}
 			agreement := float64(r.samples[h]) / float64(r.inputs[h.input])
 			same += agreement
 			different += 1 - agreement
-			chance := float64(r.labels[h.label]) / float64(r.trained)
+			chance := float64(r.labels[h.label]) / float64(len(r.training))
 			sameByChance += chance
 			otherByChance += 1 - chance
 		}
