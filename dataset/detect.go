@@ -30,6 +30,7 @@ type Guess struct {
 	records int               // of chats or documents, valid or not
 	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently
 	losses  map[string]string // likewise, Env.Targets
+	kept    *source.Kept      // the files of a table, until it is opened; may be nil
 }
 
 // Hints tell [GuessSpec] what is already known about the data.
@@ -56,14 +57,17 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		return nil, fmt.Errorf("dataset: where: %w", err)
 	}
 	defer env.reading(path)()
+	env.kept = source.NewKept()
 	p := newProbe(ctx, path, known, env)
 	g, err := p.detect(ctx)
 	if err == nil {
 		err = p.applyHints(g)
 	}
 	if err == nil {
+		g.kept = env.kept
 		return g, nil
 	}
+	defer env.kept.Close() // only read from
 	err = withExample(fmt.Errorf("dataset: %w%s", err, p.alsoFailed), known)
 	if p.hasChatsWithoutModel(err) {
 		err = guess.ChatsError{Err: err}
@@ -156,6 +160,8 @@ func (p *probe) hasChatsWithoutModel(err error) bool {
 // and then with invalid samples skipped. It updates g.Spec accordingly. It fails for pairs and tagged texts with an
 // unused field whose values look like ratings, unless [Hints.Where] names that field.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	env.kept = g.kept
+	defer g.kept.Close() // only read from
 	train, test, err = g.open(ctx, env)
 	if err != nil {
 		return train, test, err
@@ -203,6 +209,7 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 // already. It decodes nothing, and so also returns 0 for a corpus, which is not divided by records.
 func (g *Guess) Divisible(ctx context.Context, env Env) (n int, err error) {
 	defer env.reading(g.Spec.Kind())()
+	env.kept = g.kept
 	lenient := clone(g.Spec)
 	if onBroken := descriptorOf(lenient).onBroken; onBroken != nil {
 		*onBroken = "skip" // invalid records are reported when the data is opened

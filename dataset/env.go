@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // Env holds the settings for opening a dataset that do not affect which data a spec refers to. The zero value uses the user's
@@ -25,6 +27,8 @@ type Env struct {
 	Fitted    *Preprocessing                       // preprocessing of a trained model, to apply instead of fitting one; parts that it lacks, such as classes, are fitted; packed data, Peers and data of another kind ignore it
 	Progress  func(Progress)                       // called during downloading and decoding, on the goroutine doing the work; may be nil
 	Log       *slog.Logger                         // nil discards log messages
+
+	kept *source.Kept // the files that detection has parsed; may be nil
 
 	bufferBytes int                                        // for tests: size in bytes of the buffer of encoded rows
 	freeSpace   func(dir string) (bytes int64, known bool) // for tests: replaces disk.Free

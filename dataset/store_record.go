@@ -144,11 +144,7 @@ func (m *packMeta) Put(record []byte, x, y []float32) error {
 }
 
 // getFloats fills dst from little-endian float32 values.
-func getFloats(dst []float32, b []byte) {
-	floats.Values{Float32: dst}.SetBytes(b)
-}
+func getFloats(dst []float32, b []byte) { floats.DecodeFloat32s(dst, b) }
 
 // appendFloats appends values as little-endian float32.
-func appendFloats(dst []byte, values ...float32) []byte {
-	return append(dst, floats.Values{Float32: values}.Bytes()...)
-}
+func appendFloats(dst []byte, values ...float32) []byte { return floats.AppendFloat32s(dst, values) }

@@ -80,6 +80,7 @@ func (w *setWriter) finish() error {
 				w.manifest.Groups.Join(k)
 			}
 		}
+		d.r.Trust() // whoever opens the result verifies the blocks
 		print, err := d.fingerprint()
 		if err = errors.Join(err, d.Close()); err != nil {
 			return fmt.Errorf("%s: %w", at, err)

@@ -60,11 +60,11 @@ var missing = setOf(`
 // longestMark is the length of the longest marker in missing.
 const longestMark = 14
 
-// endsMark says for each byte whether a marker in missing may end with it.
-var endsMark = func() (set [256]bool) {
+// beginsMark says for each byte whether a marker in missing may begin with it.
+var beginsMark = func() (set [256]bool) {
 	for mark := range missing {
-		if n := len(mark); n > 0 {
-			set[mark[n-1]], set[strings.ToUpper(mark[n-1:])[0]] = true, true
+		if mark != "" {
+			set[mark[0]], set[strings.ToUpper(mark)[0]] = true, true
 		}
 	}
 	return set
@@ -72,7 +72,7 @@ var endsMark = func() (set [256]bool) {
 
 // IsMissing reports whether a trimmed field is a missing-value marker.
 func IsMissing(b []byte) bool {
-	if len(b) > longestMark || len(b) > 0 && !endsMark[b[len(b)-1]] {
+	if len(b) > longestMark || len(b) > 0 && !beginsMark[b[0]] {
 		return false
 	}
 	var low [longestMark]byte

@@ -2,6 +2,7 @@ package column
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -54,13 +55,24 @@ type identities struct {
 func (s *identities) add(b []byte) {
 	id := CanonicalID(b)
 	s.distinct.add(xxhash.Sum64(id))
-	if s.nonCodes || isInteger(id) && len(id) <= maxCode || IsMissing(id) {
+	if s.nonCodes {
 		return
 	}
-	s.nonIntegers = true
-	whole, fraction, _ := bytes.Cut(id, []byte{'.'})
-	s.nonCodes = len(id) > maxCode || bytes.IndexByte(id, ' ') >= 0 || isInteger(whole) && isDigits(fraction) ||
-		id[0] == '[' || bytes.HasPrefix(id, []byte(`{"`))
+	integer, fraction := formOf(id)
+	code := len(id) <= maxCode && !fraction && !slices.Contains(id, ' ') && id[0] != '[' && !bytes.HasPrefix(id, []byte(`{"`))
+	if !(integer && code) && !(code && s.nonIntegers) && !IsMissing(id) {
+		s.nonIntegers, s.nonCodes = true, !code
+	}
+}
+
+// formOf reports whether an ID is an integer, or digits with a decimal point.
+func formOf(id []byte) (integer, fraction bool) {
+	first := 0
+	if id[0] == '-' {
+		first = 1
+	}
+	end := digitsEnd(id, first)
+	return end > first && end == len(id), end > first && end < len(id) && id[end] == '.' && isDigits(id[end+1:])
 }
 
 func (s *identities) merge(o *identities) {

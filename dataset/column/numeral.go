@@ -156,11 +156,13 @@ func hasFootnote(s string) bool {
 
 // parseFormatted parses a number with separators, an exponent or a unit.
 func parseFormatted(s string) (n Numeral, ok bool) {
-	if hasFootnote(s) {
-		return n, false
+	if strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		if hasFootnote(s) {
+			return n, false
+		}
+		s = strings.Map(latinDigit, plainSigns.Replace(norm.NFKC.String(s)))
 	}
-	s = strings.ToLower(strings.Map(latinDigit, plainSigns.Replace(norm.NFKC.String(s))))
-	s = strings.TrimPrefix(s, "'") // spreadsheet prefix for a number stored as text
+	s = strings.TrimPrefix(strings.ToLower(s), "'") // spreadsheet prefix for a number stored as text
 	negative := false
 	if inner, found := strings.CutPrefix(s, "("); found { // accounting notation: (1) is −1
 		if s, found = strings.CutSuffix(inner, ")"); !found {

@@ -27,7 +27,7 @@ type Tally struct {
 }
 
 func (t *Tally) add(row int, b []byte, times int) {
-	if t.N += times; t.N == times {
+	if t.N += times; t.N == times || row < t.Row {
 		t.Row, t.Field = row, string(b[:min(len(b), maxName)])
 	}
 }
@@ -45,6 +45,8 @@ type Survey struct {
 	Exact bool
 	// Limit is the maximum number of distinct categories; 0 means MaxNames.
 	Limit int
+	// Opaque counts every field that is not missing among Others, without parsing it or keeping it as a category.
+	Opaque bool
 
 	Rows    int
 	Missing Tally // missing values, including empty fields
@@ -79,6 +81,15 @@ func (s *Survey) AddCopies(row int, field []byte, times int) {
 		return
 	}
 	s.ids.add(b)
+	if s.Opaque && IsMissing(b) {
+		s.Missing.add(row, b, times)
+		return
+	}
+	if s.Opaque {
+		s.Others.add(row, b, times)
+		s.Many = true
+		return
+	}
 	if !s.Exact {
 		if n, ok := parseSimple(b); ok { // fast path
 			s.number(row, b, &n, times)

@@ -131,6 +131,10 @@ func (r *Reader) readColumns(read func(name string, want Sum, limit int64) ([]by
 	return nil
 }
 
+// Trust turns off the verification of blocks for a reader from [Open], before its first read. It is meant for the
+// process that has just written the pack.
+func (r *Reader) Trust() { r.store.(*shards).trusted = true }
+
 // Index returns the index. The caller must not modify it.
 func (r *Reader) Index() *Index { return r.index }
 

@@ -18,7 +18,8 @@ type shards struct {
 	files []*os.File
 	seen  []atomic.Uint32 // one bit per verified block
 
-	mapped mapping
+	mapped  mapping
+	trusted bool // see Reader.Trust
 }
 
 func newShards(r *Reader) *shards {
@@ -99,7 +100,7 @@ func (s *shards) block(b int, dst []byte) error {
 	if err := s.readAt(first, dst); err != nil {
 		return err
 	}
-	if s.index.check(b, dst) != nil {
+	if !s.trusted && s.index.check(b, dst) != nil {
 		n, off := s.index.place(first)
 		return fmt.Errorf("%s: offset %d: block %d (records %d to %d) is corrupt: its SHA-256 does not match the index",
 			s.files[n].Name(), off, b, first, first+s.index.blockRecords(b)-1)

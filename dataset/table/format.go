@@ -56,24 +56,7 @@ func (f format) split(b []byte, dst [][]byte) (fields [][]byte, n int, err error
 	if f.quote == 0 {
 		row = bytes.TrimRight(row, "\r")
 	}
-	for {
-		i := 0
-		for i < len(row) && row[i] != f.sep {
-			if i++; i == 16 { // most fields are shorter; for longer ones IndexByte is faster
-				if n := bytes.IndexByte(row[i:], f.sep); n >= 0 {
-					i += n
-				} else {
-					i = len(row)
-				}
-				break
-			}
-		}
-		if i == len(row) {
-			return append(dst, row), n, nil
-		}
-		dst = append(dst, row[:i:i])
-		row = row[i+1:]
-	}
+	return splitAt(f.sep, row, dst), n, nil
 }
 
 // splitQuoted is split for a row whose first line, of n bytes, contains a quote. A quote is special only at the start of a field,

@@ -91,6 +91,7 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 		if c.Leaf() && p.features[c.Name()].Names != nil && !o.JSONFields && !numerics.UndeclaredTypes.In(o.Numerics) {
 			column.root.write = withoutLabel(column.root.write)
 		}
+		column.strings = c.Leaf() && isString(c.Type()) && !o.JSONFields && p.features[c.Name()].Names == nil
 		p.columns, p.builders = append(p.columns, column), append(p.builders, &column.Builder)
 		name := c.Name()
 		if strings.HasPrefix(name, "__index_level_") { // the row names of pandas

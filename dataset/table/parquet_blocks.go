@@ -26,6 +26,18 @@ func mayBeMalformed(field []byte, width int) bool {
 	return 2*len(field)+4 > MaxRow/width || !isText(field)
 }
 
+// isWord reports whether a field is a few printable ASCII characters that end with a letter or a digit. Neither
+// mayBeSkipped nor mayBeMalformed is true of it.
+func isWord(field []byte, width int) bool {
+	for _, c := range field {
+		if c-' ' > '~'-' ' {
+			return false
+		}
+	}
+	n := len(field)
+	return n > 0 && int64(2*n+4)*int64(width) <= MaxRow && (field[n-1]-'0' <= 9 || (field[n-1]|0x20)-'a' < 26)
+}
+
 // dropInvalid removes the malformed and the empty rows of a block, which follows first valid rows. Unless odd is set,
 // no row is malformed.
 func (t *Table) dropInvalid(columns []*columnar.Builder, first, rows int, odd bool) error {

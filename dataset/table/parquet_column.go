@@ -20,10 +20,15 @@ type parquetColumn struct {
 	root             *parquetNode
 	leaves           []*parquetLeaf
 	json             bool // as Options.JSONFields
+	strings          bool // it is a leaf whose fields are the bytes of its values, if these are text
 
 	numbers    []uint16 // 1 + the number in the block of null, and of each entry of the dictionary; 0 if it has none
 	odd, blank bool     // whether mayBeMalformed and mayBeSkipped are true of some value of the block
-	cell       []byte
+
+	// Buffers.
+	cell  []byte
+	rows  []uint16
+	entry [1]parquet.Value
 }
 
 // parquetNode is a column, or a part of a nested one.
@@ -69,7 +74,7 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 		}
 		var k uint16
 		k, err = p.addValue(width)
-		p.AddRow(k)
+		p.AddRows(k)
 		rows--
 	}
 	if err != nil {
@@ -100,29 +105,44 @@ func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
 		clear(p.numbers)
 	}
-	var one [1]parquet.Value
-	for _, entry := range leaf.entries[:n] {
-		if p.numbers[entry+1] == 0 {
-			one[0] = parquet.Value{}
-			if entry >= 0 {
-				one[0] = dictionary.Index(entry).Level(0, p.root.MaxDefinitionLevel(), 0)
-			}
-			leaf.values = one[:]
-			k, err := p.addValue(width)
+	numbers := p.numbers
+	p.rows = slices.Grow(p.rows[:0], n)[:n]
+	for i, entry := range leaf.entries[:n] {
+		if numbers[entry+1] == 0 {
+			k, err := p.addEntry(leaf, dictionary, entry, width)
 			if err != nil {
 				return err
 			}
-			p.numbers[entry+1] = k + 1
+			numbers[entry+1] = k + 1
 		}
-		p.AddRow(p.numbers[entry+1] - 1)
+		p.rows[i] = numbers[entry+1] - 1
 	}
+	p.AddRows(p.rows...)
 	leaf.entries = leaf.entries[n:]
 	return nil
+}
+
+// addEntry is addValue for an entry of a dictionary, or for null if entry is -1.
+func (p *parquetColumn) addEntry(leaf *parquetLeaf, d parquet.Dictionary, entry int32, width int) (uint16, error) {
+	var v parquet.Value
+	if entry >= 0 {
+		v = d.Index(entry)
+		if p.strings && isWord(v.ByteArray(), width) { // fast path
+			return p.AddValue(v.ByteArray())
+		}
+		v = v.Level(0, p.root.MaxDefinitionLevel(), 0)
+	}
+	p.entry[0] = v
+	leaf.values = p.entry[:]
+	return p.addValue(width)
 }
 
 // addValue converts the values of the next row to a value of the block, and returns its number.
 func (p *parquetColumn) addValue(width int) (uint16, error) {
 	p.cell = p.appendCell(p.cell[:0], p.root)
+	if isWord(p.cell, width) { // fast path
+		return p.AddValue(p.cell)
+	}
 	value := inOneLine(p.cell)
 	p.odd, p.blank = p.odd || mayBeMalformed(value, width), p.blank || mayBeSkipped(value)
 	return p.AddValue(value)

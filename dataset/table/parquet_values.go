@@ -58,6 +58,15 @@ func typedWriterOf(t parquet.Type, arrow arrowType) valueWriter {
 	return valueWriterOf(t)
 }
 
+// isString reports whether a type is declared as text.
+func isString(t parquet.Type) bool {
+	if l := t.LogicalType(); l != nil && t.Kind() == parquet.ByteArray {
+		_, is := l.Value.(*types.StringType)
+		return is
+	}
+	return false
+}
+
 // timeWriter writes times that are stored as units since 1970, where a second has perSecond units. The type Int96 of
 // Spark holds a Julian day and the units since midnight instead.
 func timeWriter(perSecond int64, zone *time.Location, layout string) valueWriter {

@@ -35,23 +35,45 @@ func (c *Chunk) value(k uint16) []byte {
 // Text returns the concatenated values.
 func (c *Chunk) Text() []byte { return c.text }
 
-// A Gatherer selects rows of chunks.
+// A Gatherer selects rows of the chunks of a block.
 type Gatherer struct {
-	slots [MaxRows + 1]uint16 // for each value of the chunk, 1 + its index in the column, or 0
+	rows  []uint16            // of the block, in ascending order
+	slots [MaxRows + 1]uint16 // for each value of a chunk, 1 + its index in the column, or 0
 }
 
-// Gather fills dst with some rows of a chunk, which are numbered from first.
-func (g *Gatherer) Gather(dst *Column, c *Chunk, rows []int, first int) {
-	values, index := dst.Values[:0], slices.Grow(dst.Index[:0], len(rows))[:len(rows)]
-	for i, row := range rows {
-		k := binary.LittleEndian.Uint16(c.index[2*(row-first):])
+// Select sets the rows, which must be in ascending order. The first row of the block has the number first.
+func (g *Gatherer) Select(rows []int, first int) {
+	g.rows = slices.Grow(g.rows[:0], len(rows))
+	for _, row := range rows {
+		g.rows = append(g.rows, uint16(row-first))
+	}
+}
+
+// Gather fills dst with the selected rows of a chunk.
+func (g *Gatherer) Gather(dst *Column, c *Chunk) {
+	index, from := slices.Grow(dst.Index[:0], len(g.rows))[:len(g.rows)], c.index
+	for i, row := range g.rows {
+		at := 2 * int(row)
+		index[i] = binary.LittleEndian.Uint16(from[at : at+2])
+	}
+	all := len(c.offsets)/4 - 1
+	values := slices.Grow(dst.Values[:0], min(all, len(index)))
+	if 2*all <= len(index) { // dropping the unused values would cost more than it saves
+		values = values[:all]
+		for k := range values {
+			values[k] = c.value(uint16(k))
+		}
+		dst.Values, dst.Index = values, index
+		return
+	}
+	for i, k := range index {
 		if g.slots[k] == 0 {
 			values = append(values, c.value(k))
 			g.slots[k] = uint16(len(values))
 		}
 		index[i] = g.slots[k] - 1
 	}
-	clear(g.slots[:len(c.offsets)/4-1])
+	clear(g.slots[:all])
 	dst.Values, dst.Index = values, index
 }
 
@@ -68,16 +90,24 @@ func (b *Builder) AddValue(value []byte) (k uint16, err error) {
 	if len(b.text)+len(value) > math.MaxInt32 {
 		return 0, errors.New("the values of consecutive rows exceed 2 GB (write smaller row groups)")
 	}
-	if b.text, err = buffer.Grow(b.text, len(value)); err != nil {
-		return 0, err
+	if len(value) > cap(b.text)-len(b.text) {
+		if b.text, err = buffer.Grow(b.text, len(value)); err != nil {
+			return 0, err
+		}
 	}
 	b.text = append(b.text, value...)
 	b.offsets = binary.LittleEndian.AppendUint32(b.offsets, uint32(len(b.text)))
 	return uint16(len(b.offsets)/4 - 2), nil
 }
 
-// AddRow appends a row that has value k.
-func (b *Builder) AddRow(k uint16) { b.index = binary.LittleEndian.AppendUint16(b.index, k) }
+// AddRows appends a row for each of the numbers of values.
+func (b *Builder) AddRows(values ...uint16) {
+	index := slices.Grow(b.index, 2*len(values))
+	for _, k := range values {
+		index = binary.LittleEndian.AppendUint16(index, k)
+	}
+	b.index = index
+}
 
 // Keep removes all rows but the given ones, which are in ascending order.
 func (b *Builder) Keep(rows []int) {

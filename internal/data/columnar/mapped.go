@@ -1,40 +1,56 @@
 package columnar
 
-import "slices"
+import (
+	"encoding/binary"
+	"slices"
+)
 
-// moveBytes is the length up to which a text is copied by a single instruction.
-const moveBytes = 16
+// A slot holds a short text, with its length in the last byte. For a longer text that byte is isLong, and the slot
+// begins with the text's offset and length, as a uint64 and a uint32.
+type slot [16]byte
+
+const (
+	maxShort = len(slot{}) - 1
+	isLong   = 0xff
+)
 
 // Mapped holds a text for each value of a [Column].
 type Mapped struct {
-	index   []uint16
-	offsets []int  // where each text begins, and where the last one ends
-	texts   []byte // followed by moveBytes of padding
+	index []uint16
+	slots []slot
+	long  []byte
 }
 
 // Fill sets the text of each value to what appendText appends for it. The result is valid as long as c is.
 func (m *Mapped) Fill(c *Column, appendText func(dst, value []byte) []byte) {
-	m.index, m.offsets, m.texts = c.Index, append(slices.Grow(m.offsets[:0], len(c.Values)+1), 0), m.texts[:0]
-	for _, value := range c.Values {
-		m.texts = appendText(m.texts, value)
-		m.offsets = append(m.offsets, len(m.texts))
+	m.index, m.slots, m.long = c.Index, slices.Grow(m.slots[:0], len(c.Values))[:len(c.Values)], m.long[:0]
+	for k, value := range c.Values {
+		s, begin := &m.slots[k], len(m.long)
+		m.long = appendText(m.long, value)
+		text := m.long[begin:]
+		if len(text) <= maxShort {
+			s[maxShort], m.long = byte(copy(s[:], text)), m.long[:begin]
+			continue
+		}
+		binary.LittleEndian.PutUint64(s[:], uint64(begin))
+		binary.LittleEndian.PutUint32(s[8:], uint32(len(text)))
+		s[maxShort] = isLong
 	}
-	m.texts = append(m.texts, make([]byte, moveBytes)...)
 }
 
 // AppendRow appends the text of row i in each column.
 func AppendRow(dst []byte, columns []Mapped, i int) []byte {
+	dst = slices.Grow(dst, len(slot{})*len(columns))
 	for k := range columns {
 		m := &columns[k]
-		value := int(m.index[i])
-		begin, end := m.offsets[value], m.offsets[value+1]
-		n := len(dst)
-		if end-begin > moveBytes || cap(dst)-n < moveBytes {
-			dst = append(slices.Grow(dst, moveBytes), m.texts[begin:end]...)
+		s, n := &m.slots[m.index[i]], len(dst)
+		if s[maxShort] == isLong {
+			text := m.long[binary.LittleEndian.Uint64(s[:]):][:binary.LittleEndian.Uint32(s[8:])]
+			dst = slices.Grow(append(dst, text...), len(slot{})*len(columns))
 			continue
 		}
-		*(*[moveBytes]byte)(dst[n : n+moveBytes]) = [moveBytes]byte(m.texts[begin:])
-		dst = dst[:n+end-begin]
+		*(*slot)(dst[n : n+len(s)]) = *s // a single instruction
+		dst = dst[:n+int(s[maxShort])]
 	}
 	return dst
 }

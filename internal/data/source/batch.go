@@ -17,9 +17,13 @@ type Batch struct {
 // The limits on the number of fields in a batch. The rows of a text are interned, which needs a hash table for each
 // column at once.
 const (
-	batchFields     = 2 << 20
+	batchFields     = 3 << 20
 	textBatchFields = 512 << 10
 )
+
+// RowsPerTask returns the number of rows for a parallel task that reads so many columns in batches. The more rows a batch
+// has, the more of them share a value.
+func RowsPerTask(columns int) int { return max(1<<10, min(1<<17, 3*batchFields/max(1, columns))) }
 
 // batchReader holds the memory of a [Batch].
 type batchReader struct {
@@ -68,11 +72,12 @@ func (b *batchReader) gather(r *Records, rows, columns []int) bool {
 	first := p.firstRow + block.First
 	n, _ := slices.BinarySearch(rows, first+block.Rows)
 	b.Rows = rows[:min(n, 1+batchFields/max(1, len(columns)))]
+	b.gatherer.Select(b.Rows, first)
 	for k, i := range columns {
 		if i = p.column(i); i < 0 { // it is a part of another column, or the file lacks it
 			return false
 		}
-		b.gatherer.Gather(&b.Columns[k], &block.Chunks[i], b.Rows, first)
+		b.gatherer.Gather(&b.Columns[k], &block.Chunks[i])
 	}
 	return true
 }

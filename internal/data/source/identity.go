@@ -108,7 +108,7 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.
 	if len(places) == 1 { // it may be named differently in another file, or come from a folder
 		scheme = record.Text
 	}
-	rowsPerTask := 1 << 15        // the more rows a batch has, the more of them share a value
+	rowsPerTask := RowsPerTask(len(places))
 	if rule != record.Unrelated { // texts take longer, and rarely repeat
 		rowsPerTask = 1 << 10
 	}

@@ -31,6 +31,7 @@ type Table struct {
 	Filter       schema.Filter // selects the rows; a Conversion applies it itself
 	TempDir      string
 	Conversion   *Conversion // may be nil
+	Kept         *Kept       // may be nil
 
 	// Extra, if set, adds to the digest what else the samples depend on.
 	Extra func(h hash.Hash) error
@@ -129,7 +130,7 @@ func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) 
 	g.batchReaders = newBatchReaders()
 	defer func() {
 		for _, f := range g.files {
-			err = errors.Join(err, f.Close())
+			err = errors.Join(err, s.Kept.put(f.path, f.keptFile))
 		}
 	}()
 	if err := g.open(ctx, s); err != nil {
@@ -148,7 +149,7 @@ func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) 
 func Of(t *reader.Table) *Records {
 	return &Records{
 		Header: t.Columns(), Train: split.Permutation(0, 0, t.Len()), Commas: t.Separator() == ',',
-		parts: []part{{rowReader: &tableFile{Table: t}}}, batchReaders: newBatchReaders(),
+		parts: []part{{rowReader: &tableFile{keptFile: keptFile{Table: t}}}}, batchReaders: newBatchReaders(),
 	}
 }
 
@@ -161,7 +162,7 @@ type openTable struct {
 
 // tableFile is one file of a table.
 type tableFile struct {
-	*reader.Table
+	keptFile
 	path, name string
 }
 
@@ -240,7 +241,7 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]i
 		if err != nil {
 			return nil, err
 		}
-		if err := g.add(&tableFile{Table: open, path: path}); err != nil {
+		if err := g.add(&tableFile{keptFile: open, path: path}); err != nil {
 			return nil, errors.Join(err, open.Close())
 		}
 		n += open.Len()
@@ -251,10 +252,15 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]i
 	return split.Permutation(s.Shuffle, first, n), nil
 }
 
-func (s *Table) openFile(ctx context.Context, path string, r *Records) (*reader.Table, error) {
+func (s *Table) openFile(ctx context.Context, path string, r *Records) (keptFile, error) {
 	if s.Conversion != nil {
-		return s.openConverted(ctx, path, r)
+		t, err := s.openConverted(ctx, path, r)
+		return keptFile{Table: t}, err
 	}
+	return s.Kept.take(path, s.Format, func() (*reader.Table, error) { return s.parseFile(ctx, path) })
+}
+
+func (s *Table) parseFile(ctx context.Context, path string) (*reader.Table, error) {
 	if _, _, zipped := inZip(path); !zipped {
 		return reader.Open(ctx, path, s.TempDir, s.Format)
 	}

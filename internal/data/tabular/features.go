@@ -280,6 +280,18 @@ func (r *Fitted) mayHaveInvalidRows(plans []featurePlan) bool {
 		slices.ContainsFunc(r.target.columns, func(l labelColumn) bool { return odd(l.at, column.Name) || l.number != nil && odd(l.at, column.Number) })
 }
 
+// lacksOnlyImputedValues reports whether the surveys prove that all rows are valid once their features are imputed.
+func (r *Fitted) lacksOnlyImputedValues(plans []featurePlan) bool {
+	plain := func(at int) bool {
+		s := &r.surveys[at]
+		return !r.comma[at] && s.Others.N+s.Endless.N+s.Seen(column.Comma).N+len(s.Units()) == 0 && !outOfRange(s.Stats(false))
+	}
+	mayFail := func(p featurePlan) bool { return p.kind != column.Name && (p.kind != column.Number || !plain(p.at)) }
+	mayLack := func(l labelColumn) bool { return r.surveys[l.at].Missing.N > 0 || l.number != nil && !plain(l.at) }
+	fitsTargets := r.SampleWeight == "" && r.MultiLabel == "" && r.Given.Targets == nil
+	return r.imputes() && fitsTargets && !slices.ContainsFunc(plans, mayFail) && !slices.ContainsFunc(r.target.columns, mayLack)
+}
+
 // measure finds the classes and computes the preprocessing from the valid rows.
 func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int) (*Transform, error) {
 	if err := r.findClasses(); err != nil {

@@ -356,8 +356,11 @@ func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, err
 	if !r.mayHaveInvalidRows(plans) {
 		return r.withImages(ctx, r.Train, plans)
 	}
+	if r.lacksOnlyImputedValues(plans) { // the order of the result decides which rows estimateMedians reads
+		return r.withImages(ctx, source.InFileOrder(r.Train), plans)
+	}
 	rows := make([]int, 0, len(r.Train))
-	err := parallel.Chunks(ctx, source.InFileOrder(r.Train), rowsPerScan, func(rows []int) ([]int, error) {
+	err := parallel.Chunks(ctx, source.InFileOrder(r.Train), source.RowsPerTask(len(plans)), func(rows []int) ([]int, error) {
 		return r.keepValid(ctx, rows, plans)
 	}, func(valid []int) error {
 		rows = append(rows, valid...)

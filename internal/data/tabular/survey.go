@@ -16,13 +16,57 @@ import (
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
-// SurveyAll collects the statistics of every column in the given rows.
+// SurveyAll collects the statistics of every column in the given rows, for a guess. A column whose first rows are texts
+// or codes that rarely repeat is taken to stay so, since parsing its values would take most of the time.
 func (g Table) SurveyAll(ctx context.Context, rows []int) ([]column.Survey, error) {
-	return g.survey(ctx, rows, split.Permutation(0, 0, len(g.Header)), func(int) column.Survey { return column.Survey{} })
+	const firstRows = 1 << 16
+	rows, columns := source.InFileOrder(rows), split.Permutation(0, 0, len(g.Header))
+	n := min(len(rows), firstRows)
+	all, err := g.survey(ctx, rows[:n], columns, func(int) column.Survey { return column.Survey{} })
+	if err != nil || n == len(rows) {
+		return all, err
+	}
+	opaque := make([]bool, len(all))
+	for k := range all {
+		opaque[k] = all[k].Many && all[k].Kind() == column.Text
+	}
+	rest, err := g.survey(ctx, rows[n:], columns, func(k int) column.Survey { return column.Survey{Opaque: opaque[k]} })
+	for k := range all {
+		all[k].Merge(&rest[k])
+	}
+	return all, err
 }
 
 // survey collects the statistics of some columns in the given rows. fresh returns an empty survey for the k-th of the columns.
 func (g Table) survey(ctx context.Context, rows, columns []int, fresh func(k int) column.Survey) ([]column.Survey, error) {
+	rows = source.InFileOrder(rows)
+	all, err := g.surveyInChunks(ctx, rows, columns, fresh, source.RowsPerTask(len(columns)))
+	// Of many distinct values, a survey keeps the first, and their number depends on the chunks. That matters only for
+	// dates, whose order of day and month these values decide. They are surveyed in the chunks that the numerics fix.
+	for k := 0; k < len(all) && err == nil; k++ {
+		if all[k].Many && hasDate(&all[k]) {
+			var again []column.Survey
+			again, err = g.surveyInChunks(ctx, rows, columns[k:k+1], func(int) column.Survey { return fresh(k) }, rowsPerTask)
+			all[k] = again[0]
+		}
+	}
+	return all, err
+}
+
+// hasDate reports whether some category of a survey is a date.
+func hasDate(s *column.Survey) bool {
+	for name := range s.Names() {
+		if _, _, ok := column.ParseDate([]byte(name), column.DayFirst); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// surveyInChunks is survey for rows in file order, of which each parallel task takes a chunk.
+func (g Table) surveyInChunks(
+	ctx context.Context, rows, columns []int, fresh func(k int) column.Survey, chunk int,
+) ([]column.Survey, error) {
 	empty := func() []column.Survey {
 		all := make([]column.Survey, len(columns))
 		for k := range all {
@@ -31,14 +75,16 @@ func (g Table) survey(ctx context.Context, rows, columns []int, fresh func(k int
 		return all
 	}
 	total := empty()
-	err := parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerTask, func(rows []int) ([]column.Survey, error) {
+	err := parallel.Chunks(ctx, rows, chunk, func(rows []int) ([]column.Survey, error) {
 		part := empty()
 		var occurrences []columnar.Occurrence
 		return part, g.EachBatch(ctx, rows, columns, func(b *source.Batch) error {
 			for k, c := range b.Columns {
 				occurrences = c.Occurrences(occurrences)
 				for i, o := range occurrences {
-					part[k].AddCopies(b.Rows[o.First], c.Values[i], int(o.Count))
+					if o.Count > 0 {
+						part[k].AddCopies(b.Rows[o.First], c.Values[i], int(o.Count))
+					}
 				}
 			}
 			return nil

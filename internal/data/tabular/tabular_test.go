@@ -123,3 +123,40 @@ func TestIDsAreRecognizedByTheirNames(t *testing.T) {
 		}
 	}
 }
+
+// Only the second 8,192 rows show the order of day and month, and the first already have as many dates as a survey keeps.
+func TestTheOrderOfManyDatesFollowsFromTheSameRowsAsInEarlierReleases(t *testing.T) {
+	t.Parallel()
+	var values strings.Builder
+	for i := range 2 * 4096 {
+		fmt.Fprintf(&values, "01/02/%d ", 2000+i/2)
+	}
+	values.WriteString("01/13/2000")
+	transform, err := fitColumn(t, values.String(), Options{Dates: "days"})
+	if err != nil || !transform.Columns[0].Read.Months {
+		t.Errorf("got %+v, %v; want the month first", transform, err)
+	}
+}
+
+func TestALongColumnOfCodesKeepsItsGapsAndItsDistinctValues(t *testing.T) {
+	t.Parallel()
+	const rows = 1<<16 + 20_000
+	text := []byte("code,n\n")
+	for i := range rows {
+		text = fmt.Appendf(text, "x%d,%d\n", i, i%7)
+	}
+	table := source.Table{Path: filepath.Join(t.TempDir(), "table.csv")}
+	if err := os.WriteFile(table.Path, append(text, "NA,9\n"...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := table.With(t.Context(), func(r *source.Records) error {
+		s, err := Table{r}.SurveyAll(t.Context(), r.Train)
+		if n := s[0].Distinct(); n < rows*95/100 || s[0].Missing.N != 1 || s[0].Others.N != rows || s[1].Stats(false).High != 9 {
+			t.Errorf("%d distinct and %d missing codes; numbers up to %v", n, s[0].Missing.N, s[1].Stats(false).High)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}

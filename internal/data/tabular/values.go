@@ -13,10 +13,6 @@ import (
 
 // This file collects the numbers of a column, for the statistics that a survey does not have.
 
-// rowsPerScan is the number of rows per parallel task of a pass whose result does not depend on it. The more rows a
-// batch has, the more of them share a value.
-const rowsPerScan = 1 << 15
-
 // A frequency is a number, and how many rows have it.
 type frequency struct {
 	value float64
@@ -55,7 +51,7 @@ func collect[List ~[]E, E any](
 	if len(plans) == 0 {
 		return all, nil
 	}
-	return all, parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerScan, func(rows []int) ([]List, error) {
+	return all, parallel.Chunks(ctx, source.InFileOrder(rows), source.RowsPerTask(len(plans)), func(rows []int) ([]List, error) {
 		some := make([]List, len(plans))
 		var numbers []float64
 		return some, g.EachBatch(ctx, rows, placesOf(plans), func(b *source.Batch) error {
@@ -89,7 +85,7 @@ func (g Table) values(ctx context.Context, rows []int, plans ...featurePlan) ([]
 func (g Table) frequencies(ctx context.Context, rows []int, plans ...featurePlan) ([]frequencies, error) {
 	return collect(ctx, g, rows, plans, func(list frequencies, c *columnar.Column, numbers []float64) frequencies {
 		for k, o := range c.Occurrences(nil) {
-			if !math.IsNaN(numbers[k]) {
+			if o.Count > 0 && !math.IsNaN(numbers[k]) {
 				list = append(list, frequency{numbers[k], int(o.Count)})
 			}
 		}

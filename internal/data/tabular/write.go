@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parallel"
@@ -91,11 +92,11 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	first, last := slices.Min(rows), slices.Max(rows)
 	some := &e.buffer
 	some.reset(first, last, rows, e.part.RecordSize())
-	size, chunk := e.part.RecordSize(), rowsPerScan
+	size, chunk := e.part.RecordSize(), source.RowsPerTask(len(e.coder.places))
 	if len(e.Pictures) > 0 {
 		chunk = imageRowsPerTask
 	} else if len(e.Transform.Texts) > 0 {
-		chunk = rowsPerTask
+		chunk = min(chunk, rowsPerTask)
 	}
 	err := parallel.Chunks(ctx, source.InFileOrder(rows), chunk, func(rows []int) (*chunkReport, error) {
 		return e.encode(ctx, rows)
@@ -112,16 +113,15 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	if err != nil {
 		return err
 	}
-	n := 0 // valid records, which move to the front
+	ids := some.ids[:0] // of the valid records, which move to the front
 	for i, row := range rows {
-		if !some.valid[i] {
+		if some.invalid[i] {
 			continue
 		}
-		if n < i {
-			some.ids[n] = some.ids[i]
-			copy(some.payloads[n*size:], some.payloads[i*size:(i+1)*size])
+		if len(ids) < i {
+			copy(some.payloads[len(ids)*size:], some.payloads[i*size:(i+1)*size])
 		}
-		n++
+		ids = append(ids, e.ID(row))
 		if e.target.weight != nil {
 			e.weights = append(e.weights, some.weights[i])
 		}
@@ -129,7 +129,7 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 			e.written = append(e.written, row)
 		}
 	}
-	return e.part.AddRecords(some.ids[:n], some.payloads[:n*size])
+	return e.part.AddRecords(ids, some.payloads[:len(ids)*size])
 }
 
 // records are encoded samples.
@@ -139,7 +139,7 @@ type records struct {
 
 	ids      []uint64
 	weights  []float32
-	valid    []bool
+	invalid  []bool
 	payloads []byte // concatenated
 }
 
@@ -149,13 +149,16 @@ func (r *records) reset(first, last int, rows []int, size int) {
 	for i, row := range rows {
 		r.place[row-first] = int32(i)
 	}
-	r.ids, r.weights, r.valid = resized(r.ids, len(rows)), resized(r.weights, len(rows)), resized(r.valid, len(rows))
+	r.ids, r.weights = resized(r.ids, len(rows)), resized(r.weights, len(rows))
+	r.invalid = resized(r.invalid, len(rows))
 	if cap(r.payloads) < len(rows)*size {
 		r.payloads = pages.Make[byte](len(rows) * size) // in huge pages, since it is written at random
 	}
 	r.payloads = r.payloads[:len(rows)*size]
-	clear(r.valid)
+	clear(r.invalid)
 }
+
+func (r *records) placeOf(row int) int { return int(r.place[row-r.first]) }
 
 // resized returns s with the length n, and undefined content.
 func resized[T any](s []T, n int) []T {
@@ -199,13 +202,19 @@ func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, er
 	return odd, e.EachBatch(ctx, rows, coder.columns, func(b *source.Batch) error {
 		coder.start(b)
 		for i, row := range b.Rows {
+			const ahead = 8 // rows
+			if i+ahead < len(b.Rows) {
+				kernel.PrefetchNow(some.payloads[some.placeOf(b.Rows[i+ahead])*size:][:size])
+			}
+			at := some.placeOf(row)
 			weight, err := sample(i, row)
 			if err != nil {
-				odd.broken = append(odd.broken, rejected{row, err})
+				odd.broken, some.invalid[at] = append(odd.broken, rejected{row, err}), true
 				continue
 			}
-			at := int(some.place[row-some.first])
-			some.ids[at], some.weights[at], some.valid[at] = e.ID(row), weight, true
+			if e.target.weight != nil {
+				some.weights[at] = weight
+			}
 			for order, w := range doubts {
 				odd.warnings.add(rowWarning{Warning: w, row: row, n: 1, order: order})
 			}

@@ -214,12 +214,21 @@ func (v Values) Bytes() []byte {
 	return v.Type().swap(slices.Clone(v.memory()))
 }
 
-// SetBytes fills v from the start of b, which holds little-endian elements of its type.
-func (v Values) SetBytes(b []byte) {
-	memory := v.memory()
+// AppendFloat32s appends values in little-endian order.
+func AppendFloat32s(dst []byte, values []float32) []byte {
+	all := append(dst, pages.BytesOf(values)...)
+	if !littleEndian {
+		F32.swap(all[len(dst):])
+	}
+	return all
+}
+
+// DecodeFloat32s fills dst from the little-endian values at the start of b.
+func DecodeFloat32s(dst []float32, b []byte) {
+	memory := pages.BytesOf(dst)
 	copy(memory, b[:len(memory)])
-	if !littleEndian && !v.Quantized() {
-		v.Type().swap(memory)
+	if !littleEndian {
+		F32.swap(memory)
 	}
 }
 
