@@ -120,6 +120,16 @@ func TestALargeTableGetsFewPassesWithFrequentValidation(t *testing.T) {
 	}
 }
 
+func TestASinglePassGetsOneLayerThatGrowsWithTheData(t *testing.T) {
+	t.Parallel()
+	for samples, want := range map[int]string{2e6: "units: 32,", 4e6: "units: 32,", 1e8: "units: 256,"} {
+		layers := hiddenLayers(logOf(samples, true))
+		if len(layers) != 1 || !strings.Contains(layers[0], want) {
+			t.Errorf("%d samples get %q, want one layer with %s", samples, layers, want)
+		}
+	}
+}
+
 func TestAForecastCountsOnlyTheRowsOfAStep(t *testing.T) {
 	t.Parallel()
 	table := rows("user_id,item_id,y", 3000, func(i int) string { return fmt.Sprintf("%d,%d,%d", i%23, i%29, i%2) })

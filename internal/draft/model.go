@@ -78,13 +78,26 @@ func features(d subject, k kind) (n network) {
 		n.add("concat: {inputs: %s}", list(vectors))
 	}
 	if hasTable(d, k) {
-		for range 2 {
-			n.add("dense: {units: 64, activation: relu}")
-			if passesFor(d) != 1 { // a single pass cannot overfit
-				n.add("dropout: {rate: 0.2}")
-			}
-		}
+		n = append(n, hiddenLayers(d)...)
 		n.add("concat: {inputs: %s} # a skip connection, which gives the output a linear path from the features", list(append(vectors, n.name("deep"))))
+	}
+	return n
+}
+
+// hiddenLayers returns the dense layers for tabular features. A single pass cannot overfit, so it needs no dropout.
+// With IDs, its embedding does most of the work, and one layer that grows with the data is as good as two.
+func hiddenLayers(d subject) (n network) {
+	const fewestUnits, samplesPerUnit = 32, 128 // of a batch
+	f := fromScratch(d)
+	if f.Passes == 1 && hasIDs(d) {
+		n.add("dense: {units: %d, activation: relu}", max(fewestUnits, f.Batch.Global/samplesPerUnit))
+		return n
+	}
+	for range 2 {
+		n.add("dense: {units: 64, activation: relu}")
+		if f.Passes != 1 {
+			n.add("dropout: {rate: 0.2}")
+		}
 	}
 	return n
 }

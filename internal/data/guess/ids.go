@@ -261,7 +261,7 @@ func binsFor(values int) int {
 		large     = 1 << 20
 	)
 	bins := fewest
-	for bins < tabular.MaxIDBins && bins < max(min(rowsPerID*values, large), values/2) {
+	for bins < tabular.MaxIDBins && bins < max(min(rowsPerID*values, large), values/4) {
 		bins *= 2
 	}
 	return bins

@@ -155,7 +155,7 @@ func TestOnlyUnrelatedEffectsAreRough(t *testing.T) {
 
 func TestTheTableGrowsWithItsIDs(t *testing.T) {
 	t.Parallel()
-	for values, want := range map[int]int{40: 1 << 12, 10_000: 1 << 18, 1e6: 1 << 20, 8e6: 1 << 22, 1e9: 1 << 24} {
+	for values, want := range map[int]int{40: 1 << 12, 10_000: 1 << 18, 1e6: 1 << 20, 8e6: 1 << 21, 1e9: 1 << 24} {
 		if got := binsFor(values); got != want {
 			t.Errorf("%d IDs get %d rows, want %d", values, got, want)
 		}
