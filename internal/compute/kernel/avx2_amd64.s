@@ -33029,7 +33029,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8
@@ -33083,7 +33084,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8
@@ -33138,7 +33140,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8
@@ -33201,7 +33204,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8

@@ -43453,7 +43453,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8
@@ -43507,7 +43508,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8
@@ -43562,7 +43564,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8
@@ -43625,7 +43628,8 @@ row:
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
 	ADDQ       DI, R8
-	PREFETCHT0 -1(R8)
+	DECQ       R8
+	PREFETCHT0 (R8)
 
 prefetched:
 	MOVLQSX (DX), R8

@@ -58,7 +58,8 @@ func (s isa) eachIndexed(size int, turn func(table, rows Mem, k *mask)) {
 	later := rowOf(indices.at(rowsAhead))
 	PREFETCHT0(Mem{Base: later})
 	ADDQ(rowBytes, later)
-	PREFETCHT0(Mem{Base: later, Disp: -1}) // the hardware finds the lines in between
+	DECQ(later)
+	PREFETCHT0(Mem{Base: later}) // the last byte; the hardware finds the lines in between
 	Label("prefetched")
 
 	from, to, left := stream{ptr: rowOf(indices.mem()), size: size}, stream{ptr: GP64(), size: size}, GP64()
