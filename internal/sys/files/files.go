@@ -98,7 +98,12 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() // only read from
-	b, err := io.ReadAll(io.LimitReader(f, limit+1))
+	var content bytes.Buffer
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() <= limit {
+		content.Grow(int(info.Size()) + bytes.MinRead)
+	}
+	_, err = content.ReadFrom(io.LimitReader(f, limit+1))
+	b := content.Bytes()
 	if err == nil && int64(len(b)) > limit {
 		err = fmt.Errorf("the file has more than %d bytes", limit)
 	}
