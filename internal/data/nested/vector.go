@@ -48,6 +48,9 @@ func appendList(dst [][]byte, list []byte) (_ [][]byte, n int) {
 		return dst, 0
 	}
 	for element := range bytes.FieldsFuncSeq(list[1:len(list)-1], func(r rune) bool { return r == ',' || r <= ' ' }) {
+		if last := len(element) - 1; last > 1 && element[0] == '"' && element[last] == '"' { // a number as a string
+			element = element[1:last]
+		}
 		number, ok := column.Parse(element)
 		if !(ok && number.Unit == "" || string(element) == "null" || bytes.EqualFold(element, []byte("nan"))) {
 			return dst, 0
