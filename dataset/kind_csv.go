@@ -249,7 +249,8 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
 		}
 		if len(c.IDs) > 0 {
-			return nil, nil, fmt.Errorf("ids: ID columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
+			const text = "ids: ID columns are not supported by runs with numerics: %d (start a new run)"
+			return nil, nil, fmt.Errorf(text, env.Numerics)
 		}
 		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // manyCategories returns a table of 200 rows with 100 categories.
@@ -24,7 +22,7 @@ func manyCategories(t *testing.T) *CSV {
 
 func TestTheCacheIsComparedWithTheFreeSpaceBeforeItIsWritten(t *testing.T) {
 	t.Parallel()
-	env := Env{CacheDir: t.TempDir(), Numerics: int(numerics.StoredOneHot)}
+	env := Env{CacheDir: t.TempDir(), Numerics: 9}
 	env.freeSpace = func(string) (int64, bool) { return 20_000, true }
 	_, _, err := Open(t.Context(), manyCategories(t), env)
 	if !errors.Is(err, errNoSpace) || !strings.Contains(err.Error(), "200 samples of 404 bytes") {

@@ -59,8 +59,9 @@ func (s *identities) add(b []byte) {
 		return
 	}
 	integer, fraction := formOf(id)
-	code := len(id) <= maxCode && !fraction && !slices.Contains(id, ' ') && id[0] != '[' && !bytes.HasPrefix(id, []byte(`{"`))
-	if !(integer && code) && !(code && s.nonIntegers) && !IsMissing(id) {
+	nested := id[0] == '[' || bytes.HasPrefix(id, []byte(`{"`))
+	code := len(id) <= maxCode && !fraction && !nested && !slices.Contains(id, ' ')
+	if known := code && (integer || s.nonIntegers); !known && !IsMissing(id) {
 		s.nonIntegers, s.nonCodes = true, !code
 	}
 }

@@ -19,8 +19,8 @@ func digitsEnd(b []byte, at int) int {
 	return at
 }
 
-// isPlainCode reports whether b consists of ASCII letters and digits, and is certainly no number. Most hexadecimal codes
-// are such.
+// isPlainCode reports whether b consists of ASCII letters and digits, and is certainly no number. Most hexadecimal
+// codes are such.
 func isPlainCode(b []byte) bool {
 	for _, c := range b {
 		if c-'0' > 9 && !isLetter(c) {
@@ -83,7 +83,8 @@ func parseLong(b []byte) (n Numeral, ok bool) {
 	return n, err == nil && !math.IsInf(v, 0)
 }
 
-// mayBeFloat reports false for most codes and words that [strconv.ParseFloat] rejects, and true for all that it accepts.
+// mayBeFloat reports false for most codes and words that [strconv.ParseFloat] rejects, and true for all that it
+// accepts.
 func mayBeFloat(b []byte) bool {
 	for _, c := range b {
 		if isLetter(c) && c|0x20 != 'e' {

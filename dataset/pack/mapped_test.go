@@ -33,7 +33,8 @@ func TestAShardThatIsTruncatedAfterItsVerificationIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Prefetch(records - 1)
-	if _, err := r.Read(records-1, make([]byte, r.RecordLen())); err == nil || !strings.Contains(err.Error(), "record 999") {
+	_, err = r.Read(records-1, make([]byte, r.RecordLen()))
+	if err == nil || !strings.Contains(err.Error(), "record 999") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
-// cellFormat is the text format that workbooks and JSON files are converted to, one line per row, so that the rest of the
-// package can treat them as delimited text.
+// cellFormat is the text format that workbooks and JSON files are converted to, one line per row, so that the rest of
+// the package can treat them as delimited text.
 var cellFormat = format{sep: '\x1f', quote: '"'}
 
 // cells is a text in cellFormat.

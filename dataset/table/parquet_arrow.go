@@ -9,8 +9,9 @@ import (
 	_ "time/tzdata" // for machines and containers without a time zone database
 )
 
-// Parquet has no types for time zones, durations and categories. Arrow-based programs, such as pandas and Polars, record them in the metadata
-// ARROW:schema, a FlatBuffers message that is defined in Arrow's Message.fbs and Schema.fbs. This file reads just these facts.
+// Parquet has no types for time zones, durations and categories. Arrow-based programs, such as pandas and Polars,
+// record them in the metadata ARROW:schema, a FlatBuffers message that is defined in Arrow's Message.fbs and
+// Schema.fbs. This file reads just these facts.
 
 // arrowType is what Arrow's schema adds to the type of a column.
 type arrowType struct {

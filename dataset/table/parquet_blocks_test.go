@@ -23,7 +23,8 @@ func TestParquetRowsAreThoseOfTheSameText(t *testing.T) {
 		A *string `parquet:"a,optional,dict"`
 		B *string `parquet:"b,optional,plain"`
 	}
-	field := rapid.Ptr(rapid.SampledFrom([]string{"", " ", "x", "y", "---", "a\nb", `"`, "\xff", "\x00", "M?nchen"}), true)
+	values := []string{"", " ", "x", "y", "---", "a\nb", `"`, "\xff", "\x00", "M?nchen"}
+	field := rapid.Ptr(rapid.SampledFrom(values), true)
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		rows := make([]row, rapid.IntRange(1, 40).Draw(t, "rows"))

@@ -92,7 +92,7 @@ func (p *parquetColumn) checkLeaves(wantRow bool) error {
 		case leaf.err != nil && leaf.err != io.EOF:
 			return fmt.Errorf("reading a Parquet file: %w", leaf.err)
 		case more != wantRow, len(leaf.values) > 0 && leaf.values[0].RepetitionLevel() > 0:
-			return fmt.Errorf("the Parquet file is corrupt: column %s does not have the rows of its row group", p.root.Name())
+			return fmt.Errorf("the Parquet file is corrupt: column %s does not fit its row group", p.root.Name())
 		}
 	}
 	return nil

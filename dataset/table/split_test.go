@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -11,12 +12,13 @@ import (
 func TestARowIsSplitAtEverySeparator(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		pieces := rapid.SampledFrom([]string{",", ",", "a", "-", "+", "\xac", "\x00", "0123456789012345678901234567890123456"})
+		pieces := rapid.SampledFrom([]string{",", ",", "a", "-", "+", "\xac", "\x00", strings.Repeat("a", 37)})
 		var row []byte
 		for _, piece := range rapid.SliceOf(pieces).Draw(t, "pieces") {
 			row = append(row, piece...)
 		}
-		if got, want := splitAt(',', row, nil), bytes.Split(row, []byte{','}); !slices.EqualFunc(got, want, bytes.Equal) {
+		got, want := splitAt(',', row, nil), bytes.Split(row, []byte{','})
+		if !slices.EqualFunc(got, want, bytes.Equal) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

@@ -40,7 +40,8 @@ func (in *Interner) key(field []byte) uint64 {
 	case n >= 8:
 		return maphash.Bytes(in.seed, field) % hashedKeys
 	case n >= 4:
-		return length | uint64(binary.LittleEndian.Uint32(field)) | uint64(binary.LittleEndian.Uint32(field[n-4:]))<<(8*(n-4))
+		first, last := binary.LittleEndian.Uint32(field), binary.LittleEndian.Uint32(field[n-4:])
+		return length | uint64(first) | uint64(last)<<(8*(n-4))
 	case n > 0:
 		return length | uint64(field[0]) | uint64(field[n/2])<<8 | uint64(field[n-1])<<16
 	}

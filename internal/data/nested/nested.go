@@ -73,8 +73,8 @@ func (s *Shape) String() string {
 	return fmt.Sprintf("objects with %d values", s.Width())
 }
 
-// Append appends the field of each part of a value. All are empty for a missing value. For a value of another shape, they
-// hold a text that is no number.
+// Append appends the field of each part of a value. All are empty for a missing value. For a value of another shape,
+// they hold a text that is no number.
 func (s *Shape) Append(dst [][]byte, value []byte) [][]byte {
 	value = column.Trim(value)
 	switch {

@@ -62,7 +62,9 @@ func TestEveryValueGivesAFieldForEachPart(t *testing.T) {
 func TestAnInvalidShapeIsRejected(t *testing.T) {
 	t.Parallel()
 	wide := Shape{Name: "v", Len: MaxParts}
-	for _, shape := range []Shape{{Len: -1}, {Len: 1, Keys: []Shape{{}}}, {Keys: []Shape{wide, {}}}, {Keys: []Shape{{Len: 1 << 30}}}} {
+	for _, shape := range []Shape{
+		{Len: -1}, {Len: 1, Keys: []Shape{{}}}, {Keys: []Shape{wide, {}}}, {Keys: []Shape{{Len: 1 << 30}}},
+	} {
 		if err := shape.Validate(); !strings.Contains(fmt.Sprint(err), "at most 4096 parts") {
 			t.Errorf("%+v: got %v", shape, err)
 		}

@@ -21,8 +21,8 @@ const (
 	textBatchFields = 512 << 10
 )
 
-// RowsPerTask returns the number of rows for a parallel task that reads so many columns in batches. The more rows a batch
-// has, the more of them share a value.
+// RowsPerTask returns the number of rows for a parallel task that reads so many columns in batches. The more rows a
+// batch has, the more of them share a value.
 func RowsPerTask(columns int) int { return max(1<<10, min(1<<17, 3*batchFields/max(1, columns))) }
 
 // batchReader holds the memory of a [Batch].

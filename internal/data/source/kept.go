@@ -44,7 +44,8 @@ func closeAll(files map[string]keptFile) (err error) {
 	return err
 }
 
-// take removes a file from k and returns it, unless it has changed or is wanted in another format. Otherwise it calls open.
+// take removes a file from k and returns it, unless it has changed or is wanted in another format. Otherwise it calls
+// open.
 func (k *Kept) take(path string, format reader.Options, open func() (*reader.Table, error)) (keptFile, error) {
 	var f keptFile
 	var err error

@@ -45,8 +45,8 @@ func newEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 	return c
 }
 
-// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, the IDs and the other
-// features. It calls warn, unless that is nil, for each field that is unlike those of the training rows.
+// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, the IDs
+// and the other features. It calls warn, unless that is nil, for each field that is unlike those of the training rows.
 func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, warn func(column.Warning)) error {
 	rest, err := c.images.values(ctx, dir, fields, x)
 	if err == nil {
@@ -66,7 +66,8 @@ func (c *Encoder) texts(fields [][]byte, x []float32, warn func(column.Warning))
 	texts := c.places[len(c.Columns)+len(c.Pictures):][:len(c.Texts)]
 	for k, name := range Sequences(c.Transform) {
 		if c.Tokenizer.Joins(len(texts)) {
-			encodePair(c.Tokenizer, c.Texts, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warn)
+			first, second := string(fields[texts[0]]), string(fields[texts[1]])
+			encodePair(c.Tokenizer, c.Texts, first, second, x[:c.Tokenizer.MaxLen], warn)
 		} else {
 			EncodeText(c.Tokenizer, name, string(fields[texts[k]]), x[:c.Tokenizer.MaxLen], warn)
 		}

@@ -230,8 +230,9 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 		return fmt.Sprintf("it contains image paths, such as %s (set %s to load the images)",
 			r.example(s.Others), advice.Set("pictures", []string{name})), nil
 	case kind == column.Text && isNested(s):
-		return fmt.Sprintf("it contains lists or objects, such as %s, but only objects and lists of equally many numbers "+
-			"are read, with at most %d values (store the values in columns of their own)", r.example(s.Others), nested.MaxParts), nil
+		const text = "it contains lists or objects, such as %s, but only objects and lists of equally many numbers " +
+			"are read, with at most %d values (store the values in columns of their own)"
+		return fmt.Sprintf(text, r.example(s.Others), nested.MaxParts), nil
 	case kind == column.Text:
 		return fmt.Sprintf("it contains free text, such as %s (set %s to tokenize it, or %s to treat it as categorical)",
 			r.example(s.Others), advice.Set("texts", []string{name}), advice.Set("names", []string{name})), nil
@@ -284,12 +285,14 @@ func (r *Fitted) mayHaveInvalidRows(plans []featurePlan) bool {
 func (r *Fitted) lacksOnlyImputedValues(plans []featurePlan) bool {
 	plain := func(at int) bool {
 		s := &r.surveys[at]
-		return !r.comma[at] && s.Others.N+s.Endless.N+s.Seen(column.Comma).N+len(s.Units()) == 0 && !outOfRange(s.Stats(false))
+		odd := s.Others.N + s.Endless.N + s.Seen(column.Comma).N + len(s.Units())
+		return !r.comma[at] && odd == 0 && !outOfRange(s.Stats(false))
 	}
 	mayFail := func(p featurePlan) bool { return p.kind != column.Name && (p.kind != column.Number || !plain(p.at)) }
 	mayLack := func(l labelColumn) bool { return r.surveys[l.at].Missing.N > 0 || l.number != nil && !plain(l.at) }
 	fitsTargets := r.SampleWeight == "" && r.MultiLabel == "" && r.Given.Targets == nil
-	return r.imputes() && fitsTargets && !slices.ContainsFunc(plans, mayFail) && !slices.ContainsFunc(r.target.columns, mayLack)
+	return r.imputes() && fitsTargets &&
+		!slices.ContainsFunc(plans, mayFail) && !slices.ContainsFunc(r.target.columns, mayLack)
 }
 
 // measure finds the classes and computes the preprocessing from the valid rows.

@@ -121,7 +121,8 @@ func Fit(ctx context.Context, t *source.Records, o Options, budget *imagefile.Bu
 		return nil, err
 	}
 	attempt := func(features []string) (*Fitted, error) {
-		r := &Fitted{Options: o, Table: Table{t}, log: log, features: features, nested: shapes, images: rowImages{room: budget}}
+		r := &Fitted{Options: o, Table: Table{t}, log: log, features: features, images: rowImages{room: budget}}
+		r.nested = shapes
 		r.header = match.NewHeader(t.Header)
 		r.drops = diag.Failures{Skip: true, Total: t.Failures.Total}
 		return r, r.fit(ctx)
@@ -360,7 +361,8 @@ func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, err
 		return r.withImages(ctx, source.InFileOrder(r.Train), plans)
 	}
 	rows := make([]int, 0, len(r.Train))
-	err := parallel.Chunks(ctx, source.InFileOrder(r.Train), source.RowsPerTask(len(plans)), func(rows []int) ([]int, error) {
+	chunk := source.RowsPerTask(len(plans))
+	err := parallel.Chunks(ctx, source.InFileOrder(r.Train), chunk, func(rows []int) ([]int, error) {
 		return r.keepValid(ctx, rows, plans)
 	}, func(valid []int) error {
 		rows = append(rows, valid...)

@@ -14,8 +14,8 @@ import (
 // The parts of vectors and objects are fitted like any other column. A transform keeps their shapes, so that the rows
 // that it encodes need only the nested column.
 
-// spreadNested adds the parts of the nested columns to a table, and replaces these columns by their parts in the options.
-// It leaves out the columns that the options read in another way.
+// spreadNested adds the parts of the nested columns to a table, and replaces these columns by their parts in the
+// options. It leaves out the columns that the options read in another way.
 func spreadNested(ctx context.Context, t *source.Records, o *Options) ([]nested.Shape, error) {
 	if o.Given.Features != nil {
 		for _, shape := range o.Given.Features.Nested {
@@ -34,7 +34,8 @@ func spreadNested(ctx context.Context, t *source.Records, o *Options) ([]nested.
 	}
 	header := match.NewHeader(t.Header)
 	roles := []string{o.SampleWeight, o.Grouping.Group, o.Grouping.Time}
-	for _, name := range slices.Concat(roles, o.TargetNames(), o.Categorical, o.Names, o.Pictures, o.Texts, o.IDs, o.Ignore) {
+	whole := slices.Concat(roles, o.TargetNames(), o.Categorical, o.Names, o.Pictures, o.Texts, o.IDs, o.Ignore)
+	for _, name := range whole {
 		if at := header.Find(name); at >= 0 && name != "" {
 			shapes[at] = nil
 		}
@@ -59,7 +60,8 @@ func addNested(t *Transform, shapes []nested.Shape, log *diag.Log) {
 	used := match.Set(featureNames(t))
 	for _, shape := range shapes {
 		if parts := shape.Parts(); slices.ContainsFunc(parts, func(name string) bool { return used[name] }) {
-			log.Note("column %s has %v, which are read as the columns %s", ShownName(shape.Name), &shape, diag.List(parts))
+			log.Note("column %s has %v, which are read as the columns %s",
+				ShownName(shape.Name), &shape, diag.List(parts))
 		}
 	}
 }

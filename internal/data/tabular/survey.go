@@ -46,7 +46,8 @@ func (g Table) survey(ctx context.Context, rows, columns []int, fresh func(k int
 	for k := 0; k < len(all) && err == nil; k++ {
 		if all[k].Many && hasDate(&all[k]) {
 			var again []column.Survey
-			again, err = g.surveyInChunks(ctx, rows, columns[k:k+1], func(int) column.Survey { return fresh(k) }, rowsPerTask)
+			same := func(int) column.Survey { return fresh(k) }
+			again, err = g.surveyInChunks(ctx, rows, columns[k:k+1], same, rowsPerTask)
 			all[k] = again[0]
 		}
 	}

@@ -124,7 +124,8 @@ func TestIDsAreRecognizedByTheirNames(t *testing.T) {
 	}
 }
 
-// Only the second 8,192 rows show the order of day and month, and the first already have as many dates as a survey keeps.
+// Only the second 8,192 rows show the order of day and month, and the first already have as many dates as a survey
+// keeps.
 func TestTheOrderOfManyDatesFollowsFromTheSameRowsAsInEarlierReleases(t *testing.T) {
 	t.Parallel()
 	var values strings.Builder
@@ -151,7 +152,8 @@ func TestALongColumnOfCodesKeepsItsGapsAndItsDistinctValues(t *testing.T) {
 	}
 	err := table.With(t.Context(), func(r *source.Records) error {
 		s, err := Table{r}.SurveyAll(t.Context(), r.Train)
-		if n := s[0].Distinct(); n < rows*95/100 || s[0].Missing.N != 1 || s[0].Others.N != rows || s[1].Stats(false).High != 9 {
+		n := s[0].Distinct()
+		if n < rows*95/100 || s[0].Missing.N != 1 || s[0].Others.N != rows || s[1].Stats(false).High != 9 {
 			t.Errorf("%d distinct and %d missing codes; numbers up to %v", n, s[0].Missing.N, s[1].Stats(false).High)
 		}
 		return err

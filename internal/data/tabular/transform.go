@@ -34,7 +34,7 @@ type Transform struct {
 	IDs    []IDColumn `json:"ids,omitempty"`     // ID columns, which are hashed into one table
 	IDBins int        `json:"id_bins,omitempty"` // rows of that table; 0 without ID columns
 
-	Nested []nested.Shape `json:"nested,omitempty"` // columns of vectors or objects, whose parts are among the other columns
+	Nested []nested.Shape `json:"nested,omitempty"` // columns of vectors or objects, whose parts are features
 
 	Impute bool `json:"-"` // set by Preprocessing.Imputing
 }

@@ -51,7 +51,8 @@ func collect[List ~[]E, E any](
 	if len(plans) == 0 {
 		return all, nil
 	}
-	return all, parallel.Chunks(ctx, source.InFileOrder(rows), source.RowsPerTask(len(plans)), func(rows []int) ([]List, error) {
+	chunk := source.RowsPerTask(len(plans))
+	return all, parallel.Chunks(ctx, source.InFileOrder(rows), chunk, func(rows []int) ([]List, error) {
 		some := make([]List, len(plans))
 		var numbers []float64
 		return some, g.EachBatch(ctx, rows, placesOf(plans), func(b *source.Batch) error {

@@ -180,7 +180,8 @@ func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, er
 	odd, size, some := &chunkReport{rows: len(rows), warnings: warnings{}}, e.part.RecordSize(), &e.buffer
 	coder := newBatchEncoder(e.coder, len(e.Header), e.target.places())
 	x, y := make([]float32, coder.length), make([]float32, e.target.width())
-	features, expands := x[ImagesLen(e.images.columns):coder.compact], !e.part.TakesCompact() && HasCategories(e.Transform)
+	features := x[ImagesLen(e.images.columns):coder.compact]
+	expands := !e.part.TakesCompact() && HasCategories(e.Transform)
 	if !expands {
 		x = x[:coder.compact]
 	}
