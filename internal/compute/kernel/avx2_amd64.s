@@ -33022,9 +33022,9 @@ TEXT ·gatherRowsVec256(SB), $0-80
 	IMUL3Q $0x04, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -33039,17 +33039,28 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector32:
 	CMPQ    R10, $0x00000008
-	JL      undervector
+	JL      undervector32
 	VMOVUPS (R8), Y0
 	VMOVUPS Y0, (R9)
 	ADDQ    $0x00000020, R8
 	ADDQ    $0x00000020, R9
 	SUBQ    $0x00000008, R10
-	JMP     vector
+	JMP     vector32
 
-undervector:
+undervector32:
+vector16:
+	CMPQ    R10, $0x00000004
+	JL      undervector16
+	VMOVUPS (R8), X0
+	VMOVUPS X0, (R9)
+	ADDQ    $0x00000010, R8
+	ADDQ    $0x00000010, R9
+	SUBQ    $0x00000004, R10
+	JMP     vector16
+
+undervector16:
 	TESTQ      R10, R10
 	JZ         done
 	LEAQ       masks<>+0(SB), R11
@@ -33077,9 +33088,9 @@ TEXT ·scatterRowsVec256(SB), $0-80
 	IMUL3Q $0x04, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -33094,17 +33105,28 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector32:
 	CMPQ    R10, $0x00000008
-	JL      undervector
+	JL      undervector32
 	VMOVUPS (R9), Y0
 	VMOVUPS Y0, (R8)
 	ADDQ    $0x00000020, R8
 	ADDQ    $0x00000020, R9
 	SUBQ    $0x00000008, R10
-	JMP     vector
+	JMP     vector32
 
-undervector:
+undervector32:
+vector16:
+	CMPQ    R10, $0x00000004
+	JL      undervector16
+	VMOVUPS (R9), X0
+	VMOVUPS X0, (R8)
+	ADDQ    $0x00000010, R8
+	ADDQ    $0x00000010, R9
+	SUBQ    $0x00000004, R10
+	JMP     vector16
+
+undervector16:
 	TESTQ      R10, R10
 	JZ         done
 	LEAQ       masks<>+0(SB), R11
@@ -33133,9 +33155,9 @@ TEXT ·addToRowsVec256(SB), $0-80
 	IMUL3Q       $0x04, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -33150,32 +33172,47 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector32:
 	CMPQ      R10, $0x00000008
-	JL        undervector
-	VMOVUPS   (R8), Y1
-	VMOVUPS   (R9), Y2
-	VADDPS    Y2, Y1, Y1
-	VCMPPS    $0x03, Y1, Y1, Y2
-	VBLENDVPS Y2, Y0, Y1, Y1
-	VMOVUPS   Y1, (R8)
+	JL        undervector32
+	VMOVUPS   (R8), Y2
+	VMOVUPS   (R9), Y1
+	VADDPS    Y1, Y2, Y2
+	VCMPPS    $0x03, Y2, Y2, Y1
+	VBLENDVPS Y1, Y0, Y2, Y2
+	VMOVUPS   Y2, (R8)
 	ADDQ      $0x00000020, R8
 	ADDQ      $0x00000020, R9
 	SUBQ      $0x00000008, R10
-	JMP       vector
+	JMP       vector32
 
-undervector:
+undervector32:
+vector16:
+	CMPQ      R10, $0x00000004
+	JL        undervector16
+	VMOVUPS   (R8), X2
+	VMOVUPS   (R9), X1
+	VADDPS    X1, X2, X2
+	VCMPPS    $0x03, X2, X2, X1
+	VBLENDVPS X1, X0, X2, X2
+	VMOVUPS   X2, (R8)
+	ADDQ      $0x00000010, R8
+	ADDQ      $0x00000010, R9
+	SUBQ      $0x00000004, R10
+	JMP       vector16
+
+undervector16:
 	TESTQ      R10, R10
 	JZ         done
 	LEAQ       masks<>+0(SB), R11
 	NEGQ       R10
 	VMOVDQU    32(R11)(R10*4), Y1
-	VMASKMOVPS (R8), Y1, Y2
-	VMASKMOVPS (R9), Y1, Y3
-	VADDPS     Y3, Y2, Y2
-	VCMPPS     $0x03, Y2, Y2, Y3
-	VBLENDVPS  Y3, Y0, Y2, Y2
-	VMASKMOVPS Y2, Y1, (R8)
+	VMASKMOVPS (R8), Y1, Y3
+	VMASKMOVPS (R9), Y1, Y2
+	VADDPS     Y2, Y3, Y3
+	VCMPPS     $0x03, Y3, Y3, Y2
+	VBLENDVPS  Y2, Y0, Y3, Y3
+	VMASKMOVPS Y3, Y1, (R8)
 
 done:
 	ADDQ DI, CX
@@ -33197,9 +33234,9 @@ TEXT ·addToRowsF64Vec256(SB), $0-80
 	IMUL3Q       $0x08, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -33214,32 +33251,47 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector32:
 	CMPQ      R10, $0x00000004
-	JL        undervector
-	VMOVUPD   (R8), Y1
-	VMOVUPD   (R9), Y2
-	VADDPD    Y2, Y1, Y1
-	VCMPPD    $0x03, Y1, Y1, Y2
-	VBLENDVPD Y2, Y0, Y1, Y1
-	VMOVUPD   Y1, (R8)
+	JL        undervector32
+	VMOVUPD   (R8), Y2
+	VMOVUPD   (R9), Y1
+	VADDPD    Y1, Y2, Y2
+	VCMPPD    $0x03, Y2, Y2, Y1
+	VBLENDVPD Y1, Y0, Y2, Y2
+	VMOVUPD   Y2, (R8)
 	ADDQ      $0x00000020, R8
 	ADDQ      $0x00000020, R9
 	SUBQ      $0x00000004, R10
-	JMP       vector
+	JMP       vector32
 
-undervector:
+undervector32:
+vector16:
+	CMPQ      R10, $0x00000002
+	JL        undervector16
+	VMOVUPD   (R8), X2
+	VMOVUPD   (R9), X1
+	VADDPD    X1, X2, X2
+	VCMPPD    $0x03, X2, X2, X1
+	VBLENDVPD X1, X0, X2, X2
+	VMOVUPD   X2, (R8)
+	ADDQ      $0x00000010, R8
+	ADDQ      $0x00000010, R9
+	SUBQ      $0x00000002, R10
+	JMP       vector16
+
+undervector16:
 	TESTQ      R10, R10
 	JZ         done
 	LEAQ       masks<>+0(SB), R11
 	NEGQ       R10
 	VMOVDQU    32(R11)(R10*8), Y1
-	VMASKMOVPD (R8), Y1, Y2
-	VMASKMOVPD (R9), Y1, Y3
-	VADDPD     Y3, Y2, Y2
-	VCMPPD     $0x03, Y2, Y2, Y3
-	VBLENDVPD  Y3, Y0, Y2, Y2
-	VMASKMOVPD Y2, Y1, (R8)
+	VMASKMOVPD (R8), Y1, Y3
+	VMASKMOVPD (R9), Y1, Y2
+	VADDPD     Y2, Y3, Y3
+	VCMPPD     $0x03, Y3, Y3, Y2
+	VBLENDVPD  Y2, Y0, Y3, Y3
+	VMASKMOVPD Y3, Y1, (R8)
 
 done:
 	ADDQ DI, CX

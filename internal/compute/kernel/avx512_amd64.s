@@ -43446,9 +43446,9 @@ TEXT ·gatherRowsAVX512(SB), $0-80
 	IMUL3Q $0x04, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -43463,17 +43463,39 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector64:
 	CMPQ    R10, $0x00000010
-	JL      undervector
+	JL      undervector64
 	VMOVUPS (R8), Z0
 	VMOVUPS Z0, (R9)
 	ADDQ    $0x00000040, R8
 	ADDQ    $0x00000040, R9
 	SUBQ    $0x00000010, R10
-	JMP     vector
+	JMP     vector64
 
-undervector:
+undervector64:
+vector32:
+	CMPQ    R10, $0x00000008
+	JL      undervector32
+	VMOVUPS (R8), Y0
+	VMOVUPS Y0, (R9)
+	ADDQ    $0x00000020, R8
+	ADDQ    $0x00000020, R9
+	SUBQ    $0x00000008, R10
+	JMP     vector32
+
+undervector32:
+vector16:
+	CMPQ    R10, $0x00000004
+	JL      undervector16
+	VMOVUPS (R8), X0
+	VMOVUPS X0, (R9)
+	ADDQ    $0x00000010, R8
+	ADDQ    $0x00000010, R9
+	SUBQ    $0x00000004, R10
+	JMP     vector16
+
+undervector16:
 	TESTQ     R10, R10
 	JZ        done
 	MOVL      $-1, R11
@@ -43501,9 +43523,9 @@ TEXT ·scatterRowsAVX512(SB), $0-80
 	IMUL3Q $0x04, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -43518,17 +43540,39 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector64:
 	CMPQ    R10, $0x00000010
-	JL      undervector
+	JL      undervector64
 	VMOVUPS (R9), Z0
 	VMOVUPS Z0, (R8)
 	ADDQ    $0x00000040, R8
 	ADDQ    $0x00000040, R9
 	SUBQ    $0x00000010, R10
-	JMP     vector
+	JMP     vector64
 
-undervector:
+undervector64:
+vector32:
+	CMPQ    R10, $0x00000008
+	JL      undervector32
+	VMOVUPS (R9), Y0
+	VMOVUPS Y0, (R8)
+	ADDQ    $0x00000020, R8
+	ADDQ    $0x00000020, R9
+	SUBQ    $0x00000008, R10
+	JMP     vector32
+
+undervector32:
+vector16:
+	CMPQ    R10, $0x00000004
+	JL      undervector16
+	VMOVUPS (R9), X0
+	VMOVUPS X0, (R8)
+	ADDQ    $0x00000010, R8
+	ADDQ    $0x00000010, R9
+	SUBQ    $0x00000004, R10
+	JMP     vector16
+
+undervector16:
 	TESTQ     R10, R10
 	JZ        done
 	MOVL      $-1, R11
@@ -43546,7 +43590,7 @@ done:
 	RET
 
 // func addToRowsAVX512(table []float32, rows []float32, indices []uint32, width int)
-// Requires: AVX, AVX512F, BMI2, MMX+
+// Requires: AVX, AVX512F, AVX512VL, BMI2, MMX+
 TEXT ·addToRowsAVX512(SB), $0-80
 	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
 	MOVQ         table_base+0(FP), AX
@@ -43557,9 +43601,9 @@ TEXT ·addToRowsAVX512(SB), $0-80
 	IMUL3Q       $0x04, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -43574,32 +43618,62 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector64:
 	CMPQ    R10, $0x00000010
-	JL      undervector
-	VMOVUPS (R8), Z1
-	VMOVUPS (R9), Z2
-	VADDPS  Z2, Z1, Z1
-	VCMPPS  $0x03, Z1, Z1, K1
-	VMOVAPS Z0, K1, Z1
-	VMOVUPS Z1, (R8)
+	JL      undervector64
+	VMOVUPS (R8), Z2
+	VMOVUPS (R9), Z1
+	VADDPS  Z1, Z2, Z2
+	VCMPPS  $0x03, Z2, Z2, K1
+	VMOVAPS Z0, K1, Z2
+	VMOVUPS Z2, (R8)
 	ADDQ    $0x00000040, R8
 	ADDQ    $0x00000040, R9
 	SUBQ    $0x00000010, R10
-	JMP     vector
+	JMP     vector64
 
-undervector:
+undervector64:
+vector32:
+	CMPQ    R10, $0x00000008
+	JL      undervector32
+	VMOVUPS (R8), Y2
+	VMOVUPS (R9), Y1
+	VADDPS  Y1, Y2, Y2
+	VCMPPS  $0x03, Y2, Y2, K1
+	VMOVAPS Y0, K1, Y2
+	VMOVUPS Y2, (R8)
+	ADDQ    $0x00000020, R8
+	ADDQ    $0x00000020, R9
+	SUBQ    $0x00000008, R10
+	JMP     vector32
+
+undervector32:
+vector16:
+	CMPQ    R10, $0x00000004
+	JL      undervector16
+	VMOVUPS (R8), X2
+	VMOVUPS (R9), X1
+	VADDPS  X1, X2, X2
+	VCMPPS  $0x03, X2, X2, K1
+	VMOVAPS X0, K1, X2
+	VMOVUPS X2, (R8)
+	ADDQ    $0x00000010, R8
+	ADDQ    $0x00000010, R9
+	SUBQ    $0x00000004, R10
+	JMP     vector16
+
+undervector16:
 	TESTQ     R10, R10
 	JZ        done
 	MOVL      $-1, R11
 	BZHIL     R10, R11, R11
 	KMOVW     R11, K1
-	VMOVUPS.Z (R8), K1, Z1
-	VMOVUPS.Z (R9), K1, Z2
-	VADDPS    Z2, Z1, Z1
-	VCMPPS    $0x03, Z1, Z1, K2
-	VMOVAPS   Z0, K2, Z1
-	VMOVUPS   Z1, K1, (R8)
+	VMOVUPS.Z (R8), K1, Z2
+	VMOVUPS.Z (R9), K1, Z1
+	VADDPS    Z1, Z2, Z2
+	VCMPPS    $0x03, Z2, Z2, K2
+	VMOVAPS   Z0, K2, Z2
+	VMOVUPS   Z2, K1, (R8)
 
 done:
 	ADDQ DI, CX
@@ -43610,7 +43684,7 @@ done:
 	RET
 
 // func addToRowsF64AVX512(table []float64, rows []float64, indices []uint32, width int)
-// Requires: AVX, AVX512F, BMI2, MMX+
+// Requires: AVX, AVX512F, AVX512VL, BMI2, MMX+
 TEXT ·addToRowsF64AVX512(SB), $0-80
 	VBROADCASTSD c7ff8000000000000<>+0(SB), Z0
 	MOVQ         table_base+0(FP), AX
@@ -43621,9 +43695,9 @@ TEXT ·addToRowsF64AVX512(SB), $0-80
 	IMUL3Q       $0x08, SI, DI
 
 row:
-	CMPQ       BX, $0x10
+	CMPQ       BX, $0x30
 	JLE        prefetched
-	MOVLQSX    64(DX), R8
+	MOVLQSX    192(DX), R8
 	IMULQ      DI, R8
 	ADDQ       AX, R8
 	PREFETCHT0 (R8)
@@ -43638,32 +43712,62 @@ prefetched:
 	MOVQ    CX, R9
 	MOVQ    SI, R10
 
-vector:
+vector64:
 	CMPQ    R10, $0x00000008
-	JL      undervector
-	VMOVUPD (R8), Z1
-	VMOVUPD (R9), Z2
-	VADDPD  Z2, Z1, Z1
-	VCMPPD  $0x03, Z1, Z1, K1
-	VMOVAPD Z0, K1, Z1
-	VMOVUPD Z1, (R8)
+	JL      undervector64
+	VMOVUPD (R8), Z2
+	VMOVUPD (R9), Z1
+	VADDPD  Z1, Z2, Z2
+	VCMPPD  $0x03, Z2, Z2, K1
+	VMOVAPD Z0, K1, Z2
+	VMOVUPD Z2, (R8)
 	ADDQ    $0x00000040, R8
 	ADDQ    $0x00000040, R9
 	SUBQ    $0x00000008, R10
-	JMP     vector
+	JMP     vector64
 
-undervector:
+undervector64:
+vector32:
+	CMPQ    R10, $0x00000004
+	JL      undervector32
+	VMOVUPD (R8), Y2
+	VMOVUPD (R9), Y1
+	VADDPD  Y1, Y2, Y2
+	VCMPPD  $0x03, Y2, Y2, K1
+	VMOVAPD Y0, K1, Y2
+	VMOVUPD Y2, (R8)
+	ADDQ    $0x00000020, R8
+	ADDQ    $0x00000020, R9
+	SUBQ    $0x00000004, R10
+	JMP     vector32
+
+undervector32:
+vector16:
+	CMPQ    R10, $0x00000002
+	JL      undervector16
+	VMOVUPD (R8), X2
+	VMOVUPD (R9), X1
+	VADDPD  X1, X2, X2
+	VCMPPD  $0x03, X2, X2, K1
+	VMOVAPD X0, K1, X2
+	VMOVUPD X2, (R8)
+	ADDQ    $0x00000010, R8
+	ADDQ    $0x00000010, R9
+	SUBQ    $0x00000002, R10
+	JMP     vector16
+
+undervector16:
 	TESTQ     R10, R10
 	JZ        done
 	MOVL      $-1, R11
 	BZHIL     R10, R11, R11
 	KMOVW     R11, K1
-	VMOVUPD.Z (R8), K1, Z1
-	VMOVUPD.Z (R9), K1, Z2
-	VADDPD    Z2, Z1, Z1
-	VCMPPD    $0x03, Z1, Z1, K2
-	VMOVAPD   Z0, K2, Z1
-	VMOVUPD   Z1, K1, (R8)
+	VMOVUPD.Z (R8), K1, Z2
+	VMOVUPD.Z (R9), K1, Z1
+	VADDPD    Z1, Z2, Z2
+	VCMPPD    $0x03, Z2, Z2, K2
+	VMOVAPD   Z0, K2, Z2
+	VMOVUPD   Z2, K1, (R8)
 
 done:
 	ADDQ DI, CX

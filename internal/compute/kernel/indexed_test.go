@@ -19,8 +19,8 @@ func (s *source) someIndices(n, rows int) (indices []uint32) {
 func TestRowsMoveByTheirIndices(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(23)
-		for _, width := range []int{1, 3, 8, 16, 17, 40, 9000} {
-			for _, n := range []int{0, 1, 16, 17, 50} {
+		for _, width := range []int{1, 3, 4, 8, 16, 17, 31, 40, 900} {
+			for _, n := range []int{0, 1, 48, 49, 70} {
 				const tableRows = 11
 				indices := src.someIndices(n, tableRows)
 				old := [][]float32{src.nasty(tableRows*width, n%2 == 0), src.nasty(n*width, n%2 == 0)}

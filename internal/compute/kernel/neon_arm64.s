@@ -52484,9 +52484,9 @@ TEXT ·gatherRowsVec256(SB), $0-80
 	MUL R6, R5, R6
 
 row:
-	CMP $16, R4
+	CMP $48, R4
 	BLE prefetched
-	MOVWU 64(R3), R7
+	MOVWU 192(R3), R7
 	SXTW R7, R7
 	MUL R6, R7, R7
 	ADD R1, R7, R7
@@ -52503,17 +52503,29 @@ prefetched:
 	MOVD R2, R7
 	MOVD R5, R8
 
-vector:
+vector32:
 	CMP $8, R8
-	BLT undervector
+	BLT undervector32
 	FLDPQ 0(R25), (F0, F1)
 	FSTPQ (F0, F1), 0(R7)
 	ADD $32, R25, R25
 	ADD $32, R7, R7
 	SUB $8, R8, R8
-	JMP vector
+	JMP vector32
 
-undervector:
+undervector32:
+
+vector16:
+	CMP $4, R8
+	BLT undervector16
+	FMOVQ 0(R25), F0
+	FMOVQ F0, 0(R7)
+	ADD $16, R25, R25
+	ADD $16, R7, R7
+	SUB $4, R8, R8
+	JMP vector16
+
+undervector16:
 	CBZ R8, done
 	NEG R8, R8
 	ADD R8<<2, R0, R8
@@ -52544,9 +52556,9 @@ TEXT ·scatterRowsVec256(SB), $0-80
 	MUL R6, R5, R6
 
 row:
-	CMP $16, R4
+	CMP $48, R4
 	BLE prefetched
-	MOVWU 64(R3), R7
+	MOVWU 192(R3), R7
 	SXTW R7, R7
 	MUL R6, R7, R7
 	ADD R1, R7, R7
@@ -52563,17 +52575,29 @@ prefetched:
 	MOVD R2, R25
 	MOVD R5, R8
 
-vector:
+vector32:
 	CMP $8, R8
-	BLT undervector
+	BLT undervector32
 	FLDPQ 0(R25), (F0, F1)
 	FSTPQ (F0, F1), 0(R7)
 	ADD $32, R7, R7
 	ADD $32, R25, R25
 	SUB $8, R8, R8
-	JMP vector
+	JMP vector32
 
-undervector:
+undervector32:
+
+vector16:
+	CMP $4, R8
+	BLT undervector16
+	FMOVQ 0(R25), F0
+	FMOVQ F0, 0(R7)
+	ADD $16, R7, R7
+	ADD $16, R25, R25
+	SUB $4, R8, R8
+	JMP vector16
+
+undervector16:
 	CBZ R8, done
 	NEG R8, R8
 	ADD R8<<2, R0, R8
@@ -52605,9 +52629,9 @@ TEXT ·addToRowsVec256(SB), $0-80
 	MUL R6, R5, R6
 
 row:
-	CMP $16, R4
+	CMP $48, R4
 	BLE prefetched
-	MOVWU 64(R3), R7
+	MOVWU 192(R3), R7
 	SXTW R7, R7
 	MUL R6, R7, R7
 	ADD R1, R7, R7
@@ -52624,9 +52648,9 @@ prefetched:
 	MOVD R2, R8
 	MOVD R5, R9
 
-vector:
+vector32:
 	CMP $8, R9
-	BLT undervector
+	BLT undervector32
 	FLDPQ 0(R7), (F1, F2)
 	FLDPQ 0(R8), (F3, F4)
 	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
@@ -52639,9 +52663,25 @@ vector:
 	ADD $32, R7, R7
 	ADD $32, R8, R8
 	SUB $8, R9, R9
-	JMP vector
+	JMP vector32
 
-undervector:
+undervector32:
+
+vector16:
+	CMP $4, R9
+	BLT undervector16
+	FMOVQ 0(R7), F1
+	FMOVQ 0(R8), F2
+	WORD $0x4e22d421 // fadd v1.4s, v1.4s, v2.4s
+	WORD $0x4e21e422 // fcmeq v2.4s, v1.4s, v1.4s
+	WORD $0x6ee21c01 // bif v1.16b, v0.16b, v2.16b
+	FMOVQ F1, 0(R7)
+	ADD $16, R7, R7
+	ADD $16, R8, R8
+	SUB $4, R9, R9
+	JMP vector16
+
+undervector16:
 	CBZ R9, done
 	NEG R9, R9
 	ADD R9<<2, R0, R9
@@ -52684,9 +52724,9 @@ TEXT ·addToRowsF64Vec256(SB), $0-80
 	MUL R6, R5, R6
 
 row:
-	CMP $16, R4
+	CMP $48, R4
 	BLE prefetched
-	MOVWU 64(R3), R7
+	MOVWU 192(R3), R7
 	SXTW R7, R7
 	MUL R6, R7, R7
 	ADD R1, R7, R7
@@ -52703,9 +52743,9 @@ prefetched:
 	MOVD R2, R8
 	MOVD R5, R9
 
-vector:
+vector32:
 	CMP $4, R9
-	BLT undervector
+	BLT undervector32
 	FLDPQ 0(R7), (F1, F2)
 	FLDPQ 0(R8), (F3, F4)
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
@@ -52718,9 +52758,25 @@ vector:
 	ADD $32, R7, R7
 	ADD $32, R8, R8
 	SUB $4, R9, R9
-	JMP vector
+	JMP vector32
 
-undervector:
+undervector32:
+
+vector16:
+	CMP $2, R9
+	BLT undervector16
+	FMOVQ 0(R7), F1
+	FMOVQ 0(R8), F2
+	WORD $0x4e62d421 // fadd v1.2d, v1.2d, v2.2d
+	WORD $0x4e61e422 // fcmeq v2.2d, v1.2d, v1.2d
+	WORD $0x6ee21c01 // bif v1.16b, v0.16b, v2.16b
+	FMOVQ F1, 0(R7)
+	ADD $16, R7, R7
+	ADD $16, R8, R8
+	SUB $2, R9, R9
+	JMP vector16
+
+undervector16:
 	CBZ R9, done
 	NEG R9, R9
 	ADD R9<<3, R0, R9
