@@ -54,6 +54,12 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 		return err
 	}
 	ids = append(ids, sure...)
+	for _, i := range named {
+		if i != group && l.isSubject(i) {
+			l.ignoreID(i, "it identifies subjects, which the model would memorize")
+			ids = slices.DeleteFunc(ids, func(id int) bool { return id == i })
+		}
+	}
 	if group >= 0 {
 		others := slices.DeleteFunc(slices.Clone(ids), func(i int) bool { return i == group })
 		crossed, err := l.variesWithin(ctx, group, others)
@@ -162,18 +168,27 @@ func (l *evidence) hasCategories(i int) bool {
 }
 
 func (l *evidence) hasManyCategories(i int) bool {
-	return l.hasCategories(i) && l.repeats(i, manyValues, manyRepeats)
+	return l.hasCategories(i) && !l.isSubject(i) && l.repeats(i, manyValues, manyRepeats)
 }
 
-// largestGroup returns the one of some ID columns that could split the rows best, or -1 if all have gaps. Subjects come
-// first, and then the column with the most values.
+// canSplit reports whether so few rows lack an ID that they can be skipped, as a split by that ID requires.
+func (l *evidence) canSplit(i int) bool {
+	const rowsPerGap = 20
+	return rowsPerGap*l.surveys[i].Missing.N <= l.surveys[i].Rows
+}
+
+// largestGroup returns the one of some ID columns that could split the rows best, or -1 if there are none. Subjects
+// come first, then columns with few gaps, and then the column with the most values.
 func (l *evidence) largestGroup(ids []int) int {
 	if subjects := slices.DeleteFunc(slices.Clone(ids), func(i int) bool { return !l.isSubject(i) }); len(subjects) > 0 {
 		ids = subjects
 	}
+	if slices.ContainsFunc(ids, l.canSplit) {
+		ids = slices.DeleteFunc(slices.Clone(ids), func(i int) bool { return !l.canSplit(i) })
+	}
 	largest, most := -1, 0
 	for _, i := range ids {
-		if s := &l.surveys[i]; s.Missing.N == 0 && s.Distinct() > most {
+		if s := &l.surveys[i]; s.Distinct() > most {
 			largest, most = i, s.Distinct()
 		}
 	}
@@ -189,6 +204,9 @@ func (l *evidence) variesWithin(ctx context.Context, group int, columns []int) (
 	first := map[string]uint64{} // the hash of the columns in the first row of each group
 	repeated, changed := 0, 0
 	err := l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+		if id := column.Trim(fields[group]); len(id) == 0 || column.IsMissing(id) {
+			return nil
+		}
 		var hash uint64
 		for _, i := range columns {
 			hash += column.HashID(l.Header[i], fields[i])
@@ -208,23 +226,36 @@ func (l *evidence) variesWithin(ctx context.Context, group int, columns []int) (
 	return 10*changed >= repeated, err
 }
 
-// splitByGroup keeps the rows of each ID in one split, or ignores the ID if the rows are split by time. at may be -1.
+// splitByGroup keeps the rows of each ID in one split. It ignores the ID if the rows are split by time, or if many
+// rows have none. at may be -1.
 func (l *evidence) splitByGroup(at int) {
-	if at < 0 {
-		return
+	switch {
+	case at < 0:
+	case l.SplitByTime != "":
+		l.ignoreID(at, "the model would memorize it")
+	case !l.canSplit(at):
+		const text = "the model would memorize it. It cannot split the rows either, because %d rows lack it, so the " +
+			"scores include IDs that are also in the training set"
+		l.ignoreID(at, fmt.Sprintf(text, l.surveys[at].Missing.N))
+	default:
+		l.SplitByGroup = l.Header[at]
+		const text = "Column %s has repeated IDs, so validation and testing use IDs that are not in the training set%s"
+		l.note(text, l.Header[at], l.idRemedy(at))
 	}
-	name, remedy := l.Header[at], ""
-	if l.input == "" {
-		remedy = fmt.Sprintf("; to predict for known IDs, make it a feature with %s", advice.Flag("ids", name))
+}
+
+// ignoreID leaves an ID column out, with a note that says why.
+func (l *evidence) ignoreID(at int, why string) {
+	l.Ignore, l.used[at] = append(l.Ignore, l.Header[at]), true
+	l.note("Column %s is an ID that repeats, so it is not a feature: %s%s", l.Header[at], why, l.idRemedy(at))
+}
+
+// idRemedy returns the end of a note that tells how to embed an ID column, if the model can read IDs.
+func (l *evidence) idRemedy(at int) string {
+	if l.input != "" {
+		return ""
 	}
-	if l.SplitByTime != "" {
-		l.Ignore, l.used[at] = append(l.Ignore, name), true
-		l.note("Column %s is an ID that repeats, so it is not a feature: the model would memorize it%s", name, remedy)
-		return
-	}
-	l.SplitByGroup = name
-	const text = "Column %s has repeated IDs, so validation and testing use IDs that are not in the training set%s"
-	l.note(text, name, remedy)
+	return fmt.Sprintf("; to predict for known IDs, make it a feature with %s", advice.Flag("ids", l.Header[at]))
 }
 
 // embed makes ID features of some columns, and of the other categorical columns with more than a few values. Those in
@@ -232,7 +263,8 @@ func (l *evidence) splitByGroup(at int) {
 func (l *evidence) embed(ids, quantities []int) {
 	values := 0
 	for _, i := range l.unused(func(i int) bool { return l.Header[i] != l.SplitByGroup }) {
-		if !slices.Contains(ids, i) && !(l.hasCategories(i) && l.repeats(i, wideOneHot, someRepeats)) {
+		isWide := l.hasCategories(i) && !l.isSubject(i) && l.repeats(i, wideOneHot, someRepeats)
+		if !slices.Contains(ids, i) && !isWide {
 			continue
 		}
 		name, n := l.Header[i], l.surveys[i].Distinct()

@@ -20,7 +20,10 @@ import (
 func visit(random *rand.Rand, row int) map[string]any {
 	user, item, area := random.IntN(150), random.IntN(300), 50+random.IntN(200)
 	taste := func(id int) float64 { return rand.New(rand.NewPCG(uint64(id), 0)).NormFloat64() }
+	gaps := func(every int) any { return map[bool]any{false: user, true: ""}[row%every == 7%every] }
 	return map[string]any{
+		"gap":    gaps(3000), // the user, except in one row
+		"gaps":   gaps(2),
 		"y":      fmt.Sprintf("%.3f", taste(user)+taste(1000+item)+float64(area)/50+random.NormFloat64()),
 		"user":   user,
 		"item":   item,
@@ -89,6 +92,12 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 		{"the only column", "user_id:user", "", Task{IDs: list("user_id")}},
 		{"an ID and what describes it", "user_id:user a:town", "", Task{SplitByGroup: "user_id", IDs: list("a")}},
 		{"a subject", "patient_id:user drug_id:item", "", Task{SplitByGroup: "patient_id", IDs: list("drug_id")}},
+		{"a subject with a gap", "patient_id:gap x:area", "", Task{SplitByGroup: "patient_id", Impute: true}},
+		{"a subject with many gaps", "patient_id:gaps x:area", "", Task{Ignore: list("patient_id")}},
+		{"the only ID with a gap", "user_id:gap x:area", "", Task{SplitByGroup: "user_id", Impute: true}},
+		{"gaps are no group", "user_id:gaps a:town", "", Task{Ignore: list("user_id"), IDs: list("a")}},
+		{"two IDs with gaps", "user_id:gaps ad_id:item", "", Task{IDs: list("user_id ad_id")}},
+		{"two subjects", "patient:user speaker:item x:area", "", Task{SplitByGroup: "speaker", Ignore: list("patient")}},
 		{"a given subject", "patient_id:user x:area", "patient_id", Task{IDs: list("patient_id")}},
 		{"a given quantity", "a:code x:area", "x", Task{IDs: list("a x")}},
 		{"IDs in time order", "day:date user_id:user ad_id:item", "",
