@@ -2,6 +2,7 @@ package pack
 
 import (
 	"errors"
+	"os"
 	"runtime/debug"
 	"sync/atomic"
 
@@ -50,17 +51,32 @@ func (m *mapping) record(x *Index, i int) []byte {
 	return (*shards)[n][off:][:x.span(i, 1)]
 }
 
-// read copies record i. It reports false if the record is not mapped or cannot be paged in, as in a truncated file.
+// read copies record i. It reports false if the record is not mapped or its file may have been truncated.
+//
+// A truncated file reads as zeros from the cut to the end of that page, and only later pages fault. So read also
+// touches the last page of the shard, and leaves the records in that page to the caller.
 func (m *mapping) read(x *Index, i int, rec []byte) (ok bool) {
-	from := m.record(x, i)
-	if from == nil {
+	shards := m.shards.Load()
+	if shards == nil {
+		return false
+	}
+	n, off := x.place(i)
+	shard := (*shards)[n]
+	lastPage := (len(shard) - 1) &^ (os.Getpagesize() - 1)
+	if int(off)+len(rec) > lastPage {
 		return false
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() { ok = recover() == nil }()
-	copy(rec, from)
+	copy(rec, shard[off:])
+	touch(&shard[lastPage])
 	return true
 }
+
+// touch loads a byte. The compiler would remove the unused load from an inlined call.
+//
+//go:noinline
+func touch(b *byte) byte { return *b }
 
 // prefetch starts loading record i into the processor's cache, and reports whether it is mapped.
 func (m *mapping) prefetch(x *Index, i int) bool {

@@ -1,6 +1,8 @@
 package pack
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,11 +11,20 @@ import (
 
 func TestAShardThatIsTruncatedAfterItsVerificationIsAnError(t *testing.T) {
 	t.Parallel()
+	for _, record := range []int{500, 999} { // in the middle, and in the last page
+		for _, lost := range []int64{1, 50, 20_000} {
+			t.Run(fmt.Sprint(record, "-", lost), func(t *testing.T) { readTruncated(t, record, lost) })
+		}
+	}
+}
+
+// readTruncated cuts a shard so many bytes before the end of a record, and expects that reading the record fails.
+func readTruncated(t *testing.T, record int, lost int64) {
 	const records, size = 1000, 100
 	dir := t.TempDir()
 	w, err := Create(dir, Layout{Payload: size})
 	for id := uint64(0); id < records && err == nil; id++ {
-		err = w.Add(id, make([]byte, size))
+		err = w.Add(id, bytes.Repeat([]byte{1}, size))
 	}
 	if err == nil {
 		_, err = w.Finish([]byte("{}"))
@@ -29,12 +40,13 @@ func TestAShardThatIsTruncatedAfterItsVerificationIsAnError(t *testing.T) {
 	if err := r.Verify(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(filepath.Join(dir, shardName(0)), headerSize); err != nil {
+	_, begin := r.index.place(record)
+	if err := os.Truncate(filepath.Join(dir, shardName(0)), begin+idSize+size-lost); err != nil {
 		t.Fatal(err)
 	}
-	r.Prefetch(records - 1)
-	_, err = r.Read(records-1, make([]byte, r.RecordLen()))
-	if err == nil || !strings.Contains(err.Error(), "record 999") {
+	r.Prefetch(record)
+	_, err = r.Read(record, make([]byte, r.RecordLen()))
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprint("record ", record)) {
 		t.Errorf("got %v", err)
 	}
 }
