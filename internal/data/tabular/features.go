@@ -64,6 +64,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			if why != "" {
 				reasons = append(reasons, fmt.Sprintf("column %s is not used as a feature: %s", ShownName(name), why))
 				r.reportUnused(i, reasons[len(reasons)-1])
+				r.unused = append(r.unused, i)
 				continue
 			}
 			if r.surveys[i].Kind() == column.Date {

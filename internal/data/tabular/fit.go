@@ -112,6 +112,8 @@ type Fitted struct {
 	broken   []rejected    // invalid rows, other than those that cannot be parsed
 	dropped  []rejected    // rows skipped by missing: drop
 	drops    diag.Failures // the report of dropped
+
+	unused []int // the columns that plan has found uninformative
 }
 
 // Fit fits the preprocessing to the training rows of t, and records its decisions in log.

@@ -21,10 +21,14 @@ func expm1(v float64) float64 {
 	return math.Copysign(fmath.Exp(math.Abs(v))-1, v)
 }
 
-// markLog1p sets Log1p in the features that the options list. It fails for a listed column that is not numeric.
+// markLog1p sets Log1p in the features that the options list. It fails for a listed column that is not numeric,
+// unless the column was dropped, which depends on the training rows.
 func (r *Fitted) markLog1p(columns []Column) error {
 	for _, name := range r.Log1p {
 		at := r.header.Find(name)
+		if slices.Contains(r.unused, at) {
+			continue
+		}
 		k := slices.IndexFunc(columns, func(c Column) bool { return at >= 0 && c.Name == r.Header[at] })
 		if k < 0 || !columns[k].isAmount() {
 			return fmt.Errorf("log1p: %q is not a numeric feature (remove it from the list)", name)
