@@ -1,4 +1,7 @@
-"""Writes declared.parquet and nested.parquet. Needs pandas and pyarrow, and python -P because of csv.py."""
+"""Writes declared.parquet, nested.parquet and many.parquet.
+
+Needs pandas and pyarrow, and python -P because of csv.py.
+"""
 import json
 
 import pandas as pd
@@ -28,3 +31,7 @@ pq.write_table(pa.table({
     "user": [{"age": 41, "town": "Ulm"}, {"age": 23, "town": "Bonn"}, {"age": 35, "town": "Ulm"}],
     "y": ["a", "b", "a"],
 }), "nested.parquet")
+
+many = pd.DataFrame({"zip": pd.Categorical([10000 + i % 4000 for i in range(8000)]), "y": ["a", "b"] * 4000})
+pq.write_table(pa.Table.from_pandas(many), "many.parquet", compression="zstd", use_dictionary=["y"],
+               column_encoding={"zip": "DELTA_BINARY_PACKED"})

@@ -110,14 +110,20 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 	return plans, errors.Join(errs...)
 }
 
-// kindOf returns the type of a feature that the job does not name.
+// kindOf returns the type of a feature that the job does not name. It warns if the declared type cannot be kept.
 func (r *Fitted) kindOf(at int) column.Kind {
 	s := &r.surveys[at]
 	const estimated = column.MaxNames * 9 / 10 // leaves room for the error of Distinct
-	if s.Kind() == column.Number && r.Type(at).Categorical && s.Distinct() <= estimated {
+	if s.Kind() != column.Number || !r.Type(at).Categorical {
+		return s.Kind()
+	}
+	if s.Distinct() <= estimated {
 		return column.Name
 	}
-	return s.Kind()
+	const text = "column %s is declared categorical, but is read as numeric because it has about %d categories and " +
+		"the limit is %d (set %s to embed them)"
+	r.log.Warn(text, r.Header[at], s.Distinct(), estimated, advice.Set("ids", []string{r.Header[at]}))
+	return column.Number
 }
 
 // reportUnused reports an uninformative column. It warns only if dates, sentences or images are lost. The list of columns names the others.
