@@ -86,6 +86,9 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 			writerOf = func(t parquet.Type) valueWriter { return typedWriterOf(t, arrow) }
 			p.categorical[i] = arrow.categorical
 		}
+		if !numerics.RoundedDecimals.In(o.Numerics) {
+			writerOf = withExactDecimals(writerOf)
+		}
 		column := &parquetColumn{json: o.JSONFields}
 		column.root = column.newNode(c, writerOf)
 		if c.Leaf() && p.features[c.Name()].Names != nil && !o.JSONFields && !numerics.UndeclaredTypes.In(o.Numerics) {

@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
@@ -95,7 +96,7 @@ func valueWriterOf(t parquet.Type) valueWriter {
 		case *types.TimestampType:
 			return timeWriter(unitOf(l.Unit), time.UTC, "2006-01-02 15:04:05")
 		case *types.DecimalType:
-			return decimalWriter(int(l.Scale))
+			return roundedDecimalWriter(int(l.Scale))
 		case *types.Float16Type:
 			return appendHalf
 		case *types.IntType:
@@ -141,26 +142,54 @@ func unitOf(u types.TimeUnit) int64 {
 	return 1e9
 }
 
-// decimalWriter writes decimals that are stored as integer multiples of 10^-scale.
-func decimalWriter(scale int) valueWriter {
-	return func(b []byte, v parquet.Value) []byte {
-		n := new(big.Int)
-		switch v.Kind() {
-		case parquet.Int32:
-			n.SetInt64(int64(v.Int32()))
-		case parquet.Int64:
-			n.SetInt64(v.Int64())
-		default: // big-endian two's complement
-			raw := v.ByteArray()
-			n.SetBytes(raw)
-			if len(raw) > 0 && raw[0] >= 0x80 {
-				n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))
+// withExactDecimals returns a function like writerOf, whose writers keep all digits of decimals.
+func withExactDecimals(writerOf func(parquet.Type) valueWriter) func(parquet.Type) valueWriter {
+	return func(t parquet.Type) valueWriter {
+		if l := t.LogicalType(); l != nil {
+			if decimal, is := l.Value.(*types.DecimalType); is {
+				return decimalWriter(int(decimal.Scale))
 			}
 		}
-		f, _ := new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)).Float64()
+		return writerOf(t)
+	}
+}
+
+// decimalWriter writes decimals exactly, without the zeros at the end of their fractions.
+func decimalWriter(scale int) valueWriter {
+	return func(b []byte, v parquet.Value) []byte {
+		text := decimalOf(v, scale).FloatString(scale)
+		if scale > 0 {
+			text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+		}
+		return markDecimals(append(b, text...), len(b))
+	}
+}
+
+// roundedDecimalWriter writes decimals under the rule numerics.RoundedDecimals.
+func roundedDecimalWriter(scale int) valueWriter {
+	return func(b []byte, v parquet.Value) []byte {
+		f, _ := decimalOf(v, scale).Float64()
 		if math.IsInf(f, 0) {
 			return b
 		}
 		return appendFloat(b, f, 64)
 	}
+}
+
+// decimalOf returns a decimal that is stored as an integer multiple of 10^-scale.
+func decimalOf(v parquet.Value, scale int) *big.Rat {
+	n := new(big.Int)
+	switch v.Kind() {
+	case parquet.Int32:
+		n.SetInt64(int64(v.Int32()))
+	case parquet.Int64:
+		n.SetInt64(v.Int64())
+	default: // big-endian two's complement
+		raw := v.ByteArray()
+		n.SetBytes(raw)
+		if len(raw) > 0 && raw[0] >= 0x80 {
+			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))
+		}
+	}
+	return new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil))
 }

@@ -20,6 +20,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/old_numerics", "UncheckedChats ApproximateTemplates SameRecordKeys RecordsAsText NoDefaultEndToken DistantTestCut"},
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "Transcripts/types", "StoredOneHot UndeclaredTypes NestedAsText OverflowingCodes"},
+	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},
 	{"dataset", "MarksOfAnswers", "NoLossMark IgnoreWithoutPaths"},
