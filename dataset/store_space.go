@@ -1,17 +1,16 @@
 package dataset
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/internal/sys/disk"
 )
 
-// announcedBytes is the size from which packed data is announced before it is written.
+// announcedBytes is the size from which data is announced before it is written.
 const announcedBytes = 1e9
 
-var errNoSpace = errors.New("not enough disk space")
+var errNoSpace = disk.ErrNoSpace
 
 // reserve is called before so many samples are written. It fails if they don't fit on the disk, and announces them if
 // they are large.
@@ -34,8 +33,13 @@ func (w *setWriter) reserve(meta packMeta, samples int) error {
 		return fmt.Errorf("%w: %d samples of %d bytes need %.0f MB, but %s has %.0f MB free (%s)",
 			errNoSpace, samples, payload, float64(need)/1e6, dir, float64(free)/1e6, remedy)
 	}
-	if need >= announcedBytes {
-		w.env.report(Progress{Doing: "reserving", File: dir, Done: need, Total: need})
-	}
+	w.env.announce(dir, need)
 	return nil
+}
+
+// announce reports that so many bytes will be written to a directory, if they are many.
+func (e Env) announce(dir string, bytes int64) {
+	if bytes >= announcedBytes {
+		e.report(Progress{Doing: "reserving", File: dir, Done: bytes, Total: bytes})
+	}
 }

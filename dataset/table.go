@@ -76,7 +76,7 @@ func (t *Table) source(env Env) (*source.Table, error) {
 	filter, invalid := schema.ParseFilter(t.Where)
 	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
-		Filter: filter, Kept: env.kept,
+		Filter: filter, Kept: env.kept, Announce: env.announce,
 	}
 	if !numerics.SplitByPosition.In(env.Numerics) {
 		src.SplitColumns = source.SplitColumns

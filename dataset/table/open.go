@@ -12,7 +12,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/parallel"
-	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 // mapBytes is the size from which a file is memory-mapped, so that a large table needs no heap memory. A smaller file is read
@@ -109,7 +108,7 @@ func content(f *os.File) (b []byte, unmap func() error, err error) {
 		return nil, nil, fmt.Errorf("%s: %d bytes exceed the address space", f.Name(), size)
 	}
 	if size >= mapBytes {
-		return paging.Map(f, int(size))
+		return buffer.Map(f, int(size))
 	}
 	b, err = readFile(f, int(size))
 	return b, nil, err

@@ -31,7 +31,12 @@ func (t *Table) parseParquet(ctx context.Context, in io.ReaderAt, size int64, tm
 	if err != nil {
 		return err
 	}
-	err = p.read(ctx, t, &columnar.Store{Dir: tmp, HeapBytes: heapBytes}, math.MaxInt)
+	store := &columnar.Store{Dir: tmp, HeapBytes: heapBytes}
+	const indexBytes = 2 // the least that a field takes
+	if err := store.Reserve(indexBytes * min(p.file.NumRows(), maxRows) * int64(len(p.columns))); err != nil {
+		return err
+	}
+	err = p.read(ctx, t, store, math.MaxInt)
 	if err = errors.Join(err, p.close()); err != nil {
 		return errors.Join(err, t.Close())
 	}

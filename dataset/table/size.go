@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+
+	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 // Size is the size of a table, estimated from its first rows.
@@ -100,8 +102,19 @@ func (s Size) Check() error {
 	return nil
 }
 
+// Disk estimates the bytes of the temporary file that holds the decoded columns of a Parquet file.
+func (s Size) Disk() int64 {
+	if !s.inBlocks || s.Bytes < heapBytes {
+		return 0
+	}
+	return s.Bytes
+}
+
 // Memory estimates the bytes of memory needed to read the table.
-func (s Size) Memory() int64 {
+func (s Size) Memory() int64 { return s.memory(paging.Maps) }
+
+// memory is Memory on a system that maps files, or on one that reads them whole.
+func (s Size) memory(maps bool) int64 {
 	const (
 		perRow    = 48      // offsets, order and ids
 		perColumn = 1 << 10 // column statistics, per chunk of rows
@@ -110,6 +123,8 @@ func (s Size) Memory() int64 {
 	)
 	need := s.Rows*perRow + int64(s.Columns)*perColumn*(1+min(parts, s.Rows/partRows+1))
 	switch {
+	case !maps:
+		need += s.Bytes
 	case s.inBlocks:
 		need += min(s.Bytes, heapBytes)
 	case s.Bytes < mapBytes || s.inMemory:

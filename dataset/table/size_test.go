@@ -46,8 +46,8 @@ func TestTheTextOfConvertedTablesCountsAsMemory(t *testing.T) {
 		if err != nil || s.Rows != want.Rows || s.Columns != want.Columns || s.Bytes < 4*s.Rows || s.Bytes > 30*s.Rows {
 			t.Errorf("%.10q: %+v, %v; want %+v", text, s, err, want)
 		}
-		if s.Bytes = 1 << 30; s.Memory() < s.Bytes != strings.HasPrefix(text, parquetMagic) { // its columns are mapped
-			t.Errorf("%.10q: %d bytes of memory for %d bytes of text", text, s.Memory(), s.Bytes)
+		if s.Bytes = 1 << 30; s.memory(true) < s.Bytes != strings.HasPrefix(text, parquetMagic) { // its columns are mapped
+			t.Errorf("%.10q: %d bytes of memory for %d bytes of text", text, s.memory(true), s.Bytes)
 		}
 	}
 }
@@ -63,5 +63,14 @@ func TestACompressedTableIsEstimatedByItsText(t *testing.T) {
 	}
 	if s, err := Estimate(path); err != nil || s != (Size{Bytes: 4 * rows, Rows: rows, Columns: 2}) {
 		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+func TestEveryTableCountsAsMemoryWhereFilesAreNotMapped(t *testing.T) {
+	t.Parallel()
+	for _, s := range []Size{{Bytes: 1 << 30}, {Bytes: 1 << 30, inBlocks: true}} {
+		if got := s.memory(false); got != s.Bytes {
+			t.Errorf("%+v needs %d bytes", s, got)
+		}
 	}
 }

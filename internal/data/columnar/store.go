@@ -1,13 +1,14 @@
 package columnar
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 // A Store collects the blocks of a table. It moves a large table to a temporary file and maps that into memory, so that
@@ -15,6 +16,8 @@ import (
 type Store struct {
 	Dir       string // of the temporary file, as for [files.Scratch]
 	HeapBytes int    // the size from which the table is moved there
+
+	freeSpace func(dir string) (bytes int64, known bool) // replaces [disk.Free] in tests
 
 	blocks  []Block
 	lengths []int  // of the index, the offsets and the text of each chunk
@@ -36,11 +39,40 @@ func (s *Store) Rows() int {
 	return last.First + last.Rows
 }
 
+// Reserve fails with [disk.ErrNoSpace] if so many more bytes would not fit in the temporary file.
+func (s *Store) Reserve(bytes int64) error {
+	if int64(s.Bytes())+bytes < int64(s.HeapBytes) {
+		return nil
+	}
+	dir, need := cmp.Or(s.Dir, os.TempDir()), int64(len(s.pending))+bytes
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return fmt.Errorf("writing the decoded columns to a temporary file: %w", err)
+	}
+	freeIn := disk.Free
+	if s.freeSpace != nil {
+		freeIn = s.freeSpace
+	}
+	if free, known := freeIn(dir); known && need > free {
+		const text = "%w: the decoded columns need at least %.0f MB, but %s has room for %.0f MB " +
+			"(free some space, or set DLNODE_DATA to a directory on a larger disk)"
+		written := float64(s.written)
+		return fmt.Errorf(text, disk.ErrNoSpace, (written+float64(need))/1e6, dir, (written+float64(free))/1e6)
+	}
+	return nil
+}
+
 // Add copies a block, given its columns. It ignores a block without rows.
 func (s *Store) Add(columns []*Builder) (err error) {
 	rows := len(columns[0].index) / 2
 	if rows == 0 {
 		return nil
+	}
+	var size int64
+	for _, c := range columns {
+		size += int64(len(c.index) + len(c.offsets) + len(c.text))
+	}
+	if err := s.Reserve(size); err != nil {
+		return err
 	}
 	s.blocks = append(s.blocks, Block{First: s.Rows(), Rows: rows, Chunks: make([]Chunk, len(columns))})
 	for _, c := range columns {
@@ -66,12 +98,9 @@ func (s *Store) write(b []byte) (err error) {
 	return s.flush()
 }
 
-// flush moves the pending bytes to the file.
+// flush moves the pending bytes to the file, whose directory Reserve has created.
 func (s *Store) flush() (err error) {
-	if s.file == nil && s.Dir != "" {
-		err = os.MkdirAll(s.Dir, 0o777)
-	}
-	if s.file == nil && err == nil {
+	if s.file == nil {
 		s.file, err = files.Scratch(s.Dir)
 	}
 	if err == nil {
@@ -91,7 +120,7 @@ func (s *Store) Blocks() (_ []Block, err error) {
 		if err := s.flush(); err != nil {
 			return nil, err
 		}
-		content, s.unmap, err = paging.Map(s.file, s.written)
+		content, s.unmap, err = buffer.Map(s.file, s.written)
 		err = errors.Join(err, s.file.Close()) // a table may have more files than a process can open
 		s.file, s.pending = nil, nil
 	}

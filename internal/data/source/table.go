@@ -33,6 +33,9 @@ type Table struct {
 	Conversion   *Conversion // may be nil
 	Kept         *Kept       // may be nil
 
+	// Announce, if set, is told the estimated size of the temporary files before they are written.
+	Announce func(dir string, bytes int64)
+
 	// Extra, if set, adds to the digest what else the samples depend on.
 	Extra func(h hash.Hash) error
 }
@@ -174,6 +177,7 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	if err != nil {
 		return err
 	}
+	s.announce(files.All())
 	g.several = len(files.All()) > 2 || len(files.All()) == 2 && s.Test == ""
 	if g.Train, err = g.addSplit(ctx, s, files.Train); err != nil {
 		return err
@@ -228,6 +232,20 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	g.noteFiles(s, files)
 	g.noteParsing()
 	return nil
+}
+
+// announce calls Announce for the files that are not open yet.
+func (s *Table) announce(paths []string) {
+	if s.Announce == nil {
+		return
+	}
+	var bytes int64
+	for _, path := range paths {
+		if s.Kept == nil || s.Kept.files[path].Table == nil {
+			bytes += estimate(path).Disk()
+		}
+	}
+	s.Announce(s.TempDir, bytes)
 }
 
 // addSplit opens the files of a split and returns its rows in sample order.
