@@ -25,6 +25,23 @@ func Fold(name string) string {
 	return folded
 }
 
+// FoldSigned is [Fold] for a name that may be a number with a sign: -1.0 becomes -1, and +1 becomes 1.
+func FoldSigned(name string) string {
+	name = strings.TrimSpace(name)
+	switch {
+	case !HasSign(name):
+		return Fold(name)
+	case name[0] == '+':
+		return Fold(name[1:])
+	}
+	return "-" + Fold(name[1:])
+}
+
+// HasSign reports whether a name begins with a sign and a digit.
+func HasSign(name string) bool {
+	return len(name) > 1 && (name[0] == '+' || name[0] == '-') && allDigits(name[1:2])
+}
+
 // foldTruth returns a function that canonicalizes Boolean spellings such as True and 1, or nil unless all categories are
 // Booleans.
 func foldTruth(names map[string]*Tally) func(string) string {
@@ -43,13 +60,18 @@ type Merged []string
 // MergeNames groups the categories that are equal under [Fold] and, if truths is set, equivalent Boolean spellings. same maps
 // each variant to the most frequent spelling. Single letters keep their case, since A and a are often distinct classes.
 func MergeNames(names map[string]*Tally, truths bool) (same map[string]string, merged []Merged) {
+	return MergeNamesBy(Fold, names, truths)
+}
+
+// MergeNamesBy is [MergeNames] with another function in place of [Fold].
+func MergeNamesBy(fold func(string) string, names map[string]*Tally, truths bool) (map[string]string, []Merged) {
 	groups := map[string]Merged{}
 	var truth func(string) string
 	if truths {
 		truth = foldTruth(names)
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		folded := Fold(name)
+		folded := fold(name)
 		if truth != nil {
 			folded = truth(name)
 		} else if utf8.RuneCountInString(folded) == 1 && !allDigits(folded) {
@@ -57,7 +79,8 @@ func MergeNames(names map[string]*Tally, truths bool) (same map[string]string, m
 		}
 		groups[folded] = append(groups[folded], name)
 	}
-	same = map[string]string{}
+	same := map[string]string{}
+	var merged []Merged
 	for _, folded := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[folded]
 		if len(g) == 1 {

@@ -23,6 +23,7 @@ type Reading struct {
 	Months bool     `json:"months,omitempty"` // in dates such as 1/2/2024, the month comes first rather than the day
 	Absent bool     `json:"absent,omitempty"` // missing-value indicator: 1 if the value is missing, otherwise 0
 	Marks  bool     `json:"marks,omitempty"`  // in a categorical column, NA, ? and the like are missing values, not categories
+	Signs  bool     `json:"signs,omitempty"`  // categories are matched by FoldSigned instead of Fold
 	NA     Marks    `json:"na,omitempty"`     // additional missing-value markers
 	Fill   *float64 `json:"fill,omitempty"`   // value imputed for missing values; if nil, they are an error
 

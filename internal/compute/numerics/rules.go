@@ -101,6 +101,7 @@ const (
 	StoredOneHot     Rule = 9 // The categories of a table are packed, and fingerprinted, as one-hot vectors instead of indices.
 	UndeclaredTypes  Rule = 9 // In Parquet and JSON, the category `NA` is missing; Parquet's categories and class names are ignored.
 	NestedAsText     Rule = 9 // Lists of numbers and objects in a table are texts or categories instead of several columns.
+	LiteralSigns     Rule = 9 // In training, `-1` and `-1.0`, or `+1` and `1`, are different classes or categories of a table.
 	RoundedDecimals  Rule = 9 // The decimals of a Parquet file are rounded to float64, so long IDs may merge.
 	OverflowingCodes Rule = 9 // A category such as `377e5019` or `inf` is unknown, unless its column also has numbers.
 )

@@ -34,6 +34,9 @@ func Set(lists ...[]string) map[string]bool {
 // Folded maps the folded form of each name to its index, or to -1 if several names fold to it.
 func Folded(names []string) map[string]int { return indexBy(names, column.Fold) }
 
+// FoldedSigned is [Folded] by [column.FoldSigned].
+func FoldedSigned(names []string) map[string]int { return indexBy(names, column.FoldSigned) }
+
 // indexBy is [Folded] with another function that folds a name.
 func indexBy(names []string, fold func(string) string) map[string]int {
 	places := make(map[string]int, len(names))
@@ -121,7 +124,7 @@ type Classes struct {
 	Names   []string
 	exact   map[string]int
 	folded  map[string]int
-	signed  map[string]int // the classes by signedKey; nil unless AllowSigns was called
+	signed  map[string]int // the classes by column.FoldSigned; nil unless AllowSigns was called
 	truth   map[bool]int   // the classes for true and false, if the model has exactly these; else nil
 	Counts  []int          // samples per class
 	Unknown map[string]int // samples per label that matches no class
@@ -136,7 +139,7 @@ func (c *Classes) Find(name string) int {
 		return i
 	}
 	if c.signed != nil {
-		if i, known := c.signed[signedKey(name)]; known {
+		if i, known := c.signed[column.FoldSigned(name)]; known {
 			return i
 		}
 	}
@@ -151,25 +154,10 @@ func (c *Classes) Find(name string) int {
 	return -1
 }
 
-// AllowSigns makes [Classes.Find] also match the spellings of an integer with a sign: -1 and -1.0, or +1 and 1.0. It is
-// for evaluation only, because it would change the samples of existing runs.
+// AllowSigns makes [Classes.Find] also match the spellings of an integer with a sign: -1 and -1.0, or +1 and 1.0.
+// Training must not call it under the rule numerics.LiteralSigns.
 func (c *Classes) AllowSigns() {
-	c.signed = indexBy(c.Names, signedKey)
-}
-
-// signedKey is [column.Fold] for a name that may be a number with a sign.
-func signedKey(name string) string {
-	name = strings.TrimSpace(name)
-	if len(name) < 2 || name[1] < '0' || name[1] > '9' {
-		return column.Fold(name)
-	}
-	switch name[0] {
-	case '+':
-		return column.Fold(name[1:])
-	case '-':
-		return "-" + column.Fold(name[1:])
-	}
-	return column.Fold(name)
+	c.signed = FoldedSigned(c.Names)
 }
 
 // renumbered reports whether the model and the data number their classes differently, so that equal numbers may be different

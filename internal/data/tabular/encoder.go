@@ -11,7 +11,6 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
-	"github.com/dlnode/dlnode/internal/data/match"
 )
 
 // Encoder converts rows to input vectors. It is safe for concurrent use.
@@ -40,7 +39,7 @@ func newEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 	c := &Encoder{Transform: t, places: places, images: rowImages{t.Pictures, places[len(t.Columns):], budget}}
 	c.length, c.compact = t.Len(), CompactLen(t)
 	for _, col := range t.Columns {
-		c.alike = append(c.alike, sync.OnceValue(func() map[string]int { return match.Folded(col.Names) }))
+		c.alike = append(c.alike, sync.OnceValue(col.foldedNames))
 	}
 	return c
 }
@@ -174,7 +173,7 @@ func (c *Encoder) category(k int, b []byte) (int, error) {
 	if i, known := slices.BinarySearch(col.Names, string(b)); known {
 		return i, nil
 	}
-	if i, known := c.alike[k]()[column.Fold(string(b))]; known {
+	if i, known := c.alike[k]()[folding(col.Read.Signs)(string(b))]; known {
 		return i, nil
 	}
 	return -1, nil

@@ -505,7 +505,10 @@ func (r *Fitted) findCategories(col *Column, s *column.Survey) error {
 	if s.Many {
 		return fmt.Errorf("column %s: more than %d categories (reduce their number, or add the column to ignore)", col.Name, column.MaxNames)
 	}
-	same, merged := column.MergeNames(seen, false)
+	for name := range seen {
+		col.Read.Signs = col.Read.Signs || column.HasSign(name) && r.foldsSigns()
+	}
+	same, merged := column.MergeNamesBy(folding(col.Read.Signs), seen, false)
 	for _, m := range merged {
 		r.log.Note("column %s: merged %q into one category", col.Name, []string(m))
 	}

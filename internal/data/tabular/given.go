@@ -129,6 +129,9 @@ func (r *Fitted) givenTarget(k, at int) labelColumn {
 		l.number = &r.adapted[k]
 		return l
 	}
+	if r.foldsSigns() {
+		l.given.AllowSigns()
+	}
 	l.classes, l.class = l.given.Names, match.Index(l.given.Names)
 	l.translateIDs(r.Type(at).Classes)
 	return l

@@ -112,14 +112,16 @@ func (g Table) LabelClasses(ctx context.Context, log *diag.Log, at int) (names [
 	if err != nil {
 		return nil, nil, err
 	}
-	names, place, err = g.classes(log, at, labels, remedy)
+	names, place, err = g.classes(log, at, labels, column.Fold, remedy)
 	warnAboutUnknown(log, g, g.Header[at], labels, func(string) string { return remedy })
 	return names, place, err
 }
 
 // classes derives the classes of a column from its distinct values in the training rows. place maps each spelling to its class ID.
 // remedy tells the user what to do about a class that looks like a missing label.
-func (g Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) (names []string, place map[string]int, err error) {
+func (g Table) classes(log *diag.Log, at int, s *column.Survey, fold func(string) string, remedy string) (
+	names []string, place map[string]int, err error,
+) {
 	seen, name := s.Names(), g.Header[at]
 	if s.Many {
 		return nil, nil, fmt.Errorf("column %s has more than %d classes (is it the label column?)", name, match.MaxClasses)
@@ -127,7 +129,7 @@ func (g Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) (
 	if err := g.repeatedHeader(*s); err != nil {
 		return nil, nil, err
 	}
-	same, merged := column.MergeNames(seen, true)
+	same, merged := column.MergeNamesBy(fold, seen, true)
 	for _, m := range merged {
 		log.Warn("column %s: merged %q into one class, %s", name, []string(m), m[0])
 	}

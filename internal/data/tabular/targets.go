@@ -302,12 +302,16 @@ func (r *Fitted) findClasses() (err error) {
 		if l.number != nil || l.given != nil {
 			continue
 		}
-		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, r.labelRemedy("set missing: drop to skip these rows")); err != nil {
+		remedy := r.labelRemedy("set missing: drop to skip these rows")
+		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, folding(r.foldsSigns()), remedy); err != nil {
 			return err
 		}
 		l.nameClasses(r.Type(l.at).Classes)
 		if !numerics.SeenLabelSpellings.In(r.Numerics) {
 			l.given = match.NewClasses(l.classes, 0)
+		}
+		if r.foldsSigns() {
+			l.given.AllowSigns()
 		}
 	}
 	return nil

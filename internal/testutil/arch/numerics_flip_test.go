@@ -21,6 +21,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "Transcripts/types", "StoredOneHot UndeclaredTypes NestedAsText OverflowingCodes"},
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
+	{"dataset", "Transcripts/signs", "LiteralSigns"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},
 	{"dataset", "MarksOfAnswers", "NoLossMark IgnoreWithoutPaths"},
