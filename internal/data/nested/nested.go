@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/pyliteral"
 )
 
 // The limits on a [Shape].
@@ -107,9 +108,12 @@ func (s *Shape) Append(dst [][]byte, value []byte) [][]byte {
 // isAbsent reports whether a value stands for a missing vector or object.
 func isAbsent(value []byte) bool { return column.IsMissing(value) || string(value) == "[]" }
 
-// objectOf returns the members of a JSON object, or nil for any other value.
+// objectOf returns the members of a JSON object or of a dictionary that Python has printed, or nil for any other value.
 func objectOf(value []byte) (keys map[string]json.RawMessage) {
-	if !bytes.HasPrefix(value, []byte{'{'}) || json.Unmarshal(value, &keys) != nil {
+	if !bytes.HasPrefix(value, []byte{'{'}) {
+		return nil
+	}
+	if json.Unmarshal(value, &keys) != nil && json.Unmarshal(pyliteral.ToJSON(string(value)), &keys) != nil {
 		return nil
 	}
 	return keys

@@ -18,11 +18,14 @@ func shapeOf(values ...string) (Shape, bool) {
 func TestOnlyValuesOfOneShapeAreSpread(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
-		`[1,2] | | NA | [] | ["3", null]`:                  "c.0 c.1",
-		`{"b": [1, 2], "a": {"x": 1}} | {"t": ["u", "v"]}`: "c.a.x c.b.0 c.b.1 c.t",
-		`{"b": [1, 2]} | {"b": [1]}`:                       "c.b",
-		`(2,[1],[5.0]) | {"type": 1, "values": [1, 2]}`:    "c.0 c.1",
-		`{"type": 1, "values": [1], "unit": "m"}`:          "c.type c.unit c.values.0",
+		`[1,2] | | NA | [] | ["3", null]`:                         "c.0 c.1",
+		`{"b": [1, 2], "a": {"x": 1}} | {"t": ["u", "v"]}`:        "c.a.x c.b.0 c.b.1 c.t",
+		`{"b": [1, 2]} | {"b": [1]}`:                              "c.b",
+		`(2,[1],[5.0]) | {"type": 1, "values": [1, 2]}`:           "c.0 c.1",
+		`{"type": 1, "values": [1], "unit": "m"}`:                 "c.type c.unit c.values.0",
+		`{'a': 'x', 'v': array([1., 2.])}`:                        "c.a c.v.0 c.v.1",
+		`[np.float64(0.5), None] | [1, 2]`:                        "c.0 c.1",
+		`{'type': 0, 'size': 2, 'indices': [1], 'values': [5.0]}`: "c.0 c.1",
 
 		`[1,2] | [1,2,3]`:   "",
 		`[1,2] | {"a": 1}`:  "",
@@ -48,6 +51,7 @@ func TestEveryValueGivesAFieldForEachPart(t *testing.T) {
 	shape := Shape{Name: "c", Keys: []Shape{{Name: "a"}, {Name: "v", Len: 2}}}
 	for value, want := range map[string]string{
 		`{"a": "x\"y", "v": ["1.234", 2]}`: `x"y|1.2340|2`,
+		`{'a': 'x"y', 'v': [1.234, 2]}`:    `x"y|1.2340|2`,
 		`{"a": null, "other": 1}`:          "||",
 		`{"v": [1]}`:                       "|a list of 1 instead of 2 numbers|a list of 1 instead of 2 numbers",
 		`text`:                             "text|text|text",

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/pyliteral"
 )
 
 // appendVector appends the elements of a vector, and returns their number. That is 0 if the value is no vector. Beyond
@@ -13,6 +14,7 @@ import (
 //
 //	[1.5, 0, 2]                                                      JSON
 //	[1.5 0.  2. ]                                                    NumPy
+//	[np.float64(1.5), None, 2]                                       Python
 //	{"type": 1, "values": [1.5, 0, 2]}                               Spark, dense
 //	{"type": 0, "size": 3, "indices": [0, 2], "values": [1.5, 2]}    Spark, sparse
 //	(3,[0,2],[1.5,2.0])                                              the same as a string
@@ -20,13 +22,16 @@ func appendVector(dst [][]byte, value []byte) ([][]byte, int) {
 	switch {
 	case len(value) < 2:
 	case value[0] == '[':
-		return appendList(dst, value)
+		if all, n := appendList(dst, value); n > 0 {
+			return all, n
+		}
+		return appendList(dst, pyliteral.ToJSON(string(value)))
 	case value[0] == '(' && value[len(value)-1] == ')':
 		var parts []json.RawMessage
 		if json.Unmarshal([]byte("["+string(value[1:len(value)-1])+"]"), &parts) == nil && len(parts) == 3 {
 			return appendSparse(dst, parts[0], parts[1], parts[2])
 		}
-	case bytes.Contains(value, []byte(`"values"`)):
+	case bytes.Contains(value, []byte("values")):
 		keys := objectOf(value)
 		kind, size, indices, values := keys["type"], keys["size"], keys["indices"], keys["values"]
 		for _, key := range []string{"type", "size", "indices", "values"} {
