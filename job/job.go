@@ -197,7 +197,7 @@ type Maths struct {
 	// The optimizer for the tables of embeddings that have sparse set, with its own learning rate: "adagrad", "adam",
 	// "adamw" or "sgd". If it is omitted, the job's other optimizer updates these tables too.
 	SparseOptimizer Section `yaml:"sparse_optimizer,later,omitempty"`
-	// Gradient clipping: the maximum global L2 norm of the gradient. 0 disables clipping.
+	// Gradient clipping: the maximum global L2 norm of the gradient. 0 disables clipping. It is not supported with a sparse embedding.
 	ClipNorm float64 `yaml:"clip_norm"`
 	// The arithmetic of the large matrix products in training: "float32", the default, or "int8", which is faster. With "int8", dense
 	// layers, attention projections and the output head multiply blocks of 8-bit integers. The weights, validation and inference stay float32.

@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -53,11 +55,12 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string, elsewhere [
 	now, err := l.TaskWithoutWeights(ctx, new(*j), nil)
 	defer closeData(now)
 	c.Restarts = err == nil
+	_, conflicts := errors.AsType[task.ConflictError](err)
 	var data *dataset.Preprocessing
 	if c.Restarts {
 		data, c.Samples = preprocessingOf(now.Train), now.AllData.Len()
 	} else if train, test, err := l.OpenData(ctx, new(*j)); err == nil {
-		data, c.Misfits = preprocessingOf(train), true
+		data, c.Misfits = preprocessingOf(train), !conflicts
 		_ = dataset.Close(train, test) // they were only read
 	}
 	run, store := NewestRun(dir)

@@ -22,7 +22,7 @@ func (t *Task) checkOptimizers(model *nn.Model) error {
 	}
 	if !t.evaluates { // its model may be frozen
 		if err := checkSparse(j, model); err != nil {
-			return err
+			return ConflictError{err}
 		}
 	}
 	all := slices.Concat(OptimizerWindows(model), tableWindows(model))
@@ -37,6 +37,11 @@ func (t *Task) checkOptimizers(model *nn.Model) error {
 
 // rowOptimizers are the optimizers that can update some rows of a table, and leave the others unchanged.
 var rowOptimizers = []string{"adagrad", "adam", "adamw", "sgd"}
+
+// A ConflictError says that fields of a job exclude each other, whatever the data is.
+type ConflictError struct{ error }
+
+func (e ConflictError) Unwrap() error { return e.error }
 
 // checkSparse returns an error for the first field of a job that does not suit the sparse tables of its model.
 func checkSparse(j *job.Job, model *nn.Model) error {
@@ -53,7 +58,7 @@ func checkSparse(j *job.Job, model *nn.Model) error {
 		const text = "%s cannot update %s (add a sparse_optimizer for it: %s)"
 		return j.Blame("optimizer", fmt.Errorf(text, kind, layer, field.Either(rowOptimizers)))
 	case j.ClipNorm != 0:
-		return j.Blame("clip_norm", fmt.Errorf("is not supported with %s (remove one of the two)", layer))
+		return j.Blame("clip_norm", fmt.Errorf("is not supported with %s (remove clip_norm)", layer))
 	case j.Sync != nil && j.Sync.LocalSteps > 1:
 		return j.Blame("sync.local_steps", fmt.Errorf("must be 1 with %s", layer))
 	}
