@@ -152,8 +152,8 @@ var mutants = []mutant{
 		`block := int(s.Transition % watchBlocks)`,
 		`block := 0`,
 	}, {
-		`vectors := [][]float32{s.params}`,
-		`vectors := [][]float32{s.params[:len(s.params)/watchBlocks]}`,
+		`vectors := [][]float32{s.params[:s.dense]}`,
+		`vectors := [][]float32{s.params[:s.dense/watchBlocks]}`,
 	}}},
 	// A proposal is acknowledged while the group runs. The view starts from an old version.
 	{"ack-before-quiet", "cluster/view/member.go", []edit{{

@@ -254,7 +254,7 @@ func (l *learner) willOverflowLog() bool {
 	}
 	part := t.part()
 	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.SumLen(l.node.task)+l.node.task.UsualRowElements()) // by steps that began and ended during the copy
-	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                             // logged lags behind, and omits the heads of the entries
+	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                                                      // logged lags behind, and omits the heads of the entries
 	return max(part, logged/limit) >= 0.25 && logged > part*limit
 }
 
