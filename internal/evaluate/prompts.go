@@ -60,7 +60,7 @@ func withPromptsOf(model, tuned *run.Run) (_ *run.Run, err error) {
 		if err != nil {
 			return nil, err
 		}
-		maths.Numerics = int(numerics.FinishedChats)
+		maths.Numerics = numerics.FinishedChats.Last()
 		prompted.Snapshot.Job = maths.Canonical()
 	default:
 		return model, nil

@@ -4,7 +4,10 @@ package numerics
 type Rule int
 
 // In reports whether the rule applies in a version. 0 means the newest, in which no rule applies.
-func (r Rule) In(version int) bool { return Of(version) <= int(r) }
+func (r Rule) In(version int) bool { return Of(version) <= r.Last() }
+
+// Last returns the last version that has the rule.
+func (r Rule) Last() int { return int(r) }
 
 // The rules. docs/design/numerics.md refers its readers to these lines. internal/testutil/arch names a test for each.
 const (

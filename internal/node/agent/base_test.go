@@ -22,7 +22,7 @@ func forkedTask(t *testing.T) *step.Task {
 
 // olderForkedTask is like forkedTask, but the results of the base are not part of its state.
 func olderForkedTask(t *testing.T) *step.Task {
-	return must(forkedTask(t).WithNumerics(int(numerics.UnrankedStart)))(t)
+	return must(forkedTask(t).WithNumerics(numerics.UnrankedStart.Last()))(t)
 }
 
 // baseRecords returns the validations of the base in the journal of a node.

@@ -37,7 +37,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "TheBaseIsACandidate", "UnrankedStart"},
 	{"dataset", "ExportsOfAnnotationTools", "LiteralAnnotations"},
 	{"dataset", "CopiesOfADocument", "DistinctCopies"},
-	{"internal/node/startup", "CheckpointsIdentifyTheData", "UntrackedData"},
+	{"internal/run", "CheckpointsIdentifyTheData", "UntrackedData"},
 	{"dataset/table", "Parquet", "UntypedCells"},
 	{"dataset/table", "PortableLogarithm", "PlatformLogarithm"},
 	{"job", "LeadingZeros", "OctalNumbers"},
@@ -64,10 +64,10 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "AboutEqualTokens", "UndealtShards"},
 	{"internal/engine/step", "ReadsMostSamplesOnce", "DefaultEvalRanges"},
 	{"internal/node/agent", "SkippingMostSteps", "UncheckedSkips"},
-	{"internal/node/startup", "ColumnsKeepTheirOrder|Refit", "RefitPreprocessing"},
-	{"internal/node/startup", "LabelsInAnotherCase", "ExactClassNames"},
-	{"internal/node/startup", "MarkedAsLocal", "UnmarkedLocalModels"},
-	{"internal/node/startup", "IdentifiedByItsContent", "UnidentifiedBase"},
+	{"internal/run", "ColumnsKeepTheirOrder|Refit", "RefitPreprocessing"},
+	{"internal/run", "LabelsInAnotherCase", "ExactClassNames"},
+	{"internal/run", "MarkedAsLocal", "UnmarkedLocalModels"},
+	{"internal/run", "IdentifiedByItsContent", "UnidentifiedBase"},
 	{"internal/launch/tuner", "AnUndefinedObjective", "NaNFailsTrial"},
 	{"internal/launch/tuner", "AFailureKeeps", "FailureDropsCurve"},
 	{"internal/launch/tuner", "ItsSavedModel", "TrialScoredByCurve"},
@@ -84,6 +84,8 @@ type Rule struct {
 	name string
 	last int
 }
+
+func (r Rule) Last() int { return r.last }
 
 func (r Rule) In(version int) bool {
 	if r.name == endsEarly {
