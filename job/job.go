@@ -197,7 +197,8 @@ type Maths struct {
 	// The optimizer for the tables of embeddings that have sparse set, with its own learning rate: "adagrad", "adam",
 	// "adamw" or "sgd". If it is omitted, the job's other optimizer updates these tables too.
 	SparseOptimizer Section `yaml:"sparse_optimizer,later,omitempty"`
-	// Gradient clipping: the maximum global L2 norm of the gradient. 0 disables clipping. It is not supported with a sparse embedding.
+	// Gradient clipping: the maximum global L2 norm of the gradient. 0 disables clipping. It is not supported with a
+	// sparse embedding.
 	ClipNorm float64 `yaml:"clip_norm"`
 	// The arithmetic of the large matrix products in training: "float32", the default, or "int8", which is faster. With "int8", dense
 	// layers, attention projections and the output head multiply blocks of 8-bit integers. The weights, validation and inference stay float32.
@@ -221,8 +222,8 @@ type Maths struct {
 	// What to do if a gradient contains a NaN or an infinity: "stop" ends the run and reports the step and the tensor;
 	// "skip" skips the update of that step.
 	OnNonfinite string `yaml:"on_nonfinite"`
-	// The version of the data parsing and arithmetic rules, from 2 to 10. New runs use the latest version, and resumed runs use the
-	// version they were started with. Set an older version only to reproduce an old result.
+	// The version of the data parsing and arithmetic rules, from 2 to 10. New runs use the latest version, and resumed
+	// runs use the version they were started with. Set an older version only to reproduce an old result.
 	Numerics int `yaml:"numerics"`
 }
 

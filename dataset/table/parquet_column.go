@@ -191,7 +191,8 @@ func (c *parquetNode) isFile() bool {
 		c.children[0].Leaf() && c.children[0].Type().Kind() == parquet.ByteArray
 }
 
-// appendJSON assembles the next value of a column from its definition and repetition levels (Melnik et al., "Dremel", section 4).
+// appendJSON assembles the next value of a column from its definition and repetition levels (Melnik et al., "Dremel",
+// section 4).
 func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
 	switch absent := c.peek().DefinitionLevel() < c.MaxDefinitionLevel(); {
 	case absent && c.Repeated():

@@ -43,8 +43,8 @@ func withoutLabel(write valueWriter) valueWriter {
 	}
 }
 
-// ClassNames returns the names of the classes whose IDs are in the lists of a column. Hugging Face's datasets stores them in a Parquet
-// file. The result is nil for any other table.
+// ClassNames returns the names of the classes whose IDs are in the lists of a column. Hugging Face's datasets stores
+// them in a Parquet file. The result is nil for any other table.
 func (t *Table) ClassNames(column string) []string { return t.features[column].Feature.Names }
 
 // Type returns what the file declares about column i.

@@ -13,7 +13,8 @@ import (
 //
 //	S(t+1) = Commit(S(t), entry(t))
 //
-// Nodes send it as JSON. The body of its Item is the mean gradient: the summed vector, and the rows of any sparse tables.
+// Nodes send it as JSON. The body of its Item is the mean gradient: the summed vector, and the rows of any sparse
+// tables.
 type LogEntry struct {
 	Attempt  step.Attempt // the successful attempt
 	ID       uint64       // identifies the attempt and its view
@@ -42,8 +43,9 @@ func NewLogEntry(t *step.Task, a *step.Attempt, id uint64, vd *step.Verdict, r s
 	return NewItem(ItemHead{Entry: e}, [][]float32{dst, rows})
 }
 
-// Replay applies a log entry to the state. dense and rows are the vectors of its body, which it overwrites. It returns an
-// error and leaves s unchanged if the entry is corrupt or doesn't follow s, or if s differs from the state that the members had.
+// Replay applies a log entry to the state. dense and rows are the vectors of its body, which it overwrites. It returns
+// an error and leaves s unchanged if the entry is corrupt or doesn't follow s, or if s differs from the state that the
+// members had.
 func Replay(t *step.Task, s *step.State, e *LogEntry, dense, rows []float32, parallel step.ParallelFor) error {
 	a := &e.Attempt
 	if a.Transition != s.Transition || a.Kind != s.Next || a.Step != s.Step {

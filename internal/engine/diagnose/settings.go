@@ -55,7 +55,8 @@ func idleSparseSchedule(t *task.Task) string {
 	return ""
 }
 
-// misfitOf describes how s, the resolved schedule of an optimizer, misses the length of the run. It returns "" if s fits.
+// misfitOf describes how s, the resolved schedule of an optimizer, misses the length of the run. It returns "" if s
+// fits.
 func misfitOf(t *task.Task, o optim.Optimizer, s optim.Schedule) string {
 	steps, perEpoch := t.TotalSteps(), t.StepsPerEpoch()
 	warmup, decay := s.WarmupSteps+s.WarmupEpochs*perEpoch, s.DecaySteps+s.DecayEpochs*perEpoch

@@ -16,7 +16,8 @@ import (
 //	            b bits, padded to whole bytes. A total is such an integer times 2^s.
 //	8 bytes     the sum of the indices, plus the CRC-32C of the bytes before
 //
-// One format suits both kinds of steps: the totals of an exact step need about 32 bits, and quantized ones 4 or a few more.
+// One format suits both kinds of steps: the totals of an exact step need about 32 bits, and quantized ones 4 or a few
+// more.
 const (
 	stripeOverhead = 4 + 8
 	rowOverhead    = 3 + 1 + 1
@@ -86,8 +87,8 @@ func appendBits(b []byte, ints []int64, shift, size uint) []byte {
 	return out[:end]
 }
 
-// Merge replaces the totals by the sum of those of all ranks, this one included. Each of messages begins with the result
-// of a rank's Append, which Merge removes from it. If one is corrupt, the total of Finish shows that.
+// Merge replaces the totals by the sum of those of all ranks, this one included. Each of messages begins with the
+// result of a rank's Append, which Merge removes from it. If one is corrupt, the total of Finish shows that.
 func (s *Sum) Merge(messages [][]byte, parallel ParallelFor) {
 	parts := make([][stripes][]byte, len(messages))
 	for rank := range messages {

@@ -27,8 +27,8 @@ const LargeState = 192 << 20
 //	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step.
 //	                    A worker that fuses has the vectors and the samples of up to eight microbatches
 //
-// A sparse table counts in the P of State, Start and Copy only. Start also has the checksums of its rows, and the sums of
-// the most rows that a step can use.
+// A sparse table counts in the P of State, Start and Copy only. Start also has the checksums of its rows, and the sums
+// of the most rows that a step can use.
 //
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.

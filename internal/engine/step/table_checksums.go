@@ -11,7 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
-// A step cannot afford a checksum of a whole sparse table. So a node keeps one for each row, and renews it with the row:
+// A step cannot afford a checksum of a whole sparse table. So a node keeps one for each row, and renews it with the
+// row:
 //
 //   - A bit that flips in memory makes a row differ from its checksum. The node compares the rows that it has read before
 //     it sends the header without which no rank applies their gradient. It compares the rows that it updates, and all
@@ -96,8 +97,8 @@ func copyChecksums(dst, src *State) {
 	}
 }
 
-// CheckRows returns an error if a row that a contribution depends on differs from its checksum. For an update, these are
-// the rows that it has read. An evaluation and a dispute keep no list of those, so all rows are checked.
+// CheckRows returns an error if a row that a contribution depends on differs from its checksum. For an update, these
+// are the rows that it has read. An evaluation and a dispute keep no list of those, so all rows are checked.
 func CheckRows(s *State, a *Attempt, c Contribution, parallel ParallelFor) error {
 	if a.Kind == Evaluate || a.Dispute != nil {
 		return CheckAllRows(s, parallel)

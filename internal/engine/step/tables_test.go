@@ -83,7 +83,8 @@ validation: none
 	return NewTask(j, data, nil)
 }
 
-// The expected rows are those of PyTorch 2.16, with Embedding(sparse=True) and the optimizer in the comment. Row 2 is unused.
+// The expected rows are those of PyTorch 2.16, with Embedding(sparse=True) and the optimizer in the comment. Row 2 is
+// unused.
 func TestSparseOptimizersMatchPyTorch(t *testing.T) {
 	t.Parallel()
 	for fields, want := range map[string][]float32{
@@ -188,7 +189,8 @@ func TestAnUpdateDoesNotHideAFlippedBit(t *testing.T) {
 	}
 }
 
-// A node that resumes or joins computes the checksums from the weights, while the others have renewed theirs row by row.
+// A node that resumes or joins computes the checksums from the weights, while the others have renewed theirs row by
+// row.
 func TestTheChecksumOfAStateDoesNotDependOnItsHistory(t *testing.T) {
 	t.Parallel()
 	task := testTask(t, wholeJob("sparse"))

@@ -118,8 +118,8 @@ func drawParams(parts []func()) {
 	t.ParallelFor(len(parts), func(i int) { parts[i]() })
 }
 
-// WholeParams expands the parameters of the trained part to those of the whole model, at the offsets of Model.Tensors. It returns params
-// itself if the trained part is the whole model.
+// WholeParams expands the parameters of the trained part to those of the whole model, at the offsets of Model.Tensors.
+// It returns params itself if the trained part is the whole model.
 func (t *Task) WholeParams(params []float32) []float32 {
 	if t.Trained == t.Model {
 		return params
