@@ -205,6 +205,13 @@ type Maths struct {
 	Precision string `yaml:"precision,later,later=float32,omitempty"`
 	// The global batch size and the microbatch size.
 	Batch Batch `yaml:"batch"`
+	// The order of the training samples. "global", the default, shuffles all of them in each epoch, so every node reads
+	// all data. "shards" cuts them into one contiguous shard for each microbatch of a step, and shuffles each shard.
+	// A node then reads only the shards of its microbatches.
+	Shuffle string `yaml:"shuffle,later,later=global,omitempty"`
+	// With shards, the number of samples of a shard that are shuffled together, so that a node needs only these in its
+	// cache. 0 shuffles each shard as a whole. A window can ruin a model whose data is sorted by its target.
+	ShuffleWindow int `yaml:"shuffle_window,later,omitempty"`
 	// Low-communication training for clusters on commodity networks. By default the gradients of all microbatches are
 	// summed at full precision in every step.
 	Sync *Sync `yaml:"sync,later,omitempty"`
@@ -236,6 +243,12 @@ type Batch struct {
 	// most Global / Microbatch nodes receive work. The microbatch size affects the training result.
 	Microbatch int `yaml:"microbatch"`
 }
+
+// The values of Maths.Shuffle.
+const (
+	ShuffleGlobal = "global"
+	ShuffleShards = "shards"
+)
 
 // MaxGlobalBatch is the largest Batch.Global. It bounds the number of terms of a sum:
 // exact summation keeps 53 − log2(MaxGlobalBatch) bits of each.

@@ -90,6 +90,7 @@ func (c *checker) job(j *Job) {
 	c.check("", field.Check(j.ClipNorm >= 0 && !math.IsInf(j.ClipNorm, 0), "clip_norm", j.ClipNorm, "a number above 0, or 0 for no limit"))
 	c.check("", field.OneOf("precision", cmp.Or(j.Precision, "float32"), "float32", nn.Int8))
 	c.batch(j.Batch)
+	c.shuffle(j)
 	c.sync(j)
 	c.check("", field.AtLeast("epochs", j.Epochs, 1), field.AtLeast("steps_per_epoch", j.StepsPerEpoch, 0))
 	c.monitors(j)
@@ -142,6 +143,15 @@ func (c *checker) batch(b Batch) {
 		return
 	}
 	c.check("batch", field.Check(b.Microbatch >= 1 && b.Microbatch <= b.Global, "microbatch", b.Microbatch, "1 to batch.global = %d", b.Global))
+}
+
+// shuffle checks the order of the samples.
+func (c *checker) shuffle(j *Job) {
+	hasShards := j.Shuffle == ShuffleShards
+	c.check("",
+		field.OneOf("shuffle", cmp.Or(j.Shuffle, ShuffleGlobal), ShuffleGlobal, ShuffleShards),
+		field.AtLeast("shuffle_window", j.ShuffleWindow, 0),
+		field.Check(j.ShuffleWindow <= 0 || hasShards, "shuffle_window", j.ShuffleWindow, "0 unless shuffle is shards"))
 }
 
 // monitors checks the validation split, early stopping and reduce_on_plateau.

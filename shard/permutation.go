@@ -25,6 +25,11 @@ type Permutation struct {
 
 // NewPermutation returns the order of n samples in an epoch.
 func NewPermutation(seed, epoch uint64, n int) Permutation {
+	return permutationOf(rng.New(seed, rng.Shuffle, epoch, 0, 0), n)
+}
+
+// permutationOf returns the order of n samples whose keys are the first numbers of a stream.
+func permutationOf(s rng.Stream, n int) Permutation {
 	if n < 0 {
 		panic(fmt.Sprintf("shard: cannot shuffle %d samples", n))
 	}
@@ -33,7 +38,6 @@ func NewPermutation(seed, epoch uint64, n int) Permutation {
 		width = uint(bits.Len64(uint64(n) - 1))
 	}
 	p := Permutation{n: uint64(n), lo: width / 2, hi: width - width/2}
-	s := rng.New(seed, rng.Shuffle, epoch, 0, 0)
 	for i := range p.keys {
 		p.keys[i] = s.Uint64(uint64(i))
 	}

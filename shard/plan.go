@@ -11,7 +11,7 @@
 //	rank   │  0  │  1  │ │  0  │  1  │ │ 0 │       changes with every view
 //
 // Every node computes the same assignment locally, without communication, and a step that is retried with fewer nodes has the same
-// samples.
+// samples. With [Shards], each microbatch comes from its own part of the data, so that a rank needs only some parts.
 //
 // Architecture invariant: this package does not know what a sample is. The caller reports the IDs of the records that it actually
 // read, so that IDSum compares the plan with them and not with itself.
@@ -38,6 +38,8 @@ type Plan struct {
 	Global int // global batch size
 	Micro  int // microbatch size; a microbatch is the unit of work
 	Seed   uint64
+
+	Shards *Shards // nil shuffles all samples together
 }
 
 // Validate returns an error if a field is not positive.
@@ -50,7 +52,7 @@ func (p Plan) Validate() error {
 	case p.Micro < 1:
 		return fmt.Errorf("shard: a microbatch has %d samples, want at least 1", p.Micro)
 	}
-	return nil
+	return p.Shards.validate()
 }
 
 // StepsPerEpoch returns the number of steps in an epoch, including a final partial batch.
@@ -71,14 +73,23 @@ func (p Plan) Count(step uint64) int {
 	return hi - lo
 }
 
-// Microbatches returns the number of microbatches of a step. Only the last may have fewer than Micro samples; none is empty.
-func (p Plan) Microbatches(step uint64) int { return ceil(p.Count(step), p.Micro) }
+// Microbatches returns the number of microbatches of a step. None is empty. Only the last may have fewer than Micro
+// samples, except in the last step of an epoch with Shards.
+func (p Plan) Microbatches(step uint64) int {
+	if p.Shards != nil {
+		return min(p.Count(step), p.MaxMicrobatches())
+	}
+	return ceil(p.Count(step), p.Micro)
+}
 
 // MaxMicrobatches returns the maximum number of microbatches in a step, which is the number of terms in its exact sums.
 func (p Plan) MaxMicrobatches() int { return ceil(min(p.Global, p.N), p.Micro) }
 
 // Samples returns the sample IDs of one microbatch in order. It reuses dst if that is large enough.
 func (p Plan) Samples(step uint64, mb int, dst []int) []int {
+	if p.Shards != nil {
+		return p.shardSamples(step, mb, dst)
+	}
 	lo, hi := p.StepRange(step)
 	a, b := slice(lo, hi, p.Micro, mb)
 	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
@@ -90,6 +101,9 @@ func (p Plan) Samples(step uint64, mb int, dst []int) []int {
 // IDSum returns the sum mod 2^64 of the hashed IDs (see [Mix]) of a step's samples. Every rank compares it with the sum over the
 // samples that the ranks actually loaded.
 func (p Plan) IDSum(step uint64, id func(sample int) uint64) uint64 {
+	if p.Shards != nil {
+		return p.shardIDSum(step, id)
+	}
 	lo, hi := p.StepRange(step)
 	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
 	sum := uint64(0)

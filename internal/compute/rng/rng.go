@@ -19,7 +19,7 @@ type Purpose uint32
 
 // The purposes. Their numbers never change, since all random numbers depend on them.
 const (
-	Shuffle Purpose = 1 // order of an epoch: coordinates (epoch)
+	Shuffle Purpose = 1 // order of an epoch: coordinates (epoch, shard from 1 or 0, window from 1 or 0)
 	Init    Purpose = 2 // initial weights: (tensor)
 	Dropout Purpose = 3 // dropout masks: (step, sample id, layer)
 	Augment Purpose = 4 // augmentation: (epoch, sample id)

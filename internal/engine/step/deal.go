@@ -14,10 +14,10 @@ import (
 // The deal is a function of the job and the data, and is part of the numerics. Every worker counts the tokens of the whole round itself,
 // which costs far less than training a transformer on its own share.
 
-// dealsShares reports whether the shares of a round are dealt.
+// dealsShares reports whether the shares of a round are dealt. With shards, that would make every node read all data.
 func (t *Task) dealsShares() bool {
 	_, inRounds := t.scheme.(*rounds)
-	return inRounds && !numerics.UndealtShards.In(t.Job.Numerics) && t.Backbone == nil && t.Trained.SkipsPadding()
+	return inRounds && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) && t.Backbone == nil && t.Trained.SkipsPadding()
 }
 
 // deal says which share of each step of a round each virtual worker computes: shares[i][unit] for step first+i.

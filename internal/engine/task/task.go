@@ -202,6 +202,7 @@ func (t *Task) buildModel() error {
 	t.Model, t.spec = model, spec
 	t.Plan = shard.Plan{N: t.Train.Len(), Global: min(j.Batch.Global, t.Train.Len()), Micro: j.Batch.Microbatch, Seed: j.Seed}
 	t.Plan.Micro = min(t.Plan.Micro, t.Plan.Global)
+	t.Plan.Shards = t.shards()
 	if t.Validation != nil {
 		t.EvalPlan = shard.EvalPlan{N: t.Validation.Len(), Micro: t.Plan.Micro}
 	}
