@@ -338,7 +338,7 @@ func owner(ranges []Range, mb int) int {
 }
 
 func TestInvalidPlansAreRejected(t *testing.T) {
-	for _, p := range []Plan{{0, 1, 1, 0}, {1, 0, 1, 0}, {1, 1, 0, 0}} {
+	for _, p := range []Plan{{Global: 1, Micro: 1}, {N: 1, Micro: 1}, {N: 1, Global: 1}} {
 		if p.Validate() == nil {
 			t.Errorf("%+v is accepted", p)
 		}
