@@ -194,8 +194,8 @@ func TestFilesThatAreNotReadAreNamed(t *testing.T) {
 	t.Parallel()
 	text := []byte(`{"text": "good soup", "label": "a"}` + "\n" + `{"text": "bad film", "label": "b"}`)
 	for want, files := range map[string][]string{
-		"the layout of BEIR":       {"corpus.jsonl", "queries.jsonl", "qrels/train.tsv"},
-		"unused files: extra.json": {"a.jsonl", "b.jsonl", "extra.json"},
+		"the layout of BEIR":          {"corpus.jsonl", "queries.jsonl", "qrels/train.tsv"},
+		"with a pattern): extra.json": {"a.jsonl", "b.jsonl", "extra.json"},
 	} {
 		tree := map[string][]byte{}
 		for _, name := range files {

@@ -29,6 +29,7 @@ func (c *Corpus) documents(ctx context.Context, env Env, h hash.Hash) (d *docume
 	if c.Text != "" || source.HasRecords(c.Path) && !numerics.RecordsAsText.In(env.Numerics) {
 		t := tableDefaults()
 		t.Path, t.Test, t.Encoding, t.OnBroken = c.Path, c.Test, c.Encoding, c.OnBroken
+		t.Partitions = !numerics.FilesByExtension.In(env.Numerics) // a corpus has no such field, and reads one column
 		if d.table, err = t.records(env); err != nil {
 			return nil, err
 		}

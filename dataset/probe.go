@@ -90,6 +90,11 @@ func (p *probe) useTable(path string) error {
 	}
 	p.rows = new(tableDefaults())
 	p.rows.Path, p.rows.Encoding, p.rows.Where = path, p.Encoding, p.Where
+	files, err := source.FindFiles(p.env.at(path))
+	p.rows.Partitions = len(files.Partitions) > 0
+	if _, foreign := errors.AsType[*source.FormatError](err); foreign { // the reader reports other errors
+		return err
+	}
 	return nil
 }
 
@@ -99,9 +104,12 @@ func (p *probe) useTableIn(table string) error {
 		return err
 	}
 	files, err := source.FindFiles(p.file)
-	others := slices.DeleteFunc(mapped(slices.Concat(files.All(), files.Unused, files.Others), filepath.Base), func(name string) bool { return name == table })
+	others := slices.DeleteFunc(mapped(slices.Concat(files.All(), files.Unused), filepath.Base), func(name string) bool { return name == table })
 	if len(others) > 0 {
 		p.note("Only %s is read, and not %s", table, diag.List(others))
+	}
+	for _, n := range files.Notes {
+		p.note("%s has %s", p.path, n.Text)
 	}
 	return err
 }
@@ -119,6 +127,8 @@ func (p *probe) listFolder(ctx context.Context) error {
 		images, imagesErr := folder.Images.Samples(ctx, files, p.env.Numerics)
 		texts, textsErr := folder.Texts.Samples(ctx, files, p.env.Numerics)
 		switch tables, findErr := source.FindFiles(p.file); {
+		case outweighs(findErr, slices.Concat(images, texts)):
+			return findErr
 		case findErr == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != p.file:
 			return p.useTable(p.path)
 		case imagesErr != nil && textsErr != nil:
@@ -136,6 +146,16 @@ func (p *probe) listFolder(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// outweighs reports whether err is about a dataset in another format, beside which the samples are only descriptions.
+func outweighs(err error, samples []archive.Member) bool {
+	foreign, ok := errors.AsType[*source.FormatError](err)
+	var bytes int64
+	for _, s := range samples {
+		bytes += s.Size
+	}
+	return ok && (foreign.Bytes == 0 || foreign.Bytes > bytes)
 }
 
 // labeledRows describes a table with target columns.

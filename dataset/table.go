@@ -13,7 +13,7 @@ import (
 )
 
 // Table holds the fields shared by the kinds that read one sample per row of a table: a delimited text file or a JSON Lines file
-// (plain or .gz), an Excel workbook (.xlsx) or a Parquet file. Settings that are left unset are detected from the file and reported
+// (plain, .gz, .zst or .bz2), an Excel workbook (.xlsx) or a Parquet file. Settings that are left unset are detected from the file and reported
 // before the first step. Title lines above the header, and rows of units or totals, are detected and skipped.
 //
 // A table may consist of several files with the same columns. Files that are named after splits, such as train-00000-of-00002.parquet,
@@ -22,16 +22,17 @@ import (
 //
 // A sample's ID is its row number, not counting headers, with training rows first.
 type Table struct {
-	Path      string  `yaml:"path" json:"-"`                                // path of the table: a file, a directory, a zip file, or a pattern such as data/train-*.parquet
-	Test      string  `yaml:"test" json:"-"`                                // path of the table with the test set, in the same forms as path
-	Delimiter string  `yaml:"delimiter" json:"delimiter"`                   // field delimiter: "comma", "semicolon", "tab", "bar", "blank" for any run of whitespace, or "auto" to detect it
-	Encoding  string  `yaml:"encoding,later" json:"encoding,omitempty"`     // character encoding, such as "windows-1252", "utf-16" or "shift_jis"; detected by default
-	Sheet     string  `yaml:"sheet,later" json:"sheet,omitempty"`           // name of the sheet in an Excel workbook; the first sheet by default
-	Header    bool    `yaml:"header" json:"header"`                         // whether the first row contains the column names; otherwise the columns are named 1, 2, 3, …
-	Where     string  `yaml:"where,later,omitempty" json:"where,omitempty"` // conditions that select the rows, such as "label=1" or "rating=4,5; lang=en"; * matches any value, and COLUMN.KEY selects list entries
-	Shuffle   uint64  `yaml:"shuffle,omitempty" json:"shuffle"`             // seed for shuffling the rows before they are split; 0 is the same as 1 (set keep_order to turn shuffling off)
-	TestSplit float64 `yaml:"test_split" json:"test_split"`                 // fraction of the samples, taken from the end, to use as the test set
-	OnBroken  string  `yaml:"on_broken" json:"on_broken"`                   // how to handle an invalid row: "fail" or "skip"
+	Path       string  `yaml:"path" json:"-"`                                          // path of the table: a file, a directory, a zip file, or a pattern such as data/train-*.parquet
+	Test       string  `yaml:"test" json:"-"`                                          // path of the table with the test set, in the same forms as path
+	Delimiter  string  `yaml:"delimiter" json:"delimiter"`                             // field delimiter: "comma", "semicolon", "tab", "bar", "blank" for any run of whitespace, or "auto" to detect it
+	Encoding   string  `yaml:"encoding,later" json:"encoding,omitempty"`               // character encoding, such as "windows-1252", "utf-16" or "shift_jis"; detected by default
+	Sheet      string  `yaml:"sheet,later" json:"sheet,omitempty"`                     // name of the sheet in an Excel workbook; the first sheet by default
+	Header     bool    `yaml:"header" json:"header"`                                   // whether the first row contains the column names; otherwise the columns are named 1, 2, 3, …
+	Where      string  `yaml:"where,later,omitempty" json:"where,omitempty"`           // conditions that select the rows, such as "label=1" or "rating=4,5; lang=en"; * matches any value, and COLUMN.KEY selects list entries
+	Partitions bool    `yaml:"partitions,later,omitempty" json:"partitions,omitempty"` // whether directories named KEY=VALUE, or the partitions of a Delta table, are columns
+	Shuffle    uint64  `yaml:"shuffle,omitempty" json:"shuffle"`                       // seed for shuffling the rows before they are split; 0 is the same as 1 (set keep_order to turn shuffling off)
+	TestSplit  float64 `yaml:"test_split" json:"test_split"`                           // fraction of the samples, taken from the end, to use as the test set
+	OnBroken   string  `yaml:"on_broken" json:"on_broken"`                             // how to handle an invalid row: "fail" or "skip"
 }
 
 func tableDefaults() Table { return Table{Delimiter: "auto", Header: true, OnBroken: "fail"} }
@@ -66,6 +67,9 @@ func (t *Table) fields() trait.Fields {
 	}
 	f.Add("delimiter", unless(t.Delimiter, "auto"), "the field separator")
 	f.Add("encoding", t.Encoding, "")
+	if t.Partitions {
+		f.Add("partitions", true, "directories named KEY=VALUE are columns")
+	}
 	f.Add("where", t.Where, "selects the rows")
 	return f
 }
@@ -76,7 +80,7 @@ func (t *Table) source(env Env) (*source.Table, error) {
 	filter, invalid := schema.ParseFilter(t.Where)
 	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
-		Filter: filter, Kept: env.kept, Announce: env.announce,
+		Partitions: t.Partitions, Filter: filter, Kept: env.kept, Announce: env.announce,
 	}
 	if !numerics.SplitByPosition.In(env.Numerics) {
 		src.SplitColumns = source.SplitColumns

@@ -2,13 +2,14 @@ package archive
 
 import (
 	"archive/tar"
-	"compress/gzip"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -25,14 +26,14 @@ func (s *Source) listGzip(ctx context.Context, tmp string) (*Files, error) {
 	return files, nil
 }
 
-// Plain opens a file. It decompresses a .gz into a temporary file in the directory tmp, as List does.
+// Plain opens a file. It decompresses gzip, zstd and bzip2 into a temporary file in the directory tmp.
 func Plain(ctx context.Context, path, tmp string) (*os.File, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	var head [2]byte
-	if n, err := f.ReadAt(head[:], 0); n < len(head) || err != nil || head != [2]byte{0x1f, 0x8b} {
+	var head [compressed.HeadBytes]byte
+	if n, _ := f.ReadAt(head[:], 0); !compressed.Is(head[:n]) {
 		return f, nil // read errors occur again when the caller reads
 	}
 	temp, err := unpack(ctx, f, tmp)
@@ -42,11 +43,11 @@ func Plain(ctx context.Context, path, tmp string) (*os.File, error) {
 	return temp, nil
 }
 
-// unpack decompresses a .gz into a temporary file, which disappears when it is closed.
+// unpack decompresses f into a temporary file, which disappears when it is closed.
 func unpack(ctx context.Context, f *os.File, tmp string) (*os.File, error) {
-	z, err := gzip.NewReader(Interruptible(ctx, io.NewSectionReader(f, 0, 1<<62)))
+	z, err := compressed.NewReader(bufio.NewReader(Interruptible(ctx, io.NewSectionReader(f, 0, 1<<62))))
 	if err != nil {
-		return nil, fmt.Errorf("gzip header: %w", err)
+		return nil, err
 	}
 	if err := os.MkdirAll(tmp, 0o777); err != nil {
 		return nil, err

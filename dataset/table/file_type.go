@@ -1,8 +1,8 @@
 package table
 
 import (
+	"bufio"
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 )
 
 // foreign lists the signatures of files that are not tables, with the error for each.
@@ -25,9 +26,11 @@ var foreign = []struct{ head, what string }{
 	{"\x89HDF", "this is an HDF5 file: save the table as CSV or Parquet"},
 	{"ARROW1", "this is a Feather file: save the table as CSV or Parquet"},
 	{"\x93NUMPY", "this is a NumPy array: use the kind npz"},
-	{"\x28\xb5\x2f\xfd", "the file is compressed with zstd: decompress it, or use gzip"},
-	{"BZh", "the file is compressed with bzip2: decompress it, or use gzip"},
-	{"\xfd7zXZ", "the file is compressed with xz: decompress it, or use gzip"},
+	{"\xff\xff\xff\xff", "this looks like an Arrow stream: save the table as Parquet"},
+	{"Obj\x01", "this is an Avro file: save the table as Parquet"},
+	{"version https://git-lfs", "this is a Git LFS pointer, not the file itself: download it with git lfs pull"},
+	{"\x04\x22\x4d\x18", "the file is compressed with LZ4: decompress it, or use gzip, zstd or bzip2"},
+	{"\xfd7zXZ", "the file is compressed with xz: decompress it, or use gzip, zstd or bzip2"},
 	{"7z\xbc\xaf", "this is an archive (7z): extract it"},
 	{"Rar!", "this is an archive (RAR): extract it"},
 }
@@ -35,7 +38,7 @@ var foreign = []struct{ head, what string }{
 // kindBytes is the number of leading bytes used to detect the file type.
 const kindBytes = 64 << 10
 
-// CheckFile returns an error if the first bytes of a file, which may be gzip-compressed, show that it is not a table. It lets
+// CheckFile returns an error if the first bytes of a file, which may be compressed, show that it is not a table. It lets
 // callers fail early, before reading the whole file.
 func CheckFile(path string, o Options) error {
 	f, err := os.Open(path)
@@ -43,11 +46,9 @@ func CheckFile(path string, o Options) error {
 		return err
 	}
 	defer f.Close() // only read from
-	var in io.Reader = f
-	if z, err := gzip.NewReader(f); err == nil {
-		in = z
-	} else if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return err
+	in, err := compressed.NewReader(bufio.NewReader(f))
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	head, err := io.ReadAll(io.LimitReader(in, kindBytes))
 	if err != nil {
@@ -84,6 +85,9 @@ var errWebPage = errors.New("this is a web page, not a table (was the page downl
 
 // checkKind returns an error if the first bytes of a file show that it is not a table.
 func checkKind(b []byte) error {
+	if compressed.Is(b) {
+		return errors.New("the content is still compressed: decompress it")
+	}
 	for _, f := range foreign {
 		if bytes.HasPrefix(b, []byte(f.head)) {
 			return errors.New(f.what)

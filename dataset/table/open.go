@@ -18,7 +18,7 @@ import (
 // into memory, so that other processes can safely modify it meanwhile.
 const mapBytes = 256 << 20
 
-// Open opens the table in a file, plain or .gz. Temporary files are created in the directory tmp. Every goroutine that reads
+// Open opens the table in a file, which may be compressed. Temporary files are created in the directory tmp. Every goroutine that reads
 // fields must do so inside [Guard].
 func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 	if err := CheckFile(path, o); err != nil {

@@ -1,14 +1,15 @@
 package table
 
 import (
+	"bufio"
 	"bytes"
-	"compress/gzip"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"regexp"
 
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
@@ -22,7 +23,7 @@ type Size struct {
 	inBlocks bool // the table is stored by column, and memory-mapped from heapBytes on
 }
 
-// Estimate estimates the size of the table in a text, gzip or Parquet file by reading only a small part of it. The
+// Estimate estimates the size of the table in a text or Parquet file by reading only a small part of it. The
 // result is zero for workbooks, whose size is a poor guide.
 func Estimate(path string) (s Size, err error) {
 	f, err := os.Open(path)
@@ -42,8 +43,8 @@ func EstimateFile(f fs.File) (s Size, err error) {
 	head, err := io.ReadAll(io.LimitReader(f, headBytes))
 	disk, onDisk := f.(*os.File)
 	stored := float64(len(head)) // the bytes of the file that head stands for
-	if bytes.HasPrefix(head, gzipMagic) {
-		head, stored = gunzipHead(head)
+	if compressed.Is(head) {
+		head, stored = decompressHead(head)
 	}
 	lines := bytes.Count(head, []byte{'\n'})
 	whole := func(n int) int64 { return int64(float64(n) * float64(info.Size()) / stored) }
@@ -51,7 +52,7 @@ func EstimateFile(f fs.File) (s Size, err error) {
 	case err != nil:
 	case bytes.HasPrefix(head, []byte("PAR1")) && onDisk:
 		s = parquetSize(disk, info.Size())
-	case bytes.IndexByte(head, 0) >= 0, bytes.HasPrefix(head, gzipMagic):
+	case bytes.IndexByte(head, 0) >= 0, compressed.Is(head):
 		if !onDisk {
 			s.Bytes, s.inMemory = info.Size(), true
 		}
@@ -71,23 +72,22 @@ func EstimateFile(f fs.File) (s Size, err error) {
 	return s, err
 }
 
-var gzipMagic = []byte{0x1f, 0x8b}
-
-// gunzipHead returns the first text in the head of a gzip file, and how many bytes of the file such a text takes on
-// average. It returns its argument if that is not valid.
-func gunzipHead(compressed []byte) (text []byte, stored float64) {
+// decompressHead returns the first text in the head of a compressed file, and how many bytes of the file such a text
+// takes on average. It returns its argument if that is not valid.
+func decompressHead(head []byte) (text []byte, stored float64) {
 	const mostText = 64 * headBytes
-	in := bytes.NewReader(compressed) // gzip does not read ahead in it
-	z, err := gzip.NewReader(in)
+	rest := bytes.NewReader(head)
+	in := bufio.NewReader(rest)
+	z, err := compressed.NewReader(in)
 	if err == nil {
 		text, _ = io.ReadAll(io.LimitReader(z, headBytes)) // the head may end anywhere
 	}
 	if len(text) == 0 {
-		return compressed, float64(len(compressed))
+		return head, float64(len(head))
 	}
-	rest, _ := io.Copy(io.Discard, io.LimitReader(z, mostText)) // likewise
-	share := float64(len(text)) / float64(int64(len(text))+rest)
-	return text, share * float64(len(compressed)-in.Len())
+	more, _ := io.Copy(io.Discard, io.LimitReader(z, mostText)) // likewise
+	share := float64(len(text)) / float64(int64(len(text))+more)
+	return text, share * float64(len(head)-rest.Len()-in.Buffered())
 }
 
 // jsonKey matches the key of an object member, with the surrounding whitespace.

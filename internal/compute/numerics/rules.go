@@ -107,4 +107,6 @@ const (
 	LiteralSigns     Rule = 9 // In training, `-1` and `-1.0`, or `+1` and `1`, are different classes or categories of a table.
 	RoundedDecimals  Rule = 9 // The decimals of a Parquet file are rounded to float64, so long IDs may merge.
 	OverflowingCodes Rule = 9 // A category such as `377e5019` or `inf` is unknown, unless its column also has numbers.
+
+	FilesByExtension Rule = 9 // The parts of a table are found by extension, without logs; `variant=test` is a split.
 )

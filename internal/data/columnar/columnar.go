@@ -23,6 +23,12 @@ type Column struct {
 // Field returns the field of row i.
 func (c *Column) Field(i int) []byte { return c.Values[c.Index[i]] }
 
+// Repeat sets the column to n rows with one value.
+func (c *Column) Repeat(value []byte, n int) {
+	c.Values, c.Index = append(c.Values[:0], value), slices.Grow(c.Index[:0], n)[:n]
+	clear(c.Index)
+}
+
 // Mark sets marked[i] for each row i whose field matches.
 func (c *Column) Mark(marked []bool, matches func(value []byte) bool) {
 	var found []bool

@@ -65,7 +65,8 @@ func (r *Records) EachBatch(ctx context.Context, rows, columns []int, use func(*
 // gather fills the batch with the first rows, if they are stored by column. It reports whether they are.
 func (b *batchReader) gather(r *Records, rows, columns []int) bool {
 	p, at := r.locate(rows[0])
-	block := p.rowReader.(*tableFile).Block(at)
+	file := p.rowReader.(*tableFile)
+	block := file.Block(at)
 	if block == nil || r.filter.Prunes() {
 		return false
 	}
@@ -74,10 +75,16 @@ func (b *batchReader) gather(r *Records, rows, columns []int) bool {
 	b.Rows = rows[:min(n, 1+batchFields/max(1, len(columns)))]
 	b.gatherer.Select(b.Rows, first)
 	for k, i := range columns {
-		if i = p.column(i); i < 0 { // it is a part of another column, or the file lacks it
+		switch own := p.column(i); {
+		case i >= r.OwnColumns():
 			return false
+		case own < 0:
+			b.Columns[k].Repeat(nil, len(b.Rows))
+		case own >= file.stored():
+			b.Columns[k].Repeat(file.values[own-file.stored()], len(b.Rows))
+		default:
+			b.gatherer.Gather(&b.Columns[k], &block.Chunks[own])
 		}
-		b.gatherer.Gather(&b.Columns[k], &block.Chunks[i])
 	}
 	return true
 }

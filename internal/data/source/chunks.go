@@ -3,7 +3,6 @@ package source
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"context"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
@@ -100,21 +100,9 @@ func (f *TextFile) read(use func(text []byte, last bool) error) (err error) {
 	return nil
 }
 
-// Gunzip returns the decompressed content of b, or b itself if it is not gzip.
-func Gunzip(b *bufio.Reader) (*bufio.Reader, error) {
-	if head, _ := b.Peek(2); string(head) != "\x1f\x8b" { // an error recurs when the content is read
-		return b, nil
-	}
-	z, err := gzip.NewReader(b)
-	if err != nil {
-		return nil, fmt.Errorf("gzip header: %w", err)
-	}
-	return bufio.NewReaderSize(z, b.Size()), nil
-}
-
-// unpacked decompresses gzip and converts UTF-16 and UTF-32 to UTF-8.
+// unpacked decompresses a stream, and converts UTF-16 and UTF-32 to UTF-8.
 func unpacked(in io.Reader) (io.Reader, error) {
-	b, err := Gunzip(bufio.NewReaderSize(in, 64<<10))
+	b, err := compressed.NewReader(bufio.NewReaderSize(in, 64<<10))
 	if err != nil {
 		return nil, err
 	}

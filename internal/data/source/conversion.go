@@ -12,6 +12,7 @@ import (
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
@@ -28,9 +29,10 @@ type Conversion struct {
 	Select func(ctx context.Context, r *Records, rows []int) error
 }
 
-// lists reports whether a file in a directory is one to convert. c may be nil, also for splitOf and FindFiles.
-func (c *Conversion) lists(name string) bool {
-	return c != nil && (slices.Contains(c.Extensions, extension(name)) || extension(name) == ".txt" && c.splitOf(path.Base(name)) != split.None)
+// lists reports whether a file in a directory is one to convert. ext is its extension without compression. c may be
+// nil, also for splitOf and FindFiles.
+func (c *Conversion) lists(name, ext string) bool {
+	return c != nil && (slices.Contains(c.Extensions, ext) || ext == ".txt" && c.splitOf(path.Base(name)) != split.None)
 }
 
 func (c *Conversion) splitOf(name string) split.Split {
@@ -49,7 +51,7 @@ func (s *Table) openConverted(ctx context.Context, file string, r *Records) (*re
 	defer f.Close() // only read from
 	var content []byte
 	var notes diag.Log
-	in, err := Gunzip(bufio.NewReader(f))
+	in, err := compressed.NewReader(bufio.NewReader(f))
 	if err == nil {
 		content, err = buffer.AppendAll(nil, in)
 	}

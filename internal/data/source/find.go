@@ -2,20 +2,20 @@ package source
 
 import (
 	"archive/zip"
-	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -26,43 +26,87 @@ import (
 type Files struct {
 	Train, Validation, Test []string
 	Unused                  []string // files that are not named after a split, although the training files are
-	Others                  []string // files that may hold records, but are not read because others have a preferred format
+	Others                  []string // up to numerics 9, files that are not read because others have a preferred format
+	Partitions              []string // as in Inventory
+	Notes                   diag.Log // likewise
 
-	replaced []string          // test files in whose place a job has another test set
-	listing  [sha256.Size]byte // digest of the names of all files that were found; zero for a single file
+	partitions map[string]map[string]string // the values of the partitions, by path
+	replaced   []string                     // test files in whose place a job has another test set
+	listing    [sha256.Size]byte            // digest of the names of all files that were found; zero for a single file
 }
 
-// FindFiles returns the files of the table at path. They are all training files, unless their names or those of their directories
-// imply different splits, as in train-00000-of-00002.parquet and test/part-0.csv.
+// FindFiles returns the files of the table at path, as [Account] finds them. They are all training files, unless their
+// names or those of their directories imply different splits, as in train-00000-of-00002.parquet and test/part-0.csv.
 func FindFiles(path string) (Files, error) { return (*Conversion)(nil).FindFiles(path) }
 
 // FindFiles is like the function, and also finds the files that c converts.
-func (c *Conversion) FindFiles(path string) (Files, error) {
-	root, names, others, err := listTables(path, c)
+func (c *Conversion) FindFiles(path string) (Files, error) { return c.findFiles(path, numerics.Newest) }
+
+func (c *Conversion) findFiles(path string, version int) (f Files, err error) {
+	root, pattern, info, err := cutPath(path)
 	if err != nil {
 		return Files{}, err
 	}
-	if names == nil {
-		return Files{Train: []string{path}}, nil
-	}
-	by := map[split.Split][]string{}
-	for _, name := range names {
-		s := c.splitOf(name)
-		by[s] = append(by[s], filepath.Join(root, filepath.FromSlash(name)))
-	}
-	f := Files{listing: digestNames(names)}
-	for _, name := range others {
-		f.Others = append(f.Others, filepath.Join(root, filepath.FromSlash(name)))
+	find := c.findByContent
+	if numerics.FilesByExtension.In(version) {
+		find = c.findByExtension
 	}
 	switch {
-	case len(by) == 1:
-		f.Train = by[c.splitOf(names[0])]
-	case by[split.Train] == nil:
-		f.Train, f.Validation, f.Test = by[split.None], by[split.Validation], by[split.Test]
+	case isZip(info):
+		var z *zip.ReadCloser
+		if z, err = zip.OpenReader(root); err != nil {
+			return Files{}, fmt.Errorf("%s: %w", root, err)
+		}
+		defer z.Close() // only read from
+		f, err = find(z, root, pattern)
+	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, "*?["): // opening the file reports any error
+		return Files{Train: []string{path}}, nil
+	case numerics.FilesByExtension.In(version):
+		f, err = find(os.DirFS(root), root, pattern)
 	default:
-		f.Train, f.Validation, f.Test, f.Unused = by[split.Train], by[split.Validation], by[split.Test], by[split.None]
+		root, pattern = widenToLog(root, pattern)
+		f, err = find(os.DirFS(root), root, pattern)
+	}
+	if err != nil {
+		return Files{}, fmt.Errorf("%s: %w", path, err)
 	}
 	return f, nil
+}
+
+// findByContent finds the files that a pattern selects in a tree, which is at the path root.
+func (c *Conversion) findByContent(tree fs.FS, root, pattern string) (Files, error) {
+	listing, err := listTree(tree, pattern)
+	if err != nil {
+		return Files{}, err
+	}
+	listing.conversion = c
+	inv, err := Account(context.Background(), listing)
+	if err != nil {
+		return Files{}, err
+	}
+	f := Files{Partitions: inv.Partitions, Notes: inv.Notes, partitions: map[string]map[string]string{}}
+	lists := [...]*[]string{
+		split.None: &f.Unused, split.Train: &f.Train, split.Validation: &f.Validation, split.Test: &f.Test,
+	}
+	var names []string
+	for _, p := range inv.Parts {
+		path := filepath.Join(root, filepath.FromSlash(p.Name))
+		*lists[p.Split] = append(*lists[p.Split], path)
+		names, f.partitions[path] = append(names, p.Name), p.Partition
+	}
+	f.listing = digestNames(names)
+	return f, nil
+}
+
+// PartitionsOf returns the values of the partition columns in one of the files. They include those that only the path
+// of the table names, as in sales/year=2024.
+func (f Files) PartitionsOf(path string) map[string]string {
+	values := map[string]string{}
+	for _, p := range partitionsOf(filepath.ToSlash(path)) {
+		values[p.key] = p.value
+	}
+	maps.Copy(values, f.partitions[path])
+	return values
 }
 
 func digestNames(names []string) [sha256.Size]byte {
@@ -85,78 +129,6 @@ func cutPath(path string) (root, rest string, info fs.FileInfo, err error) {
 
 func isZip(info fs.FileInfo) bool {
 	return !info.IsDir() && strings.EqualFold(filepath.Ext(info.Name()), ".zip")
-}
-
-// listTables returns the names of the tables at path, relative to root and in natural order. names is empty if path is
-// a single file. others is as in [Files].
-func listTables(path string, c *Conversion) (root string, names, others []string, err error) {
-	root, pattern, info, err := cutPath(path)
-	if err != nil {
-		return "", nil, nil, err
-	}
-	tree := os.DirFS(root)
-	switch {
-	case isZip(info):
-		z, err := zip.OpenReader(root)
-		if err != nil {
-			return "", nil, nil, fmt.Errorf("%s: %w", root, err)
-		}
-		defer z.Close() // only read from
-		tree = z
-	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, "*?["): // a single file; opening it reports any error
-		return "", nil, nil, nil
-	}
-	if names, others, err = matchTables(tree, pattern, c); err == nil && len(names) == 0 {
-		err = errors.New("no tables found (expected files that end in .csv, .tsv, .xlsx, .parquet or .jsonl)")
-	}
-	if err != nil {
-		return "", nil, nil, fmt.Errorf("%s: %w", path, err)
-	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(padNumbers(a), padNumbers(b)), cmp.Compare(a, b)) })
-	return root, names, others, nil
-}
-
-// matchTables returns the files that match a pattern, and the tables below the directories that match it. Files that end in .json
-// count as tables only if there are no others.
-func matchTables(tree fs.FS, pattern string, c *Conversion) (names, others []string, err error) {
-	matches, err := fs.Glob(tree, pattern)
-	artifacts := artifact.In(tree)
-	var converted, json []string
-	for _, match := range artifacts.Without(matches) {
-		err = errors.Join(err, fs.WalkDir(tree, match, func(name string, d fs.DirEntry, err error) error {
-			if err != nil {
-				return err
-			}
-			// Spark and Excel begin the names of their own files with _ and ~$.
-			ignored := name != pattern && (archive.LeftBehind(d.Name()) || strings.HasPrefix(d.Name(), "_") || strings.HasPrefix(d.Name(), "~$"))
-			switch {
-			case d.IsDir() && (ignored || artifacts.Is(name)):
-				return fs.SkipDir
-			case ignored || d.IsDir() || HasRecords(name) && artifacts.Is(name):
-			case name == match || IsTable(name):
-				names = append(names, name)
-			case c.lists(name):
-				converted = append(converted, name)
-			case extension(name) == ".json":
-				json = append(json, name)
-			}
-			return nil
-		}))
-	}
-	switch {
-	case names != nil:
-		return names, slices.Concat(converted, json), err
-	case converted != nil:
-		return converted, json, err
-	}
-	return json, nil, err
-}
-
-var digitRuns = regexp.MustCompile(`[0-9]+`)
-
-// padNumbers returns a key by which part-2 sorts before part-10.
-func padNumbers(name string) string {
-	return digitRuns.ReplaceAllStringFunc(name, func(n string) string { return fmt.Sprintf("%020s", n) })
 }
 
 // inZip returns the zip file that contains the file at path, and the name of the member. ok is false for an ordinary file.

@@ -1,12 +1,16 @@
 package source
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/data/compressed"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 )
 
@@ -21,7 +25,7 @@ const (
 	JSON  = "json"  // arrays of numbers, or objects that are the rows of a table
 )
 
-// Extensions are the file name extensions of each kind, in lower case and without .gz.
+// Extensions are the file name extensions of each kind, in lower case and without compression.
 var Extensions = map[string][]string{
 	Image: folder.Images.Extensions,
 	Text:  folder.Texts.Extensions,
@@ -38,14 +42,20 @@ var TableExtensions = slices.Concat(Extensions[CSV], Extensions[TSV], Extensions
 // CorpusExtensions are the extensions of the files that [Texts] reads from a directory or archive.
 var CorpusExtensions = []string{".txt", ".text", ".md", ".tokens", ".raw"}
 
+// extension is like plainExtension, but knows only gzip.
 func extension(path string) string {
 	return filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz"))
+}
+
+// plainExtension returns the extension that a file has before it is compressed, in lower case.
+func plainExtension(path string) string {
+	return strings.ToLower(filepath.Ext(compressed.TrimExtension(path)))
 }
 
 // KindOf returns the kind of a file by its extension, or "" if that is unknown.
 func KindOf(path string) string {
 	for kind, extensions := range Extensions {
-		if slices.Contains(extensions, extension(path)) {
+		if slices.Contains(extensions, plainExtension(path)) {
 			return kind
 		}
 	}
@@ -53,7 +63,7 @@ func KindOf(path string) string {
 }
 
 // IsTable reports whether a path has the extension of a table.
-func IsTable(path string) bool { return slices.Contains(TableExtensions, extension(path)) }
+func IsTable(path string) bool { return slices.Contains(TableExtensions, plainExtension(path)) }
 
 // HasRecords reports whether a path has the extension of a table or of JSON.
 func HasRecords(path string) bool { return IsTable(path) || KindOf(path) == JSON }
@@ -74,11 +84,14 @@ func IsArrays(path string) bool {
 }
 
 // TableIn returns the path, relative to a folder that has tables and no class folders, of its table: the name of the file if there is
-// one, and "." if there are several. For any other folder it returns "".
+// one, and "." if there are several or the folder has a log. For any other folder it returns "".
 func TableIn(dir string) (name string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "" // not a directory, or the reader will report the error
+	}
+	if root, _ := widenToLog(dir, "."); logIn(os.DirFS(root), ".") != "" {
+		return "."
 	}
 	artifacts := artifact.In(os.DirFS(dir))
 	tables, folders := 0, 0
@@ -95,8 +108,22 @@ func TableIn(dir string) (name string) {
 	switch {
 	case folders > 1:
 		return ""
-	case tables > 1:
+	case tables > 1, tables == 1 && !standsAlone(dir, name):
 		return "."
 	}
 	return name
+}
+
+// standsAlone reports whether nothing suggests that the file name is only a part of the table in dir. Tables in other
+// directories don't, unless these are partitions.
+func standsAlone(dir, name string) bool {
+	files, err := FindFiles(dir)
+	if err != nil {
+		return errors.Is(err, ErrNoTables) || errors.Is(err, fs.ErrPermission) // otherwise the reader reports it
+	}
+	isBeside := func(path string) bool {
+		return filepath.Dir(path) == filepath.Clean(dir) && filepath.Base(path) != name
+	}
+	warns := slices.ContainsFunc(files.Notes, func(n diag.Note) bool { return n.Warning })
+	return !warns && files.Partitions == nil && !slices.ContainsFunc(slices.Concat(files.All(), files.Unused), isBeside)
 }

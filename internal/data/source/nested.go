@@ -51,16 +51,17 @@ func (r *Records) Spread(at int, shape nested.Shape) {
 // OwnColumns returns the number of columns that are not parts of others. They come first.
 func (r *Records) OwnColumns() int { return len(r.Header) - r.spreadParts }
 
-// Type returns what the first file of a table declares about a column.
+// Type returns what is declared about a column by the first file that has it.
 func (r *Records) Type(at int) columnar.Type {
 	if at >= r.OwnColumns() {
 		return columnar.Type{HasNulls: true}
 	}
-	p := &r.parts[0]
-	if at = p.column(at); at < 0 {
-		return columnar.Type{}
+	for _, p := range r.parts {
+		if own := p.column(at); own >= 0 && p.Len() > 0 {
+			return p.rowReader.(*tableFile).Type(own)
+		}
 	}
-	return p.rowReader.(*tableFile).Type(at)
+	return columnar.Type{}
 }
 
 // column returns the index in a file of a column of the header, or -1 if the file lacks it.
@@ -68,7 +69,7 @@ func (p *part) column(at int) int {
 	if p.order != nil && at < len(p.order) {
 		return p.order[at]
 	}
-	if p.order != nil || at >= len(p.rowReader.(*tableFile).Columns()) {
+	if f := p.rowReader.(*tableFile); p.order != nil || at >= f.stored()+len(f.keys) {
 		return -1
 	}
 	return at

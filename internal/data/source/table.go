@@ -1,19 +1,24 @@
 package source
 
 import (
-	"compress/gzip"
+	"bufio"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
 	"io"
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -27,6 +32,7 @@ type Table struct {
 	TestSplit    float64       // fraction of the training rows, from the end, for the test set
 	Skip         bool          // skip invalid rows instead of failing
 	AnyKeys      bool          // the files may have different columns; a field that a file lacks is empty
+	Partitions   bool          // the directories key=value are columns
 	SplitColumns []string      // the columns that may name the split of each row
 	Filter       schema.Filter // selects the rows; a Conversion applies it itself
 	TempDir      string
@@ -45,7 +51,7 @@ func (s *Table) Close() error { return nil }
 
 // files returns the files to read. Test and TestSplit take precedence over the test files at Path.
 func (s *Table) files() (Files, error) {
-	f, err := s.Conversion.FindFiles(s.Path)
+	f, err := s.Conversion.findFiles(s.Path, s.Format.Numerics)
 	if err != nil {
 		return f, err
 	}
@@ -56,12 +62,21 @@ func (s *Table) files() (Files, error) {
 		f.replaced, f.Test = f.Test, nil
 	}
 	if s.Test != "" {
-		other, err := s.Conversion.FindFiles(s.Test)
+		other, err := s.Conversion.findFiles(s.Test, s.Format.Numerics)
 		for _, paths := range [][]string{other.Train, other.Validation, other.Test} { // the last that exists
 			if paths != nil {
 				f.Test = paths
 			}
 		}
+		for _, n := range other.Notes {
+			if !slices.Contains(f.Notes, n) {
+				f.Notes = append(f.Notes, n)
+			}
+		}
+		if f.partitions == nil {
+			f.partitions = other.partitions
+		}
+		maps.Copy(f.partitions, other.partitions)
 		used := func(path string) bool { return slices.Contains(f.Test, path) }
 		f.Unused, f.replaced = slices.DeleteFunc(f.Unused, used), slices.DeleteFunc(f.replaced, used)
 		return f, err
@@ -94,11 +109,17 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 	for _, path := range f.Others { // likewise
 		fmt.Fprintf(h, "%q\n", filepath.Base(path))
 	}
+	for _, n := range f.Notes {
+		fmt.Fprintf(h, "%q\n", n.Text)
+	}
 	hashed := map[string]bool{}
 	for _, path := range f.All() {
 		zipFile, _, zipped := inZip(path)
 		if path != s.Path && path != s.Test || zipped { // the names determine the splits and the members
 			fmt.Fprintf(h, "%q %d %d\n", strings.TrimPrefix(path, filepath.Dir(s.Path)), len(f.Train), len(f.Validation))
+		}
+		for _, p := range s.partitionsIn(f, path) {
+			fmt.Fprintf(h, "%q=%q\n", p.key, p.value)
 		}
 		switch {
 		case zipped && hashed[zipFile]:
@@ -163,14 +184,6 @@ type openTable struct {
 	anyKeys bool // as in Table
 }
 
-// tableFile is one file of a table.
-type tableFile struct {
-	keptFile
-	path, name string
-}
-
-func (f *tableFile) file(int) (path, name string) { return f.path, f.name }
-
 // open opens the files and divides their rows into splits.
 func (g *openTable) open(ctx context.Context, s *Table) error {
 	files, err := s.files()
@@ -179,18 +192,17 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	}
 	s.announce(files.All())
 	g.several = len(files.All()) > 2 || len(files.All()) == 2 && s.Test == ""
-	if g.Train, err = g.addSplit(ctx, s, files.Train); err != nil {
+	if g.Train, err = g.addSplit(ctx, s, files, files.Train); err != nil {
 		return err
 	}
 	if files.Validation != nil {
 		g.ValidationID = uint64(g.Failures.Total)
 	}
-	held, err := g.addSplit(ctx, s, files.Validation)
+	held, err := g.addSplit(ctx, s, files, files.Validation)
 	if err != nil {
 		return err
 	}
-	opened := len(g.files)
-	if g.Test, err = g.addSplit(ctx, s, files.Test); errors.Is(err, errOtherColumns) && s.Test == "" && len(g.files) == opened {
+	if g.Test, err = g.addSplit(ctx, s, files, files.Test); errors.Is(err, errOtherColumns) && s.Test == "" {
 		g.Notes.Warn("the test files are not used: %v", err) // those of competitions have no labels
 		files.Test = nil
 	} else if err != nil {
@@ -199,6 +211,10 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	for _, f := range g.files {
 		f.name = g.shortName(f.path)
 	}
+	if !s.byExtension() {
+		g.noteAbsentColumns()
+	}
+	g.alignParts()
 	if s.Conversion == nil {
 		g.Usage.List(g.Header...)
 	}
@@ -248,26 +264,107 @@ func (s *Table) announce(paths []string) {
 	s.Announce(s.TempDir, bytes)
 }
 
-// addSplit opens the files of a split and returns its rows in sample order.
-func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]int, error) {
+// byExtension reports whether the rule numerics.FilesByExtension applies.
+func (s *Table) byExtension() bool { return numerics.FilesByExtension.In(s.Format.Numerics) }
+
+// addSplit opens the files of a split, which are among all, and returns its rows in sample order.
+func (g *openTable) addSplit(ctx context.Context, s *Table, all Files, paths []string) ([]int, error) {
 	if paths == nil {
 		return nil, nil
 	}
+	files, err := s.openFiles(ctx, all, paths, &g.Records)
+	switch {
+	case err != nil, len(withRows(files)) == 0:
+	case s.byExtension():
+		err = g.joinEqualColumns(files)
+	default:
+		err = g.joinColumns(files)
+	}
+	if err != nil {
+		for _, f := range files {
+			err = errors.Join(err, f.Close())
+		}
+		return nil, err
+	}
 	first, n := g.Failures.Total-g.Failures.Count, 0
-	for _, path := range paths {
-		open, err := s.openFile(ctx, path, &g.Records)
-		if err != nil {
-			return nil, err
-		}
-		if err := g.add(&tableFile{keptFile: open, path: path}); err != nil {
-			return nil, errors.Join(err, open.Close())
-		}
-		n += open.Len()
+	for _, f := range files {
+		g.add(f)
+		n += f.Len()
 	}
 	if n == 0 {
 		return nil, errors.Join(fmt.Errorf("%s: no rows", paths[0]), g.Failures.Err(0))
 	}
 	return split.Permutation(s.Shuffle, first, n), nil
+}
+
+// openFiles opens files, except those without any content. After an error, it returns the files that are open.
+func (s *Table) openFiles(ctx context.Context, all Files, paths []string, r *Records) ([]*tableFile, error) {
+	var files []*tableFile
+	var empty []string
+	for _, path := range paths {
+		if len(paths) > 1 && !s.byExtension() && IsEmpty(path) {
+			empty = append(empty, filepath.Base(path))
+			continue
+		}
+		open, err := s.openFile(ctx, path, r)
+		if err != nil {
+			return files, err
+		}
+		f := &tableFile{keptFile: open, path: path}
+		files = append(files, f)
+		for _, p := range s.partitionsIn(all, path) {
+			if err := f.addPartition(p.key, p.value, s.Format.JSONFields); err != nil {
+				return files, err
+			}
+		}
+	}
+	if empty != nil {
+		r.Notes.Note("empty files: %s", listFiles(empty))
+	}
+	return files, nil
+}
+
+// IsEmpty reports whether a file holds nothing but whitespace or an empty JSON array, once it is decompressed. Any
+// error is left to the parser.
+func IsEmpty(path string) bool {
+	const mostBytes = 64
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
+		return false
+	}
+	f, err := OpenFile(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close() // only read from
+	in, err := compressed.NewReader(bufio.NewReader(f))
+	if err != nil {
+		return false
+	}
+	head, err := in.Peek(mostBytes)
+	content := strings.Join(strings.Fields(strings.TrimPrefix(string(head), "\ufeff")), "")
+	return err == io.EOF && (content == "" || content == "[]")
+}
+
+// partitionsIn returns the partitions that are columns of one of the files. A trained model may also need those that
+// are the same in the whole table.
+func (s *Table) partitionsIn(all Files, path string) (columns []partition) {
+	if !s.Partitions {
+		return nil
+	}
+	keys, values := all.Partitions, all.PartitionsOf(path)
+	if s.Format.Lenient {
+		for _, key := range without(slices.Sorted(maps.Keys(values)), keys) {
+			if match.Column(s.SplitColumns, key) < 0 {
+				keys = append(slices.Clip(keys), key)
+			}
+		}
+	}
+	for _, key := range keys {
+		if value, ok := values[key]; ok || slices.Contains(all.Train, path) {
+			columns = append(columns, partition{key, value})
+		}
+	}
+	return columns
 }
 
 func (s *Table) openFile(ctx context.Context, path string, r *Records) (keptFile, error) {
@@ -287,33 +384,16 @@ func (s *Table) parseFile(ctx context.Context, path string) (*reader.Table, erro
 		return nil, err
 	}
 	defer in.Close() // only read from
-	var text io.Reader = in
-	if strings.EqualFold(filepath.Ext(path), ".gz") {
-		if text, err = gzip.NewReader(in); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
+	text, err := compressed.NewReader(bufio.NewReader(in))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return reader.Read(ctx, text, path, s.TempDir, s.Format)
 }
 
-var errOtherColumns = errors.New("all files of a table must have the same columns")
-
-// add appends a file, which must have the columns of the first file in any order, unless any keys are allowed.
-func (g *openTable) add(f *tableFile) error {
+// add appends the rows of a file.
+func (g *openTable) add(f *tableFile) {
 	p := part{rowReader: f, firstID: uint64(g.Failures.Total), firstRow: g.Failures.Total - g.Failures.Count}
-	header := f.Columns()
-	if g.Header == nil {
-		g.Header, g.Commas = header, f.Separator() == ','
-	} else if f.Len() > 0 && !slices.Equal(header, g.Header) {
-		added := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return slices.Contains(g.Header, name) })
-		if !g.anyKeys && (len(header) != len(g.Header) || len(added) > 0) {
-			return fmt.Errorf("%s:1: the columns are %s, but %s has the columns %s (%w)", f.path, diag.List(header), g.files[0].path, diag.List(g.Header), errOtherColumns)
-		}
-		g.Header = slices.Concat(g.Header, added)
-		for _, name := range g.Header {
-			p.order = append(p.order, slices.Index(header, name))
-		}
-	}
 	g.files, g.parts = append(g.files, f), append(g.parts, p)
 	listed, broken := f.Broken()
 	for _, b := range listed {
@@ -321,11 +401,14 @@ func (g *openTable) add(f *tableFile) error {
 	}
 	g.Failures.Count += broken - len(listed)
 	g.Failures.Total += f.Len() + broken
-	return nil
 }
 
 // noteFiles reports which files were chosen for each split.
 func (g *openTable) noteFiles(s *Table, f Files) {
+	g.Notes = append(g.Notes, f.Notes...)
+	if unread := without(f.Partitions, g.Header); len(unread) > 0 && !s.Partitions && !s.Format.Lenient {
+		g.Notes.Warn("partitions that are not read as columns: %s (set partitions: true to read them)", diag.List(unread))
+	}
 	if !g.several && f.Unused == nil && f.replaced == nil && f.Others == nil {
 		return
 	}
@@ -338,8 +421,9 @@ func (g *openTable) noteFiles(s *Table, f Files) {
 		g.Notes.Warn("files that are not used because they are not named after a split: %s (to train on one, give it a name such as train-%s)",
 			g.shortNames(f.Unused), filepath.Base(f.Unused[0]))
 	}
-	if dir := filepath.Base(filepath.Dir(f.Train[0])); strings.Contains(dir, "=") && !strings.Contains(s.Path, dir) {
-		g.Notes.Warn("partition directories such as %s are not read as columns (to use such a column, store it in the files)", dir)
+	dir := filepath.Base(filepath.Dir(f.Train[0]))
+	if s.byExtension() && strings.Contains(dir, "=") && !strings.Contains(s.Path, dir) {
+		g.Notes.Warn("partition directories such as %s are not read as columns (a new run can read them)", dir)
 	}
 }
 

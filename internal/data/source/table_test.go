@@ -89,7 +89,7 @@ func TestATableMayConsistOfSeveralFiles(t *testing.T) {
 		{Table{Path: "spark"}, "train: 0=1a@part-0.csv:2 1=2b@part-2.csv:2\n"},
 		{Table{Path: "packed", TempDir: t.TempDir()}, "train: 0=1a@a.csv.gz:2\n"},
 		{Table{Path: "contest"}, "the test files are not used: "},
-		{Table{Path: "hive"}, "partition directories such as year=2024 are not read as columns"},
+		{Table{Path: "hive"}, "partitions that are not read as columns: year"},
 		{Table{Path: "broken"}, "broken/train/1.csv:4: 1 fields, want 2"},
 		{Table{Path: "mixed"}, "mixed/b.csv:1: the columns are x, z, but "},
 		{Table{Path: "hub/*.parquet"}, "hub/*.parquet: no tables found"},

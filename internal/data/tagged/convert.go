@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -149,7 +150,7 @@ func (o Options) detectFile(ctx context.Context, name string) *Found {
 
 func (o Options) detect(ctx context.Context, file io.Reader) *Found {
 	const headBytes = 1 << 18
-	in, err := source.Gunzip(bufio.NewReader(file))
+	in, err := compressed.NewReader(bufio.NewReader(file))
 	if err != nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -17,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
@@ -91,6 +93,7 @@ type Reader struct {
 
 	Chat       dataset.ChatOptions   // for the prompts of a language model
 	encodeText dataset.PromptEncoder // of textPrompt; nil before its first call
+	parts      source.Files          // of the table that is being read, if it has several
 
 	Use  func(Sample) error      // receives each sample, and each record or file that can't be read; an error stops reading
 	Note func(file, text string) // receives notes on how a table was parsed
@@ -122,7 +125,22 @@ func (r *Reader) tableFiles(ctx context.Context, path string) error {
 	if err != nil {
 		return r.skip(path, err)
 	}
-	for _, file := range slices.Concat(files.All(), files.Unused) {
+	return r.readParts(ctx, path, files, slices.Concat(files.All(), files.Unused))
+}
+
+// readParts reads the files of the table at path in the given order.
+func (r *Reader) readParts(ctx context.Context, path string, files source.Files, order []string) error {
+	r.parts = files
+	defer func() { r.parts = source.Files{} }()
+	for _, n := range files.Notes {
+		if n.Warning {
+			r.Note(path, n.Text)
+		}
+	}
+	for _, file := range order {
+		if len(order) > 1 && source.IsEmpty(file) {
+			continue
+		}
 		if err := r.file(ctx, file); err != nil {
 			return err
 		}
@@ -145,6 +163,15 @@ func (r *Reader) skipf(path, format string, args ...any) error {
 func (r *Reader) directory(ctx context.Context, dir string) error {
 	found := 0
 	kind := cmp.Or(r.Kind, trainedOn(r.Preprocessing))
+	if (kind == source.CSV || kind == source.TSV) && !r.Preprocessing.TakesImages() {
+		files, err := source.FindFiles(dir)
+		if err == nil {
+			return r.readParts(ctx, dir, files, inLexicalOrder(slices.Concat(files.All(), files.Unused)))
+		}
+		if _, foreign := errors.AsType[*source.FormatError](err); foreign { // the walk reports other errors, file by file
+			return r.skip(dir, err)
+		}
+	}
 	artifacts := artifact.In(os.DirFS(dir))
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -179,6 +206,15 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 		return r.tableFiles(ctx, dir)
 	}
 	return r.skipf(dir, "no files that end in %s", strings.Join(directoryExtensions(kind), ", "))
+}
+
+// inLexicalOrder sorts paths as [filepath.WalkDir] visits them.
+func inLexicalOrder(paths []string) []string {
+	const separator = string(filepath.Separator)
+	slices.SortFunc(paths, func(a, b string) int {
+		return slices.Compare(strings.Split(a, separator), strings.Split(b, separator))
+	})
+	return paths
 }
 
 // selects reports whether a file in a directory is of the given kind. Images are recognized by their contents, and a model that
@@ -247,7 +283,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	case source.IDX: // its decoder handles gzip
 		return r.idx(path, b)
 	}
-	b, err := source.Gunzip(b)
+	b, err := compressed.NewReader(b)
 	if err != nil {
 		return r.skipf(path, "%w", err)
 	}

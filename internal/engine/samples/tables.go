@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -53,6 +54,10 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 		}
 	}()
 	rows.FindPictures(r.Preprocessing, r.imageDirs(path)...)
+	var partitions []string
+	if table.Partitions {
+		partitions = addPartitions(rows, r.parts.PartitionsOf(path))
+	}
 	fill, err := r.rowFiller(ctx, rows, cmp.Or(r.Column, column))
 	if err != nil {
 		return r.skipf(path, "%w", err)
@@ -61,7 +66,20 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	if err != nil {
 		return r.skipf(path, "FileOptions.Keep: %w", err)
 	}
-	return r.eachRow(path, rows, keep, fill, first)
+	withPartitions := func(s Sample, fields []string) (Sample, []string) {
+		return fill(s, append(slices.Clip(fields), partitions...))
+	}
+	return r.eachRow(path, rows, keep, withPartitions, first)
+}
+
+// addPartitions appends the partition columns that a file does not store to its header, and returns their fields.
+func addPartitions(rows *dataset.Rows, values map[string]string) (fields []string) {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if match.Column(rows.Header, key) < 0 {
+			rows.Header, fields = append(slices.Clip(rows.Header), key), append(fields, values[key])
+		}
+	}
+	return fields
 }
 
 func (r *Reader) openRows(ctx context.Context, table dataset.Table, b *bufio.Reader) (*dataset.Rows, error) {

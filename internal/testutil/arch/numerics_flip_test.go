@@ -21,6 +21,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "Transcripts/types", "StoredOneHot UndeclaredTypes NestedAsText OverflowingCodes"},
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
+	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
 	{"dataset", "Transcripts/signs", "LiteralSigns"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},

@@ -90,7 +90,7 @@ var libraries = map[string][]string{
 	"golang.org/x/text":                {"dataset/", "internal/data/"},
 	"github.com/bep/imagemeta":         {"dataset/picture/"},
 	"golang.org/x/sync":                {"dataset/", "exchange/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
-	"github.com/klauspost/compress":    {"allreduce/packing/", "internal/node/pull/"},
+	"github.com/klauspost/compress":    {"allreduce/packing/", "internal/node/pull/", "internal/data/compressed/"},
 	"github.com/minio/minio-go/v7":     {"internal/net/bucket/"},
 	"github.com/aws/aws-sdk-go-v2":     {"internal/net/bucket/"},
 	"github.com/mitsuhiko/minijinja":   {"internal/data/chat/"},

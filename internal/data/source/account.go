@@ -1,0 +1,234 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dlnode/dlnode/internal/data/compressed"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/split"
+)
+
+// This file decides what each file of a folder is. It does no I/O of its own, so a directory, a zip file and a bucket
+// follow the same rules:
+//
+//	listing ─► logs of Delta tables ─► a verdict on each file ─► the preferred format ─► partitions, splits
+
+// An Entry is a file of a [Listing].
+type Entry struct {
+	Name string // slash-separated and relative to the folder; it ends with a slash for a directory, which is optional
+	Size int64  // in bytes, or NotRegular
+}
+
+// NotRegular is the size of an [Entry] that must not be opened to examine it, such as a named pipe or a broken link.
+const NotRegular = -1
+
+// A Listing describes a folder.
+type Listing struct {
+	Entries []Entry // its files at any depth, in any order, including those whose names begin with . or _
+	// Pattern, as in [path.Match], selects files, and directories with all below them. "" selects everything.
+	Pattern string
+	// Open opens an entry. It is called concurrently. Only the logs of Delta tables are read to their end, and a large
+	// file with the extension of a table is not opened.
+	Open func(name string) (io.ReadCloser, error)
+
+	conversion *Conversion // may be nil
+}
+
+// A Part is a file that holds rows of a table. It may be empty, even without a header or a footer.
+type Part struct {
+	Entry
+	Parquet   bool              // its extension, its content or a log says so, and it is not compressed as a whole
+	Split     split.Split       // None for a part that is not named after a split, although the training parts are
+	Partition map[string]string // its value for each of Inventory.Partitions; a missing value is ""
+}
+
+// An Unread file is neither a part nor a known by-product.
+type Unread struct {
+	Name   string
+	Reason string // completes "files that are not read because"
+	Rows   bool   // it may hold rows of the table, so the user is warned
+}
+
+// An Inventory accounts for each selected file of a [Listing], in Parts, ByProducts or Unread.
+type Inventory struct {
+	Parts      []Part   // in the order of their rows; never empty
+	Partitions []string // the names of the partition columns, outermost first; without a key that names the splits
+	ByProducts []string // markers, checksums, documentation, images, logs, and the files that a log has removed
+	Unread     []Unread
+	Notes      diag.Log // on Unread, on absent parts, and on the versions of Delta tables
+}
+
+// ErrNoTables is wrapped by the error for a folder that has nothing like a table.
+var ErrNoTables = errors.New("no tables found (expected files that end in .csv, .tsv, .xlsx, .parquet or .jsonl)")
+
+// Account finds the table that the writer of a folder meant. The error is a [*FormatError] if the folder holds a
+// dataset that cannot be read as it is. Errors do not include the folder's name.
+func Account(ctx context.Context, l Listing) (*Inventory, error) {
+	l.Entries = slices.Clone(l.Entries)
+	sortNaturally(l.Entries, func(e Entry) string { return e.Name })
+	inv := &Inventory{}
+	files, err := l.followLogs(ctx, &inv.Notes)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.examineAll(ctx, files); err != nil {
+		return nil, err
+	}
+	markCopies(files)
+	preferred := notTable
+	for _, f := range files {
+		preferred = max(preferred, f.rank)
+	}
+	if err := checkForeign(files, preferred); err != nil {
+		return nil, err
+	}
+	var parts []*candidate
+	for _, f := range files {
+		switch {
+		case f.byProduct:
+			inv.ByProducts = append(inv.ByProducts, f.Name)
+		case f.rank == notTable:
+			inv.Unread = append(inv.Unread, Unread{f.Name, f.reason, f.rows})
+		case f.rank < preferred:
+			inv.Unread = append(inv.Unread, Unread{f.Name, otherFormat, f.rows})
+		default:
+			parts = append(parts, f)
+		}
+	}
+	if parts == nil {
+		return nil, inv.noTables()
+	}
+	inv.arrange(parts, l.conversion)
+	inv.noteUnread()
+	l.warnOfNumbers(inv.Parts, &inv.Notes)
+	return inv, nil
+}
+
+// A candidate is a selected file, with what is known about it so far.
+type candidate struct {
+	Entry
+	verdict
+	logged     bool        // a log has given the verdict and the partitions
+	partitions []partition // outermost first
+}
+
+// selects reports whether the pattern matches a file or a directory above it, and whether it matches the file itself.
+func (l *Listing) selects(name string) (selected, named bool) {
+	if l.Pattern == "" {
+		return true, false
+	}
+	elements, depth := strings.Split(name, "/"), strings.Count(l.Pattern, "/")+1
+	if len(elements) < depth {
+		return false, false
+	}
+	selected, err := path.Match(l.Pattern, strings.Join(elements[:depth], "/"))
+	return selected && err == nil, selected && len(elements) == depth
+}
+
+// examineAll gives a verdict on the files that no log accounts for.
+func (l *Listing) examineAll(ctx context.Context, files []*candidate) error {
+	const requests = 16 // at once, which hides the latency of a bucket
+	group, ctx := errgroup.WithContext(ctx)
+	for first := range min(requests, len(files)) {
+		group.Go(func() (err error) {
+			for i := first; i < len(files) && ctx.Err() == nil; i += requests {
+				if f := files[i]; !f.logged {
+					if f.verdict, err = l.examine(f.Entry); err != nil {
+						return err
+					}
+				}
+			}
+			return ctx.Err()
+		})
+	}
+	return group.Wait()
+}
+
+// markCopies excludes a compressed file that has another form beside it. zstd, for one, keeps its input.
+func markCopies(files []*candidate) {
+	seen := map[string]bool{}
+	for _, f := range files { // the plain file comes first
+		plain := compressed.TrimExtension(f.Name)
+		if f.rank == notTable || f.Size == 0 {
+			continue
+		}
+		if seen[plain] {
+			f.verdict = verdict{reason: compressedCopy, rows: true}
+		}
+		seen[plain] = true
+	}
+}
+
+// noTables returns the error for a folder without parts.
+func (inv *Inventory) noTables() error {
+	inv.noteUnread()
+	for _, n := range inv.Notes {
+		if n.Warning {
+			return fmt.Errorf("%w; %s", ErrNoTables, n.Text)
+		}
+	}
+	return ErrNoTables
+}
+
+// noteUnread adds a note for each reason.
+func (inv *Inventory) noteUnread() {
+	var kinds []Unread
+	names := map[Unread][]string{}
+	for _, u := range inv.Unread {
+		kind := Unread{Reason: u.Reason, Rows: u.Rows}
+		if names[kind] == nil {
+			kinds = append(kinds, kind)
+		}
+		names[kind] = append(names[kind], u.Name)
+	}
+	for _, kind := range kinds {
+		text := fmt.Sprintf("files that are not read because %s: %s", kind.Reason, listFiles(names[kind]))
+		inv.Notes = append(inv.Notes, diag.Note{Warning: kind.Rows, Text: text})
+	}
+}
+
+// listFiles lists the first few names for a message. It does not truncate them, since parts often differ at their ends.
+func listFiles(names []string) string {
+	const most = 5
+	var shown []string
+	for _, name := range names[:min(len(names), most)] {
+		shown = append(shown, printable(name))
+	}
+	if len(names) > most {
+		shown = append(shown, fmt.Sprintf("… (%d in all)", len(names)))
+	}
+	return strings.Join(shown, ", ")
+}
+
+// printable escapes the control characters of a name.
+func printable(name string) string {
+	quoted := fmt.Sprintf("%q", name)
+	return quoted[1 : len(quoted)-1]
+}
+
+// sortNaturally sorts by name, so that part-2 comes before part-10.
+func sortNaturally[T any](all []T, name func(T) string) {
+	keys := make(map[string]string, len(all))
+	for _, v := range all {
+		keys[name(v)] = padNumbers(name(v))
+	}
+	slices.SortFunc(all, func(a, b T) int {
+		return cmp.Or(cmp.Compare(keys[name(a)], keys[name(b)]), cmp.Compare(name(a), name(b)))
+	})
+}
+
+var digitRuns = regexp.MustCompile(`[0-9]+`)
+
+func padNumbers(name string) string {
+	return digitRuns.ReplaceAllStringFunc(name, func(n string) string { return fmt.Sprintf("%020s", n) })
+}
