@@ -12,26 +12,60 @@ import (
 // The speed of a rank is the median over its last 21 steps, which ignores brief slowdowns. The assignment changes only if that
 // shortens a step by more than 10%, because a rank that gets different microbatches has prefetched the wrong samples. If the last
 // 7 steps alone promise more than 50%, the speed of a rank has changed, and older timings are discarded.
+//
+// With [Shards], a rank that gets other microbatches has to load their shards. The Pace of such a plan therefore takes
+// the mean of at least 3 steps and one second for each of these timings, and requires a gain of 20%.
 type Pace struct {
+	inertia
+	span span // the steps since the last timing
+
 	waves   [][]float64 // times of the last steps by rank, as Speed.Wave; none if a rank has computed nothing
 	threads []int       // by rank
 	speeds  []Speed     // currently in effect
-	since   int         // steps since they took effect
+	since   int         // timings since they took effect
 
 	assigned               []Range // the last result of Assign, for these arguments
 	microbatches, rotation int
 }
 
 const (
-	paceWindow = 7              // steps; also the interval at which speeds are reconsidered
-	paceMemory = 3 * paceWindow // steps
-	paceGain   = 0.10           // fraction of a step's time
+	paceWindow = 7              // timings; also the interval at which speeds are reconsidered
+	paceMemory = 3 * paceWindow // timings
 	paceJump   = 0.50           // fraction of a step's time
 )
 
+// inertia says how reluctantly a Pace changes the assignment.
+type inertia struct {
+	spanSteps int     // a timing covers at least this many steps,
+	spanNanos uint64  // and this much time of the slowest ranks
+	minGain   float64 // fraction of a step's time
+	idleDecay float64 // factor by which each timing shortens the times of a rank without work
+}
+
+// span holds sums over consecutive steps.
+type span struct {
+	steps   int
+	slowest uint64    // nanoseconds of the slowest rank of each step
+	nanos   []float64 // by rank
+	waves   []float64 // by rank; 0 if it has computed nothing
+}
+
 // NewPace returns the Pace for a new view. It starts with an even assignment.
 func NewPace(world int) *Pace {
-	p := &Pace{waves: make([][]float64, world), threads: make([]int, world), speeds: make([]Speed, world)}
+	return newPace(world, inertia{spanSteps: 1, minGain: 0.10, idleDecay: 0.97})
+}
+
+// NewPace is like the function [NewPace], but suits the plan's [Shards] if it has any.
+func (p Plan) NewPace(world int) *Pace {
+	if p.Shards == nil {
+		return NewPace(world)
+	}
+	return newPace(world, inertia{spanSteps: 3, spanNanos: 1e9, minGain: 0.20, idleDecay: 0.997})
+}
+
+func newPace(world int, i inertia) *Pace {
+	p := &Pace{inertia: i, waves: make([][]float64, world), threads: make([]int, world), speeds: make([]Speed, world)}
+	p.span.nanos, p.span.waves = make([]float64, world), make([]float64, world)
 	for rank := range world {
 		p.threads[rank], p.speeds[rank] = 1, Speed{1, 1}
 	}
@@ -60,18 +94,18 @@ func (p *Pace) Observe(ranges []Range, work []Work) (changed bool) {
 	if len(ranges) != len(p.waves) || len(work) != len(p.waves) {
 		panic(fmt.Sprintf("shard: got %d ranges and %d timings for %d ranks", len(ranges), len(work), len(p.waves)))
 	}
-	microbatches := 0
-	for rank, r := range ranges {
-		microbatches += r.Len()
-		p.record(rank, r.Len(), work[rank])
+	microbatches := p.addStep(ranges, work)
+	if p.span.steps < p.spanSteps || p.span.slowest < p.spanNanos {
+		return false
 	}
+	p.endSpan()
 	if p.since++; p.since%paceWindow != 0 {
 		return false
 	}
 	learned := p.measured(paceWindow)
 	if p.gain(microbatches, learned) > paceJump {
 		p.forget()
-	} else if learned = p.measured(paceMemory); p.gain(microbatches, learned) <= paceGain {
+	} else if learned = p.measured(paceMemory); p.gain(microbatches, learned) <= p.minGain {
 		return false
 	}
 	p.speeds, p.since, p.assigned = learned, 0, nil
@@ -94,24 +128,50 @@ func (p *Pace) forget() {
 	}
 }
 
-// record stores a rank's time for a step. The times of an idle rank decay until it is assigned work again.
-func (p *Pace) record(rank, n int, w Work) {
+// addStep adds a step to the span, and returns its number of microbatches.
+func (p *Pace) addStep(ranges []Range, work []Work) (microbatches int) {
+	var slowest uint64
+	for rank, r := range ranges {
+		if r.Len() == 0 {
+			continue
+		}
+		microbatches += r.Len()
+		slowest = max(slowest, work[rank].Nanos)
+		p.threads[rank] = max(1, work[rank].Threads)
+		p.span.nanos[rank] += max(1, float64(work[rank].Nanos))
+		p.span.waves[rank] += Speed{1, p.threads[rank]}.Takes(r.Len())
+	}
+	p.span.steps++
+	p.span.slowest += slowest
+	return microbatches
+}
+
+// endSpan records a timing of each rank, and begins the next span.
+func (p *Pace) endSpan() {
+	for rank, waves := range p.span.waves {
+		p.record(rank, p.span.nanos[rank], waves)
+	}
+	p.span.steps, p.span.slowest = 0, 0
+	clear(p.span.nanos)
+	clear(p.span.waves)
+}
+
+// record stores a rank's time for some waves. The times of an idle rank decay until it is assigned work again.
+func (p *Pace) record(rank int, nanos, waves float64) {
 	seen := p.waves[rank]
-	if n == 0 {
+	if waves == 0 {
 		for i := range seen {
-			seen[i] *= 0.97
+			seen[i] *= p.idleDecay
 		}
 		return
 	}
-	p.threads[rank] = max(1, w.Threads)
-	waves := Speed{1, p.threads[rank]}.Takes(n)
 	if len(seen) == paceMemory {
 		seen = append(seen[:0], seen[1:]...)
 	}
-	p.waves[rank] = append(seen, max(1, float64(w.Nanos))/waves)
+	p.waves[rank] = append(seen, nanos/waves)
 }
 
-// measured returns the speeds over at most the given number of recent steps. A rank without timings counts as fast as the others.
+// measured returns the speeds over at most the given number of recent timings. A rank without timings counts as fast as the others.
 func (p *Pace) measured(steps int) []Speed {
 	speeds := make([]Speed, len(p.waves))
 	var known []float64

@@ -155,3 +155,33 @@ func TestASlightlySlowerRankWithManyThreadsKeepsItsUnit(t *testing.T) {
 		p.Observe(ranges, work)
 	}
 }
+
+func TestShardsMoveOnlyForALargeAndLastingGain(t *testing.T) {
+	const millisecond = 1e6
+	for _, c := range []struct {
+		name            string
+		wave            float64 // of the other ranks
+		factor          float64 // by which rank 0 is slower
+		steps           int
+		global, sharded bool // whether the assignment changes
+	}{
+		{"a third slower", 100 * millisecond, 1.33, 1000, true, false},
+		{"slow for 14 steps", 1000 * millisecond, 4, 14, true, false},
+		{"slow for 4 seconds", millisecond, 4, 100, true, false},
+		{"slow for 20 seconds", millisecond, 4, 500, true, true},
+		{"half the speed", 100 * millisecond, 2, 100, true, true},
+	} {
+		cost := func(rank, _ int) float64 {
+			if rank == 0 {
+				return c.factor * c.wave
+			}
+			return c.wave
+		}
+		for shards, want := range map[*Shards]bool{nil: c.global, {}: c.sharded} {
+			counts := computed(Plan{Shards: shards}.NewPace(3), 30, c.steps, []int{1, 1, 1}, cost)
+			if changed := counts[0] != 10; changed != want {
+				t.Errorf("%s, shards %v: the ranks compute %v", c.name, shards != nil, counts)
+			}
+		}
+	}
+}
