@@ -28,6 +28,8 @@ type Attempt struct {
 	Base       bool      `json:"-"`                 // it changes no state: see BaseAttempt
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 
+	Shards shard.Range `json:"-"` // that this rank owns; it borrows the microbatches of all others: see loans.go
+
 	// These are valid as long as the state is unchanged.
 	round     *roundStart // set if the attempt is a round of local steps
 	unguessed exponents   // of the state, if the first attempt may have others: see guess.go

@@ -39,6 +39,7 @@
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads
+//	own_shards.go, loans.go                 the shards of a rank; borrowing a microbatch of another rank
 //	header.go, header_sums.go, costs.go     what ranks report: their sums, and the costs of the next step
 //	judge.go, spotcheck.go                  the verdict on an attempt
 //	commit.go, callbacks.go                 the next state; early stopping and learning rate reduction

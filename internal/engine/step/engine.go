@@ -25,6 +25,8 @@ type Contribution struct {
 	Threads int            // of the rank that compute microbatches of their own
 	Input   Input
 
+	DataWait time.Duration // the longest that a worker has waited for samples; 0 without shards
+
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
 	SpotCheckTime time.Duration // spent on microbatches that were computed only for their digest
 
@@ -54,6 +56,8 @@ type Engine struct {
 	ready    func(lo, hi int) // see begin
 	loadTime time.Duration    // totalLoadTime at the last begin
 	readTime time.Duration    // totalReadTime at the last collect
+
+	loans loans // of other ranks' shards
 
 	spotDigests   []uint64     // as in Contribution
 	spotCheckTime atomic.Int64 // likewise
@@ -210,6 +214,7 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 		e.rows.reset(a)
 	}
 	e.share, e.ready = share, ready
+	e.loans.begin(a)
 	for i := range e.buckets {
 		e.buckets[i].missing.Store(e.buckets[i].blocks)
 	}
@@ -272,6 +277,7 @@ func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: len(e.workers), Input: e.input(),
 		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow, nextCosts: first.nextCosts(a, e.share),
 	}
+	c.DataWait = e.longestWait()
 	if a.Kind == Update && e.rows != nil {
 		c.Rows = e.rows
 		c.Rows.encode(a, parallel)

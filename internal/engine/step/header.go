@@ -23,7 +23,7 @@ type header struct {
 	Watch         uint64    // Checksums of the state before the change
 	Audit         uint64    // likewise; 0 without an audit
 	Nanos         uint64    // compute time of the rank
-	Threads       uint64    // threads that it used
+	Threads       uint64    // threads that it used, and its wait for data: see threadBits
 	GradSum       uint64    // of the rank's integers, mod 2^64, before the all-reduce
 	AuditNanos    uint64    // duration of the rank's last audit
 	CheckedAt     [2]uint64 // microbatches whose digests follow, 1-based; 0 is none
@@ -49,7 +49,7 @@ var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Far
 func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, nanos, auditNanos uint64) []byte {
 	h := header{
 		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
-		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit, Nanos: nanos, Threads: uint64(c.Threads), AuditNanos: auditNanos,
+		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit, Nanos: nanos, Threads: c.threadsAndWait(), AuditNanos: auditNanos,
 	}
 	if a.Kind == Update {
 		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()+c.Rows.ints()

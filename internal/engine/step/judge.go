@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -29,7 +28,7 @@ type Verdict struct {
 
 	BaseKnown bool // a rank already has the results of this BaseAttempt, so the sums are incomplete
 
-	Work        []shard.Work // of each rank
+	Work        []shard.Work // of each rank, without its wait for shards
 	NextCosts   []uint16     // of the units of the next step, 0 if unknown; nil if the task has no costs
 	AuditNanos  uint64       // time of an audit on the slowest rank
 	Count       uint64       // samples
@@ -42,6 +41,7 @@ type Verdict struct {
 	grad               []int16   // largest exponent seen of each tensor's gradient
 	scalar             []int16   // likewise of the loss and of each metric
 	scalars            []float64 // sums of loss and metrics, on their grids
+	slowest            uint64    // the longest compute time of a rank in nanoseconds, with its wait for shards
 	nonfinite          error     // becomes Fatal unless the attempt is retried
 	nonfiniteConfirmed bool      // all ranks have computed the microbatch that is not finite
 }
@@ -109,7 +109,7 @@ func (vd *Verdict) add(rank int, h *header) {
 	if h.Flags&FlagLeave != 0 {
 		vd.Leave = append(vd.Leave, rank)
 	}
-	vd.Work = append(vd.Work, shard.Work{Nanos: h.Nanos, Threads: int(min(h.Threads, math.MaxInt16))})
+	vd.addWork(h)
 	vd.AuditNanos = max(vd.AuditNanos, h.AuditNanos)
 	vd.Count += h.Count
 	vd.GradSum += h.GradSum

@@ -55,6 +55,7 @@ func newPool(e *Engine, c team.Config) *Pool {
 		w.setSubmitter(p.team.Submitter(i))
 		w.prefetch = newPrefetcher(e.task)
 		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, p.team.HasSpareCPU()
+		w.prefetch.buffer.loans = &e.loans
 		p.wg.Go(w.prefetch.run)
 	}
 	p.wg.Go(func() {
@@ -194,7 +195,11 @@ func (p *Pool) reserveNext(i int, c *computation) microbatch {
 	if a.Kind != Update || a.Order != nil { // the next step's work is reassigned to the ranks
 		return microbatch{}
 	}
-	return t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
+	next := t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
+	if p.engine.loans.borrows(t, next) { // another rank will compute it
+		return microbatch{}
+	}
+	return next
 }
 
 // count reports the progress after some units of work, or their failure.

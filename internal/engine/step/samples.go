@@ -49,6 +49,7 @@ type samples struct {
 	frozen  *backbone.Reader // nil without a frozen backbone
 	work    *atomic.Uint64   // incremented with each sample; may be nil
 	ctx     context.Context  // cancels loading
+	loans   *loans           // of the engine; may be nil
 
 	// helpers is the worker's submitter while the worker loads or waits for these samples, and so runs no parallel loops itself; otherwise nil.
 	helpers    atomic.Pointer[team.Submitter]
@@ -102,6 +103,7 @@ func (s *samples) load(mb microbatch) error {
 		s.frozen.Begin()
 	}
 	s.plan(mb)
+	s.borrow()
 	data := s.data
 	dataset.Prefetch(data, s.task.Backbone.Missing(mb.split(), s.indices))
 	info, n := data.Info(), len(s.indices)
@@ -199,12 +201,7 @@ func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint
 	if !augmented {
 		raw = x
 	}
-	if mb.kind == Update {
-		id, err = dataset.ReadIn(s.ctx, data, dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(mb.step)}, i, raw, y)
-	} else {
-		id, err = dataset.ReadContext(s.ctx, data, i, raw, y)
-	}
-	if err != nil {
+	if id, err = t.readRaw(s.ctx, mb, data, i, raw, y); err != nil {
 		return 0, err
 	}
 	if err := t.CheckSample(raw, y); err != nil {

@@ -28,8 +28,12 @@ func (virtualWorkers) units(t *Task, _ uint64) int { return t.Job.Sync.VirtualWo
 
 // share divides the microbatches evenly. In the last step of an epoch, some virtual workers may get none.
 func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
-	n, all := int64(t.Plan.Microbatches(step)), int64(t.Job.Sync.VirtualWorkers)
-	return shard.Range{Lo: int(int64(unit) * n / all), Hi: int(int64(unit+1) * n / all)}
+	microbatches := t.Plan.Microbatches(step)
+	n, all := int64(microbatches), int64(t.Job.Sync.VirtualWorkers)
+	if t.Sharded() { // a virtual worker has the same shards in every step
+		n = int64(t.Plan.MaxMicrobatches())
+	}
+	return clip(shard.Range{Lo: int(int64(unit) * n / all), Hi: int(int64(unit+1) * n / all)}, microbatches)
 }
 
 // virtualMemory holds a worker's buffers for computing virtual workers.

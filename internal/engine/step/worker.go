@@ -46,6 +46,7 @@ type worker struct {
 	roundTime   atomic.Int64
 	work        atomic.Uint64 // total operations computed and samples loaded
 	loading     atomic.Bool   // waiting for samples
+	wait        dataWait
 	meter       passMeter
 }
 
@@ -72,6 +73,7 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 		if !a.noGradients {
 			s.grads, s.virtual = pages.Float32s(t.Trained.NumDenseParams()), newVirtualMemory(t)
 		}
+		s.current.loans = &e.loans
 		s.current.work, w.slots = &w.work, append(w.slots, s)
 	}
 	w.slot = w.slots[0]
@@ -103,6 +105,7 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 func (w *worker) begin(a *Attempt) {
 	w.count, w.idSum, w.meter.attempt = 0, 0, a
 	w.fused.units, w.fused.filled = w.fused.units[:0], 0
+	w.wait.spent = 0
 	w.meter.done.Store(0)
 	w.meter.running.Store(0)
 	if s := w.scalars[a.Kind]; s != nil {
@@ -148,6 +151,9 @@ func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 func (w *worker) fetch(mb, then microbatch) error {
 	w.loading.Store(true)
 	defer w.loading.Store(false)
+	if w.task.Sharded() {
+		defer w.endWait(w.beginWait(mb))
+	}
 	if w.checking {
 		w.current.ctx = w.ctx
 		return w.current.loadUncached(mb)

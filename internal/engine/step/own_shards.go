@@ -1,0 +1,137 @@
+package step
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// With shards, a rank's share of a full step decides which shards it owns. Its shares of all other attempts follow from
+// that, so that it reads the same part of the data in each of them. See docs/design/shards.md.
+
+// Sharded reports whether each microbatch of a step comes from its own shard.
+func (t *Task) Sharded() bool { return t.Plan.Shards != nil }
+
+// ReadsRemoteShards reports whether the task has shards that are downloaded, so that each one costs time and space.
+func (t *Task) ReadsRemoteShards() bool { return t.Sharded() && dataset.Remote(t.Train) }
+
+// ShardsOf returns the shards that some units of a full step read.
+func ShardsOf(t *Task, units shard.Range) shard.Range { return t.microbatchesOf(0, units) }
+
+// UpdateShare returns the share of the update at a step, for a rank that has the given units of a full step.
+func UpdateShare(t *Task, step uint64, units shard.Range) shard.Range {
+	return clip(units, UpdateUnits(t, step))
+}
+
+// EvaluationShare returns the validation microbatches that are in proportion to some shards.
+func EvaluationShare(t *Task, shards shard.Range) shard.Range {
+	all, microbatches := int64(t.Plan.MaxMicrobatches()), int64(t.EvalPlan.Microbatches())
+	start := func(k int) int { return int((int64(k)*microbatches + all - 1) / all) }
+	return shard.Range{Lo: start(shards.Lo), Hi: start(shards.Hi)}
+}
+
+// clip returns the part of r below n.
+func clip(r shard.Range, n int) shard.Range { return shard.Range{Lo: min(r.Lo, n), Hi: min(r.Hi, n)} }
+
+// shardOf returns the shard whose owner computes a microbatch.
+func (t *Task) shardOf(mb microbatch) int {
+	if mb.kind == Update {
+		return mb.index
+	}
+	return int(int64(mb.index) * int64(t.Plan.MaxMicrobatches()) / int64(t.EvalPlan.Microbatches()))
+}
+
+// dataWait records how a worker waits for samples in a task with shards.
+type dataWait struct {
+	shard atomic.Int64  // that it waits for, plus 1; awaitsValidation; or 0 if it does not wait
+	spent time.Duration // in the running attempt, excluding the backbone's forward pass
+}
+
+const awaitsValidation = -1
+
+// beginWait records that the worker waits for a microbatch. It returns the time, for endWait.
+func (w *worker) beginWait(mb microbatch) (began time.Duration) {
+	awaited := int64(awaitsValidation)
+	if mb.kind == Update {
+		awaited = int64(mb.index) + 1
+	}
+	w.wait.shard.Store(awaited)
+	return w.clock()
+}
+
+func (w *worker) endWait(began time.Duration) {
+	w.wait.shard.Store(0)
+	w.wait.spent += max(0, w.clock()-began-w.current.backboneTime())
+}
+
+// clock returns the time, or 0 if the worker has no clock.
+func (w *worker) clock() time.Duration {
+	if w.now == nil {
+		return 0
+	}
+	return w.now()
+}
+
+// longestWait returns the longest time that a worker has waited for samples in the running attempt.
+func (e *Engine) longestWait() (longest time.Duration) {
+	for _, w := range e.workers {
+		longest = max(longest, w.wait.spent)
+	}
+	return longest
+}
+
+// AwaitedShard names the data that a worker is waiting for. It returns "" if none waits, or if the task has no shards.
+// Any goroutine may call it.
+func (e *Engine) AwaitedShard() string {
+	for _, w := range e.workers {
+		switch awaited := int(w.wait.shard.Load()); {
+		case awaited == awaitsValidation:
+			return "the validation samples of " + e.task.Train.Info().Name
+		case awaited > 0:
+			return e.task.DescribeShard(awaited - 1)
+		}
+	}
+	return ""
+}
+
+// DescribeShard names a shard for users.
+func (t *Task) DescribeShard(k int) string {
+	lo, hi := t.Plan.Shard(k)
+	return fmt.Sprintf("shard %d of %s (samples %d to %d)", k, t.Train.Info().Name, lo, hi-1)
+}
+
+// A header has the rank's wait for data in the upper bits of header.Threads, in nanoseconds. They are 0 without shards.
+const (
+	threadBits = 16
+	maxWait    = time.Duration(1)<<(64-threadBits) - 1
+)
+
+// threadsAndWait returns the value of header.Threads.
+func (c *Contribution) threadsAndWait() uint64 {
+	return uint64(min(c.DataWait, maxWait))<<threadBits | uint64(min(c.Threads, math.MaxInt16))
+}
+
+// addWork adds the timing of a rank to the verdict.
+func (vd *Verdict) addWork(h *header) {
+	computing := h.Nanos - min(h.Threads>>threadBits, h.Nanos)
+	vd.Work = append(vd.Work, shard.Work{Nanos: computing, Threads: int(h.Threads & math.MaxInt16)})
+	vd.slowest = max(vd.slowest, h.Nanos)
+}
+
+// DataDelay returns how much sooner the last rank would have been done if no rank had waited for its shards.
+func (vd *Verdict) DataDelay() time.Duration {
+	var computing uint64
+	for _, w := range vd.Work {
+		computing = max(computing, w.Nanos)
+	}
+	return max(0, time.Duration(vd.slowest-computing))
+}
+
+// ErrDataChanged is wrapped by a [Verdict.Fatal] that reports data that differs from what the run has read before. The
+// state is not in doubt then, so all nodes save it before they exit.
+var ErrDataChanged = errors.New("the data has changed during the run")
