@@ -96,6 +96,8 @@ type agent struct {
 	saver  *saver
 	donor  replica.DonorLimits // see checkMemory
 
+	lenders atomic.Pointer[[]replica.Lender] // of the last computation; nil unless the task has remote shards
+
 	schedule allreduce.Algorithm // of the last update; Auto before the first
 
 	report     *reporter
@@ -245,7 +247,7 @@ func (a *agent) loop(ctx, parent context.Context) {
 
 // endTurn publishes what the last events have changed.
 func (a *agent) endTurn() {
-	a.server.setPong(a.host.Pong(), a.group)
+	a.server.setPong(a.host, a.group)
 	a.cfg.Health.turn(a.host.Node())
 	a.noteScorers()
 	if now := time.Now(); now.Sub(a.progressAt) >= progressInterval && !a.endReported {

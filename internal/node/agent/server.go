@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/swarm"
+	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -45,6 +46,8 @@ type server struct {
 type pong struct {
 	view.Pong
 	group *rpc.Group // of the running view, whose progress belongs to the answer; nil if there is none
+
+	shards shard.Range // that this node owns, and lends from
 }
 
 // errStarting answers calls that come too early. Callers try again.
@@ -64,7 +67,9 @@ func (s *server) serve(l net.Listener, protection *tls.Config, log *slog.Logger)
 }
 
 // setPong renews the answer to pings. The first call makes the server accept all other calls, too.
-func (s *server) setPong(p view.Pong, group *rpc.Group) { s.pong.Store(&pong{p, group}) }
+func (s *server) setPong(h *replica.Host, group *rpc.Group) {
+	s.pong.Store(&pong{h.Pong(), group, h.Node().Shards()})
+}
 
 func (s *server) running() error {
 	if s.pong.Load() == nil {

@@ -142,6 +142,9 @@ func (a *agent) start(s *step.State) error {
 	if f := a.cfg.Flip; f.ActiveIn(a.returns) && f.InGradients() {
 		a.engine.InjectFault(f.GradientFault(&a.faultInjected))
 	}
+	if a.task.ReadsRemoteShards() {
+		a.engine.SetBorrow(a.borrow)
+	}
 	a.pool = step.NewPool(a.engine)
 	a.saver.start(a.task.Job.Checkpoint.Keep)
 	a.self = a.newFact()
@@ -155,7 +158,7 @@ func (a *agent) start(s *step.State) error {
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
-	a.server.setPong(a.host.Pong(), a.group) // from now on, the server handles calls
+	a.server.setPong(a.host, a.group) // from now on, the server handles calls
 	if err := a.announce(); err != nil {
 		return err
 	}
@@ -165,7 +168,7 @@ func (a *agent) start(s *step.State) error {
 	if a.cfg.AllLosses {
 		a.calls.Go(func() { a.keepBackfilling(a.ctx) })
 	}
-	if a.task.Backbone != nil {
+	if a.task.Backbone != nil && !a.task.Sharded() { // with shards, a node needs only the features that it computes
 		a.calls.Go(func() { a.copyFeatures(a.ctx) })
 	}
 	a.calls.Go(func() { a.replicateData(a.ctx) })

@@ -29,6 +29,12 @@ func (a *agent) Signs() replica.Signs {
 	s := replica.Signs{
 		Work: a.engine.WorkDone() + a.client.Received(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()), Disk: a.saver.disk.Load(),
 	}
+	if a.task.ReadsRemoteShards() {
+		s.Shard = a.engine.AwaitedShard()
+	}
+	if s.Shard != "" {
+		s.Doing = "it is waiting for " + s.Shard
+	}
 	if a.fetching.Load() {
 		s.Disk += a.client.Received()
 	}
@@ -129,6 +135,9 @@ func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.G
 // Compute implements World.
 func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
+	if a.task.ReadsRemoteShards() {
+		a.lenders.Store(new(a.host.Node().Lenders()))
+	}
 	alone := t.Alone
 	ended := func(c step.Contribution, err error) {
 		if a.cfg.brake != nil && !t.ValidatesBase() {

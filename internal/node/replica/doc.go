@@ -42,6 +42,7 @@
 //	When is a checkpoint written?             cadence.go and snapshots.go; load.go reads it at the start
 //	What happens on Ctrl-C?                   leave.go and handover.go; stop.go if all nodes stop
 //	May this machine be turned off?           holdings.go
+//	Who reads which shard, and waits for it?  shards.go
 //	What does a node wait for?                waiting.go
 //	What happens after the end of the run?    end.go
 //	What is reported about a new view?        viewchange.go

@@ -42,6 +42,7 @@ type generation struct {
 	computed time.Time     // when this rank's share was complete
 	input    step.Input    // of this rank's share
 	digests  []uint64      // of its spot checks
+	dataWait dataWait      // of this rank
 	paused   *pausedCommit // set while it waits for a checkpoint
 
 	// The generation has ended when neither is set.
@@ -71,7 +72,7 @@ type generation struct {
 func (n *Node) install(now time.Time, in view.Install) {
 	g := &generation{
 		view: in.View, name: in.View.Name(), rank: in.Rank, start: in.Start, open: true, stop: n.leaving, large: n.snapshots.large(),
-		pace: shard.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion, confirmed: in.Start.Transition,
+		pace: n.task.Plan.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion, confirmed: in.Start.Transition,
 	}
 	for i, m := range in.View.Members {
 		g.members[i].pingedAt = now
@@ -81,6 +82,7 @@ func (n *Node) install(now time.Time, in view.Install) {
 		}
 	}
 	n.gen = g
+	n.ownShards()
 	n.emit(OpenGroup{in.View, in.Rank})
 	n.describeView()
 	n.reportView(now)
@@ -135,6 +137,7 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	n.donor.partial.end()
 	g.attempt, g.started, g.updated, g.ranges = a, now, now, nil
 	a.SpotChecks, a.Order, a.Alone = nil, nil, g.view.World() == 1
+	a.Shards, g.dataWait = n.shards, dataWait{}
 	micro := step.Microbatches(n.task, a)
 	if micro > 0 {
 		a.Order, g.ranges = g.assign(n.task, a, micro)
@@ -163,8 +166,12 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 //
 // In the first step of a view, members that have to copy the state get no work, so that the others can compute
 // meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it. A
-// step with a large state is also shared by all, since unequal shares need more memory.
+// step with a large state is also shared by all, since unequal shares need more memory. So is a step with
+// shards, since the donors would have to load them all.
 func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) (order []int, ranges []shard.Range) {
+	if t.Sharded() {
+		return nil, g.shardedShares(t, a.Kind, a.Step, a.NonfiniteRetries)
+	}
 	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
 	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round || g.large {
 		if costs := g.costs.of(a); costs != nil {
@@ -201,7 +208,8 @@ func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err err
 	case g.closing:
 		n.settle(now)
 	case err != nil:
-		n.exit(Exit{Err: err})
+		n.failToCompute(now, err)
+		n.drain(now)
 	default:
 		n.reduce(now, c)
 	}
@@ -288,7 +296,8 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 	case vd.OutOfSync != nil:
 		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: vd.OutOfSync.Error()})
 	case g.fatal != nil:
-		n.exit(Exit{Err: &step.FatalError{Err: g.fatal}})
+		g.faults = append(g.faults, vd.Faults...) // a state that differs is not saved
+		n.failRun(now, g.fatal)
 	case vd.Fatal != nil:
 		g.fatal = vd.Fatal
 		n.beginClosing(now, vd)
@@ -321,9 +330,10 @@ func (n *Node) confirm(now time.Time) {
 // learnPace rebalances the shares of the ranks by their compute times.
 func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	g := n.gen
-	if n.evenPace || vd.OutOfSync != nil || g.attempt.Kind != step.Update || !g.pace.Observe(g.ranges, g.usualWork(vd.Work)) {
+	if n.evenPace || vd.OutOfSync != nil || !g.showsSpeeds(n.task) || !g.pace.Observe(g.ranges, g.usualWork(vd.Work)) {
 		return
 	}
+	n.ownShards()
 	var shares []string
 	for rank, r := range g.pace.Assign(step.UpdateUnits(n.task, 0), 0) { // of a full step: the last one of an epoch can be short
 		shares = append(shares, fmt.Sprintf("%s %d", g.view.Members[rank].ID, r.Len()))
@@ -362,7 +372,7 @@ func (n *Node) apply(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	n.donor.current = nil
 	n.views.Progress(s.Transition)
 	n.views.Stepped(s.Step)
-	n.learnStepTime(now)
+	n.learnStepTime(now, vd)
 	n.measure(now, vd)
 	g.learnCosts(vd)
 	n.reportCommit(now, vd, step.HeaderGradSum(reduced.Headers[g.rank]))
@@ -386,7 +396,7 @@ func (n *Node) reportEpoch(change step.Kind) {
 	}
 }
 
-func (n *Node) learnStepTime(now time.Time) {
+func (n *Node) learnStepTime(now time.Time, vd *step.Verdict) {
 	g := n.gen
 	if g.attempt.Kind != step.Update {
 		return
@@ -398,7 +408,7 @@ func (n *Node) learnStepTime(now time.Time) {
 	n.phases.Update += g.updated.Sub(g.started)
 	n.phases.Compute += computed
 	n.phases.Reduce += now.Sub(g.computed)
-	took := now.Sub(g.started)
+	took := g.tookWithoutWaits(now, vd)
 	if n.health.stepTime == 0 {
 		n.health.stepTime = took
 	}
@@ -481,7 +491,7 @@ func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
 		return
 	}
 	g.open = false
-	if c.Fatal {
+	if c.Fatal && !errors.Is(g.fatal, step.ErrDataChanged) { // that one ends the node in settle, after a checkpoint
 		n.exit(Exit{Err: &step.FatalError{Err: errors.New(c.Reason)}})
 		return
 	}
@@ -524,7 +534,8 @@ func (n *Node) settle(now time.Time) {
 	n.gen, n.previous = nil, g
 	switch {
 	case g.fatal != nil:
-		n.exit(Exit{Err: &step.FatalError{Err: g.fatal}})
+		n.failRun(now, g.fatal)
+		n.drain(now)
 	case n.expel(now, g):
 	case n.state.Next == step.Done && g.cause == view.Cause{} && g.inClosingReduce() && g.faults == nil:
 		n.end(now)

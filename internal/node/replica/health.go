@@ -152,6 +152,7 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 type Signs struct {
 	Work  uint64 // operations of the model, samples read, bytes copied
 	Doing string // its current activity, if that can be slow: "it is waiting for samples"
+	Shard string // the remote shard that its computation waits for, or "": see step.Engine.AwaitedShard
 	Disk  uint64 // file operations of checkpoints, and bytes that a Fetch has received
 }
 
@@ -204,6 +205,10 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	}
 	o.work.update(s.Work, worked)
 	o.disk.update(s.Disk, worked)
+	if n.watchData(now, s.Shard, passed) { // not stuck: the node that took over the shard would wait for it too
+		o.idleTicks++
+		o.work = standstill{number: s.Work}
+	}
 	if g == nil || !g.computing {
 		o.idleTicks++
 		o.closingFor = 0

@@ -97,7 +97,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	}
 	m.window.add(timing{
 		updates: 1, steps: float64(n.state.Step - g.attempt.Step), samples: float64(vd.Count), units: units,
-		took: max(now.Sub(g.started), 1).Seconds(), update: max(g.updated.Sub(g.started), 0).Seconds(),
+		took: max(g.tookWithoutWaits(now, vd), 1).Seconds(), update: max(g.updated.Sub(g.started), 0).Seconds(),
 	}, 1)
 	if m.window.took < windowTime.Seconds() || m.window.updates < windowUpdates {
 		return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -38,6 +39,8 @@ type Node struct {
 
 	sums  step.Sums         // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
 	share step.Contribution // of the running attempt, once it is computed
+
+	shards shard.Range // that it owns in the running or the last view; empty if the task has none
 
 	epochGradient *step.EpochGradient // for EpochEnded; nil if that is not used
 
@@ -75,7 +78,7 @@ func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, now time.
 	n := &Node{
 		task: t, state: s, minNodes: cfg.MinNodes, starting: map[view.Node]view.Fact{},
 		proof:     proof{compared: noVersion, sound: noVersion, proved: s.Transition, auditStep: s.Step},
-		snapshots: snapshots{policy: newCadence(t, now), version: noVersion},
+		snapshots: snapshots{policy: newCadence(t, now), version: noVersion, written: s.Transition},
 		health:    health{stuck: map[view.Node]bool{}},
 		parallel:  step.Sequential, clock: func(f func()) time.Duration { f(); return 0 },
 	}

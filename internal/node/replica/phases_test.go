@@ -15,7 +15,7 @@ func TestPartsOfAStepAddUpToIt(t *testing.T) {
 		attempt: &step.Attempt{Kind: step.Update}, started: at(0), updated: at(1), computed: at(4),
 		input: step.Input{Waited: 5 * time.Millisecond, Read: 7 * time.Millisecond},
 	}}
-	n.learnStepTime(at(10))
+	n.learnStepTime(at(10), &step.Verdict{})
 	want := Phases{
 		Steps: 1, Input: step.Input{Waited: 3 * time.Millisecond, Read: 7 * time.Millisecond},
 		Update: time.Millisecond, Compute: 3 * time.Millisecond, Reduce: 6 * time.Millisecond,

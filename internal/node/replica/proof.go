@@ -104,7 +104,11 @@ func (g *generation) drawSpotChecks(t *step.Task, a *step.Attempt) []int {
 		return []int{d.Microbatch}
 	}
 	shares := g.ranges
-	if a.Kind != step.Update {
+	switch {
+	case a.Kind == step.Update:
+	case t.Sharded():
+		shares = g.shardedShares(t, step.Update, a.SpotCheckStep(), 0)
+	default:
 		_, shares = g.assign(t, a, step.UpdateUnits(t, a.SpotCheckStep()))
 	}
 	var checks []int

@@ -14,12 +14,15 @@ import (
 type snapshots struct {
 	policy  cadence
 	spare   *step.State    // the copy; nil for a large state
-	source  *step.State    // of the last Save: spare, or a large state itself; it may not change while writing is set
+	source  *step.State    // of the last Save: a copy, or a large state itself; it may not change while writing is set
 	version uint64         // of the copy; noVersion if there is none
 	sums    step.Checksums // of the copy
 	writing bool           // a Save is not answered yet
 	due     bool           // the next sound state must be written
 	err     error          // why the last state of the run is not on disk
+
+	written      uint64    // the version of the last Save, or from which the node has started; noVersion if that Save failed
+	savedWaiting time.Time // see saveWhileWaiting; zero before the first time
 
 	reload func(upTo uint64) *checkpoint.Snapshot // see Host.reload
 }
@@ -97,8 +100,15 @@ func (n *Node) trySave() {
 	if n.over {
 		return
 	}
-	n.snapshots.due, n.snapshots.writing, n.snapshots.source = false, true, cmp.Or(n.snapshots.spare, n.state)
-	n.emit(Save{step.Snapshot(n.task, n.snapshots.source)})
+	n.snapshots.due = false
+	n.save(cmp.Or(n.snapshots.spare, n.state))
+}
+
+// save starts to write source, which is the state or a copy of it.
+func (n *Node) save(source *step.State) {
+	k := &n.snapshots
+	k.writing, k.source, k.written = true, source, source.Transition
+	n.emit(Save{step.Snapshot(n.task, source)})
 }
 
 // keep records the sound state for a rollback. It copies a small state, unless the copy is being written.
@@ -175,6 +185,9 @@ func (n *Node) Saved(now time.Time, took time.Duration, err error) {
 		return
 	}
 	n.snapshots.err = nil
+	if err != nil {
+		n.snapshots.written = noVersion
+	}
 	if last := n.exiting != nil || n.snapshots.source.Next == step.Done; last && err != nil {
 		n.snapshots.err = &UnsavedError{Version: n.snapshots.source.Transition, Err: err}
 	}

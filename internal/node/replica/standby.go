@@ -200,7 +200,7 @@ func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
 	case r.units == 0:
 		n.compareDigest(now, c.SpotDigests[0])
 	default:
-		if r.timed(max(now.Sub(r.started), 1)) {
+		if r.timed(max(now.Sub(r.started)-c.DataWait, 1)) {
 			n.computeRehearsal(now)
 		} else {
 			n.adopt(now, max(1, c.Threads), c.Count)

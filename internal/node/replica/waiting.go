@@ -28,6 +28,8 @@ func (n *Node) Waiting(now time.Time) string {
 		return "the end of the running step, since nodes join between two steps"
 	case g == nil:
 		return forView
+	case n.AwaitsShard():
+		return g.dataWait.shard
 	case g.computing || g.attempt == nil:
 		return ""
 	}

@@ -1,0 +1,191 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// What differs in a task with shards: see docs/design/shards.md.
+
+// --- who owns which shards ---
+
+// shardsOf returns the shards that a rank owns: those of its share of a full step.
+func (g *generation) shardsOf(t *step.Task, rank int) shard.Range {
+	return step.ShardsOf(t, g.pace.Assign(step.UpdateUnits(t, 0), 0)[rank])
+}
+
+// shardedShares returns the share of each rank in the update at a step, or in an evaluation. Unless they are rotated,
+// each consists of the rank's own shards.
+func (g *generation) shardedShares(t *step.Task, kind step.Kind, at uint64, rotation int) []shard.Range {
+	shares := make([]shard.Range, g.view.World())
+	for rank, units := range g.pace.Assign(step.UpdateUnits(t, 0), rotation) {
+		if kind == step.Evaluate {
+			shares[rank] = step.EvaluationShare(t, step.ShardsOf(t, units))
+		} else {
+			shares[rank] = step.UpdateShare(t, at, units)
+		}
+	}
+	return shares
+}
+
+// showsSpeeds reports whether the pace can learn from the running attempt.
+func (g *generation) showsSpeeds(t *step.Task) bool {
+	a := g.attempt
+	return a.Kind == step.Update && (!t.Sharded() || step.Microbatches(t, a) == step.UpdateUnits(t, 0))
+}
+
+// tookWithoutWaits returns how long the running attempt would have taken if no rank had waited for its shards.
+func (g *generation) tookWithoutWaits(now time.Time, vd *step.Verdict) time.Duration {
+	took, delay := now.Sub(g.started), vd.DataDelay()
+	if delay == 0 {
+		return took
+	}
+	return max(took-delay, g.updated.Sub(g.started), 1) // the other ranks have begun at slightly different times
+}
+
+// Shards returns the shards that this node owns, or owned in its last view. It has none on standby, and before its
+// first view.
+func (n *Node) Shards() shard.Range {
+	if n.standby.on {
+		return shard.Range{}
+	}
+	return n.shards
+}
+
+// ownShards records this node's shards in the running view.
+func (n *Node) ownShards() {
+	if n.task.Sharded() {
+		n.shards = n.gen.shardsOf(n.task, n.gen.rank)
+	}
+}
+
+// Lender is a node that may own some shards.
+type Lender struct {
+	ID, Addr string
+	Shards   shard.Range
+}
+
+// Lenders returns the nodes from which the running computation can borrow samples. A node on standby doesn't know the
+// shares, so any member may own any shard.
+func (n *Node) Lenders() (all []Lender) {
+	if g := n.gen; g != nil {
+		for rank, m := range g.view.Members {
+			all = append(all, Lender{m.ID, m.Addr, g.shardsOf(n.task, rank)})
+		}
+		return all
+	}
+	trains := func(f *view.Fact) bool { return f.Trajectory == n.task.Trajectory && f.Entry != 0 && !f.Standby }
+	for _, f := range n.views.PeersThat(trains) {
+		all = append(all, Lender{f.ID, f.Addr, shard.Range{Hi: n.task.Plan.MaxMicrobatches()}})
+	}
+	return all
+}
+
+// --- waiting for data ---
+
+// dataWait is the wait of the running attempt for a shard.
+type dataWait struct {
+	shard    string // see Signs.Shard; "" if the attempt doesn't wait
+	lasted   time.Duration
+	reported bool
+}
+
+const (
+	longDataWait = 5 * time.Second // after which a node reports the wait, and saves the state
+	waitSaveGap  = time.Minute     // between two such checkpoints, for a source that is slow in every step
+)
+
+func (w dataWait) isLong() bool { return w.lasted >= longDataWait }
+
+// AwaitsShard reports whether the running attempt has waited for a shard for some seconds.
+func (n *Node) AwaitsShard() bool { return n.gen != nil && n.gen.computing && n.gen.dataWait.isLong() }
+
+// watchData follows the wait of the running attempt for a shard, and reports whether there is one. passed is the time
+// since the last call.
+func (n *Node) watchData(now time.Time, awaited string, passed time.Duration) (waits bool) {
+	g := n.gen
+	if g == nil {
+		return false
+	}
+	if !g.computing || g.closing || g.attempt == nil {
+		awaited = ""
+	}
+	w := &g.dataWait
+	if awaited == "" || awaited != w.shard {
+		*w = dataWait{shard: awaited}
+		return awaited != ""
+	}
+	if w.lasted += passed; !w.isLong() {
+		return true
+	}
+	if !w.reported {
+		w.reported = true
+		n.report(now, report.EventData, n.views.Self().ID, fmt.Sprintf("step %d waits for %s", n.state.Step, awaited), 0)
+	}
+	n.saveWhileWaiting(now)
+	return true
+}
+
+// saveWhileWaiting writes the last completed state. No audit can confirm it first, since spot checks need data too. So
+// the state does not become sound, and a rollback still returns to the last one that is.
+func (n *Node) saveWhileWaiting(now time.Time) {
+	k := &n.snapshots
+	tooSoon := !k.savedWaiting.IsZero() && now.Sub(k.savedWaiting).Abs() < waitSaveGap
+	if k.writing || !n.isUnsaved() || tooSoon || !n.gen.isSaveable() || n.exiting != nil {
+		return
+	}
+	source := n.state
+	if !k.large() {
+		source = step.NewState(n.task)
+		n.copyState(source)
+	}
+	k.savedWaiting = now
+	n.save(source)
+}
+
+// isUnsaved reports whether the state has steps that are not on this node's disk, nor being written.
+func (n *Node) isUnsaved() bool {
+	return n.state.Transition > 0 && n.state.Transition != n.snapshots.written
+}
+
+// --- data that cannot be read ---
+
+// failToCompute ends the node because its share could not be computed.
+func (n *Node) failToCompute(now time.Time, err error) {
+	if !n.task.Sharded() {
+		n.exit(Exit{Err: err})
+		return
+	}
+	n.saveAndFail(now, err)
+}
+
+// failRun ends the node because of a fatal verdict, which all ranks have reached.
+func (n *Node) failRun(now time.Time, verdict error) {
+	if !errors.Is(verdict, step.ErrDataChanged) {
+		n.exit(Exit{Err: &step.FatalError{Err: verdict}})
+		return
+	}
+	n.saveAndFail(now, &step.FatalError{Err: verdict})
+}
+
+// saveAndFail ends the node with an error of the data, after a checkpoint of the last completed step.
+func (n *Node) saveAndFail(now time.Time, err error) {
+	if n.exiting != nil && n.exiting.Err != nil {
+		return
+	}
+	g := cmp.Or(n.gen, n.previous)
+	n.closeGroup(now, n.exitCause(Exit{Err: err}))
+	if n.isUnsaved() && g.faults == nil && !g.rollback {
+		n.planLastSave()
+	}
+	n.leaving = true
+	n.views.Leave(now) // so that the others don't wait for the checkpoint
+	n.exitOnceSaved(Exit{Err: err})
+}
