@@ -22,6 +22,7 @@ import (
 //
 //	digest      all states of one version are equal, on all nodes and disks and at all times
 //	samples     a step uses the same samples each time it is computed; an epoch uses each sample once
+//	shards      no two members read the same shard, and a node on standby none, unless no node has lent the samples
 //	regress     no process goes back to an earlier version; a restart finds what was reported as durable
 //	base        all views that validate the initial state get the same results
 //	generation  the generations of a process's views increase (at equal generations, the names do)
@@ -177,6 +178,7 @@ func (k *checks) opened(p *process, g *group) {
 		k.fail("members", "%s trains with %d nodes; min_nodes is %d", p.name(), v.World(), k.c.opt.MinNodes)
 	}
 	p.generation, p.viewName = v.Generation, name
+	p.shards.assignment = assignment{view: name}
 	p.heardAtOpen = p.heard
 	p.donorVersion = 0 // a view ends the copy in the background
 	p.openedAfterRollback, p.faultReported = k.flipped.hasRecovered(), false
@@ -285,6 +287,9 @@ func (k *checks) reported(p *process, e report.Event) {
 	p.faultReported = p.faultReported || e.EventKind() == report.EventFault
 	p.warned = p.warned || e.EventKind() == report.EventRecompute
 	k.flipped.reported(e)
+	if e.EventKind() == report.EventPace {
+		p.shards.assignment.moves++
+	}
 	switch {
 	case e.EventKind() == report.EventSafe:
 		k.declaredSafe(p, e.Node, e.Step)

@@ -25,7 +25,8 @@ type Cluster struct {
 	cuts      []*cut
 	firewalls map[string]*firewall // by node
 	linkRates map[string]float64   // bytes per second by node; 0 means unlimited
-	healed    bool                 // the safety phase is over: no more faults are injected
+	shards    shardStore
+	healed    bool // the safety phase is over: no more faults are injected
 
 	checks          checks
 	trace           trace
@@ -43,6 +44,7 @@ type Cluster struct {
 	base baseResults
 
 	replaceRead func(p *process, i int, id uint64) uint64 // replaces the ID of a sample that is read
+	failRead    func(i int) error                         // returns the error of reading a sample, or nil
 	unitTime    func(p *process) time.Duration            // compute time of one microbatch or virtual worker; overrides Options.Compute
 }
 
@@ -53,6 +55,7 @@ func newCluster(opt Options) *Cluster {
 	c := &Cluster{opt: opt, rnd: newRand(opt.Seed, 0x5eed), workload: opt.Workload, disks: map[string]*disk{}, history: fnv.New64a()}
 	c.linkRates, c.flippedVersions = map[string]float64{}, map[uint64]bool{}
 	c.firewalls = map[string]*firewall{}
+	c.shards = shardStore{missingUntil: map[int]time.Duration{}, readers: map[shardKey]*process{}}
 	c.trace.on = opt.Trace
 	c.checks = newChecks(c)
 	c.gossipRound()

@@ -113,6 +113,7 @@ func incidents() []incident {
 		{"unreachable", 2, (*Cluster).joinUnreachable},                                            // a new node has such a firewall until the faults end
 		{"donor-gone", 0, (*Cluster).loseDonor},                                                   // a node joins, and its donor fails or leaves during the copy
 		{"stop", 0, (*Cluster).stopRun},                                                           // dlnode stop, while the disk of one node may hang
+		{"lose-shard", 0, (*Cluster).loseShard},                                                   // no node can read a shard
 		{"new-address", 3, (*Cluster).readdressOne},                                               // the address of a node changes
 	}
 }
@@ -205,6 +206,9 @@ func Draw(seed uint64, loads []*Workload) Options {
 	o.FormBound += stateWait
 	if o.Faults.Weights["kill-all"] > 0 && newRand(seed, 0x570b).IntN(4) == 0 { // the schedule has faults of all kinds
 		o.Faults.Weights["donor-gone"], o.Faults.Weights["stop"] = 12, 12
+	}
+	if o.Faults.Weights["kill-all"] > 0 && o.Workload.Task.Sharded() {
+		o.Faults.Weights["lose-shard"] = 8
 	}
 	return o
 }
@@ -527,6 +531,7 @@ func (c *Cluster) heal() {
 	c.healCuts()
 	clear(c.linkRates)
 	clear(c.firewalls)
+	clear(c.shards.missingUntil)
 	if c.anyRunning(func(p *process) bool { return p.slowdown > 1 }) {
 		c.opt.FormBound *= 2 // the step in progress stays slow, and nodes join only after it
 	}

@@ -65,6 +65,7 @@ type process struct {
 	unanswered     int           // pending requests from other nodes for its state
 	saving         bool
 	nextSaveHangs  time.Duration // is added to the time of the next checkpoint
+	shards         shardCache
 
 	diskHangsIn int  // the disk operation, counted from now, that hangs; 0 means none
 	copiesData  bool // it does not have all data yet
@@ -133,6 +134,10 @@ func (c *Cluster) start(id string, expect int) *process {
 	p.task = c.workload.taskFor(p)
 	p.engine = step.NewEngine(p.task, 1)
 	p.engine.InjectFault(p.flipGradient)
+	if p.task.Sharded() {
+		p.shards = shardCache{loadedAt: map[int]time.Duration{}, refused: map[int]bool{}}
+		p.engine.SetBorrow(p.borrow)
+	}
 	c.processes = append(c.processes, p)
 	state := p.openDisk()
 	if state == nil {
@@ -317,12 +322,13 @@ func (p *process) after(d time.Duration, do func()) { p.c.after(d, func() { p.ha
 func (p *process) Now() time.Time { return p.now() }
 
 func (p *process) Signs() replica.Signs {
-	return replica.Signs{Work: p.engine.WorkDone() + p.pastWork + p.currentWork(), Doing: p.blockedBy}
+	work := p.engine.WorkDone() + p.pastWork + p.currentWork()
+	return replica.Signs{Work: work, Doing: p.blockedBy, Shard: p.shards.awaited}
 }
 
 // currentWork returns the progress counter of the current computation, which increases once a second.
 func (p *process) currentWork() uint64 {
-	if !p.computing || p.blockedBy != "" {
+	if !p.computing || p.blockedBy != "" || p.shards.awaited != "" {
 		return 0
 	}
 	return uint64((p.c.now - p.computingSince) / time.Second)
@@ -497,14 +503,14 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		p.blockedBy = "it is waiting for a disk"
 		return func() {}
 	}
-	over := false
+	over, waited := false, time.Duration(0)
 	before := hashVectors(params)
 	finish := func(canceled bool) {
 		if over {
 			return
 		}
 		p.pastWork += p.currentWork()
-		over, p.computing = true, false
+		over, p.computing, p.shards.awaited = true, false, ""
 		if hashVectors(params) != before && (p.c.checks.flipped == nil || p.c.checks.flipped.node != p) {
 			p.c.checks.fail("overlap", "%s: the parameters changed during a computation", p.name())
 		}
@@ -513,13 +519,18 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 			return
 		}
 		p.readIDs = p.readIDs[:0]
+		clear(p.shards.refused)
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
-		if !p.rehearsing && !a.Base {
-			p.c.checks.computed(p, a, p.trainedIDs(a, c))
+		c.DataWait = waited
+		if !p.rehearsing && !a.Base && err == nil {
+			p.c.checks.computed(p, a, p.trainedIDs(a, r, c))
 		}
 		done(c, err)
 	}
-	p.after(p.computeTime(r), func() { finish(false) })
+	p.awaitShards(a, &over, func(d time.Duration) {
+		waited = d
+		p.after(p.computeTime(r), func() { finish(false) })
+	})
 	return func() { p.after(p.c.between(0, p.c.opt.Faults.Layer), func() { finish(true) }) }
 }
 

@@ -194,9 +194,9 @@ func (o *Options) sometimesSlow() {
 // taskFor returns the workload's task with datasets that record what a process reads.
 func (w *Workload) taskFor(who *process) *step.Task {
 	t := *w.Task
-	t.Train = &recordingDataset{t.Train, who}
+	t.Train = &recordingDataset{t.Train, who, trainingShard}
 	if t.Validation != nil {
-		t.Validation = &recordingDataset{t.Validation, who}
+		t.Validation = &recordingDataset{t.Validation, who, validationShard}
 	}
 	return &t
 }
@@ -204,10 +204,17 @@ func (w *Workload) taskFor(who *process) *step.Task {
 // recordingDataset is a dataset that records which samples are read.
 type recordingDataset struct {
 	dataset.Dataset
-	p *process
+	p       *process
+	shardOf func(t *step.Task, i int) int
 }
 
 func (r *recordingDataset) Read(i int, x, y []float32) (uint64, error) {
+	if t := r.p.task; t.Sharded() {
+		r.p.c.checks.readsShard(r.p, r.shardOf(t, i))
+	}
+	if f := r.p.c.failRead; f != nil && f(i) != nil {
+		return 0, f(i)
+	}
 	id, err := r.Dataset.Read(i, x, y)
 	if f := r.p.c.replaceRead; f != nil {
 		id = f(r.p, i, id)
@@ -218,7 +225,10 @@ func (r *recordingDataset) Read(i int, x, y []float32) (uint64, error) {
 
 // trainedIDs returns the samples of a contribution among those that its computation has read. Spot checks come after them. Before them, a
 // round on texts may have read all of its samples to count their tokens.
-func (p *process) trainedIDs(a *step.Attempt, c step.Contribution) []uint64 {
+func (p *process) trainedIDs(a *step.Attempt, r shard.Range, c step.Contribution) []uint64 {
+	if p.task.Sharded() && a.NonfiniteRetries > 0 && r.Len() > 0 {
+		return p.borrowedIDs(a, r)
+	}
 	t, n, counted := p.c.workload.Task, int(c.Count), 0
 	first, sum := p.readIDs[:min(n, len(p.readIDs))], uint64(0)
 	for _, id := range first {
