@@ -134,7 +134,7 @@ var mutants = []mutant{
 	}}},
 	// A checkpoint is written from the live state. It matches no version.
 	{"snapshot-not-copied", "internal/node/replica/snapshots.go", []edit{{
-		`step.Snapshot(n.task, n.snapshots.source)`,
+		`step.Snapshot(n.task, source)`,
 		`step.Snapshot(n.task, n.state)`,
 	}}},
 	// The final save is skipped during another one. A finished run has no final checkpoint.

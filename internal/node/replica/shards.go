@@ -122,7 +122,8 @@ func (n *Node) watchData(now time.Time, awaited string, passed time.Duration) (w
 		*w = dataWait{shard: awaited}
 		return awaited != ""
 	}
-	if w.lasted += passed; !w.isLong() {
+	w.lasted += passed
+	if !w.isLong() {
 		return true
 	}
 	if !w.reported {
