@@ -26,17 +26,18 @@ import (
 // The model's chat template converts each chat to text. The loss is the mean over the tokens of all answers in the global batch.
 // Files that are named after splits, such as train.jsonl and valid.jsonl, form the training, validation and test sets.
 type Chats struct {
-	Path           string  `yaml:"path" json:"-"`                                        // a table such as a JSON Lines file, a directory, a zip file, or a pattern such as data/train-*.jsonl
-	Test           string  `yaml:"test" json:"-"`                                        // the test set, in any form that path accepts
-	TestSplit      float64 `yaml:"test_split" json:"test_split"`                         // fraction of the chats to use as the test set
-	Tokenizer      string  `yaml:"tokenizer" json:"-"`                                   // directory with the model's tokenizer and chat template; by default those of the pretrained model
-	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"`               // maximum number of tokens per chat; longer chats are truncated at the end
-	OnBroken       string  `yaml:"on_broken" json:"on_broken"`                           // how to handle an invalid record: "fail" or "skip"
-	Delimiter      string  `yaml:"delimiter,later,omitempty" json:"delimiter,omitempty"` // field delimiter of a CSV file, as for csv; detected by default
-	Encoding       string  `yaml:"encoding,later,omitempty" json:"encoding,omitempty"`   // character encoding, such as "windows-1252"; detected by default
-	Sheet          string  `yaml:"sheet,later,omitempty" json:"sheet,omitempty"`         // name of the sheet in an Excel workbook; the first sheet by default
-	Where          string  `yaml:"where,later,omitempty" json:"where,omitempty"`         // conditions that select the records, as for csv
-	Thinking       string  `yaml:"thinking,later,omitempty" json:"thinking,omitempty"`   // whether the prompts let a reasoning model think: "on" or "off"; by default on if most chats have reasoning
+	Path           string  `yaml:"path" json:"-"`                                          // a table such as a JSON Lines file, a directory, a zip file, or a pattern such as data/train-*.jsonl
+	Test           string  `yaml:"test" json:"-"`                                          // the test set, in any form that path accepts
+	TestSplit      float64 `yaml:"test_split" json:"test_split"`                           // fraction of the chats to use as the test set
+	Tokenizer      string  `yaml:"tokenizer" json:"-"`                                     // directory with the model's tokenizer and chat template; by default those of the pretrained model
+	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"`                 // maximum number of tokens per chat; longer chats are truncated at the end
+	OnBroken       string  `yaml:"on_broken" json:"on_broken"`                             // how to handle an invalid record: "fail" or "skip"
+	Delimiter      string  `yaml:"delimiter,later,omitempty" json:"delimiter,omitempty"`   // field delimiter of a CSV file, as for csv; detected by default
+	Encoding       string  `yaml:"encoding,later,omitempty" json:"encoding,omitempty"`     // character encoding, such as "windows-1252"; detected by default
+	Sheet          string  `yaml:"sheet,later,omitempty" json:"sheet,omitempty"`           // name of the sheet in an Excel workbook; the first sheet by default
+	Where          string  `yaml:"where,later,omitempty" json:"where,omitempty"`           // conditions that select the records, as for csv
+	Partitions     bool    `yaml:"partitions,later,omitempty" json:"partitions,omitempty"` // whether directories named KEY=VALUE are columns, as for csv
+	Thinking       string  `yaml:"thinking,later,omitempty" json:"thinking,omitempty"`     // whether the prompts let a reasoning model think: "on" or "off"; by default on if most chats have reasoning
 	ChatKeys       `yaml:",inline"`
 	RowOrder       `yaml:",inline"`
 }
@@ -109,6 +110,7 @@ func detectChats(_ context.Context, p *probe) (*Guess, error) {
 	}
 	spec := newChats()
 	spec.Path, spec.Where, spec.ChatKeys, spec.Thinking = p.rows.Path, p.Where, found.keys, found.thinking
+	spec.Partitions = p.rows.Partitions
 	return &Guess{Spec: spec, Notes: found.notes, ChatLengths: found.lengths, records: found.count}, nil
 }
 
@@ -143,6 +145,7 @@ func (c *Chats) table() Table {
 	t := tableDefaults()
 	t.Path, t.Test, t.TestSplit, t.OnBroken, t.Shuffle = c.Path, c.Test, c.TestSplit, c.OnBroken, c.orderKey(0)
 	t.Delimiter, t.Encoding, t.Sheet, t.Where = cmp.Or(c.Delimiter, t.Delimiter), c.Encoding, c.Sheet, c.Where
+	t.Partitions = c.Partitions
 	return t
 }
 

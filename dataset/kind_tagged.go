@@ -133,5 +133,7 @@ func detectTagged(ctx context.Context, p *probe) (*Guess, error) {
 			return nil, err
 		}
 	}
+	files, err := source.FindFiles(p.file)
+	spec.Partitions = err == nil && len(files.Partitions) > 0 // the reader reports errors
 	return &Guess{Spec: spec}, nil
 }

@@ -92,7 +92,7 @@ func (p *probe) useTable(path string) error {
 	p.rows.Path, p.rows.Encoding, p.rows.Where = path, p.Encoding, p.Where
 	files, err := source.FindFiles(p.env.at(path))
 	p.rows.Partitions = len(files.Partitions) > 0
-	if _, foreign := errors.AsType[*source.FormatError](err); foreign { // the reader reports other errors
+	if isForeign(err, 0) { // the reader reports other errors
 		return err
 	}
 	return nil
@@ -127,7 +127,7 @@ func (p *probe) listFolder(ctx context.Context) error {
 		images, imagesErr := folder.Images.Samples(ctx, files, p.env.Numerics)
 		texts, textsErr := folder.Texts.Samples(ctx, files, p.env.Numerics)
 		switch tables, findErr := source.FindFiles(p.file); {
-		case outweighs(findErr, slices.Concat(images, texts)):
+		case isForeign(findErr, len(images)+len(texts)):
 			return findErr
 		case findErr == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != p.file:
 			return p.useTable(p.path)
@@ -148,14 +148,12 @@ func (p *probe) listFolder(ctx context.Context) error {
 	})
 }
 
-// outweighs reports whether err is about a dataset in another format, beside which the samples are only descriptions.
-func outweighs(err error, samples []archive.Member) bool {
+// isForeign reports whether err is about a dataset in another format. A few samples beside it only describe it, as a
+// list of its classes does.
+func isForeign(err error, samples int) bool {
+	const mostDescriptions = 20
 	foreign, ok := errors.AsType[*source.FormatError](err)
-	var bytes int64
-	for _, s := range samples {
-		bytes += s.Size
-	}
-	return ok && (foreign.Bytes == 0 || foreign.Bytes > bytes)
+	return ok && (foreign.Whole || samples <= mostDescriptions)
 }
 
 // labeledRows describes a table with target columns.

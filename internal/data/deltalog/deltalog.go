@@ -33,11 +33,28 @@ type Snapshot struct {
 
 // A File is a Parquet file of a table.
 type File struct {
-	Path      string            `json:"path"`            // slash-separated, and relative to the table
-	Size      int64             `json:"size"`            // in bytes
-	Partition map[string]string `json:"partitionValues"` // by column; null is ""
+	Path      string  `json:"path"`            // slash-separated, and relative to the table
+	Size      int64   `json:"size"`            // in bytes
+	Partition Strings `json:"partitionValues"` // by column; null is ""
 
 	Deleted *deletionVector `json:"deletionVector"` // nil in a Snapshot
+}
+
+// Strings is a map of the log. A commit stores it as an object, and a checkpoint as a list of pairs.
+type Strings map[string]string
+
+// UnmarshalJSON accepts both forms.
+func (s *Strings) UnmarshalJSON(text []byte) error {
+	if text[0] != '[' {
+		return json.Unmarshal(text, (*map[string]string)(s))
+	}
+	var pairs []struct{ Key, Value string }
+	err := json.Unmarshal(text, &pairs)
+	*s = Strings{}
+	for _, p := range pairs {
+		(*s)[p.Key] = p.Value
+	}
+	return err
 }
 
 type deletionVector struct {
@@ -56,9 +73,9 @@ type action struct {
 }
 
 type metadata struct {
-	Schema        string            `json:"schemaString"`
-	Partitions    []string          `json:"partitionColumns"`
-	Configuration map[string]string `json:"configuration"`
+	Schema        string   `json:"schemaString"`
+	Partitions    []string `json:"partitionColumns"`
+	Configuration Strings  `json:"configuration"`
 }
 
 type protocol struct {
@@ -98,9 +115,8 @@ func Read(ctx context.Context, names []string, open func(name string) (io.ReadCl
 	if err := s.check(); err != nil {
 		return nil, err
 	}
-	snapshot := &Snapshot{Version: plan.version, Partitions: s.metadata.Partitions}
-	snapshot.Files = slices.SortedFunc(maps.Values(s.files), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
-	return snapshot, nil
+	files := slices.SortedFunc(maps.Values(s.files), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
+	return &Snapshot{Version: plan.version, Partitions: s.metadata.Partitions, Files: files}, nil
 }
 
 func (s *state) replay(ctx context.Context, names []string) error {

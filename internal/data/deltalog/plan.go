@@ -11,7 +11,8 @@ import (
 var (
 	commitName = regexp.MustCompile(`^(0\d{19})\.json$`)
 	// checkpointName matches a checkpoint in one file, a part of one with the number of parts, and one with a UUID.
-	checkpointName = regexp.MustCompile(`^(0\d{19})\.checkpoint(?:\.\d{10}\.(\d{10})|\.([-0-9a-f]{36}))?\.(?:parquet|json)$`)
+	checkpointName = regexp.MustCompile(
+		`^(0\d{19})\.checkpoint(?:\.\d{10}\.(\d{10})|\.([-0-9a-f]{36}))?\.(?:parquet|json)$`)
 )
 
 // A replayPlan lists the files of a log that make up its latest version.

@@ -62,6 +62,7 @@ var unsupported = []struct {
 	{"pairs of a text and its entities for spaCy", contains(`\A\W*\[\s*\[\s*"([^"\\]|\\.)*"\s*,\s*\{\s*"entities"`),
 		`save each pair as an object, as in {"text": "to Paris", "entities": [[3, 8, "LOC"]]}`},
 	{"a class for each step of a sequence", func(c *clues) bool { return c.targetOfStep }, perStep},
+	{"a WebDataset shard", hasClassFiles, source.WebDatasetRemedy},
 	{"audio", mostly(audioFile), "convert each recording to a spectrogram, and save the spectrograms as images with one folder per class"},
 	{"video", mostly(regexp.MustCompile(`(?i)\.(mp4|avi|mov|mkv|webm|mpe?g)$`)), "save frames as images with one folder per class"},
 	{"images with masks for segmentation", func(c *clues) bool { return c.imageTarget || annotated(`png|bmp|gif|tiff?|jpe?g`)(c) },
@@ -107,6 +108,12 @@ func mostly(name *regexp.Regexp) func(*clues) bool {
 	return func(c *clues) bool {
 		return len(c.names) > 0 && 2*len(slices.DeleteFunc(slices.Clone(c.names), name.MatchString)) <= len(c.names)
 	}
+}
+
+// hasClassFiles recognizes samples whose classes are in files of their own, such as 1.cls beside 1.jpg and 1.json.
+func hasClassFiles(c *clues) bool {
+	others := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return path.Ext(name) == ".cls" })
+	return 4*(len(c.names)-len(others)) > len(c.names) && len(c.names) > 4
 }
 
 // annotated recognizes images that come with annotation files of the same name, such as images/1.jpg with masks/1.png or 1_mask.png.

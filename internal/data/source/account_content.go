@@ -159,13 +159,12 @@ func (l *Listing) verdictByContent(name string, v verdict) (verdict, error) {
 		}
 		return v, nil
 	}
-	bare := plainExtension(name) == ""
-	isText := bytes.IndexByte(head, 0) < 0
+	bare, numbered := plainExtension(name) == "", enginePart.MatchString(path.Base(name))
 	v.rows = objectLines.Match(head)
 	switch {
-	case bytes.HasPrefix(head, []byte("PAR1")) && !isText:
+	case bytes.HasPrefix(head, []byte("PAR1")) && bytes.IndexByte(head, 0) >= 0: // a header may begin so too
 		return verdict{rank: surelyTable, parquet: in == stored}, nil
-	case v.rank == notTable && bare && (objectStart.Match(head) || isText && enginePart.MatchString(path.Base(name))):
+	case v.rank == notTable && bare && (objectStart.Match(head) || numbered):
 		v = verdict{rank: likelyTable, rows: true}
 	case v.rank == notTable && v.rows:
 		v.reason = "their extension is not that of their content, JSON Lines (name them with a pattern)"

@@ -21,25 +21,29 @@ func (f *foreign) reason() string { return fmt.Sprintf("they are %s (%s)", f.wha
 
 // The conversions. In messages, DIR and FILE stand for the user's paths.
 const (
-	toParquet    = "convert it in Python: "
-	convertDelta = toParquet + `pyarrow.parquet.write_table(pyarrow.table(deltalake.QueryBuilder()` +
-		`.register("t", deltalake.DeltaTable(DIR)).execute("select * from t").read_all()), "table.parquet")`
+	toParquet      = "convert it in Python: "
+	convertDelta   = toParquet + `deltalake.DeltaTable(DIR).to_pandas(engine="datafusion").to_parquet("table.parquet")`
 	convertIceberg = toParquet + `pyiceberg.table.StaticTable.from_metadata(FILE).scan().to_pandas()` +
 		`.to_parquet("table.parquet"), where FILE is the current metadata/*.metadata.json`
-	convertHudi = toParquet + `pyarrow.Table.from_batches(hudi.HudiTableBuilder.from_base_uri(DIR).build()` +
-		`.read_snapshot()).to_pandas().filter(regex="^(?!_hoodie_)").to_parquet("table.parquet")`
+	convertHudi = toParquet + `pyarrow.Table.from_batches(hudi.HudiTable(os.path.abspath(DIR)).read())` +
+		`.to_pandas().filter(regex="^(?!_hoodie_)").to_parquet("table.parquet")`
 
 	// WebDatasetRemedy converts the shards of a WebDataset to a table of images or texts.
-	WebDatasetRemedy = `convert them in Python: datasets.load_dataset("webdataset", data_files="DIR/*.tar", ` +
+	WebDatasetRemedy = toParquet + `datasets.load_dataset("webdataset", data_files="DIR/*.tar", ` +
 		`split="train").remove_columns(["__key__", "__url__"]).to_parquet("train.parquet")`
 )
 
 var (
-	lfsPointers = &foreign{"Git LFS pointers, not the files themselves", "download them with git lfs pull", true}
+	lfsPointers = &foreign{"Git LFS pointers", "download their contents with git lfs pull", true}
 	webDataset  = &foreign{"WebDataset shards", WebDatasetRemedy, true}
-	savedArrow  = &foreign{"Arrow streams, as save_to_disk of Hugging Face's datasets writes them",
-		`convert each split in Python: datasets.load_from_disk(DIR).to_parquet("train.parquet")`, true}
+	savedArrow  = &foreign{"Arrow streams, like those of Hugging Face's save_to_disk",
+		`convert the directory of each split in Python: datasets.load_from_disk(DIR).to_parquet("train.parquet")`, true}
 )
+
+// tableFormat describes a format with one table in each file. writer is a function in Python that takes a path.
+func tableFormat(name, writer string) *foreign {
+	return &foreign{"in the format " + name, "convert each in Python: " + writer + `("table.parquet")`, true}
+}
 
 // signatures lists foreign formats by their first bytes.
 var signatures = []struct {
@@ -47,15 +51,15 @@ var signatures = []struct {
 	*foreign
 }{
 	{"version https://git-lfs", lfsPointers},
-	{"ARROW1", &foreign{"Feather files", `convert each in Python: pandas.read_feather(FILE).to_parquet(…)`, true}},
+	{"ARROW1", tableFormat("Feather", "pandas.read_feather(FILE).to_parquet")},
 	{"ORC\x0a", orcFiles},
-	{"Obj\x01", &foreign{"Avro files", `convert each in Python: polars.read_avro(FILE).write_parquet(…)`, true}},
+	{"Obj\x01", tableFormat("Avro", "polars.read_avro(FILE).write_parquet")},
 	{"\xfd7zXZ\x00", &foreign{"compressed with xz", "decompress them with xz -d", false}},
 	{"\x04\x22\x4d\x18", &foreign{"compressed with LZ4", "decompress them with lz4 -dm --rm", false}},
 }
 
 var (
-	orcFiles    = &foreign{"ORC files", `convert each in Python: pandas.read_orc(FILE).to_parquet(…)`, true}
+	orcFiles    = tableFormat("ORC", "pandas.read_orc(FILE).to_parquet")
 	otherCodecs = &foreign{"compressed in an unsupported format", "decompress them, or use gzip, zstd or bzip2", false}
 	archives    = &foreign{"archives", "extract them", false}
 )
@@ -108,9 +112,9 @@ func isWebDataset(content io.Reader) bool {
 
 // A FormatError says that a folder holds a dataset that cannot be read as it is, and what to do.
 type FormatError struct {
-	// Bytes is the size of the files in question, which may be a small part of a folder of images or texts. It is 0 if
-	// the whole folder has the format.
-	Bytes int64
+	// Whole says that the whole folder has the format. Otherwise some files do, which may be strays among images or
+	// texts.
+	Whole bool
 
 	err error
 }
@@ -123,20 +127,18 @@ func (e *FormatError) Unwrap() error { return e.err }
 func checkForeign(files []*candidate, preferred rank) error {
 	var format *foreign
 	var names []string
-	var size int64
 	hasLines := slices.ContainsFunc(files, func(f *candidate) bool { return f.rank == likelyTable && f.rows })
+	describing := preferred == likelyTable && !hasLines
 	for _, f := range files {
 		absent := f.foreign == lfsPointers && HasRecords(f.Name)
-		instead := f.foreign != nil && f.rows && preferred <= likelyTable && !hasLines
-		if preferred == likelyTable && f.foreign != nil && !f.foreign.sure { // a compressed part among JSON parts
-			instead = false
-		}
+		instead := f.foreign != nil && f.rows && (preferred == notTable || describing && f.foreign.sure)
 		if (absent || instead) && (format == nil || format == f.foreign) {
-			format, names, size = f.foreign, append(names, f.Name), size+f.Size
+			format, names = f.foreign, append(names, f.Name)
 		}
 	}
 	if format == nil {
 		return nil
 	}
-	return &FormatError{size, fmt.Errorf("cannot read %s because %s", listFiles(names), format.reason())}
+	err := fmt.Errorf("cannot read files that are %s: %s (%s)", format.what, listFiles(names), format.remedy)
+	return &FormatError{err: err}
 }

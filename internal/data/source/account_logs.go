@@ -59,7 +59,8 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 		}
 	}
 	for _, table := range slices.Sorted(maps.Keys(logs)) { // a table that is inside another comes later, and wins
-		inside := slices.DeleteFunc(slices.Clone(files), func(f *candidate) bool { return !strings.HasPrefix(f.Name, table) })
+		isOutside := func(f *candidate) bool { return !strings.HasPrefix(f.Name, table) }
+		inside := slices.DeleteFunc(slices.Clone(files), isOutside)
 		if len(inside) == 0 {
 			continue
 		}
@@ -73,7 +74,7 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 			err = unreadLog(table, "an Iceberg", convertIceberg)
 		}
 		if err != nil {
-			return nil, &FormatError{err: err}
+			return nil, &FormatError{Whole: true, err: err}
 		}
 	}
 	return files, nil
@@ -106,7 +107,7 @@ func (l *Listing) followDelta(ctx context.Context, table string, log []string, f
 		err = l.applySnapshot(snapshot, table, files, notes)
 	}
 	if err != nil {
-		return fmt.Errorf("%s is a Delta table, but %w", tableName(table), err)
+		return fmt.Errorf("%s is a Delta table that cannot be read: %w", tableName(table), err)
 	}
 	return nil
 }

@@ -100,8 +100,8 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 			parts: "a; b.parq; c.parquet"},
 		"JSON by content": {files: tree{"12/stream-1.zst": zstdOf(jsonLines), "13/stream-2": jsonLines},
 			parts: "12/stream-1.zst; 13/stream-2"},
-		"Hadoop's text": {files: tree{"part-00000": delimited, "Makefile": "all:"},
-			parts: "part-00000", note: "Makefile"},
+		"Hadoop's text": {files: tree{"part-00000": delimited, "part-00001": "x,y\n1,a\x00\n", "Makefile": "all:"},
+			parts: "part-00000; part-00001", note: "Makefile"},
 		"records in a log": {files: tree{"a.jsonl": jsonLines, "a.jsonl.1": jsonLines},
 			parts: "a.jsonl", warning: "JSON Lines (name them with a pattern): a.jsonl.1"},
 		"pattern": {files: tree{"a.dat": delimited, "b.csv": delimited}, pattern: "*.dat", parts: "a.dat"},
@@ -161,15 +161,15 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 
 func TestADatasetThatCannotBeReadIsNamed(t *testing.T) {
 	for want, files := range map[string]tree{
-		"this is a Hudi table":                    {".hoodie/hoodie.properties": "", "a.parquet": parquetHead},
-		"t is an Iceberg table":                   {"t/metadata/00001-9f3a.metadata.json": "{}", "t/data/a.parquet": parquetHead},
-		"a.parquet is absent":                     {commit0: deltaCommit("+a.parquet"), "b.parquet": parquetHead},
-		"1 bytes instead of 6":                    {commit0: deltaCommit("+a.parquet"), "a.parquet": "P"},
-		"b.csv because they are Git LFS pointers": {"a.csv": delimited, "b.csv": lfsPointer},
-		"save_to_disk":                            {"data-00000-of-00001.arrow": "\xff\xff\xff\xff\x10", "state.json": "{\n\"a\": 1}"},
-		"WebDataset":                              {"0.tar": tarOf(t, "s0.cls", "s0.png"), "sizes.json": `{"0.tar": 1}`},
-		"ORC files":                               {"000000_0": "ORC\x11\x00"},
-		"compressed with xz":                      {"a.csv.xz": xzHead},
+		"this is a Hudi table":    {".hoodie/hoodie.properties": "", "a.parquet": parquetHead},
+		"t is an Iceberg table":   {"t/metadata/00001-9f3a.metadata.json": "{}", "t/data/a.parquet": parquetHead},
+		"a.parquet is absent":     {commit0: deltaCommit("+a.parquet"), "b.parquet": parquetHead},
+		"1 bytes instead of 6":    {commit0: deltaCommit("+a.parquet"), "a.parquet": "P"},
+		"Git LFS pointers: b.csv": {"a.csv": delimited, "b.csv": lfsPointer},
+		"save_to_disk":            {"data-00000-of-00001.arrow": "\xff\xff\xff\xff\x10", "state.json": "{\n\"a\": 1}"},
+		"WebDataset":              {"0.tar": tarOf(t, "s0.cls", "s0.png"), "sizes.json": `{"0.tar": 1}`},
+		"the format ORC":          {"000000_0": "ORC\x11\x00"},
+		"compressed with xz":      {"a.csv.xz": xzHead},
 	} {
 		_, err := Account(t.Context(), files.listing(""))
 		if _, ok := errors.AsType[*FormatError](err); !ok || !strings.Contains(err.Error(), want) {
