@@ -46,7 +46,7 @@ func (t *Table) parseParquet(ctx context.Context, in io.ReaderAt, size int64, tm
 // parquetSize estimates the size of a Parquet file from its metadata. A field takes at least two bytes. The result is
 // zero for a corrupt file, which is reported when it is read.
 func parquetSize(in io.ReaderAt, size int64) Size {
-	f, err := parquet.OpenFile(in, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
+	f, err := openParquetFile(in, size)
 	if err != nil {
 		return Size{}
 	}
@@ -67,15 +67,31 @@ type parquetFile struct {
 	features    map[string]feature // as in Table
 	categorical map[int]bool       // likewise
 
+	wanted func(line int) bool // selects the rows; nil selects all
+
 	group int   // the number of row groups that have been started
 	left  int64 // the rows of the last of them that have not been read
 }
 
 func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
-	f, err := parquet.OpenFile(in, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
+	f, err := openParquetFile(in, size)
+	if err != nil {
+		return nil, err
+	}
+	return newParquetFile(f, o)
+}
+
+// openParquetFile reads the footer of a file.
+func openParquetFile(in io.ReaderAt, size int64, options ...parquet.FileOption) (*parquet.File, error) {
+	options = append(options, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
+	f, err := parquet.OpenFile(in, size, options...)
 	if err != nil {
 		return nil, fmt.Errorf("reading a Parquet file: %w", err)
 	}
+	return f, nil
+}
+
+func newParquetFile(f *parquet.File, o Options) (_ *parquetFile, err error) {
 	features, _ := f.Lookup("huggingface")
 	p := &parquetFile{file: f, features: featuresOf(features), categorical: map[int]bool{}}
 	metadata, _ := f.Lookup("ARROW:schema")
@@ -127,10 +143,15 @@ func (p *parquetFile) close() (err error) {
 	return err
 }
 
-// read fills t with the next blocks, until they have at least size bytes or the file ends.
-func (p *parquetFile) read(ctx context.Context, t *Table, store *columnar.Store, size int) (err error) {
+// describe sets the columns of t.
+func (p *parquetFile) describe(t *Table) {
 	t.columns, t.width, t.format = p.names, len(p.names), cellFormat
 	t.hasNulls, t.features, t.categorical = true, p.features, p.categorical
+}
+
+// read fills t with the next blocks, until they have at least size bytes or the file ends.
+func (p *parquetFile) read(ctx context.Context, t *Table, store *columnar.Store, size int) (err error) {
+	p.describe(t)
 	t.release = store.Close
 	for !p.done() && store.Bytes() < size {
 		if p.left <= 0 {
@@ -199,8 +220,8 @@ func (p *parquetFile) readBlock(ctx context.Context, t *Table, store *columnar.S
 		all.add(some)
 		return nil
 	})
-	if err == nil && (all.odd || !all.filled) {
-		err = t.dropInvalid(p.builders, store.Rows(), rows, all.odd)
+	if err == nil && (all.odd || !all.filled || p.wanted != nil) {
+		err = t.dropInvalid(p.builders, store.Rows(), rows, all.odd, p.wanted)
 	}
 	if err != nil {
 		return err

@@ -39,11 +39,15 @@ func isWord(field []byte, width int) bool {
 }
 
 // dropInvalid removes the malformed and the empty rows of a block, which follows first valid rows. Unless odd is set,
-// no row is malformed.
-func (t *Table) dropInvalid(columns []*columnar.Builder, first, rows int, odd bool) error {
+// no row is malformed. Unless wanted is nil, the rows whose lines it rejects are removed too.
+func (t *Table) dropInvalid(columns []*columnar.Builder, first, rows int, odd bool, wanted func(line int) bool) error {
 	var valid []int
 	asText := Table{format: cellFormat, width: t.width}
 	for i := range rows {
+		if before := first + len(valid); wanted != nil && !wanted(t.before+before+len(t.dropped)+1) {
+			t.dropped = append(t.dropped, uint32(before))
+			continue
+		}
 		hasContent := func(c *columnar.Builder) bool { return !mayBeSkipped(c.Field(i)) }
 		if !odd && slices.ContainsFunc(columns, hasContent) {
 			valid = append(valid, i)

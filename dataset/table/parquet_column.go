@@ -16,8 +16,9 @@ import (
 // parquetColumn converts the values of a top-level column to fields. It converts an entry of a dictionary only once for
 // each block.
 type parquetColumn struct {
-	columnar.Builder // of the current block
-	root             *parquetNode
+	columnar.Builder              // of the current block
+	root             *parquetNode // nil for a column that the file lacks
+	constant         []byte       // the value of such a column
 	leaves           []*parquetLeaf
 	json             bool // as Options.JSONFields
 	strings          bool // it is a leaf whose fields are the bytes of its values, if these are text
@@ -63,6 +64,9 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 	}()
 	p.Reset()
 	p.numbers, p.odd, p.blank = p.numbers[:0], false, false
+	if p.root == nil {
+		return p.repeat(rows)
+	}
 	for rows > 0 && err == nil {
 		if err = p.checkLeaves(true); err != nil {
 			break
@@ -81,6 +85,16 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 		return err
 	}
 	return p.checkLeaves(!last)
+}
+
+// repeat adds rows that have the constant.
+func (p *parquetColumn) repeat(rows int) error {
+	p.rows = slices.Grow(p.rows[:0], rows)[:rows]
+	clear(p.rows)
+	p.AddRows(p.rows...)
+	p.blank = mayBeSkipped(p.constant)
+	_, err := p.AddValue(inOneLine(p.constant))
+	return err
 }
 
 // checkLeaves returns an error if a page could not be read. Each leaf must be at the start of a row if wantRow is

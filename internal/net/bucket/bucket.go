@@ -156,20 +156,31 @@ func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 func (b *Bucket) String() string { return urls.BucketScheme + path.Join(b.name, b.prefix) }
 
 // List returns the objects whose names begin with prefix, by name.
-func (b *Bucket) List(ctx context.Context, prefix string) ([]mirror.Object, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var all []mirror.Object
-	for o := range b.core.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}) {
-		if o.Err != nil {
-			return nil, b.explain("list", prefix, o.Err)
-		}
-		if !strings.HasSuffix(o.Key, "/") { // otherwise it is a folder marker created by a web console
-			all = append(all, mirror.Object{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size, Modified: o.LastModified})
-		}
+func (b *Bucket) List(ctx context.Context, prefix string) (all []mirror.Object, err error) {
+	err = b.each(ctx, prefix, func(name string, o minio.ObjectInfo) {
+		all = append(all, mirror.Object{Name: name, Size: o.Size, Modified: o.LastModified})
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(all, func(a, b mirror.Object) int { return strings.Compare(a.Name, b.Name) }) // directory buckets list in any order
-	return all, b.explain("list", prefix, ctx.Err())
+	return all, nil
+}
+
+// each calls use for the objects whose names begin with prefix, on all pages of the listing.
+func (b *Bucket) each(ctx context.Context, prefix string, use func(name string, o minio.ObjectInfo)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
+	for o := range b.core.ListObjectsIter(ctx, b.name, options) {
+		if o.Err != nil {
+			return b.explain("list", prefix, o.Err)
+		}
+		if !strings.HasSuffix(o.Key, "/") { // otherwise it is a folder marker created by a web console
+			use(strings.TrimPrefix(o.Key, b.prefix), o)
+		}
+	}
+	return b.explain("list", prefix, ctx.Err())
 }
 
 // Get returns the content of an object starting at off, and its length.

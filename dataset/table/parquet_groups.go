@@ -1,0 +1,176 @@
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/dlnode/dlnode/internal/data/columnar"
+)
+
+// This file reads single row groups of a Parquet file whose bytes the caller downloads.
+
+// A Footer describes the row groups of a Parquet file. It is safe for concurrent use.
+type Footer struct {
+	name    string
+	size    int64
+	file    *parquet.File
+	options Options
+	columns []string
+	leaves  []int // the index of the first leaf of each column, and then the number of leaves
+}
+
+// ParseFooter parses the end of a Parquet file of the given size. tail must include the whole footer. name is the
+// file name for messages.
+func ParseFooter(name string, size int64, tail []byte, o Options) (*Footer, error) {
+	file, err := openParquetFile(shifted{tail, size - int64(len(tail))}, size, parquet.SkipMagicBytes(true))
+	if err != nil {
+		return nil, err
+	}
+	p, err := newParquetFile(file, o)
+	if err != nil {
+		return nil, err
+	}
+	f := &Footer{name: name, size: size, file: file, options: o, columns: p.names, leaves: []int{0}}
+	for i, c := range p.columns {
+		f.leaves = append(f.leaves, f.leaves[i]+len(c.leaves))
+	}
+	return f, f.check()
+}
+
+// check returns an error unless each row group has all columns, and lies within the file.
+func (f *Footer) check() error {
+	for g, group := range f.file.Metadata().RowGroups {
+		if len(group.Columns) != f.leaves[len(f.columns)] || group.NumRows < 0 || group.NumRows > maxRows {
+			return fmt.Errorf("the Parquet file is corrupt: row group %d does not fit its schema", g+1)
+		}
+		for i := range f.columns {
+			if off, n := f.Extent(g, i); off < 0 || n < 0 || n > f.size-off {
+				return fmt.Errorf("the Parquet file is corrupt: row group %d lies outside the file", g+1)
+			}
+		}
+	}
+	return nil
+}
+
+// shifted holds the bytes of a file from an offset on.
+type shifted struct {
+	content []byte
+	off     int64
+}
+
+func (s shifted) ReadAt(dst []byte, off int64) (int, error) {
+	if off < s.off {
+		return 0, io.ErrUnexpectedEOF
+	}
+	return bytes.NewReader(s.content).ReadAt(dst, off-s.off)
+}
+
+// Columns returns the names of the columns.
+func (f *Footer) Columns() []string { return f.columns }
+
+// Rows returns the number of rows in each row group.
+func (f *Footer) Rows() (rows []int) {
+	for _, group := range f.file.Metadata().RowGroups {
+		rows = append(rows, int(group.NumRows))
+	}
+	return rows
+}
+
+// Extent returns the n bytes of the file, from off on, that hold a column of a row group.
+func (f *Footer) Extent(group, column int) (off, n int64) {
+	chunks := f.file.Metadata().RowGroups[group].Columns[f.leaves[column]:f.leaves[column+1]]
+	if len(chunks) == 0 {
+		return 0, 0
+	}
+	off, end := int64(math.MaxInt64), int64(0)
+	for _, c := range chunks {
+		begin := cmp.Or(c.MetaData.DictionaryPageOffset, c.MetaData.DataPageOffset)
+		off, end = min(off, begin), max(end, begin+c.MetaData.TotalCompressedSize)
+	}
+	return off, end - off
+}
+
+// Bounds returns the least and the greatest value of a column in a row group, as text, if the footer has them.
+func (f *Footer) Bounds(group, column int) (low, high string, ok bool) {
+	if !f.file.Root().Columns()[column].Leaf() {
+		return "", "", false
+	}
+	defer func() {
+		if recover() != nil { // the library does not validate the lengths of the values
+			ok = false
+		}
+	}()
+	chunk := f.file.RowGroups()[group].ColumnChunks()[f.leaves[column]].(*parquet.FileColumnChunk)
+	least, greatest, ok := chunk.Bounds()
+	if !ok {
+		return "", "", false
+	}
+	write := valueWriterOf(chunk.Type())
+	return string(write(nil, least)), string(write(nil, greatest)), true
+}
+
+// A GroupColumn is a column for [Footer.Read].
+type GroupColumn struct {
+	Name     string
+	Index    int    // in [Footer.Columns], or -1 if the file lacks the column
+	Content  []byte // the bytes of its [Footer.Extent]
+	Constant string // the value in every row, if the file lacks the column
+}
+
+// Read decodes some columns of a row group, at least one of which must be in the file. It calls use with consecutive
+// rows, in tables that stay valid. The line of a row is its number in the file, from 1. Unless wanted is nil, the
+// tables have only the rows whose lines it accepts.
+func (f *Footer) Read(
+	ctx context.Context, group int, columns []GroupColumn, wanted func(line int) bool, use func(*Table) error,
+) (err error) {
+	all, err := newParquetFile(f.file, f.options)
+	if err != nil {
+		return err
+	}
+	p := &parquetFile{file: f.file, features: all.features, categorical: map[int]bool{}, group: group + 1, wanted: wanted}
+	defer func() { err = errors.Join(err, p.close()) }()
+	chunks := f.file.RowGroups()[group].ColumnChunks()
+	for i, c := range columns {
+		column := &parquetColumn{constant: []byte(c.Constant)}
+		if c.Index >= 0 {
+			column, p.categorical[i] = all.columns[c.Index], all.categorical[c.Index]
+			off, _ := f.Extent(group, c.Index)
+			for k, leaf := range column.leaves {
+				leaf.pages = chunks[f.leaves[c.Index]+k].(*parquet.FileColumnChunk).PagesFrom(shifted{c.Content, off})
+			}
+		}
+		p.names, p.columns = append(p.names, c.Name), append(p.columns, column)
+		p.builders = append(p.builders, &column.Builder)
+	}
+	if !slices.ContainsFunc(columns, func(c GroupColumn) bool { return c.Index >= 0 }) {
+		return errors.New("the file has none of the table's columns")
+	}
+	rows, before := f.Rows(), 0
+	for _, n := range rows[:group] {
+		before += n
+	}
+	for p.left = int64(rows[group]); p.left > 0; {
+		t := &Table{name: f.name, version: f.options.Numerics, before: before, listAll: true}
+		p.describe(t)
+		n, store := p.blockRows(blockBytes), &columnar.Store{HeapBytes: math.MaxInt}
+		if err := p.readBlock(ctx, t, store, n); err != nil {
+			return err
+		}
+		if t.blocks, err = store.Blocks(); err != nil {
+			return err
+		}
+		if err := use(t); err != nil {
+			return err
+		}
+		before += n
+	}
+	return nil
+}

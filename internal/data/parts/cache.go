@@ -1,0 +1,214 @@
+package parts
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/sys/disk"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// A cache keeps the records of row groups in a directory, which processes may share. A file has the digest of a row
+// group, and then its records by position. The held-out records also have a small file of their own, which stays when
+// the other is evicted.
+//
+// Files are not flushed to the disk, since each record has a checksum.
+type cache struct {
+	dir   string
+	limit int64
+
+	mu      sync.Mutex
+	entries map[string]*entry // by file name
+	size    int64
+	clock   uint64 // counts the uses of entries
+	wasted  int    // evicted files of which little was read
+}
+
+type entry struct {
+	size int64 // 0 while the file is not known to be there
+	used uint64
+	read int64 // bytes
+	pins int   // readers that wait for the file
+}
+
+const (
+	digestSize = 8
+	allSuffix  = ".rows"
+	heldSuffix = ".held"
+)
+
+// openCache opens the cache in a directory. A limit of 0 stands for most of the free space.
+func openCache(dir string, limit int64) (*cache, error) {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return nil, err
+	}
+	found, err := os.ReadDir(dir)
+	if err := errors.Join(err, files.SweepDir(dir)); err != nil {
+		return nil, err
+	}
+	c := &cache{dir: dir, limit: limit, entries: map[string]*entry{}}
+	for _, f := range found {
+		if ext := filepath.Ext(f.Name()); ext == allSuffix || ext == heldSuffix {
+			c.has(f.Name())
+		}
+	}
+	if limit == 0 {
+		c.limit = 1 << 62
+		if free, known := disk.Free(dir); known {
+			c.limit = c.size + free/5*4 // the rest is for checkpoints
+		}
+	}
+	return c, nil
+}
+
+// entryOf marks a file as just used. The caller holds the lock.
+func (c *cache) entryOf(name string) *entry {
+	e := c.entries[name]
+	if e == nil {
+		e = &entry{}
+		c.entries[name] = e
+	}
+	c.clock++
+	e.used = c.clock
+	return e
+}
+
+// resize records the size of a file. The caller holds the lock.
+func (c *cache) resize(e *entry, size int64) { c.size, e.size = c.size+size-e.size, size }
+
+// has reports whether a file is there, which another process may have written.
+func (c *cache) has(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entryOf(name)
+	if e.size == 0 {
+		if info, err := os.Stat(filepath.Join(c.dir, name)); err == nil {
+			c.resize(e, info.Size())
+		}
+	}
+	return e.size > 0
+}
+
+// pin keeps a file from being evicted, until unpin is called.
+func (c *cache) pin(name string) (unpin func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entryOf(name)
+	e.pins++
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		e.pins--
+	}
+}
+
+// read fills dst with the records of a file from a byte on, and returns the digest of their row group.
+func (c *cache) read(name string, off int64, dst []byte) (record.Key, error) {
+	f, err := files.Open(filepath.Join(c.dir, name))
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close() // only read from
+	var digest [digestSize]byte
+	if _, err = f.ReadAt(digest[:], 0); err == nil {
+		_, err = f.ReadAt(dst, digestSize+off)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entryOf(name).read += int64(len(dst))
+	return record.Key(binary.LittleEndian.Uint64(digest[:])), err
+}
+
+// put stores a file, and evicts others to stay within the limit.
+func (c *cache) put(name string, digest record.Key, records []byte) (err error) {
+	size := digestSize + int64(len(records))
+	if err := c.makeRoom(size); err != nil {
+		return err
+	}
+	path := filepath.Join(c.dir, name)
+	temp, release, err := files.Temp(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, release()) }()
+	f, err := os.Create(temp)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(binary.LittleEndian.AppendUint64(nil, uint64(digest))); err == nil {
+		_, err = f.Write(records)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("caching a row group: %w", err)
+	}
+	if err := files.Rename(temp, path); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entryOf(name)
+	e.read = 0
+	c.resize(e, size)
+	return nil
+}
+
+// makeRoom evicts the files that were not used for the longest time, and those of held-out records last.
+func (c *cache) makeRoom(size int64) error {
+	for {
+		name := c.victim(size)
+		if name == "" {
+			return nil
+		}
+		if err := c.remove(name); err != nil {
+			return err
+		}
+	}
+}
+
+// victim returns the next file to evict for one of some size, or "" if there is room or all files are pinned.
+func (c *cache) victim(size int64) (victim string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.size+size <= c.limit {
+		return ""
+	}
+	least := ^uint64(0)
+	for name, e := range c.entries {
+		rank := e.used
+		if strings.HasSuffix(name, heldSuffix) && rank > uint64(len(c.entries)) { // and used by this process
+			rank += c.clock
+		}
+		if e.size > 0 && e.pins == 0 && rank < least {
+			victim, least = name, rank
+		}
+	}
+	if e := c.entries[victim]; e != nil && e.read > 0 && e.read < e.size/8 {
+		c.wasted++
+	}
+	return victim
+}
+
+// isThrashing reports whether many files were evicted long before all their records were read.
+func (c *cache) isThrashing() bool {
+	const many = 100
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.wasted >= many
+}
+
+func (c *cache) remove(name string) error {
+	if err := files.Remove(filepath.Join(c.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("freeing space in the cache: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.resize(c.entryOf(name), 0)
+	return nil
+}

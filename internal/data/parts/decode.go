@@ -1,0 +1,179 @@
+package parts
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/floats"
+)
+
+// A record holds y and the compact form of x as little-endian float32, and then their CRC-32C. The checksum also
+// covers the ID of the sample and the digest of its row group. The record of a skipped row begins with a NaN.
+
+const skippedMark = 0x7fc00000
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func isSkipped(rec []byte) bool { return binary.LittleEndian.Uint32(rec) == skippedMark }
+
+func checksum(rec []byte, id int, digest record.Key) uint32 {
+	return crc32.Update(uint32(id)^uint32(digest)^uint32(digest>>32), castagnoli, rec[:len(rec)-4])
+}
+
+// verify checks the records of a stretch.
+func (s *Set) verify(at stretch, records []byte, digest record.Key) error {
+	id := s.groups[at.group].first + at.position
+	for ; len(records) > 0; records, id = records[s.recordSize:], id+1 {
+		if rec := records[:s.recordSize]; checksum(rec, id, digest) != binary.LittleEndian.Uint32(rec[len(rec)-4:]) {
+			return fmt.Errorf("the records of %v do not have their checksums", &s.groups[at.group])
+		}
+	}
+	return nil
+}
+
+// A workspace is the memory for loading one row group.
+type workspace struct{ download, records []byte }
+
+// reserve makes room for records of some size.
+func (w *workspace) reserve(size int) error {
+	if cap(w.records) < size {
+		if err := buffer.Check(int64(size)); err != nil {
+			return fmt.Errorf("%w (write the table with smaller row groups)", err)
+		}
+		w.records = make([]byte, size)
+	}
+	w.records = w.records[:size]
+	return nil
+}
+
+// A decoder fills the records of a row group.
+type decoder struct {
+	*Set
+	group     *group
+	digest    record.Key
+	records   []byte
+	positions []int // of each row
+	line      int   // of the first row
+	written   []bool
+
+	skipped int
+	cause   error // of the first skipped row
+}
+
+// decode fills records with those of a row group.
+func (s *Set) decode(ctx context.Context, g *group, from *download, records []byte) (record.Key, error) {
+	d := &decoder{Set: s, group: g, digest: from.digest(), records: records, positions: g.positions(), line: g.line()}
+	d.written = make([]bool, g.rows)
+	var invalid error
+	err := from.footer.Read(ctx, g.number, from.columns, nil, func(t *reader.Table) error {
+		invalid = d.add(ctx, t)
+		return invalid
+	})
+	switch {
+	case ctx.Err() != nil:
+		return 0, context.Cause(ctx)
+	case invalid != nil:
+		return 0, PartError{invalid}
+	case err != nil:
+		return 0, s.table.corrupt(g.part, fmt.Errorf("row group %d: %w", g.number+1, err))
+	}
+	d.markSkipped()
+	return d.digest, nil
+}
+
+// add encodes some rows.
+func (d *decoder) add(ctx context.Context, t *reader.Table) error {
+	defer d.work.Add(1)
+	broken, _ := t.Broken()
+	for _, b := range broken {
+		if err := d.skip(b.Line, b.Err); err != nil {
+			return err
+		}
+	}
+	if t.Len() == 0 {
+		return nil
+	}
+	rowOf := func(i int) int { return t.Line(i) - d.line }
+	recordOf := func(row int) []byte { return d.records[d.positions[row]*d.recordSize:][:d.recordSize] }
+	rows := source.Join([]source.Named{{Table: t, Path: d.table.pathOf(d.group.part), Name: d.group.part.Name}})
+	options := d.coding.Options
+	options.Given.Targets = d.coding.Targets()
+	return tabular.EncodeAll(ctx, rows, options, tabular.Output{
+		Ahead: func(i int) []byte { return recordOf(rowOf(i)) },
+		Sample: func(i int, values []float32) {
+			row := rowOf(i)
+			floats.AppendFloat32s(recordOf(row)[:0], values)
+			d.seal(row)
+		},
+		Invalid: func(i int, err error) error { return d.skip(t.Line(i), err) },
+		Warn:    func(i int, w column.Warning) { d.warn(t.Line(i), w) },
+	})
+}
+
+// seal completes the record of a row.
+func (d *decoder) seal(row int) {
+	position := d.positions[row]
+	rec := d.records[position*d.recordSize:][:d.recordSize]
+	binary.LittleEndian.PutUint32(rec[len(rec)-4:], checksum(rec, d.group.first+position, d.digest))
+	d.written[row] = true
+}
+
+// skip counts an invalid row, or returns an error if the job does not skip it.
+func (d *decoder) skip(line int, cause error) error {
+	isMissing := errors.Is(cause, column.ErrMissing)
+	cause = fmt.Errorf("%s:%d: %w", d.table.pathOf(d.group.part), line, cause)
+	if !d.coding.Skip && !(isMissing && d.coding.Options.Missing == "drop") {
+		return fmt.Errorf("%w (to skip invalid rows, set on_broken: skip, and train with --from RUN)", cause)
+	}
+	d.skipped++
+	if d.cause == nil {
+		d.cause = cause
+	}
+	return nil
+}
+
+// markSkipped writes the records of the rows that gave no sample.
+func (d *decoder) markSkipped() {
+	for row, position := range d.positions {
+		if !d.written[row] {
+			rec := d.records[position*d.recordSize:][:d.recordSize]
+			clear(rec)
+			binary.LittleEndian.PutUint32(rec, skippedMark)
+			d.seal(row)
+		}
+	}
+	// Each warning is for at least twice as many rows as the last, so that a table with many row groups gets few.
+	total := d.skippedRows.Add(int64(d.skipped))
+	if before := total - int64(d.skipped); d.skipped > 0 && math.Ilogb(float64(total)) > math.Ilogb(float64(before)) {
+		d.log.Warn(fmt.Sprintf("invalid rows that this node has skipped so far: %d, such as %v", total, d.cause))
+	}
+}
+
+// warn reports the first category of each column that the preprocessing does not know.
+func (d *decoder) warn(line int, w column.Warning) {
+	if w.Kind != column.UnseenCategory {
+		return
+	}
+	if _, reported := d.warned.LoadOrStore(w.Column, true); !reported {
+		const text = "column %s: categories that the preprocessing was not fitted to, such as %q in %s:%d, are encoded " +
+			"as all zeros (to learn all of them, list the column in ids)"
+		d.log.Warn(fmt.Sprintf(text, w.Column, w.Value, d.group.part.Name, line))
+	}
+}
+
+// usedColumns returns the columns of the table that the samples are made from.
+func (s *Set) usedColumns() []string {
+	used := tabular.Columns(s.Binding.Columns, s.coding.Options)
+	return slices.DeleteFunc(slices.Clone(s.Binding.Columns), func(name string) bool { return !used[name] })
+}

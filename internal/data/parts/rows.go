@@ -1,0 +1,262 @@
+package parts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/split"
+)
+
+// The positions of a row group belong to the splits in this order:
+//
+//	│ test │ validation │ training                    │
+//
+// Rows are held out of all row groups of a small table, and of some evenly spaced row groups of a large one. Otherwise
+// each validation would read the whole table.
+
+const (
+	fewestDonors = 32   // row groups that give held-out rows
+	usualShare   = 0.25 // of its rows that such a row group gives at most, if they are of equal size
+)
+
+// draw returns how many rows each row group gives to a split, which gets a fraction of the rows that are not taken.
+func draw(groups []group, taken []int, fraction float64) []int {
+	drawn := make([]int, len(groups))
+	if fraction == 0 {
+		return drawn
+	}
+	stride := max(1, int(min(float64(len(groups)/fewestDonors), usualShare/fraction)))
+	free := func(i int) int { return groups[i].rows - taken[i] }
+	rows, given := 0, 0
+	for lo := 0; lo < len(groups); lo += stride {
+		hi := min(lo+stride, len(groups))
+		donor := (lo + hi) / 2
+		for i := lo; i < hi; i++ {
+			rows += free(i)
+			if free(i) > 2*free(donor) { // the last row group of a part may be small
+				donor = i
+			}
+		}
+		drawn[donor] = min(free(donor), int(math.Round(fraction*float64(rows)))-given)
+		given += drawn[donor]
+	}
+	return drawn
+}
+
+// Rows is a sequence of samples of a [Set]: the training set followed by the validation set, or the test set.
+type Rows struct {
+	Set     *Set
+	HeldOut int // the samples at the end that are the validation set
+
+	stretches []stretch
+	n         int
+}
+
+// A stretch is some consecutive samples, which have consecutive positions in a row group.
+type stretch struct {
+	start    int // the first sample
+	n        int
+	group    int
+	position int
+}
+
+func (r *Rows) add(group, lo, hi int) {
+	if lo < hi {
+		r.stretches, r.n = append(r.stretches, stretch{r.n, hi - lo, group, lo}), r.n+hi-lo
+	}
+}
+
+// Splits says which fractions of a table are held out. Parts that are named after a split take precedence over
+// Validation, but not over Test.
+type Splits struct {
+	Test       float64 `json:"test,omitempty"`
+	Validation float64 `json:"validation,omitempty"`
+}
+
+// split sets Train, Test and held.
+func (s *Set) split(f Splits) error {
+	var training []group
+	for _, g := range s.groups {
+		if g.part.Split == split.Train {
+			training = append(training, g)
+		}
+	}
+	if s.Binding.Len(split.Validation) > 0 {
+		f.Validation = 0
+	}
+	tested := draw(training, make([]int, len(training)), f.Test)
+	validated := draw(training, tested, f.Validation)
+	s.Train, s.Test, s.held = &Rows{Set: s}, &Rows{Set: s}, make([]int, len(s.groups))
+	validation := &Rows{}
+	for i, g := range s.groups {
+		s.held[i] = g.rows
+		switch {
+		case g.part.Split == split.Train:
+			s.held[i] = tested[0] + validated[0]
+			s.Test.add(i, 0, tested[0])
+			validation.add(i, tested[0], s.held[i])
+			s.Train.add(i, s.held[i], g.rows)
+			tested, validated = tested[1:], validated[1:]
+		case g.part.Split == split.Validation:
+			validation.add(i, 0, g.rows)
+		case f.Test == 0:
+			s.Test.add(i, 0, g.rows)
+		}
+	}
+	switch {
+	case s.Train.n == 0:
+		return errors.New("no rows remain for training")
+	case f.Test > 0 && s.Test.n == 0, f.Validation > 0 && validation.n == 0:
+		return fmt.Errorf("the table has only %d rows, too few to hold some out", s.Binding.Len(split.Train))
+	}
+	for _, v := range validation.stretches {
+		s.Train.add(v.group, v.position, v.position+v.n)
+	}
+	s.Train.HeldOut = validation.n
+	if s.Test.n == 0 {
+		s.Test = nil
+	}
+	return nil
+}
+
+// Len returns the number of samples, including those whose rows are skipped.
+func (r *Rows) Len() int { return r.n }
+
+// from returns the rest of the stretch of sample i.
+func (r *Rows) from(i int) stretch {
+	s := r.stretches[sort.Search(len(r.stretches)-1, func(k int) bool { return r.stretches[k+1].start > i })]
+	return stretch{i, s.n - (i - s.start), s.group, s.position + i - s.start}
+}
+
+// ID returns the ID of sample i: its position, plus the number of rows in the earlier row groups.
+func (r *Rows) ID(i int) uint64 {
+	s := r.from(i)
+	return uint64(r.Set.groups[s.group].first + s.position)
+}
+
+// Key returns the key of sample i. It is the same in every table that has the sample's part.
+func (r *Rows) Key(i int) record.Key {
+	s := r.from(i)
+	return r.Set.groups[s.group].key() + record.Key(s.position)
+}
+
+// Scheme is that of the keys.
+const Scheme record.Scheme = "table: rows of parts"
+
+// Spans returns the keys of all row groups, and which of them are for training.
+func (s *Set) Spans() (all []record.Span) {
+	for i, g := range s.groups {
+		all = append(all, record.Span{First: g.key(), Len: g.rows, Held: s.held[i]})
+	}
+	return all
+}
+
+// Origins returns the part and the row number of the samples with some IDs, as in part-3.parquet:12.
+func (s *Set) Origins(ids []uint64) map[uint64]string {
+	origins, current := map[uint64]string{}, -1
+	var rows []int // by position
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		i := sort.Search(len(s.groups)-1, func(k int) bool { return uint64(s.groups[k+1].first) > id })
+		g := &s.groups[i]
+		if i != current {
+			current, rows = i, make([]int, g.rows)
+			for row, position := range g.positions() {
+				rows[position] = row
+			}
+		}
+		origins[id] = fmt.Sprintf("%s:%d", g.part.Name, g.line()+rows[int(id)-g.first])
+	}
+	return origins
+}
+
+// Groups returns the first sample in each row group.
+func (r *Rows) Groups() (starts []int) {
+	for _, s := range r.stretches {
+		starts = append(starts, s.start)
+	}
+	return starts
+}
+
+// A View is a dataset whose samples may be [Rows].
+type View interface {
+	// InPlace returns the rows that hold sample i and its index in them, or nil.
+	InPlace(i int) (*Rows, int)
+}
+
+// Of returns the rows that a dataset is a view of, or nil if it is not read in place.
+func Of(dataset any) *Rows {
+	if v, ok := dataset.(View); ok {
+		rows, _ := v.InPlace(0)
+		return rows
+	}
+	return nil
+}
+
+// sized is a dataset for which Of does not return nil.
+type sized interface{ Len() int }
+
+// Some returns up to n samples of a dataset that represent it, and are not skipped. Of a training set, it returns only
+// samples from the row groups that the preprocessing was fitted to, so that no others are downloaded. Any prefix of the
+// result is spread over the dataset too. The result is nil unless the dataset is read in place.
+func Some(ctx context.Context, dataset sized, n int) ([]int, error) {
+	r := Of(dataset)
+	if r == nil {
+		return nil, nil
+	}
+	var candidates []stretch // with start as an index in the dataset
+	total := 0
+	for _, s := range r.stretches {
+		_, isSampled := r.Set.groups[s.group].part.Sampled[r.Set.groups[s.group].number]
+		lo, hi := firstFrom(dataset, s.start), firstFrom(dataset, s.start+s.n)
+		if isHeld := s.position < r.Set.held[s.group]; lo < hi && (isSampled || isHeld) {
+			candidates, total = append(candidates, stretch{start: lo, n: hi - lo}), total+hi-lo
+		}
+	}
+	if candidates == nil {
+		candidates, total = []stretch{{n: dataset.Len()}}, dataset.Len()
+	}
+	var some []int
+	for _, s := range candidates {
+		share := min(int64(s.n), (int64(s.n)*int64(n)+int64(total)-1)/int64(total))
+		some = append(some, split.Permutation(0, s.start, int(share))...)
+	}
+	some, err := Valid(ctx, dataset, some)
+	const block = 64 // samples that stay together, so that they are read together
+	blocks := slices.Collect(slices.Chunk(some, max(1, min(block, len(some)/block))))
+	split.Shuffle(1, blocks)
+	return slices.Concat(blocks...)[:min(n, len(some))], err
+}
+
+// firstFrom returns the first sample of a dataset whose index in its rows is at least i.
+func firstFrom(dataset sized, i int) int {
+	return sort.Search(dataset.Len(), func(k int) bool {
+		_, at := dataset.(View).InPlace(k)
+		return at >= i
+	})
+}
+
+// Valid removes the samples whose rows are skipped from some samples of a dataset.
+func Valid(ctx context.Context, dataset any, samples []int) ([]int, error) {
+	if r := Of(dataset); r == nil || !r.Set.Skips() {
+		return samples, nil
+	}
+	const together = 1 << 14
+	var b Batch
+	valid := samples[:0]
+	for some := range slices.Chunk(samples, together) {
+		if _, err := b.Load(ctx, dataset, some); err != nil {
+			return nil, err
+		}
+		for _, i := range some {
+			if rows, at := dataset.(View).InPlace(i); !isSkipped(b.record(rows, at)) {
+				valid = append(valid, i)
+			}
+		}
+	}
+	return valid, nil
+}

@@ -1,0 +1,421 @@
+package parts
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+)
+
+// Coding says how rows become samples.
+type Coding struct {
+	Options tabular.Options              // with the given features
+	Targets func() []tabular.GivenTarget // returns a new copy of the given targets
+	Target  int                          // the length of y
+	Skip    bool                         // invalid rows are skipped
+	Key     string                       // differs between codings with different results; a part of file names
+}
+
+// Config describes a [Set].
+type Config struct {
+	Binding *Binding
+	Table   *Table // nil if the rows come from Peers
+	Peers   Peers
+	Coding  Coding
+	Splits  Splits
+	Order   Order
+
+	CacheDir   string
+	CacheBytes int64 // 0 is most of the free space
+	Log        *slog.Logger
+}
+
+// A Set holds the samples of a table. It loads a row group into its cache when one of its samples is first needed. It
+// is safe for concurrent use.
+type Set struct {
+	Binding     *Binding
+	Order       Order
+	Train, Test *Rows // Test may be nil
+
+	bound  []byte // Binding as JSON
+	table  *Table
+	peers  Peers
+	coding Coding
+	groups []group
+	held   []int // the positions of each row group that are not for training
+	cache  *cache
+	log    *slog.Logger
+
+	recordSize    int
+	compact       int // the length of x in a record
+	hasCategories bool
+
+	life       context.Context // of the loads, which outlast the reads that start them
+	stop       context.CancelFunc
+	running    sync.WaitGroup
+	holders    atomic.Int32
+	memory     *semaphore.Weighted // of loadShares
+	workspaces sync.Pool
+	recent     recentBlocks
+
+	mu     sync.Mutex
+	loads  map[string]*load // by the name of the file
+	lender Lender
+
+	work        atomic.Uint64
+	skippedRows atomic.Int64
+	warned      sync.Map // the subjects of the warnings that are given once
+}
+
+// A load puts a file into the cache.
+type load struct {
+	group   int
+	done    chan struct{}
+	err     error
+	failure atomic.Pointer[error] // of the last request, while it is being repeated
+}
+
+// NewSet returns the samples of a table. It reads nothing. The caller calls [Set.Hold].
+func NewSet(c Config) (*Set, error) {
+	if err := c.Binding.validate(); err != nil {
+		return nil, err
+	}
+	features := c.Coding.Options.Given.Features
+	s := &Set{
+		Binding: c.Binding, Order: c.Order, table: c.Table, peers: c.Peers, coding: c.Coding,
+		groups: c.Binding.groups(), compact: tabular.CompactLen(features), hasCategories: tabular.HasCategories(features),
+		memory: semaphore.NewWeighted(loadShares), loads: map[string]*load{},
+		log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
+	}
+	s.recordSize = 4 * (c.Coding.Target + s.compact + 1)
+	err := s.split(c.Splits)
+	if err == nil {
+		s.bound, err = json.Marshal(c.Binding)
+	}
+	if err == nil {
+		s.cache, err = openCache(c.CacheDir, c.CacheBytes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.life, s.stop = context.WithCancel(context.Background())
+	return s, nil
+}
+
+// Hold counts a user of the set, until release is called. The last release ends the loads and closes also, unless that
+// is nil.
+func (s *Set) Hold(also io.Closer) (release func() error) {
+	s.holders.Add(1)
+	return sync.OnceValue(func() error {
+		if s.holders.Add(-1) > 0 {
+			return nil
+		}
+		s.mu.Lock()
+		s.stop()
+		s.mu.Unlock()
+		s.running.Wait()
+		if also == nil {
+			return nil
+		}
+		return also.Close()
+	})
+}
+
+// Skips reports whether the job skips invalid rows, so that reads may return [ErrSkipped].
+func (s *Set) Skips() bool { return s.coding.Skip || s.coding.Options.Missing == "drop" }
+
+// NumGroups returns the number of row groups, which is 0 for a nil set.
+func (s *Set) NumGroups() int {
+	if s == nil {
+		return 0
+	}
+	return len(s.groups)
+}
+
+// Bound returns the value of [Options.Bound] that opens the same parts again. It is nil for a nil set.
+func (s *Set) Bound() []byte {
+	if s == nil {
+		return nil
+	}
+	return s.bound
+}
+
+// Changed returns the error for a row group whose digest is not the one that it had before.
+func (s *Set) Changed(group int) error {
+	g := &s.groups[group]
+	path := g.part.Name
+	if s.table != nil {
+		path = s.table.pathOf(g.part)
+	}
+	return changed(path, fmt.Sprintf("has changed in row group %d", g.number+1))
+}
+
+// Work returns a number that grows while row groups are being loaded.
+func (s *Set) Work() uint64 { return s.work.Load() }
+
+// Waiting says why a row group cannot be loaded at the moment. It returns "" if all loads make progress, or if s
+// is nil.
+func (s *Set) Waiting() string {
+	if s == nil {
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first := ""
+	for _, l := range s.loads {
+		if err := l.failure.Load(); err != nil {
+			if text := fmt.Sprintf("%v: %v", &s.groups[l.group], *err); first == "" || text < first {
+				first = text
+			}
+		}
+	}
+	return first
+}
+
+// fileOf returns the name of the file with all records of a row group, or with its held-out records.
+func (s *Set) fileOf(group int, held bool) string {
+	if held {
+		return fmt.Sprintf("%s-%d-%d%s", s.coding.Key, group, s.held[group], heldSuffix)
+	}
+	return fmt.Sprintf("%s-%d%s", s.coding.Key, group, allSuffix)
+}
+
+// isHeld reports whether a stretch is in a file of held-out records.
+func (s *Set) isHeld(at stretch) bool {
+	return at.position+at.n <= s.held[at.group] && s.held[at.group] < s.groups[at.group].rows
+}
+
+// cached returns the name of a file in the cache that has a stretch, or "".
+func (s *Set) cached(at stretch) string {
+	if name := s.fileOf(at.group, true); s.isHeld(at) && s.cache.has(name) {
+		return name
+	}
+	if name := s.fileOf(at.group, false); s.cache.has(name) {
+		return name
+	}
+	return ""
+}
+
+// Reject is like [Set.Changed], and also removes the row group from the cache, since the user may restore its part.
+func (s *Set) Reject(group int) error {
+	return errors.Join(s.Changed(group), s.cache.remove(s.fileOf(group, false)), s.cache.remove(s.fileOf(group, true)))
+}
+
+// expect begins to load a stretch unless it is in the cache, and keeps it there until done is called.
+func (s *Set) expect(at stretch) (done func()) {
+	name := s.cached(at)
+	done = s.cache.pin(cmp.Or(name, s.fileOf(at.group, s.isHeld(at))))
+	if name == "" {
+		s.begin(at)
+	}
+	return done
+}
+
+// readCached fills dst with the records of a stretch. The error is fs.ErrNotExist unless they are in the cache.
+func (s *Set) readCached(at stretch, dst []byte) (record.Key, error) {
+	name := s.cached(at)
+	if name == "" {
+		return 0, fs.ErrNotExist
+	}
+	digest, err := s.cache.read(name, int64(at.position)*int64(s.recordSize), dst)
+	if err == nil {
+		err = s.verify(at, dst, digest)
+	}
+	if err == nil {
+		return digest, nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) { // otherwise another process has evicted it
+		s.log.Warn("a cached row group cannot be read; loading it again", "error", err)
+	}
+	return 0, cmp.Or(s.cache.remove(name), fs.ErrNotExist)
+}
+
+// read fills dst with the records of a stretch, and returns the digest of their row group.
+func (s *Set) read(ctx context.Context, at stretch, dst []byte) (record.Key, error) {
+	const mostLoads = 5
+	for loads := 0; ; loads++ {
+		digest, err := s.readCached(at, dst)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return digest, err
+		}
+		if loads == mostLoads {
+			return 0, fmt.Errorf("the cache in %s does not keep %v", s.cache.dir, &s.groups[at.group])
+		}
+		l := s.begin(at)
+		select {
+		case <-l.done:
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+		if l.err != nil {
+			return 0, l.err
+		}
+	}
+}
+
+// begin starts loading the file with a stretch, unless that is under way.
+func (s *Set) begin(at stretch) *load {
+	held := s.isHeld(at)
+	name := s.fileOf(at.group, held)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := cmp.Or(s.loads[name], s.loads[s.fileOf(at.group, false)]); l != nil {
+		return l
+	}
+	l := &load{group: at.group, done: make(chan struct{}), err: s.life.Err()}
+	if l.err != nil {
+		close(l.done)
+		return l
+	}
+	s.loads[name] = l
+	s.running.Go(func() {
+		l.err = s.load(l, at, held)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.loads, name)
+		close(l.done)
+	})
+	return l
+}
+
+// loadShares is the memory of all loads, in units of which each takes at least one.
+const loadShares = 8
+
+// shareOf returns the units of loadShares that the load of a row group takes. Loads that wait for a bucket need no CPU,
+// so even a node with one core has a few.
+func (s *Set) shareOf(g *group) int64 {
+	const mostBytes = 512 << 20
+	unit := min(mostBytes, memlimit.Bytes()/8) / loadShares
+	least := max(1, loadShares/int64(runtime.GOMAXPROCS(0)+1))
+	return min(loadShares, max(least, 2*int64(g.rows)*int64(s.recordSize)/unit))
+}
+
+// load puts a stretch into the cache, with the other records of its file.
+func (s *Set) load(l *load, at stretch, held bool) error {
+	g := &s.groups[l.group]
+	share := s.shareOf(g)
+	if err := s.memory.Acquire(s.life, share); err != nil {
+		return err
+	}
+	defer s.memory.Release(share)
+	if s.cached(at) != "" { // another load or another process has stored it meanwhile
+		return nil
+	}
+	w, _ := s.workspaces.Get().(*workspace)
+	w = cmp.Or(w, new(workspace))
+	defer s.workspaces.Put(w)
+	digest, err := s.copyFromPeers(l.group, held, w)
+	if errors.Is(err, errNotCopied) {
+		held = false
+		digest, err = s.decodeGroup(l, w)
+	}
+	if err != nil {
+		return err
+	}
+	if n := s.held[l.group]; n > 0 && n < g.rows {
+		err = s.cache.put(s.fileOf(l.group, true), digest, w.records[:n*s.recordSize])
+	}
+	if err == nil && !held {
+		err = s.cache.put(s.fileOf(l.group, false), digest, w.records)
+	}
+	if s.cache.isThrashing() {
+		if _, reported := s.warned.LoadOrStore(s.cache, true); !reported {
+			s.log.Warn("the cache is too small for this node's shards, so it reads them many times: " + cacheRemedy)
+		}
+	}
+	return err
+}
+
+// decodeGroup fills w.records from the table. It waits for as long as the store has transient failures.
+func (s *Set) decodeGroup(l *load, w *workspace) (record.Key, error) {
+	const firstPause, longestPause = 250 * time.Millisecond, 5 * time.Second
+	g := &s.groups[l.group]
+	if err := w.reserve(g.rows * s.recordSize); err != nil {
+		return 0, fmt.Errorf("%v: %w", g, err)
+	}
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		d, err := s.table.download(s.life, g, s.usedColumns(), &w.download)
+		switch {
+		case err == nil:
+			if _, reported := s.warned.LoadAndDelete(s.table); reported {
+				s.log.Info("no longer waiting for data")
+			}
+			l.failure.Store(nil)
+			return s.decode(s.life, g, d, w.records)
+		case isFinal(err) || s.life.Err() != nil:
+			return 0, err
+		}
+		l.failure.Store(&err)
+		if _, reported := s.warned.LoadOrStore(s.table, true); !reported {
+			s.log.Warn("waiting for data: a request has failed, and is repeated until it succeeds", "error", err)
+		}
+		notify.Wait(s.life, nil, pause)
+	}
+}
+
+// LoadSample puts the row groups of the sample into the cache, while their bytes are in memory.
+func (s *Set) LoadSample(ctx context.Context) error {
+	return s.loadEach(ctx, func(g *group) bool { return g.part.Sampled[g.number] != 0 })
+}
+
+// LoadAll puts all row groups into the cache, so that the set no longer needs its table or its peers. It fails at once
+// if the cache is too small.
+func (s *Set) LoadAll(ctx context.Context) error {
+	if need := s.Bytes(); need > s.cache.limit {
+		return fmt.Errorf("the cache has room for %d of %d bytes", s.cache.limit, need)
+	}
+	return s.loadEach(ctx, func(*group) bool { return true })
+}
+
+func (s *Set) loadEach(ctx context.Context, wanted func(*group) bool) error {
+	rec := make([]byte, s.recordSize)
+	for i := range s.groups {
+		if g := &s.groups[i]; wanted(g) {
+			if _, err := s.read(ctx, stretch{n: 1, group: i, position: g.rows - 1}, rec); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Bytes returns the size of all records in a cache.
+func (s *Set) Bytes() (size int64) {
+	for i, g := range s.groups {
+		size += 2*digestSize + int64(g.rows+s.held[i]%g.rows)*int64(s.recordSize)
+	}
+	return size
+}
+
+const cacheRemedy = "raise --data-cache, free disk space, add nodes, or set shuffle_window"
+
+// CacheBytes returns the size limit of the cache.
+func (s *Set) CacheBytes() int64 { return s.cache.limit }
+
+// BytesFor returns the size of the cache that a node needs for some of all shards. window is as in the job.
+func (s *Set) BytesFor(shards, all, window int) int64 {
+	largest, held := 0, 0
+	for i, g := range s.groups {
+		largest, held = max(largest, g.rows), held+s.held[i]
+	}
+	rows := int64(s.Train.n)*int64(shards)/int64(all) + 2*int64(largest) // a range of shards begins and ends within groups
+	if window > 0 {
+		rows = min(rows, 2*int64(shards)*int64(max(window, largest))) // the current windows, and the next
+	}
+	return min(s.Bytes(), (rows+int64(held))*int64(s.recordSize))
+}

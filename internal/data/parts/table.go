@@ -1,0 +1,298 @@
+// Package parts reads a table of Parquet parts where it lies, in a folder or a bucket, one row group at a time. Opening
+// it reads only the footers and a sample, so the table may be larger than any node's memory and disk.
+//
+//	listing ─► footers ─► Table ─► a sample ─► the preprocessing ─┐
+//	                        └─► row group ─► records, shuffled ───┴─► Set ─► cache ─► Rows ─► Batch
+//	                                 another node's Set ──────────────┘
+//
+// The rows of a row group are stored in a random order that depends only on its part. A row's place in that order is
+// its position. Any range of positions is therefore a random sample of the row group, and is read at once.
+//
+// # Files
+//
+//	table.go, location.go   the parts to which a run is bound; finding them in a folder or a bucket
+//	download.go             reading their bytes, and noticing changes
+//	sample.go               the rows from which the preprocessing is fitted
+//	rows.go, batch.go       the splits, and the samples in them
+//	set.go, decode.go       loading a row group; its records
+//	cache.go, peers.go      the records on this node, and on others
+package parts
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/objects"
+)
+
+// A Part is a Parquet file of a table.
+type Part struct {
+	Name      string            `json:"name"` // slash-separated, and relative to the folder
+	Size      int64             `json:"size"`
+	Footer    record.Key        `json:"footer"` // the digest of the footer
+	Rows      []int             `json:"rows"`   // of each row group
+	Split     split.Split       `json:"split"`
+	Partition map[string]string `json:"partition,omitempty"`
+
+	// Sampled holds the digests of the row groups from which the preprocessing was fitted, by their number in the part.
+	Sampled map[int]record.Key `json:"sampled,omitempty"`
+}
+
+// A Binding lists the parts of a table. A run stores it, and reads no other parts.
+type Binding struct {
+	Columns []string `json:"columns"` // of all parts, and then their partitions
+	Parts   []Part   `json:"parts"`
+}
+
+// Fingerprint identifies the rows and their order. It does not depend on the names of the parts.
+func (b *Binding) Fingerprint() [sha256.Size]byte {
+	h := sha256.New()
+	fmt.Fprintf(h, "dlnode parts 1\n%q\n", b.Columns)
+	for _, p := range b.Parts {
+		fmt.Fprintf(h, "%d %d %d %d %q %v\n", p.Size, p.Footer, p.Rows, p.Split, p.Partition, p.Sampled)
+	}
+	return [sha256.Size]byte(h.Sum(nil))
+}
+
+// Len returns the number of rows in the parts of a split.
+func (b *Binding) Len(s split.Split) (n int) {
+	for _, p := range b.Parts {
+		for i := 0; p.Split == s && i < len(p.Rows); i++ {
+			n += p.Rows[i]
+		}
+	}
+	return n
+}
+
+// validate checks a binding that was read from a checkpoint or from another node.
+func (b *Binding) validate() error {
+	for _, p := range b.Parts {
+		isInvalid := func(rows int) bool { return rows < 0 || rows > maxGroupRows }
+		if !isLocal(p.Name) || slices.ContainsFunc(p.Rows, isInvalid) {
+			return fmt.Errorf("the list of parts is invalid at %q", p.Name)
+		}
+	}
+	if b.Len(split.Train) == 0 {
+		return errors.New("the table has no training rows")
+	}
+	return nil
+}
+
+// maxGroupRows bounds the rows of a row group, all of which are in memory while it is decoded.
+const maxGroupRows = 1 << 26
+
+// A group is a row group that has rows.
+type group struct {
+	part   *Part
+	number int // in the part
+	rows   int
+	first  int // the rows of the table before it
+}
+
+func (g *group) String() string { return fmt.Sprintf("row group %d of %s", g.number+1, g.part.Name) }
+
+// key returns the key of the record at position 0, which also seeds the order of the rows.
+func (g *group) key() record.Key { return g.part.Footer.With(record.Key(g.number)) | 1 }
+
+// positions returns the position of each row.
+func (g *group) positions() []int { return split.Permutation(uint64(g.key()), 0, g.rows) }
+
+// line returns the number in the part of the row group's first row, from 1.
+func (g *group) line() int {
+	line := 1
+	for _, rows := range g.part.Rows[:g.number] {
+		line += rows
+	}
+	return line
+}
+
+func (b *Binding) groups() (all []group) {
+	first := 0
+	for i := range b.Parts {
+		for number, rows := range b.Parts[i].Rows {
+			if rows > 0 {
+				all, first = append(all, group{&b.Parts[i], number, rows, first}), first+rows
+			}
+		}
+	}
+	return all
+}
+
+// Options say which table to open.
+type Options struct {
+	Path       string                                      // a file, a folder, a pattern or s3://BUCKET/PREFIX
+	Bucket     func(address string) (objects.Store, error) // opens a bucket
+	Bound      []byte                                      // a Binding as JSON; nil takes the parts that are there
+	Partitions bool                                        // partitions are columns
+	Target     string                                      // the column whose order is of interest; may be empty
+	Format     reader.Options
+	Kept       *Kept // may be nil
+	Log        *slog.Logger
+}
+
+// A Table is a [Binding] whose parts can be read. It is safe for concurrent use.
+type Table struct {
+	Binding
+	Notes      diag.Log // on the files
+	Partitions []string // the keys of the partitions, whether or not they are columns
+	Others     []string // Parquet files that are there, but not in Options.Bound
+
+	options  Options
+	store    objects.Store
+	versions map[string]string // of the parts when they were listed, by name
+	bounds   map[string][]span // of the target in each row group, by the name of the part
+
+	mu      sync.Mutex
+	footers map[string]*footer // of some parts, by name
+}
+
+// ErrNotParquet is wrapped by the error for a table that has other files.
+var ErrNotParquet = errors.New("only Parquet files are read in place")
+
+// Open lists the parts of a table, and reads their footers.
+func Open(ctx context.Context, o Options) (*Table, error) {
+	t := &Table{options: o, versions: map[string]string{}, bounds: map[string][]span{}, footers: map[string]*footer{}}
+	at, err := locate(o)
+	if err != nil {
+		return nil, err
+	}
+	t.store = at.store
+	if o.Bound == nil {
+		err = t.find(ctx, at)
+	} else {
+		err = t.findBound(ctx, at)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := t.readFooters(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.validate(); err != nil {
+		return nil, fmt.Errorf("%s: %w", o.Path, err)
+	}
+	return t, nil
+}
+
+// findBound takes the parts of Options.Bound, which must all be there.
+func (t *Table) findBound(ctx context.Context, at location) error {
+	if err := json.Unmarshal(t.options.Bound, &t.Binding); err != nil {
+		return fmt.Errorf("the run's list of parts: %w", err)
+	}
+	if err := t.validate(); err != nil {
+		return err
+	}
+	listed, err := at.list(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range t.Parts {
+		p := &t.Parts[i]
+		switch o, found := listed[p.Name]; {
+		case !found:
+			return t.changed(p, "was removed")
+		case o.Size != p.Size:
+			return t.changed(p, fmt.Sprintf("has %d bytes instead of %d", o.Size, p.Size))
+		default:
+			t.versions[p.Name] = o.Version
+			delete(listed, p.Name)
+		}
+	}
+	t.Others = slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool { return !at.mayBePart(name) })
+	return nil
+}
+
+// readFooters completes the parts and the columns. Those of a bound table are only checked.
+func (t *Table) readFooters(ctx context.Context) error {
+	const requests = 16 // at once, which hides the latency of a bucket
+	columns := make([][]string, len(t.Parts))
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(requests)
+	for i := range t.Parts {
+		all.Go(func() error {
+			p := &t.Parts[i]
+			f, err := withRetries(ctx, func() (*footer, error) { return t.footerOf(ctx, p) })
+			if err != nil {
+				return err
+			}
+			p.Footer, p.Rows, columns[i] = f.digest, f.Rows(), f.Columns()
+			if rows := slices.Max(append(p.Rows, 0)); rows > maxGroupRows {
+				return fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
+			}
+			t.noteBounds(p, f)
+			return nil
+		})
+	}
+	if err := all.Wait(); err != nil || t.options.Bound != nil {
+		return err
+	}
+	t.joinColumns(columns)
+	return nil
+}
+
+// joinColumns sets the columns from those of each part. A part may lack some, which are then missing in its rows.
+func (t *Table) joinColumns(ofParts [][]string) {
+	var keys []string
+	if t.options.Partitions {
+		keys = t.Partitions
+	}
+	for i, columns := range ofParts {
+		if !t.options.Partitions {
+			t.Parts[i].Partition = nil
+		}
+		if !slices.ContainsFunc(t.Parts[i].Rows, func(rows int) bool { return rows > 0 }) {
+			ofParts[i] = nil
+			continue
+		}
+		for _, name := range columns {
+			if !slices.Contains(t.Columns, name) {
+				t.Columns = append(t.Columns, name)
+			}
+		}
+	}
+	for _, name := range t.Columns {
+		lacks := func(columns []string) bool { return columns != nil && !slices.Contains(columns, name) }
+		if i := slices.IndexFunc(ofParts, lacks); i >= 0 && !slices.Contains(keys, name) {
+			t.Notes.Warn("column %s is missing in the rows of some parts, such as %s", name, t.Parts[i].Name)
+		}
+	}
+	for _, key := range keys {
+		if !slices.Contains(t.Columns, key) {
+			t.Columns = append(t.Columns, key)
+		}
+	}
+	if len(t.Partitions) > 0 && !t.options.Partitions {
+		const text = "partitions that are not read as columns: %s (set partitions: true to read them)"
+		t.Notes.Warn(text, diag.List(t.Partitions))
+	}
+}
+
+// String returns the path or the URL of the folder.
+func (t *Table) String() string { return t.store.String() }
+
+func (t *Table) pathOf(p *Part) string { return t.store.String() + "/" + p.Name }
+
+// Version identifies the parts as they were listed. It changes when one of them is written again.
+func (t *Table) Version() [sha256.Size]byte {
+	h := sha256.New()
+	for _, p := range t.Parts {
+		fmt.Fprintf(h, "%q %d %q %d %q\n", p.Name, p.Footer, t.versions[p.Name], p.Split, p.Partition)
+	}
+	return [sha256.Size]byte(h.Sum(nil))
+}
+
+func (t *Table) log() *slog.Logger { return cmp.Or(t.options.Log, slog.New(slog.DiscardHandler)) }

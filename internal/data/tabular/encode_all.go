@@ -1,0 +1,108 @@
+package tabular
+
+import (
+	"context"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// Output receives the rows of [EncodeAll], in their order.
+type Output struct {
+	Ahead   func(row int) []byte            // returns the memory to which a later call of Sample will write
+	Sample  func(row int, values []float32) // values is y, followed by the compact form of x
+	Invalid func(row int, err error) error  // an error ends the encoding
+	Warn    func(row int, w column.Warning)
+}
+
+// Columns returns those columns of a header that [EncodeAll] reads.
+func Columns(header []string, o Options) map[string]bool {
+	used, find := map[string]bool{}, match.NewHeader(header)
+	for _, name := range slices.Concat(Fields(o.Given.Features), o.TargetNames()) {
+		if at := find.Find(name); at >= 0 {
+			used[header[at]] = true
+		}
+	}
+	return used
+}
+
+// EncodeAll encodes the training rows of t with a preprocessing that is wholly given, and has no images. Unlike [Fit],
+// it reads the rows once, and treats each by itself.
+func EncodeAll(ctx context.Context, t *source.Records, o Options, out Output) error {
+	r, err := withGiven(ctx, t, o)
+	if err != nil {
+		return err
+	}
+	coder := newBatchEncoder(r.encoder(), len(r.Header), r.target.places())
+	values := make([]float32, r.target.width()+coder.compact)
+	y, x := values[:r.target.width()], values[r.target.width():]
+	var row int
+	warn := func(w column.Warning) { out.Warn(row, w) }
+	return t.EachBatch(ctx, t.Train, coder.columns, func(b *source.Batch) error {
+		coder.start(b)
+		for i := range b.Rows {
+			const ahead = 8 // rows
+			if i+ahead < len(b.Rows) {
+				kernel.PrefetchNow(out.Ahead(b.Rows[i+ahead]))
+			}
+			row = b.Rows[i]
+			err := coder.row(i, x, warn)
+			if err == nil {
+				_, err = r.target.encode(coder.fields, y)
+			}
+			if err == nil {
+				out.Sample(row, values)
+			} else if err := out.Invalid(row, err); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// withGiven prepares the encoding of t, which needs only the [Columns].
+func withGiven(ctx context.Context, t *source.Records, o Options) (*Fitted, error) {
+	if _, err := spreadNested(ctx, t, &o); err != nil {
+		return nil, err
+	}
+	r := &Fitted{Options: o, Table: Table{t}, log: &diag.Log{}, Transform: o.Given.Features}
+	r.header = match.NewHeader(t.Header)
+	r.spell()
+	if err := r.adoptTargets(); err != nil {
+		return nil, err
+	}
+	if _, err := match.Columns(t.Header, false, slices.Concat(Fields(r.Transform), r.TargetNames())...); err != nil {
+		return nil, err
+	}
+	isUnread := func(v NAValue) bool { return v.Column != "" && r.header.Find(v.Column) < 0 }
+	r.NAValues = slices.DeleteFunc(r.NAValues, isUnread)
+	if err := r.applyMarkers(); err != nil {
+		return nil, err
+	}
+	for _, target := range r.Given.Targets {
+		r.adapted = append(r.adapted, target.Column)
+	}
+	r.adapted = append(r.adapted, r.Transform.Columns...)
+	if slices.ContainsFunc(r.adapted, func(c Column) bool { return c.Read != nil && c.Read.Comma }) {
+		if err := r.adaptGiven(ctx); err != nil { // the preprocessing may be that of a text file
+			return nil, err
+		}
+	}
+	r.labels = make([]*column.Survey, len(r.TargetNames()))
+	return r, r.findTarget(ctx)
+}
+
+// CountClasses returns the number of training rows in each of the classes of a single target.
+func (r *Fitted) CountClasses(ctx context.Context, classes int) ([]int, error) {
+	counts, y := make([]int, classes), make([]float32, r.target.width())
+	return counts, r.Each(ctx, r.Train, func(_ int, fields [][]byte) error {
+		if _, invalid := r.target.encode(fields, y); invalid == nil {
+			counts[int(y[0])]++
+		}
+		return nil
+	})
+}

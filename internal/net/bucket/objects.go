@@ -1,0 +1,41 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/dlnode/dlnode/internal/format/objects"
+)
+
+var _ objects.Store = (*Bucket)(nil)
+
+// Objects implements [objects.Store]. The version of an object is its ETag.
+func (b *Bucket) Objects(ctx context.Context, prefix string) (all []objects.Object, err error) {
+	err = b.each(ctx, prefix, func(name string, o minio.ObjectInfo) {
+		all = append(all, objects.Object{Name: name, Size: o.Size, Version: strings.Trim(o.ETag, `"`)})
+	})
+	return all, err
+}
+
+// Range implements [objects.Store].
+func (b *Bucket) Range(ctx context.Context, name string, off, n int64) (io.ReadCloser, string, error) {
+	var opts minio.GetObjectOptions
+	if err := opts.SetRange(off, off+n-1); err != nil {
+		return nil, "", fmt.Errorf("%w: %w", err, fs.ErrInvalid)
+	}
+	r, info, _, err := b.core.GetObject(ctx, b.name, b.prefix+name, opts)
+	if a, ok := errors.AsType[minio.ErrorResponse](err); ok && a.StatusCode == http.StatusRequestedRangeNotSatisfiable {
+		return io.NopCloser(strings.NewReader("")), "", nil // the object ends before off
+	}
+	if err != nil {
+		return nil, "", b.explain("read", name, err)
+	}
+	return r, strings.Trim(info.ETag, `"`), nil
+}
