@@ -395,12 +395,22 @@ func (s *Store) Trajectories() ([]Run, error) {
 	return runs, nil
 }
 
-func (s *Store) readJob(e Entry) (job []byte, err error) {
+// Meta returns the content of the meta.json of a checkpoint, as [Snapshot.Meta] has it. It reads no tensors.
+func (s *Store) Meta(e Entry) ([]byte, error) {
+	i := slices.IndexFunc(e.Manifest.Files, func(f FileSum) bool { return f.Name == metaFile })
+	if i < 0 {
+		return nil, fmt.Errorf("checkpoint: %s has no %s", e.Path, metaFile)
+	}
+	return s.readListed(e, e.Manifest.Files[i])
+}
+
+func (s *Store) readJob(e Entry) ([]byte, error) { return s.readListed(e, e.Manifest.Files[0]) }
+
+func (s *Store) readListed(e Entry, f FileSum) (content []byte, err error) {
 	defer s.Hold(e.Path)()
-	f := e.Manifest.Files[0]
 	err = s.readFile(e.Path, f, func(r io.Reader) error {
-		job, err = readAll(r, f.Size)
+		content, err = readAll(r, f.Size)
 		return err
 	})
-	return job, err
+	return content, err
 }

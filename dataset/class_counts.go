@@ -7,8 +7,11 @@ import (
 )
 
 // ClassCounts returns the number of samples in each class, or nil if the dataset has no classes. It reads all samples unless the
-// counts are stored.
+// counts are stored. Those of a table that is read in place are estimated from its sample.
 func ClassCounts(d Dataset) ([]int, error) {
+	if t := inPlaceBelow(d); t != nil {
+		return t.estimateClasses(d.Len()), nil
+	}
 	switch d := d.(type) {
 	case *relabeled:
 		if d.oneHot {

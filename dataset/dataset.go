@@ -33,6 +33,7 @@
 //	detect.go, probe*                     guessing the kind of a file or folder
 //	records*, record_keys.go              from records to packed samples; the keys that decide the splits
 //	table_samples.go, text_samples.go     the samples of tables and of labeled texts
+//	in_place*                             tables of Parquet parts that are read where they lie
 //	store_*                               packed data: its format, its cache, and its copies on other nodes
 //	preprocessing.go, fitted.go           what is fitted to the training set, and stored with a model
 //	columns.go, language.go               the preprocessing of tables and of language models
@@ -112,6 +113,8 @@ func Close(all ...Dataset) (err error) {
 	for _, d := range all {
 		if p := packedBelow(d); p != nil {
 			err = errors.Join(err, p.Close())
+		} else if t := inPlaceBelow(d); t != nil {
+			err = errors.Join(err, t.release())
 		}
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/pairs"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
@@ -31,6 +32,7 @@ type Guess struct {
 	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently
 	losses  map[string]string // likewise, Env.Targets
 	kept    *source.Kept      // the files of a table, until it is opened; may be nil
+	sampled *parts.Kept       // likewise, the sample of a table that is read in place
 }
 
 // Hints tell [GuessSpec] what is already known about the data.
@@ -57,7 +59,7 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		return nil, fmt.Errorf("dataset: where: %w", err)
 	}
 	defer env.reading(path)()
-	env.kept = source.NewKept()
+	env.kept, env.sampled = source.NewKept(), new(parts.Kept)
 	p := newProbe(ctx, path, known, env)
 	g, err := p.detect(ctx)
 	if err == nil {
@@ -111,6 +113,9 @@ const (
 // detect asks each kind, in the order of their ranks, whether it recognizes the files. Only the kinds of rank ownFormat
 // are asked before the path is listed.
 func (p *probe) detect(ctx context.Context) (*Guess, error) {
+	if g, err := p.detectInPlace(ctx); g != nil || err != nil {
+		return g, err
+	}
 	for rank := range ranks {
 		if rank == ownFormat+1 {
 			if err := p.list(ctx); err != nil {
@@ -160,7 +165,7 @@ func (p *probe) hasChatsWithoutModel(err error) bool {
 // and then with invalid samples skipped. It updates g.Spec accordingly. It fails for pairs and tagged texts with an
 // unused field whose values look like ratings, unless [Hints.Where] names that field.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	env.kept = g.kept
+	env.kept, env.sampled = g.kept, g.sampled
 	defer g.kept.Close() // only read from
 	train, test, err = g.open(ctx, env)
 	if err != nil {
@@ -186,7 +191,7 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 		env.Targets = g.losses
 	}
 	train, test, err = Open(ctx, g.Spec, env)
-	if err == nil || ctx.Err() != nil || buffer.IsShortage(err) || errors.Is(err, errNoSpace) {
+	if err == nil || ctx.Err() != nil || isInPlace(g.Spec) || buffer.IsShortage(err) || errors.Is(err, errNoSpace) {
 		return train, test, err
 	}
 	split, was := t.testSplit, *t.testSplit
@@ -210,6 +215,9 @@ func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err err
 func (g *Guess) Divisible(ctx context.Context, env Env) (n int, err error) {
 	defer env.reading(g.Spec.Kind())()
 	env.kept = g.kept
+	if isInPlace(g.Spec) {
+		return g.Spec.(*CSV).divisibleRows(ctx, env)
+	}
 	lenient := clone(g.Spec)
 	if onBroken := descriptorOf(lenient).onBroken; onBroken != nil {
 		*onBroken = "skip" // invalid records are reported when the data is opened

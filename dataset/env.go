@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -16,7 +17,7 @@ type Env struct {
 	Dir       string                               // base directory of relative paths in a Spec; empty means the working directory
 	Packed    string                               // directory or URL of packed data to read instead of the files of a Spec
 	Peers     Source                               // nodes to read the data from, instead of any other source; requires KeepDir and KeepBytes
-	Buckets   func(address string) (Source, error) // opens packed data in object storage, such as s3://bucket/data; nil rejects such addresses
+	Buckets   func(address string) (Source, error) // opens data in object storage, such as s3://bucket/data; nil rejects such addresses
 	KeepDir   string                               // cache directory for blocks from a web server or from Peers, private to this process
 	KeepBytes int64                                // size limit of KeepDir; 0 caches all blocks in CacheDir, which processes may share
 	Offline   bool                                 // use only the cache, not the go command or the network
@@ -28,7 +29,15 @@ type Env struct {
 	Progress  func(Progress)                       // called during downloading and decoding, on the goroutine doing the work; may be nil
 	Log       *slog.Logger                         // nil discards log messages
 
-	kept *source.Kept // the files that detection has parsed; may be nil
+	// Validation is the fraction that the job holds out for validation. A table that is read in place draws these
+	// samples from all over its parts, and [HeldOut] counts them. Other data ignores it.
+	Validation float64
+	// Parts binds a table that is read in place to the parts that a run began with, as its checkpoints list them.
+	// nil takes the parts that are there. Other data ignores it.
+	Parts []byte
+
+	kept    *source.Kept // the files that detection has parsed; may be nil
+	sampled *parts.Kept  // the row groups that it has downloaded; may be nil
 
 	bufferBytes int                                        // for tests: size in bytes of the buffer of encoded rows
 	freeSpace   func(dir string) (bytes int64, known bool) // for tests: replaces disk.Free

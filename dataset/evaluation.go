@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/urls"
 )
 
 // Other is a spec for evaluating a trained model on labeled data that it was not trained on. The samples get the model's
@@ -59,6 +60,9 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		return nil, fmt.Errorf("%s: the model expects samples of shape %v, which cannot be read from such files", path, like.Input)
 	case Describe(o.Spec).Table:
 		o.Where = Describe(job).Where
+		if urls.IsBucket(path) {
+			return o, nil
+		}
 		return o, guess.CheckTables(path, path)
 	}
 	return o, nil
@@ -177,6 +181,11 @@ func (o *Other) openRaw(ctx context.Context, env Env) (Dataset, Dataset, error) 
 	if err := o.fits(train.Info()); err != nil {
 		return nil, nil, errors.Join(err, Close(train, test))
 	}
+	return o.splitOf(train, test)
+}
+
+// splitOf returns the split o.Part of some data, and closes the rest.
+func (o *Other) splitOf(train, test Dataset) (Dataset, Dataset, error) {
 	switch cut := train.Len() - HeldOut(train); {
 	case o.Part == "test" && test != nil:
 		return test, nil, Close(train)

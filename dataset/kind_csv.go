@@ -13,10 +13,12 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/urls"
 )
 
 // CSV reads a table of numeric and categorical columns. It normalizes numeric columns using statistics computed on the training
@@ -70,6 +72,10 @@ type CSV struct {
 	// Numeric columns with a long tail, such as counts. A value x becomes log(1 + |x|), with the sign of x, before it
 	// is normalized.
 	Log1p []string `yaml:"log1p,later,omitempty" json:"log1p,omitempty"`
+
+	// Whether each node reads the row groups of Parquet files when it needs them, instead of one node decoding the
+	// whole table first. The preprocessing is then fitted to a sample. It is required if path is s3://BUCKET/PREFIX.
+	InPlace bool `yaml:"in_place,later,omitempty" json:"in_place,omitempty"`
 }
 
 // Kind returns "csv".
@@ -89,6 +95,11 @@ func detectCSV(_ context.Context, p *probe) (*Guess, error) {
 	if t == nil || t.OnlyText {
 		return nil, err
 	}
+	return t.csvGuess(), nil
+}
+
+// csvGuess returns the guess for a table whose features are not only a text.
+func (t *labeledRows) csvGuess() *Guess {
 	spec := newCSV()
 	spec.Table, spec.RowRoles, spec.Targets, spec.Ignore, spec.Pictures = t.rows, t.roles(), t.Targets, t.Ignore, t.Images
 	if len(t.Targets) == 1 {
@@ -111,11 +122,14 @@ func detectCSV(_ context.Context, p *probe) (*Guess, error) {
 	if t.Images != nil {
 		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
 	}
-	return t.guess(spec), nil
+	return t.guess(spec)
 }
 
 func (c *CSV) jobFields(published bool) trait.Fields {
 	f := c.fields()
+	if c.InPlace {
+		f.Add("in_place", true, "each node reads its own row groups, and nothing is converted first")
+	}
 	f.Add("targets", c.Targets, "the columns to predict")
 	f.Add("target", c.Target, "the column to predict")
 	if len(c.Pictures) > 0 {
@@ -144,7 +158,12 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Suggest("ignore: [NAME] # columns to exclude from the features")
 	}
 	c.RowRoles.addTo(&f)
-	addSplit(&f, c.TestSplit, c.OnBroken)
+	if !c.InPlace {
+		addSplit(&f, c.TestSplit, c.OnBroken)
+		return f
+	}
+	addSplit(&f, c.TestSplit, "fail")
+	f.Add("on_broken", unless(c.OnBroken, "fail"), "an invalid row gets a warning; with fail, it would end the run")
 	return f
 }
 
@@ -157,7 +176,7 @@ func newCSV() *CSV {
 func (c *CSV) Validate() error {
 	o := c.options(Env{})
 	errs := []error{
-		c.check(), c.RowRoles.validate(o.TargetNames()), field.Within("text_options", o.TextOptions.Validate()),
+		c.check(), c.checkInPlace(), c.RowRoles.validate(o.TargetNames()), field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
 		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none", "log"),
@@ -238,6 +257,9 @@ func (c *CSV) ToPredict() []string {
 }
 
 func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	if c.InPlace {
+		return c.openTable(ctx, env, nil)
+	}
 	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
 		return nil, nil, err
 	}
@@ -254,22 +276,37 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 		}
 		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}
-	own := *c
-	if c.TextOptions != nil {
-		options, err := withTokenizer(env, *c.TextOptions)
-		if err != nil {
-			return nil, nil, err
-		}
-		own.TextOptions = &options
+	own, err := c.withTokenizer(env)
+	if err != nil {
+		return nil, nil, err
 	}
-	o, images := own.options(env), c.Pictures
-	if m := env.Fitted; m != nil {
-		o.Given = tabular.Given{Features: m.Preprocess.Table, Targets: givenTargets(m.labels())}
-		images = pictureNames(m.Preprocess.Table)
+	o, images := own.fittingOptions(env), c.Pictures
+	if o.Given.Features != nil {
+		images = pictureNames(o.Given.Features)
 	}
-	return decodeRecords(ctx, env, &own, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, t *source.Records) error {
+	return decodeRecords(ctx, env, own, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, t *source.Records) error {
 		return fillTable(ctx, env, w, t, o, tableInfo)
 	})
+}
+
+// withTokenizer returns a copy of c whose text options have the tokenizer that they name.
+func (c *CSV) withTokenizer(env Env) (*CSV, error) {
+	own := *c
+	if c.TextOptions == nil {
+		return &own, nil
+	}
+	options, err := withTokenizer(env, *c.TextOptions)
+	own.TextOptions = &options
+	return &own, err
+}
+
+// fittingOptions is like options, with the preprocessing of env.Fitted.
+func (c *CSV) fittingOptions(env Env) tabular.Options {
+	o := c.options(env)
+	if m := env.Fitted; m != nil {
+		o.Given = tabular.Given{Features: m.Preprocess.Table, Targets: givenTargets(m.labels())}
+	}
+	return o
 }
 
 func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
@@ -287,6 +324,7 @@ func (c *CSV) forPath(o *Other, path string, job Spec) Spec {
 	o.time = c.SplitByTime
 	spec := newCSV()
 	spec.Table, spec.Target, spec.Targets, spec.SampleWeight = c.at(path), c.Target, c.Targets, c.SampleWeight
+	spec.InPlace = urls.IsBucket(path) || c.InPlace && parts.AreAt(path)
 	return spec
 }
 
@@ -294,6 +332,13 @@ func (c *CSV) forPath(o *Other, path string, job Spec) Spec {
 func (c *CSV) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
 	if !c.accepts(o.steps()) {
 		return nil, nil, o.wrongKind("a table")
+	}
+	if c.InPlace {
+		train, test, err := c.openTable(ctx, env, o)
+		if err != nil {
+			return nil, nil, err
+		}
+		return o.splitOf(train, test)
 	}
 	options, images := c.options(env), pictureNames(o.Like.Preprocess.Table)
 	options.Given = tabular.Given{Features: o.Like.Preprocess.Table, Targets: evaluatedTargets(o.Like)}

@@ -91,6 +91,9 @@ func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at f
 	if err != nil {
 		return nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
 	}
+	if s.Table != nil {
+		return nil, nil, fmt.Errorf("%v/%s does not describe packed data", src, manifestName)
+	}
 	keep, err := env.keep(s)
 	if err != nil {
 		return nil, nil, err
@@ -114,6 +117,9 @@ func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at f
 func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(fmt.Errorf("%s already exists (specify a new directory)", dir), err)
+	}
+	if isInPlace(spec) {
+		return errors.New("the table is read in place, and so needs no packing (to pack it, remove in_place)")
 	}
 	train, test, err := Open(ctx, spec, env)
 	if err != nil {
@@ -260,15 +266,18 @@ func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Datas
 	return train, test, nil
 }
 
-// Remote reports whether samples are downloaded on demand, from a web server or another node.
+// Remote reports whether samples are downloaded on demand, from a web server, another node, or the parts of a table.
 func Remote(d Dataset) bool {
 	p := packedBelow(d)
-	return p != nil && p.remote
+	return p != nil && p.remote || inPlaceBelow(d) != nil
 }
 
 // Fetch downloads all samples of a [Remote] dataset into its cache, so that it no longer needs its source. Samples can be read
 // meanwhile. Fetch fails at once if the cache is too small, and does nothing for other datasets.
 func Fetch(ctx context.Context, d Dataset) error {
+	if t := inPlaceBelow(d); t != nil {
+		return t.rows.Set.LoadAll(ctx)
+	}
 	if !Remote(d) {
 		return nil
 	}

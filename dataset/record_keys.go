@@ -74,6 +74,9 @@ type RecordKeys = record.List
 // Tables, chats, folders and arrays have records. The keys of other data, such as the windows of a corpus, are only the sample IDs, so their
 // scheme includes the fingerprint of all samples.
 func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
+	if t := inPlaceBelow(d); t != nil {
+		return t.keysOf(d), nil
+	}
 	p := packedBelow(wholeOf(d))
 	if p == nil || p.set.Keys == nil {
 		keys, all := make([]record.Key, d.Len()), wholeOf(d).Fingerprint()

@@ -25,6 +25,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		spec = other.Spec
 	}
 	switch d := descriptorOf(spec); {
+	case isInPlace(spec):
 	case d.rows != nil:
 		return d.rows(env, other)
 	case d.folder != nil:

@@ -35,7 +35,7 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 	case env.Packed != "":
 		train, test, err = openReplacement(ctx, spec, env)
 	default:
-		if train, test, err = open(ctx, env); err != nil {
+		if train, test, err = open(ctx, env); err != nil && !isInPlace(spec) {
 			err = cmp.Or(rejectURLs(spec), err)
 		}
 	}
@@ -55,6 +55,8 @@ func HeldOut(train Dataset) int {
 	switch d := train.(type) {
 	case *packed:
 		return manifestOf(d).Validation
+	case *inPlace:
+		return d.rows.HeldOut
 	case *relabeled:
 		return HeldOut(d.base)
 	}

@@ -51,9 +51,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
-		if err := os.WriteFile(filepath.Join(filepath.Dir(decoded), artifact.CacheMarker), nil, 0o666); err != nil {
-			env.log().Debug("cannot mark the cache directory", "error", err) // it may belong to another user
-		}
+		env.markCache(decoded)
 		if err := decode(w); err != nil {
 			return err
 		}
@@ -69,6 +67,13 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 		env.log().Warn("cannot remove outdated data from the cache", "error", err)
 	}
 	return train, test, nil
+}
+
+// markCache marks the directory above that of the decoded data, so that it is not taken for samples.
+func (e Env) markCache(decoded string) {
+	if err := os.WriteFile(filepath.Join(filepath.Dir(decoded), artifact.CacheMarker), nil, 0o666); err != nil {
+		e.log().Debug("cannot mark the cache directory", "error", err) // it may belong to another user
+	}
 }
 
 // A cacheKey holds what identifies decoded data, apart from the settings of an [Env].

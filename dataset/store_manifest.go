@@ -40,6 +40,7 @@ type manifest struct {
 	Train        manifestPart    `json:"train"`
 	Test         *manifestPart   `json:"test,omitempty"`
 	Keys         *manifestKeys   `json:"records,omitempty"`
+	Table        *manifestTable  `json:"table,omitempty"` // replaces Train, Test and Keys for a table that is read in place
 
 	dir    string // has the file of Keys, or a copy of it
 	remote Source // has the files; nil if they are local
@@ -131,6 +132,9 @@ func (s *manifest) sameAs(spec Spec) error {
 // manifestOf returns the manifest of a packed training set, and an empty manifest for any other dataset.
 func manifestOf(train Dataset) *manifest {
 	if d := packedBelow(train); d != nil && d.manifest != nil {
+		return d.manifest
+	}
+	if d := inPlaceBelow(train); d != nil {
 		return d.manifest
 	}
 	return &manifest{}

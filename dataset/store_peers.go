@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -24,17 +25,23 @@ type Source = pack.Source
 //	INDEX/index.json    and the other files of a pack, under the SHA-256 of its index
 //
 // For a packed dataset it serves the blocks that this node has. For any other dataset it generates the blocks that [Pack] would
-// write on demand; they are identical on every node that has the data.
+// write on demand; they are identical on every node that has the data. For a table that is read in place, it serves
+// the records of row groups instead of packs.
 type Share struct {
 	manifest *manifest
 	text     []byte
 	original *manifest              // of the dataset, which locates its keys
 	parts    map[string]pack.Source // by the SHA-256 of the index
+	table    *parts.Set             // in place of parts, for a table that is read in place
 }
 
 // NewShare returns a Share for an open dataset. test may be nil. Unless the dataset is packed, it reads all samples to compute the
 // checksums.
 func NewShare(ctx context.Context, spec Spec, train, test Dataset) (*Share, error) {
+	if t := inPlaceBelow(train); t != nil {
+		text, err := json.Marshal(t.manifest)
+		return &Share{manifest: t.manifest, text: text, original: t.manifest, table: t.rows.Set}, err
+	}
 	m, err := newManifest(spec)
 	if err != nil {
 		return nil, err
@@ -98,6 +105,12 @@ func (s *Share) Whole(ctx context.Context, name string, limit int64, check func(
 
 // Part implements pack.Source.
 func (s *Share) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
+	if s.table != nil {
+		if err := s.table.Answer(ctx, name, off, dst); err != nil {
+			return 0, err
+		}
+		return len(dst), check(len(dst))
+	}
 	part, file, err := s.part(name)
 	if err != nil {
 		return 0, err
@@ -136,7 +149,12 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 			return nil, nil, fmt.Errorf("%v: %s: %w", env.Peers, manifestName, err)
 		}
 	}
-	if train, test, err = openRemote(ctx, env, env.Peers, text, func(_ string, p manifestPart) string { return p.Index.String() }); err != nil {
+	if m, _ := decodeManifest(text); m.Table != nil { // ours has decoded it
+		train, test, err = inPlaceFromPeers(m, spec, env)
+	} else {
+		train, test, err = openRemote(ctx, env, env.Peers, text, func(_ string, p manifestPart) string { return p.Index.String() })
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	if err := pack.ReplaceFile(path, text); err != nil {

@@ -73,7 +73,8 @@ func (p Plan) positionsInShard(step uint64, k int) (lo, hi int) {
 	}
 	size := min(p.Micro, p.Global-k*p.Micro)
 	inEpoch := int(step % uint64(p.StepsPerEpoch()))
-	if lo = inEpoch * size; inEpoch < p.StepsPerEpoch()-1 {
+	lo = inEpoch * size
+	if inEpoch < p.StepsPerEpoch()-1 {
 		return lo, lo + size
 	}
 	return lo, lo + p.beforeInLastStep(k+1) - p.beforeInLastStep(k)

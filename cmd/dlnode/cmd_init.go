@@ -266,7 +266,8 @@ type jobSource func(context.Context) (string, error)
 
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (cmd *initCommand) findSource(data string) (jobSource, error) {
-	if strings.Contains(data, "://") {
+	inBucket := urls.IsBucket(data)
+	if strings.Contains(data, "://") && !inBucket {
 		code := codeUsage // as for an unknown name of a dataset
 		if cmd.from != "" || files.IsPattern(data) {
 			code = codeData // as for a missing file
@@ -274,7 +275,7 @@ func (cmd *initCommand) findSource(data string) (jobSource, error) {
 		return nil, exit(code, urls.NotPacked("DATA"))
 	}
 	_, err := os.Stat(data)
-	if files.IsPattern(data) {
+	if files.IsPattern(data) || inBucket {
 		err = nil
 	} else if errors.Is(err, fs.ErrNotExist) && cmd.from == "" {
 		return cmd.sourceNamed(data)

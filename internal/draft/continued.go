@@ -13,8 +13,10 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
@@ -85,22 +87,23 @@ func valueOf(mapping *yaml.Node, name string) *yaml.Node {
 }
 
 // setTable writes the job's text with the files and the splits of a table.
-func (e *earlierJob) setTable(t dataset.Table) error {
+func (e *earlierJob) setTable(t *dataset.CSV) error {
 	data := valueOf(e.tree, "data")
 	if data == nil || data.Kind != yaml.MappingNode || data.Content[1].Kind != yaml.MappingNode {
 		return fmt.Errorf("the data section in the job of %s is not a map of fields", e.run)
 	}
 	fields := data.Content[1]
-	replaced := strings.Fields("path test where encoding test_split on_broken")
+	replaced := strings.Fields("path in_place test where encoding test_split on_broken")
 	keepFields(fields, func(name string) bool { return !slices.Contains(replaced, name) })
 	var own yaml.Node
 	err := own.Encode(struct {
 		Path      string  `yaml:"path"`
+		InPlace   bool    `yaml:"in_place,omitempty"`
 		Where     string  `yaml:"where,omitempty"`
 		Encoding  string  `yaml:"encoding,omitempty"`
 		TestSplit float64 `yaml:"test_split,omitempty"`
 		OnBroken  string  `yaml:"on_broken"`
-	}{filepath.ToSlash(t.Path), t.Where, t.Encoding, t.TestSplit, t.OnBroken})
+	}{filepath.ToSlash(t.Path), t.InPlace, t.Where, t.Encoding, t.TestSplit, t.OnBroken})
 	if err != nil {
 		return err
 	}
@@ -146,6 +149,7 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 		return "", err
 	}
 	spec.Path, spec.Test, spec.TestSplit = path, "", 0
+	spec.InPlace = urls.IsBucket(path) || spec.InPlace && parts.AreAt(path)
 	spec.Where, spec.Encoding = cmp.Or(r.Hints.Where, spec.Where), cmp.Or(r.Hints.Encoding, spec.Encoding)
 	g := &dataset.Guess{Spec: spec}
 	rows, err := g.Divisible(ctx, r.Env)
@@ -155,7 +159,7 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 	if rows > 0 {
 		spec.TestSplit = guess.TestSplit(rows)
 	}
-	if err := e.setTable(spec.Table); err != nil {
+	if err := e.setTable(spec); err != nil {
 		return "", err
 	}
 	j, err := job.Parse("the job of "+e.run, []byte(e.text))
@@ -171,7 +175,7 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 		return "", err
 	}
 	d.Earlier = e
-	if err := e.setTable(spec.Table); err != nil { // opening may have changed the splits
+	if err := e.setTable(spec); err != nil { // opening may have changed the splits
 		return "", err
 	}
 	return r.networkText(ctx, d)

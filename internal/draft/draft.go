@@ -120,6 +120,7 @@ func (b *writer) networkJob(f firstJob) {
 		b.tableOptimizer(f)
 	}
 	b.batch(f)
+	b.shuffle(f)
 	b.line("")
 	if f.Passes > 0 {
 		b.passes(f)

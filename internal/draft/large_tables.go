@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/job"
 )
@@ -99,4 +100,11 @@ func keepPasses(text string, before, after int) string {
 		return text // parsing the job reports the number
 	}
 	return text[:found[2]] + strconv.Itoa((steps*before+after-1)/after) + text[found[3]:]
+}
+
+// shuffle writes the order of the samples, unless it is the default.
+func (b *writer) shuffle(f firstJob) {
+	if table, ok := f.Spec.(*dataset.CSV); f.Passes > 0 || ok && table.InPlace {
+		b.line("shuffle: %s # a node reads only the shards of its microbatches", job.ShuffleShards)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -115,15 +116,22 @@ func distinctShare(ctx context.Context, d dataset.Dataset, batch int) (float64, 
 	}
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	seen := map[float32]bool{}
-	for i := range n {
-		if _, err := dataset.ReadContext(ctx, d, i*(d.Len()/n), x, y); err != nil {
+	samples, err := parts.Some(ctx, d, n)
+	if err != nil {
+		return 0, err
+	}
+	for i := 0; parts.Of(d) == nil && i < n; i++ {
+		samples = append(samples, i*(d.Len()/n))
+	}
+	for _, i := range samples {
+		if _, err := dataset.ReadContext(ctx, d, i, x, y); err != nil {
 			return 0, err
 		}
 		for _, row := range x[lo:hi] {
 			seen[row] = true
 		}
 	}
-	return float64(len(seen)) / float64(n*(hi-lo)), nil
+	return float64(len(seen)) / float64(max(1, len(samples))*(hi-lo)), nil
 }
 
 func forwardFLOPs(m *nn.Model) (sum float64) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -91,6 +92,12 @@ func (m model) Training(ctx context.Context, visit func(x, label []float32)) err
 	m.set, m.samples = &set{task: m.task, data: all}, make([]int, n)
 	for i := range n {
 		m.samples[i] = i * among / n
+	}
+	if parts.Of(all) != nil {
+		var err error
+		if m.samples, err = parts.Some(ctx, all, n); err != nil {
+			return err
+		}
 	}
 	return m.Samples(ctx, visit)
 }

@@ -2,10 +2,13 @@ package evaluate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
@@ -102,6 +105,28 @@ func (s *set) removeTrained(ctx context.Context, known *ledger.Ledger) error {
 	if s.data == nil {
 		return inference.Incompatible(fmt.Errorf("the model was trained on all %d samples of this split (use --on with other data)", s.leftOut))
 	}
+	return nil
+}
+
+// removeSkipped removes the invalid rows of a table that is read in place, which show only when they are read.
+func (s *set) removeSkipped(ctx context.Context) error {
+	if rows := parts.Of(s.data); rows == nil || !rows.Set.Skips() {
+		return nil
+	}
+	all := s.data.Len()
+	valid, err := parts.Valid(ctx, s.data, split.Permutation(0, 0, all))
+	switch {
+	case err != nil:
+		return run.DataError{Err: err}
+	case len(valid) == 0:
+		return run.DataError{Err: errors.New("all rows of this split are invalid")}
+	case len(valid) < all:
+		s.warn("%d of %d rows are invalid, and are not scored", all-len(valid), all)
+	}
+	s.data = dataset.Filter(s.data, func(i int) bool {
+		_, isValid := slices.BinarySearch(valid, i)
+		return isValid
+	})
 	return nil
 }
 

@@ -157,6 +157,7 @@ func startOf(run *Run) (start *checkpoint.Snapshot, verifiable bool, err error) 
 // unchanged opens the data of a job, and fails if it is not that of a run. start and verifiable are from startOf.
 func (l Loader) unchanged(ctx context.Context, run *Run, j *job.Job, start *checkpoint.Snapshot, verifiable bool) (*step.Task, error) {
 	data := step.DataUseOf(run.Snapshot).Fingerprint
+	l.Env.Parts = step.DataUseOf(run.Snapshot).Parts
 	l.stateless = data != "" // only the run fingerprint needs the state
 	t, err := l.TaskWithoutWeights(ctx, j, start)
 	if err != nil {

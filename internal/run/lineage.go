@@ -63,6 +63,10 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 	if t.HeldOut() == nil {
 		return t, own, nil
 	}
+	if own.InheritedSpans != nil && own.Source != "" {
+		l.notify("rows are recognized by their parts: if rows that %s was trained on have been written to new parts, "+
+			"the scores of this run may include them", source)
+	}
 	if own.Partial {
 		l.notify("warning: %s may have been trained on some validation samples of this run, so their scores may be too optimistic", source)
 	}

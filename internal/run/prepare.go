@@ -19,6 +19,8 @@ type Origin struct {
 	From *checkpoint.Snapshot // the initial state; nil if the job determines it
 	Fork string               // the path that From was requested by; "" if there is none
 
+	Parts []byte // of a table that is read in place, if the run has started: see dataset.Env
+
 	HasPeers  bool // set by a node that may get a later state from other nodes
 	InProgram bool // set by a Go program, so that notes name the fields of train.Config instead of flags
 }
@@ -30,8 +32,12 @@ func (l Loader) FindOrigin(ctx context.Context, j *job.Job, dir, fork string) (O
 	if err != nil {
 		return Origin{}, err
 	}
-	from, err := l.InitialState(existing, fork)
-	return Origin{Existing: existing, From: from, Fork: fork}, err
+	o := Origin{Existing: existing, Fork: fork}
+	if o.Parts, err = existing.parts(j); err != nil {
+		return Origin{}, err
+	}
+	o.From, err = l.InitialState(existing, fork)
+	return o, err
 }
 
 // Prepared is a run that is ready to train.
@@ -45,6 +51,9 @@ type Prepared struct {
 // Prepare opens a run for training: it reads the data and the initial weights, and builds the task. It writes nothing
 // to the run directory. The caller closes the result.
 func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (*Prepared, error) {
+	if o.Parts != nil {
+		l.Env.Parts = o.Parts
+	}
 	t, records, err := l.begin(ctx, j, o)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
@@ -69,6 +70,30 @@ func (e Existing) start() (*checkpoint.Snapshot, error) {
 		corrupt = cmp.Or(corrupt, err)
 	}
 	return nil, corrupt
+}
+
+// parts returns the parts that the run is bound to, as dataset.Env.Parts takes them. It returns nil unless the run has
+// started, and its job reads a table in place.
+func (e Existing) parts(j *job.Job) ([]byte, error) {
+	if table, ok := j.Data.(*dataset.CSV); !ok || !table.InPlace || len(e.same) == 0 {
+		return nil, nil
+	}
+	entries, corrupt := e.sameIn.List()
+	for _, entry := range slices.Backward(entries) {
+		isOfRun := func(r checkpoint.Run) bool { return r.ID == entry.Manifest.Trajectory }
+		if entry.Err != nil || !slices.ContainsFunc(e.same, isOfRun) {
+			continue
+		}
+		meta, err := e.sameIn.Meta(entry)
+		if err == nil {
+			return step.DataUseOf(&checkpoint.Snapshot{Meta: meta}).Parts, nil
+		}
+		corrupt = cmp.Or(corrupt, err)
+	}
+	if corrupt != nil {
+		return nil, StateError{fmt.Errorf("the run's list of parts: %w", corrupt)}
+	}
+	return nil, nil
 }
 
 // ForkStart returns the initial state of a run, or nil if the store doesn't have it: only forks store theirs.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -128,8 +129,13 @@ const (
 )
 
 // repeats reports whether a column has at least so many values, with at least so many rows for each on average.
+// A sample shows only some of the repeats.
 func (l *evidence) repeats(i, values int, rows float64) bool {
+	const mostGrowth = 4 // beyond it, the error of the count would pass for repeats
 	s := &l.surveys[i]
+	if l.growth > 1 {
+		rows = 1 + (rows-1)/min(l.growth, mostGrowth)
+	}
 	return s.Distinct() >= values && float64(s.Rows-s.Missing.N) >= rows*float64(s.Distinct())
 }
 
@@ -233,6 +239,9 @@ func (l *evidence) splitByGroup(at int) {
 	case at < 0:
 	case l.SplitByTime != "":
 		l.ignoreID(at, "the model would memorize it")
+	case l.randomSplit:
+		l.ignoreID(at, "the model would memorize it. It cannot split the rows of a table in a bucket either, so the "+
+			"scores include IDs that are also in the training set")
 	case !l.canSplit(at):
 		const text = "the model would memorize it. It cannot split the rows either, because %d rows lack it, so the " +
 			"scores include IDs that are also in the training set"
@@ -267,7 +276,7 @@ func (l *evidence) embed(ids, quantities []int) {
 		if !slices.Contains(ids, i) && !isWide {
 			continue
 		}
-		name, n := l.Header[i], l.surveys[i].Distinct()
+		name, n := l.Header[i], l.distinctInTable(i)
 		values += n
 		l.IDs = append(l.IDs, name)
 		l.Columns[i] = fmt.Sprintf("%s: about %d IDs", tabular.ShownName(name), n)
@@ -282,6 +291,17 @@ func (l *evidence) embed(ids, quantities []int) {
 	l.IDBins = binsFor(values)
 	const text = "Each value of %s gets an embedding; the scores include IDs that are also in the training set"
 	l.note(text, diag.List(l.IDs))
+}
+
+// distinctInTable estimates the number of values that a column has in the whole table. If the values of a sample are
+// rare, their number grows with a power of the rows (Heaps' law).
+func (l *evidence) distinctInTable(i int) int {
+	const rareRows, exponent = 20, 0.65
+	s := &l.surveys[i]
+	if l.growth == 1 || rareRows*s.Distinct() < s.Rows {
+		return s.Distinct()
+	}
+	return int(float64(s.Distinct()) * fmath.Exp(exponent*fmath.Log(l.growth)))
 }
 
 // binsFor returns the number of rows in the table for some number of distinct IDs. A small table has many rows for each

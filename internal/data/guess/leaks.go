@@ -24,6 +24,12 @@ func (l *evidence) guessTime(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if sorted && l.randomSplit {
+			const text = "The rows are sorted by column %s, but held-out rows are drawn at random, so the scores may be too " +
+				"optimistic for later rows; to measure those, use dlnode eval --on with later parts"
+			l.note(text, name)
+			break
+		}
 		if sorted {
 			l.SplitByTime = name
 			l.note("The rows are sorted by column %s, so the latest are held out: shuffling would leak future data into training", name)

@@ -65,8 +65,11 @@ type evidence struct {
 
 	hasSeries bool // some integer columns identify time series
 
-	input string // as in Known
-	task  string // likewise
+	input       string // as in Known
+	task        string // likewise
+	randomSplit bool   // likewise
+
+	growth float64 // how many times as many rows as the records the whole table has; at least 1
 
 	nested map[int]bool // the features that are vectors or objects; nil until the targets are known
 }
@@ -84,6 +87,9 @@ type Known struct {
 	IDs    string // columns of IDs that are features besides those that are guessed, separated by commas
 	Input  string // "text", "pair" (of a reranker) or "image" if the model takes nothing else
 	Task   string // Classification or Regression; any other value leaves that to the targets
+
+	Rows        int  // of the whole table, if the records are only a sample of it
+	RandomSplit bool // the rows can be split neither by time nor by group
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
@@ -521,7 +527,8 @@ func (l *evidence) probableTarget() int {
 // Table guesses the task for the table at path. It fails if known.Header is probably wrong. If the table has columns
 // of the type known.Input, they are the only features.
 func Table(ctx context.Context, t *source.Records, path string, known Known) (*Task, error) {
-	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task}
+	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task, randomSplit: known.RandomSplit}
+	l.growth = max(1, float64(known.Rows)/float64(len(t.Train)))
 	if err := l.look(ctx); err != nil {
 		return nil, err
 	}

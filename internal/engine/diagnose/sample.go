@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
@@ -30,18 +32,25 @@ type sample struct {
 	indices []int
 }
 
-// draw reads up to n samples, always the same ones. From a remote dataset it reads the first samples, which share a few blocks.
+// draw reads up to n samples, always the same ones. From remote packed data it reads the first samples, which share a few blocks.
 func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample, error) {
 	nx, ny := t.Model.InputLen(), d.Info().Target
 	n = min(n, d.Len(), max(minSamples, maxValues/(nx+ny)))
-	s := &sample{from: d, indices: shard.Plan{N: d.Len(), Global: n, Micro: n}.Samples(0, 0, nil)}
-	s.Batch = nn.Batch{N: n, X: make([]float32, n*nx), Y: make([]float32, n*ny), IDs: make([]uint64, n)}
-	remote := dataset.Remote(d)
-	for i := range n {
-		if remote {
-			s.indices[i] = i
+	s := &sample{from: d}
+	var err error
+	switch {
+	case parts.Of(d) != nil:
+		if s.indices, err = parts.Some(ctx, d, n); err != nil {
+			return nil, err
 		}
-		var err error
+		n = len(s.indices)
+	case dataset.Remote(d):
+		s.indices = split.Permutation(0, 0, n)
+	default:
+		s.indices = shard.Plan{N: d.Len(), Global: n, Micro: n}.Samples(0, 0, nil)
+	}
+	s.Batch = nn.Batch{N: n, X: make([]float32, n*nx), Y: make([]float32, n*ny), IDs: make([]uint64, n)}
+	for i := range n {
 		if s.IDs[i], err = dataset.ReadContext(ctx, d, s.indices[i], s.x(i), s.y(i)); err == nil {
 			err = cmp.Or(ctx.Err(), t.CheckSample(s.x(i), s.y(i)))
 		}

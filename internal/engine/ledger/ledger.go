@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
@@ -24,11 +25,18 @@ type Ledger struct {
 	HeldOut   []record.Key `json:"-"` // the validation and test sets
 	Inherited []record.Key `json:"-"` // other records, on which earlier runs were trained
 
+	// Spans take the place of Train for a table that is read in place. InheritedSpans are those of earlier runs.
+	Spans          []record.Span `json:"spans,omitempty"`
+	InheritedSpans []record.Span `json:"inherited_spans,omitempty"`
+
 	Traces record.Traces `json:"-"` // of Train and Inherited; earlier releases stored none
 }
 
 // Of returns the ledger of a task that starts from no other run.
 func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
+	if t.InPlace != nil {
+		return ofTable(ctx, t)
+	}
 	all, err := dataset.KeysOf(ctx, t.AllData)
 	if err != nil {
 		return nil, err
@@ -48,6 +56,20 @@ func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
 	return l, nil
 }
 
+// ofTable is Of for a table that is read in place. Its HeldOut has only the validation set.
+func ofTable(ctx context.Context, t *step.Task) (*Ledger, error) {
+	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{parts.Scheme}, Spans: t.InPlace.Spans()}
+	for _, p := range t.InPlace.Binding.Parts {
+		l.Files = append(l.Files, p.Name)
+	}
+	if t.HeldOut() == nil {
+		return l, nil
+	}
+	held, err := dataset.KeysOf(ctx, t.HeldOut())
+	l.HeldOut = held.Keys
+	return l, err
+}
+
 func (l *Ledger) addScheme(s record.Scheme) {
 	if !slices.Contains(l.Schemes, s) {
 		l.Schemes = append(l.Schemes, s)
@@ -57,6 +79,7 @@ func (l *Ledger) addScheme(s record.Scheme) {
 // Inherit adds the trained records of the run that l's run starts from.
 func (l *Ledger) Inherit(earlier *Ledger) {
 	l.Inherited = without(slices.Concat(earlier.Train, earlier.Inherited), l.Train)
+	l.InheritedSpans = record.Merge(earlier.Spans, earlier.InheritedSpans)
 	l.Traces.Forms = append(l.Traces.Forms, without(slices.Clone(earlier.Traces.Forms), l.Traces.Forms)...)
 	l.Traces.Starts = append(l.Traces.Starts, without(slices.Clone(earlier.Traces.Starts), l.Traces.Starts)...)
 	l.Partial = !earlier.Covers(l.Schemes[0])
@@ -67,9 +90,9 @@ func (l *Ledger) Inherit(earlier *Ledger) {
 
 // Trained returns the indices of those keys that the model was trained on.
 func (l *Ledger) Trained(keys []record.Key) (indices []int) {
-	trained := record.Among(keys, l.Train, l.Inherited)
+	trained, inSpans := record.Among(keys, l.Train, l.Inherited), record.TrainedIn(l.Spans, l.InheritedSpans)
 	for i, k := range keys {
-		if trained[k] {
+		if trained[k] || inSpans(k) {
 			indices = append(indices, i)
 		}
 	}
@@ -98,11 +121,19 @@ func (l *Ledger) Related(records record.List) (n int) {
 // can't be compared: a table with other features, or another corpus.
 func (l *Ledger) Covers(s record.Scheme) bool {
 	sameKind := slices.ContainsFunc(l.Schemes, func(known record.Scheme) bool { return known.Kind() == s.Kind() })
+	hasSpans := l.Spans != nil || l.InheritedSpans != nil
+	if hasSpans && sameKind && (s != parts.Scheme || len(l.Train)+len(l.Inherited) > 0) { // they have keys of two kinds
+		return false
+	}
 	return !l.Partial && (!sameKind || slices.Contains(l.Schemes, s))
 }
 
 // Compare counts the records that the data of now has gained and lost, and those that remain.
 func (l *Ledger) Compare(now *Ledger) (added, removed, kept int) {
+	if l.Spans != nil && now.Spans != nil {
+		before, after, both := record.Rows(l.Spans), record.Rows(now.Spans), record.Rows(l.Spans, now.Spans)
+		return both - before, both - after, before + after - both
+	}
 	added = len(without(slices.Concat(now.Train, now.HeldOut), l.Train, l.HeldOut))
 	kept = len(now.Train) + len(now.HeldOut) - added
 	return added, len(l.Train) + len(l.HeldOut) - kept, kept

@@ -33,6 +33,7 @@ type Attempt struct {
 	// These are valid as long as the state is unchanged.
 	round     *roundStart // set if the attempt is a round of local steps
 	unguessed exponents   // of the state, if the first attempt may have others: see guess.go
+	rowGroups []uint64    // Meta.RowGroups
 }
 
 // Overflow records why an attempt has other exponents than the first: the previous attempt saw values that did not fit. They are a
@@ -78,7 +79,7 @@ func contradictory(claims []claim) bool {
 
 // NextAttempt returns the first attempt at the next change of s.
 func NextAttempt(t *Task, s *State) *Attempt {
-	a := &Attempt{Transition: s.Transition, Kind: s.Next, Step: s.Step}
+	a := &Attempt{Transition: s.Transition, Kind: s.Next, Step: s.Step, rowGroups: s.RowGroups}
 	switch s.Next {
 	case Update:
 		if r, ok := t.scheme.(*rounds); ok {

@@ -13,6 +13,9 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 	if a.Overflow != nil { // other retries depend on the hardware, so they don't count here
 		s.Repeats++
 	}
+	if !a.ValidatesBase() { // in which some ranks may compute nothing
+		t.commitRowGroups(s, vd)
+	}
 	switch a.Kind {
 	case Update:
 		t.update(s, a, vd, mean, parallel)

@@ -15,6 +15,8 @@ type DataUse struct {
 	Fingerprint string `json:"data,omitempty"`
 	// LeftOut has bit i set if validation sample i is not used, because the initial weights were trained on it.
 	LeftOut []byte `json:"left_out,omitempty"`
+	// Parts lists the parts of a table that is read in place, as dataset.Env.Parts takes them.
+	Parts json.RawMessage `json:"parts,omitempty"`
 }
 
 // storedMeta is the content of meta.json.
@@ -36,7 +38,7 @@ func (t *Task) DataUse() DataUse {
 	if numerics.UntrackedData.In(t.Job.Numerics) {
 		return DataUse{}
 	}
-	return DataUse{hex.EncodeToString(t.dataFingerprint[:]), t.leftOut}
+	return DataUse{hex.EncodeToString(t.dataFingerprint[:]), t.leftOut, t.InPlace.Bound()}
 }
 
 // adoptLeftOut leaves out the validation samples that the initial state names, if it has the same data.

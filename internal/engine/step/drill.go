@@ -143,7 +143,7 @@ func (d *Drill) Judge(headers [][]byte, total uint64) error {
 	seen := nothingSeen(len(d.task.windows))
 	for rank, b := range headers {
 		var h header
-		if err := h.parse(b, len(seen), len(d.task.metricsOf(Update)), d.task.numSums(Update), nil); err != nil {
+		if err := h.parse(b, len(seen), len(d.task.metricsOf(Update)), d.task.numSums(Update), 0, nil); err != nil {
 			return fmt.Errorf("rank %d sent %w", rank, err)
 		}
 		sum += h.GradSum

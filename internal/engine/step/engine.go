@@ -16,7 +16,7 @@ import (
 
 // Contribution is one rank's part of an attempt: exact sums over its microbatches.
 type Contribution struct {
-	Count   uint64         // samples, as loaded
+	Count   uint64         // samples, as loaded, including skipped rows
 	IDSum   uint64         // of shard.Mix(id), mod 2^64
 	Grad    *exact.Sum     // the gradient, except for the sparse tables
 	Rows    *RowSums       // that of the sparse tables; nil if there are none, or if the attempt is no update
@@ -32,6 +32,7 @@ type Contribution struct {
 
 	overflow  overflow
 	nextCosts costs
+	found     findings
 }
 
 // Input is the time spent loading samples. It is for display only.
@@ -165,6 +166,9 @@ func (e *Engine) WorkDone() (sum uint64) {
 	for _, w := range e.workers {
 		sum += w.work.Load()
 	}
+	if table := e.task.InPlace; table != nil {
+		sum += table.Work()
+	}
 	return sum
 }
 
@@ -289,6 +293,7 @@ func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 		c.Mean = first.grads
 	}
 	for _, w := range e.workers {
+		c.found.add(w.found)
 		if w == first || w.count == 0 {
 			continue
 		}

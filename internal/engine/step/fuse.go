@@ -2,6 +2,7 @@ package step
 
 import (
 	"context"
+	"slices"
 
 	"github.com/dlnode/dlnode/nn"
 )
@@ -154,6 +155,8 @@ func (w *worker) join(slots []*slot) {
 	}
 	if len(b.W) == 0 {
 		b.W = nil
+	} else if len(b.W) < b.N { // only the last microbatch has a weight: see samples.dropSkipped
+		b.W = append(slices.Repeat([]float32{1}, b.N-len(b.W)), b.W...)
 	}
 	if w.attempt.Kind == Update {
 		b.Microbatch = w.task.Plan.Micro

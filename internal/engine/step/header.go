@@ -31,6 +31,7 @@ type header struct {
 	GradSeen      []int16                 // largest exponent in the gradient of each tensor
 	ScalarSeen    []int16                 // likewise of the loss and of each metric
 	Scalars       iter.Seq2[int, float64] // sums of loss and metrics by index, as integers on their grids; set by parse
+	found         findings                // in a table that is read in place; set by parse
 }
 
 // The flags of a header.
@@ -71,7 +72,10 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 		h.ScalarSeen = nothingSeen(len(t.metricsOf(a.Kind)))
 		sums = make([]float64, t.numSums(a.Kind))
 	}
-	b := h.append(make([]byte, 0, t.headerLen(a.Kind)-8*max(0, len(sums)-fewSums)))
+	b := h.append(make([]byte, 0, t.headerLen(a.Kind)-t.findingsLen()-8*max(0, len(sums)-fewSums)))
+	if t.InPlace != nil {
+		b = c.found.append(b)
+	}
 	if t.hasCosts(a.Kind) {
 		b = c.nextCosts.append(b)
 	}
@@ -89,7 +93,7 @@ const headerFixed = 3 + 13*8
 
 // headerLen returns the maximum length of the headers of attempts of a kind, in bytes.
 func (t *Task) headerLen(k Kind) int {
-	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + t.costsLen(k) + 8*t.numSums(k)
+	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + t.findingsLen() + t.costsLen(k) + 8*t.numSums(k)
 }
 
 // fixed lists the 64-bit fields at the start of an encoded header.
@@ -115,8 +119,8 @@ func (h *header) append(b []byte) []byte {
 }
 
 // parse decodes a header with the given numbers of tensors, metrics (including the loss) and metric sums. If nextCosts is not nil, the header
-// has costs, which parse copies there.
-func (h *header) parse(b []byte, tensors, metrics, sums int, nextCosts []uint16) (err error) {
+// has costs, which parse copies there. If groups is not 0, it has findings on a table of so many row groups.
+func (h *header) parse(b []byte, tensors, metrics, sums, groups int, nextCosts []uint16) (err error) {
 	if least := headerFixed + 2*tensors + 2*metrics; len(b) < least {
 		return fmt.Errorf("invalid step header: %d bytes, want at least %d", len(b), least)
 	}
@@ -127,6 +131,11 @@ func (h *header) parse(b []byte, tensors, metrics, sums int, nextCosts []uint16)
 	}
 	h.GradSeen, b = parseExps(b, tensors)
 	h.ScalarSeen, b = parseExps(b, metrics)
+	if groups > 0 {
+		if h.found, b, err = parseFindings(b, groups); err != nil {
+			return err
+		}
+	}
 	if nextCosts != nil {
 		if b, err = parseCosts(b, nextCosts); err != nil {
 			return err

@@ -22,14 +22,28 @@ type Identity struct {
 	Meaning  [32]byte        // SHA-256 of the preprocessing and the class names
 	Start    [32]byte        // digest of the initial state
 	Origin   Origin          `json:",omitempty"` // of the initial state; empty from a release that can't adopt a fork
+
+	Parts [32]byte `json:",omitzero"` // identifies the parts of a table that is read in place
 }
 
 // Identity returns the inputs of the task's run fingerprint.
 func (t *Task) Identity() Identity {
 	return Identity{
 		Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Outline: dataset.OutlineOf(t.AllData),
-		Meaning: sha256.Sum256(t.preprocessing), Start: t.startDigest, Origin: t.origin(),
+		Meaning: sha256.Sum256(t.preprocessing), Start: t.startDigest, Origin: t.origin(), Parts: t.partsDigest(),
 	}
+}
+
+func (t *Task) partsDigest() (digest [32]byte) {
+	if t.InPlace != nil {
+		digest = t.InPlace.Binding.Fingerprint()
+	}
+	return digest
+}
+
+// HasOtherParts reports whether two runs have the same job, but have found other parts in its folder.
+func (id Identity) HasOtherParts(other Identity) bool {
+	return id.Parts != other.Parts && id.Numerics == other.Numerics && bytes.Equal(id.Job, other.Job)
 }
 
 // Fingerprint returns the run fingerprint.

@@ -31,7 +31,7 @@ type Verdict struct {
 	Work        []shard.Work // of each rank, without its wait for shards
 	NextCosts   []uint16     // of the units of the next step, 0 if unknown; nil if the task has no costs
 	AuditNanos  uint64       // time of an audit on the slowest rank
-	Count       uint64       // samples
+	Count       uint64       // samples, without skipped rows
 	GradSum     uint64       // of the ranks' integers, mod 2^64, before the all-reduce
 	Metrics     []float64    // loss and metrics of the step, as Task.Scalars; set by Commit
 	Skip        bool         // the gradient is not finite, and the job has on_nonfinite: skip
@@ -42,6 +42,7 @@ type Verdict struct {
 	scalar             []int16   // likewise of the loss and of each metric
 	scalars            []float64 // sums of loss and metrics, on their grids
 	slowest            uint64    // the longest compute time of a rank in nanoseconds, with its wait for shards
+	found              findings  // of all ranks
 	nonfinite          error     // becomes Fatal unless the attempt is retried
 	nonfiniteConfirmed bool      // all ranks have computed the microbatch that is not finite
 }
@@ -71,7 +72,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	hs := make([]header, len(headers))
 	for rank, b := range headers {
 		h := &hs[rank]
-		if err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), vd.NextCosts); err != nil {
+		if err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), t.InPlace.NumGroups(), vd.NextCosts); err != nil {
 			vd.OutOfSync = fmt.Errorf("%s sent %w", v.Members[rank].ID, err)
 			return vd
 		}
@@ -87,7 +88,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	if vd.Fatal != nil || vd.Faults != nil || a.Base && vd.BaseKnown {
 		return vd
 	}
-	if vd.Fatal = j.checkSamples(ranges); vd.Fatal != nil {
+	if vd.Fatal = cmp.Or(j.checkRowGroups(), j.checkSamples(ranges)); vd.Fatal != nil {
 		return vd
 	}
 	j.compareSpotChecks()
@@ -111,7 +112,8 @@ func (vd *Verdict) add(rank int, h *header) {
 	}
 	vd.addWork(h)
 	vd.AuditNanos = max(vd.AuditNanos, h.AuditNanos)
-	vd.Count += h.Count
+	vd.Count += h.Count - h.found.skipped
+	vd.found.add(h.found)
 	vd.GradSum += h.GradSum
 	exact.MergeSeen(vd.grad, h.GradSeen)
 	exact.MergeSeen(vd.scalar, h.ScalarSeen)

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -17,7 +18,7 @@ import (
 // that is not finite, and in a rehearsal on standby. Reading it could mean downloading the whole shard. So the rank
 // borrows the samples from the owner, as the dataset returns them, and treats them like its own from there on:
 //
-//	owner      dataset ─► Task.Lend ─► id x y │ id x y │ ... │ CRC-32C
+//	owner      dataset ─► Task.Lend ─► id x y │ id x y │ ... │ digests of row groups │ CRC-32C
 //	borrower                           loan, a dataset of one microbatch ─► validate ─► augment ─► compute
 
 // LoanRequest identifies a microbatch of a step (Update) or of the validation set (Evaluate).
@@ -54,15 +55,23 @@ func (t *Task) Lend(ctx context.Context, own shard.Range, r LoanRequest) ([]byte
 	info := data.Info()
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	encoded := make([]byte, 0, t.LoanBytes())
+	var rows parts.Batch
+	ctx, err := rows.Load(ctx, data, indices)
+	if err != nil {
+		return nil, err
+	}
 	for _, i := range indices {
 		id, err := t.readRaw(ctx, mb, data, i, x, y)
-		if err != nil {
+		if errors.Is(err, parts.ErrSkipped) {
+			id = skippedID
+		} else if err != nil {
 			return nil, fmt.Errorf("dataset %s: sample %d: %w", info.Name, i, err)
 		}
 		encoded = binary.LittleEndian.AppendUint64(encoded, id)
 		encoded = append(encoded, tensors.Bytes(x)...)
 		encoded = append(encoded, tensors.Bytes(y)...)
 	}
+	encoded = findings{digests: rows.Digests}.append(encoded)
 	return binary.LittleEndian.AppendUint32(encoded, loanChecksum(mb, encoded)), nil
 }
 
@@ -87,10 +96,15 @@ func (t *Task) hasMicrobatch(mb microbatch) bool {
 
 func contains(r shard.Range, i int) bool { return r.Lo <= i && i < r.Hi }
 
-const loanIDBytes = 8
+const (
+	loanIDBytes = 8
+	skippedID   = ^uint64(0) // stands for a skipped row
+)
 
 // LoanBytes returns the maximum length of a result of [Task.Lend].
-func (t *Task) LoanBytes() int { return t.Plan.Micro*lentSampleBytes(t.Train.Info()) + crc32.Size }
+func (t *Task) LoanBytes() int {
+	return t.Plan.Micro*(lentSampleBytes(t.Train.Info())+digestBytes) + findingsFixed + crc32.Size
+}
 
 func lentSampleBytes(info dataset.Info) int { return loanIDBytes + 4*(info.InputLen()+info.Target) }
 
@@ -104,19 +118,28 @@ func loanChecksum(mb microbatch, samples []byte) uint32 {
 type loan struct {
 	dataset.Dataset
 	samples map[int][]byte // encoded, by index in the dataset
+	digests []parts.Digest // of their row groups
 }
 
 // decodeLoan verifies a result of Task.Lend. data and indices describe the samples of mb.
 func decodeLoan(mb microbatch, data dataset.Dataset, indices []int, encoded []byte) (*loan, error) {
 	size := lentSampleBytes(data.Info())
-	end := len(indices) * size
-	if len(encoded) != end+crc32.Size {
-		return nil, fmt.Errorf("got %d bytes of samples, want %d", len(encoded), end+crc32.Size)
+	end := len(encoded) - crc32.Size
+	if end < len(indices)*size {
+		return nil, fmt.Errorf("got %d bytes of samples, want %d", len(encoded), len(indices)*size+crc32.Size)
 	}
 	if binary.LittleEndian.Uint32(encoded[end:]) != loanChecksum(mb, encoded[:end]) {
 		return nil, errors.New("the samples do not match their checksum")
 	}
-	l := &loan{Dataset: data, samples: make(map[int][]byte, len(indices))}
+	groups := 0
+	if rows := parts.Of(data); rows != nil {
+		groups = rows.Set.NumGroups()
+	}
+	found, _, err := parseFindings(encoded[len(indices)*size:end], groups)
+	if err != nil {
+		return nil, err
+	}
+	l := &loan{Dataset: data, samples: make(map[int][]byte, len(indices)), digests: found.digests}
 	for j, i := range indices {
 		l.samples[i] = encoded[j*size:][:size]
 	}
@@ -126,6 +149,9 @@ func decodeLoan(mb microbatch, data dataset.Dataset, indices []int, encoded []by
 // Read implements dataset.Dataset.
 func (l *loan) Read(i int, x, y []float32) (id uint64, err error) {
 	sample := l.samples[i]
+	if binary.LittleEndian.Uint64(sample) == skippedID {
+		return 0, parts.ErrSkipped
+	}
 	values := sample[loanIDBytes:]
 	copy(tensors.Bytes(x), values)
 	copy(tensors.Bytes(y), values[4*len(x):])

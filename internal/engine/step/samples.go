@@ -3,6 +3,7 @@ package step
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
@@ -50,6 +52,13 @@ type samples struct {
 	work    *atomic.Uint64   // incremented with each sample; may be nil
 	ctx     context.Context  // cancels loading
 	loans   *loans           // of the engine; may be nil
+
+	// For a table that is read in place: see row_groups.go.
+	rows    parts.Batch
+	reading context.Context // ctx, with which reads come from rows
+	skips   []bool          // by planned sample, whether its row is skipped
+	found   findings
+	isEmpty bool // all rows are skipped, and batch has a sample that does not count
 
 	// helpers is the worker's submitter while the worker loads or waits for these samples, and so runs no parallel loops itself; otherwise nil.
 	helpers    atomic.Pointer[team.Submitter]
@@ -104,6 +113,9 @@ func (s *samples) load(mb microbatch) error {
 	}
 	s.plan(mb)
 	s.borrow()
+	if err := s.readRows(mb); err != nil {
+		return err
+	}
 	data := s.data
 	dataset.Prefetch(data, s.task.Backbone.Missing(mb.split(), s.indices))
 	info, n := data.Info(), len(s.indices)
@@ -122,6 +134,7 @@ func (s *samples) load(mb microbatch) error {
 	for _, id := range s.batch.IDs {
 		s.idSum += shard.Mix(id)
 	}
+	s.dropSkipped()
 	s.loaded = mb
 	return nil
 }
@@ -182,7 +195,10 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 		b.W[j] = dataset.Weights(s.data).Weight(i)
 	}
 	nx, ny := len(b.X)/b.N, len(b.Y)/b.N
-	if b.IDs[j], err = s.loadSample(i, mb, raw, b.X[j*nx:(j+1)*nx], b.Y[j*ny:(j+1)*ny]); err != nil {
+	b.IDs[j], err = s.loadSample(i, mb, raw, b.X[j*nx:(j+1)*nx], b.Y[j*ny:(j+1)*ny])
+	if err != nil && errors.Is(err, parts.ErrSkipped) && j < len(s.skips) {
+		b.IDs[j], s.skips[j] = s.data.ID(i), true
+	} else if err != nil {
 		return fmt.Errorf("dataset %s: sample %d: %w", s.data.Info().Name, i, err)
 	}
 	if s.work != nil {
@@ -195,13 +211,13 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
 	data := s.data
 	if s.frozen != nil {
-		return s.frozen.Read(s.ctx, mb.split(), data, i, x, y)
+		return s.frozen.Read(s.reading, mb.split(), data, i, x, y)
 	}
 	t, augmented := s.task, s.task.Augmenter != nil && mb.kind == Update
 	if !augmented {
 		raw = x
 	}
-	if id, err = t.readRaw(s.ctx, mb, data, i, raw, y); err != nil {
+	if id, err = t.readRaw(s.reading, mb, data, i, raw, y); err != nil {
 		return 0, err
 	}
 	if err := t.CheckSample(raw, y); err != nil {

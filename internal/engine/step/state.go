@@ -63,6 +63,10 @@ type Meta struct {
 
 	Base       []report.Number `json:"base,omitempty"`         // validation loss and metrics of trained initial weights: see base.go
 	BaseIsBest bool            `json:"base_is_best,omitempty"` // the best weights are those, and not the weights of Stopping.BestEpoch
+
+	// RowGroups holds the digest of each row group of a table that is read in place, or 0 if no step has read it. Its
+	// elements are never modified: see row_groups.go.
+	RowGroups []uint64 `json:"row_groups,omitempty"`
 }
 
 // SavedEpoch returns the epoch whose weights the run keeps if it ends now. 0 means the initial weights.

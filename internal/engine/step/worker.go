@@ -33,6 +33,7 @@ type worker struct {
 	hash       sampleHash
 	count      uint64                  // samples of the attempt so far
 	idSum      uint64                  // of their ids
+	found      findings                // in their rows
 	scalars    map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
 	ctx        context.Context         // of the computation; the model checks it between layers
 	attempt    *Attempt
@@ -106,6 +107,7 @@ func (w *worker) begin(a *Attempt) {
 	w.count, w.idSum, w.meter.attempt = 0, 0, a
 	w.fused.units, w.fused.filled = w.fused.units[:0], 0
 	w.wait.spent = 0
+	w.found.reset()
 	w.meter.done.Store(0)
 	w.meter.running.Store(0)
 	if s := w.scalars[a.Kind]; s != nil {
@@ -156,9 +158,15 @@ func (w *worker) fetch(mb, then microbatch) error {
 	}
 	if w.checking {
 		w.current.ctx = w.ctx
-		return w.current.loadUncached(mb)
+		if err := w.current.loadUncached(mb); err != nil {
+			return err
+		}
+		return w.checkRowGroups()
 	}
-	if err := w.load(mb); err != nil || w.prefetch == nil {
+	if err := w.load(mb); err != nil {
+		return err
+	}
+	if err := w.checkRowGroups(); err != nil || w.prefetch == nil {
 		return err
 	}
 	if inMemory := w.prefetchSamples(then); w.prefetch.worthwhile() && (w.prefetch.hasCPU || !inMemory) {
@@ -223,8 +231,11 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 // recordPass adds the current microbatch's losses and metrics to the sums. The pass started at began, and had its samples at loaded.
 func (w *worker) recordPass(began, loaded time.Duration) {
 	if !w.checking {
-		w.count += uint64(w.current.batch.N)
+		w.count += w.current.found.skipped
 		w.idSum += w.current.idSum
+	}
+	if !w.checking && !w.current.isEmpty {
+		w.count += uint64(w.current.batch.N)
 		w.addScalars(w.attempt)
 	}
 	w.noteSpotCheck(w.attempt)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
@@ -30,7 +31,8 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 		notes = append(notes, dataset.Note{Warning: n > t.EvalPlan.N, Text: text})
 	}
 	notes = append(notes, t.metricNotes(counts)...)
-	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 {
+	isDrawn := t.InPlace != nil && t.InPlace.Binding.Len(split.Validation) == 0
+	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 && !isDrawn {
 		notes = append(notes, dataset.Note{Topic: diag.OnSamples, Text: "validation.split is ignored because the dataset has its own validation set"})
 	}
 	for _, n := range diag.About(diag.OnReading, dataset.Notes(t.AllData)...) {
@@ -42,7 +44,7 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 		notes = append(notes, dataset.Note{Warning: true, Text: s})
 	}
 	unlearned, err := t.unlearned(counts)
-	return slices.Concat(notes, unlearned, t.warnings(counts, held, forked)), err
+	return slices.Concat(notes, unlearned, t.warnings(counts, held, forked), t.orderWarnings()), err
 }
 
 func (t *Task) partSizes() string {

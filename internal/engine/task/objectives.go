@@ -1,6 +1,7 @@
 package task
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
@@ -176,8 +178,14 @@ func estimateSpread(targets []nn.TargetScale, d dataset.Dataset, at int) error {
 	info, n := d.Info(), min(d.Len(), spreadSamples)
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	squares := make([]float64, len(targets))
-	for k := range n {
-		i := k * d.Len() / n
+	samples, err := parts.Some(context.Background(), d, n)
+	if err != nil {
+		return err
+	}
+	for k := 0; parts.Of(d) == nil && k < n; k++ {
+		samples = append(samples, k*d.Len()/n)
+	}
+	for k, i := range samples {
 		if _, err := d.Read(i, x, y); err != nil {
 			return fmt.Errorf("sample %d: %w", i, err)
 		}

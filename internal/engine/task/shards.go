@@ -1,14 +1,90 @@
 package task
 
 import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 )
+
+// longestRun is the number of consecutive samples of a table that a microbatch reads at once. It determines the order,
+// so it is part of the numerics.
+const longestRun = 256
 
 // shards returns how the job cuts the training set into shards, or nil if it does not.
 func (t *Task) shards() *shard.Shards {
 	if t.Job.Shuffle != job.ShuffleShards {
 		return nil
 	}
-	return &shard.Shards{Window: t.Job.ShuffleWindow}
+	s := &shard.Shards{Window: t.Job.ShuffleWindow}
+	if rows := parts.Of(t.Train); rows != nil {
+		s.Groups, s.Run = rows.Groups(), min(longestRun, t.Plan.Micro)
+	}
+	return s
+}
+
+// orderWarnings returns the warnings on an order of the samples that does not suit the data or the model.
+func (t *Task) orderWarnings() (all []dataset.Note) {
+	warn := func(format string, args ...any) {
+		all = append(all, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
+	}
+	table, shards := t.InPlace, t.Plan.Shards
+	if table == nil {
+		return nil
+	}
+	if shards == nil {
+		warn("the table is read in place, but every node reads all of it, sample by sample (set %s)",
+			advice.Set("shuffle", job.ShuffleShards))
+		return all
+	}
+	if lo, hi := t.Plan.Shard(0); shards.Window > 0 && shards.Window < hi-lo {
+		switch table.Order {
+		case parts.Sorted:
+			warn("the table is sorted by its target, so shuffle_window can ruin the model: %s", noSafeWindow)
+		case parts.Unknown:
+			warn("the footers do not show whether the table is sorted by its target; if it is, shuffle_window can ruin the model")
+		}
+	}
+	if norms := t.BatchNorms(); len(norms) > 0 && table.Order == parts.Sorted {
+		warn("the table is sorted by its target, and a microbatch comes from one shard, so the statistics of layer %s "+
+			"are those of one class (use layer_normalization)", norms[0].Name)
+	}
+	return all
+}
+
+const noSafeWindow = "the model would learn which windows occur together. Only whole shards are safe, " +
+	"or a table that was written in random order"
+
+// CheckCache returns an error if the cache is too small for a node's shards of a table that is read in place, when so
+// many nodes train. Such a node would read its row groups again and again.
+func (t *Task) CheckCache(nodes int) error {
+	table, all, window := t.InPlace, t.Plan.MaxMicrobatches(), t.Job.ShuffleWindow
+	if table == nil {
+		return nil
+	}
+	own := all
+	if t.Plan.Shards != nil {
+		own = (all + nodes - 1) / nodes
+	}
+	need, have := table.BytesFor(own, all, window), table.CacheBytes()
+	if need <= have {
+		return nil
+	}
+	const usualWindow = 100_000
+	remedy := "raise --data-cache, free disk space, or add nodes"
+	switch least := table.BytesFor(own, all, 1); {
+	case window == 0 && table.Order == parts.Sorted:
+		remedy += "; shuffle_window would need less, but the table is sorted by its target, so " + noSafeWindow
+	case least > have:
+		remedy += "; shuffle_window helps only if the table is written with smaller row groups"
+	case table.BytesFor(own, all, usualWindow) <= have:
+		remedy += fmt.Sprintf(", or set %s", advice.Set("shuffle_window", usualWindow))
+	default:
+		remedy += fmt.Sprintf(", or set %s, which reads one row group of each shard at a time", advice.Set("shuffle_window", 1))
+	}
+	const text = "the cache is too small: it has room for %.0f MB, but %d of the %d shards need %.0f MB (%s)"
+	return fmt.Errorf(text, float64(have)/1e6, own, all, float64(need)/1e6, remedy)
 }

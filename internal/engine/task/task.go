@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -27,6 +28,7 @@ type Task struct {
 	Train      dataset.Dataset // the training set, without the validation samples
 	Validation dataset.Dataset // nil if none
 	Test       dataset.Dataset // nil if none; it does not affect the run
+	InPlace    *parts.Set      // the table that all of them are read from, if it is read in place
 	Augmenter  *Augmenter      // nil if the job has no augmentation
 	Plan       shard.Plan      // which samples each step trains on
 	EvalPlan   shard.EvalPlan  // the microbatches of Validation
@@ -81,6 +83,9 @@ func newTask(j *job.Job, train, test dataset.Dataset, evaluates bool) (_ *Task, 
 func (t *Task) splitValidation() error {
 	all := t.Train
 	t.AllData = all
+	if rows := parts.Of(all); rows != nil {
+		t.InPlace = rows.Set
+	}
 	n := all.Len()
 	if n == 0 {
 		return fmt.Errorf("dataset %s has no samples", all.Info().Name)

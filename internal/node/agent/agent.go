@@ -98,6 +98,8 @@ type agent struct {
 
 	lenders atomic.Pointer[[]replica.Lender] // of the last computation; nil unless the task has remote shards
 
+	epochEnded chan struct{} // see copyTestRows; nil unless the task reads a table in place
+
 	schedule allreduce.Algorithm // of the last update; Auto before the first
 
 	report     *reporter

@@ -215,17 +215,25 @@ func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte,
 	if len(dst) > rpc.MaxPart { // no node would ever answer
 		return 0, fmt.Errorf("a read of %d bytes from %s exceeds the limit of %d for peer transfers", len(dst), name, rpc.MaxPart)
 	}
-	err = p.read(ctx, name, partTimeout, func(ctx context.Context, addr string) error {
-		got, err := p.client.Part(ctx, addr, rpc.PartRequest{Name: name, Offset: off, Length: len(dst)}, pull.CompressedLimit(len(dst)), pull.Data.Silence)
+	err = p.read(ctx, name, partTimeout, p.partOf(name, off, dst, check, &n))
+	return n, err
+}
+
+// partOf returns a function that asks one node for a part of a file. It sets *n to the length of the answer.
+func (p *peerData) partOf(
+	name string, off int64, dst []byte, check func(int) error, n *int,
+) func(ctx context.Context, addr string) error {
+	return func(ctx context.Context, addr string) error {
+		request := rpc.PartRequest{Name: name, Offset: off, Length: len(dst)}
+		got, err := p.client.Part(ctx, addr, request, pull.CompressedLimit(len(dst)), pull.Data.Silence)
 		if err != nil {
 			return err
 		}
-		if n, err = pull.Decompress(dst, got); err != nil {
+		if *n, err = pull.Decompress(dst, got); err != nil {
 			return corrupt(err)
 		}
-		return corrupt(check(n))
-	})
-	return n, err
+		return corrupt(check(*n))
+	}
 }
 
 var errCorrupt = errors.New("corrupt data")

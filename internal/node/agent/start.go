@@ -145,6 +145,12 @@ func (a *agent) start(s *step.State) error {
 	if a.task.ReadsRemoteShards() {
 		a.engine.SetBorrow(a.borrow)
 	}
+	if table := a.task.InPlace; table != nil {
+		a.epochEnded = make(chan struct{}, 1)
+		a.peers.restrict(a.task.Trajectory)
+		table.BorrowFrom(a.peers.lendRows)
+		a.calls.Go(func() { a.copyTestRows(a.ctx) })
+	}
 	a.pool = step.NewPool(a.engine)
 	a.saver.start(a.task.Job.Checkpoint.Keep)
 	a.self = a.newFact()

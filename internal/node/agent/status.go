@@ -139,6 +139,8 @@ func (a *agent) progress(now time.Time) report.Progress {
 		waiting += " at " + a.unanswered
 	} else if why := a.peers.waiting(); why != "" && n.AwaitsShard() {
 		waiting += ", and so for " + why
+	} else if why := a.task.InPlace.Waiting(); why != "" && n.AwaitsShard() {
+		waiting += ", and so for " + why
 	}
 	p := report.Progress{
 		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,

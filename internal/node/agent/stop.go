@@ -46,6 +46,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 		exit.Err = checkSkipped(a.task, a.host.Node().State())
 	}
 	a.adoptFork(exit.Err)
+	a.copyParts(exit.Err)
 	a.updateStatus(time.Now()) // the last one, for those who watch
 	r := a.result(exit)
 	a.lastPeers = a.gossip.Others()

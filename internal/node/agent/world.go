@@ -177,6 +177,7 @@ func (a *agent) Committed(c replica.Committed) {
 	now := time.Now()
 	a.trained = true
 	a.report.committed(now, c)
+	a.noteProgress(c)
 	if a.base.missing {
 		a.copyBase()
 	}

@@ -373,6 +373,16 @@ func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
 }
 
+// OtherPartsError is an IncompatibleError of a node that has not started, and whose job is that of the run. It has found
+// other parts of a table than the run began with.
+type OtherPartsError struct {
+	*IncompatibleError
+	Parts []byte // those of the run, as in dataset.Env; set by the caller that has copied them
+}
+
+// Unwrap returns the IncompatibleError.
+func (e *OtherPartsError) Unwrap() error { return e.IncompatibleError }
+
 // unanswered is a node of another run that has not described its run yet.
 type unanswered struct {
 	view.Stranger
@@ -403,6 +413,8 @@ func (h *Host) compareRuns(s unanswered) {
 			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
+			case s.Senior && h.hasOtherParts(answer):
+				h.node.Abort(&OtherPartsError{IncompatibleError: e})
 			case s.Senior || e.Fork:
 				h.node.Abort(e)
 			default:
@@ -448,6 +460,14 @@ func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *Incomp
 		adopted = other.MayAdopt(here)
 	}
 	return e, adopted
+}
+
+// hasOtherParts reports whether this node has not started, and could join the run that an answer to Describe describes
+// if it read the same parts.
+func (h *Host) hasOtherParts(answer []byte) bool {
+	var other step.Identity
+	isNew := h.node.State().Transition == 0
+	return isNew && json.Unmarshal(answer, &other) == nil && h.task.Identity().HasOtherParts(other)
 }
 
 func (h *Host) compute(e Compute) {

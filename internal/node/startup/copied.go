@@ -57,5 +57,5 @@ func removeSamples(run string) error {
 	for _, name := range names {
 		err = errors.Join(err, files.Remove(filepath.Join(dir, name)))
 	}
-	return err
+	return errors.Join(err, files.RemoveAll(filepath.Join(dir, "rows")))
 }

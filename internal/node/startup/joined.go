@@ -73,6 +73,9 @@ func (n *node) setJoinedTask() error {
 			if err != nil {
 				return nil, run.DataError{Err: err}
 			}
+			if err := n.checkCache(t); err != nil {
+				return nil, err
+			}
 			n.announce(t, notes)
 			return t, nil
 		},

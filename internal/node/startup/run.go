@@ -104,6 +104,14 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		}
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
+	if other, ok := errors.AsType[*replica.OtherPartsError](err); ok && other.Parts != nil {
+		n.Log.Info("the run began with other parts than are there now; restarting with those of the run")
+		n.Loader.Env.Parts = other.Parts
+		if missing := n.setTask(ctx); missing != nil {
+			return result, fmt.Errorf("%w\n%v", err, missing)
+		}
+		result, err = agent.Run(ctx, n.Config.Config)
+	}
 	return n.renameIfTaken(ctx, result, err)
 }
 
@@ -197,9 +205,9 @@ func (n *node) setTask(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	existing := origin.Existing // Reopen lasts for the whole run, and must not keep origin.From in memory
+	existing, bound := origin.Existing, origin.Parts // Reopen lasts for the whole run, and must not keep origin.From in memory
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
-		return n.open(ctx, nil, run.Origin{Existing: existing, From: start})
+		return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: bound})
 	}
 	mayJoinFork := origin.From == nil && len(n.Gossip.Join) > 0
 	awaits := mayJoinFork && run.LacksWeightsFile(n.Job)
@@ -260,8 +268,25 @@ func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origi
 	if err := p.Task.Model.CheckBackward(); err != nil {
 		return nil, &run.ConfigError{Err: err}
 	}
+	if err := n.checkCache(p.Task); err != nil {
+		return nil, err
+	}
 	n.announce(p.Task, p.Notes)
 	return p.Task, nil
+}
+
+// checkCache fails if the node's shards will not fit in its cache. It only warns if the number of nodes is unknown.
+func (n *node) checkCache(t *step.Task) error {
+	nodes := max(1, n.Expect, n.MinNodes)
+	err := t.CheckCache(nodes)
+	if err == nil {
+		return nil
+	}
+	if nodes == 1 && (n.hasPeers() || n.Joined != nil) {
+		n.warn("while this node trains alone, " + err.Error())
+		return nil
+	}
+	return &run.ConfigError{Err: err}
 }
 
 // announce passes a task to Built, and logs the notes on it.

@@ -1,0 +1,258 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/objects"
+	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// This file opens a table that is read in place, and fits its preprocessing to a sample. The cache has a directory for
+// each version of the table:
+//
+//	sources.json     as for decoded data
+//	fit-KEY.json     a manifest with the preprocessing, for each job
+//	*.rows, *.held   the row groups of package parts, unless the process has a size-limited cache
+
+// checkInPlace returns an error for each field that needs all rows of a table.
+func (c *CSV) checkInPlace() error {
+	if !c.InPlace {
+		return field.Check(!urls.IsBucket(c.Path), "in_place", false, "true for a table in a bucket")
+	}
+	var errs []error
+	for _, f := range []struct {
+		name  string
+		value any
+		isSet bool
+	}{
+		{"test", c.Test, c.Test != ""},
+		{"where", c.Where, c.Where != ""},
+		{"shuffle", c.Shuffle, c.Shuffle != 0},
+		{"keep_order", c.KeepOrder, c.KeepOrder},
+		{"split_by_time", c.SplitByTime, c.SplitByTime != ""},
+		{"split_by_group", c.SplitByGroup, c.SplitByGroup != ""},
+		{"sample_weight", c.SampleWeight, c.SampleWeight != ""},
+		{"pictures", c.Pictures, len(c.Pictures) > 0},
+	} {
+		errs = append(errs, field.Check(!f.isSet, f.name, f.value, "no such field for a table that is read in_place"))
+	}
+	return errors.Join(errs...)
+}
+
+// openParts lists the parts of a table. target may be empty.
+func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.Table, error) {
+	o := parts.Options{
+		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
+		Kept: env.sampled, Log: env.Log,
+	}
+	switch {
+	case numerics.FilesByExtension.In(env.Numerics):
+		return nil, fmt.Errorf("in_place: not supported by runs with numerics: %d (start a new run)", env.Numerics)
+	case !urls.IsBucket(t.Path):
+		o.Path = env.at(t.Path)
+	case env.Offline:
+		return nil, fmt.Errorf("%s: %w", t.Path, ErrOffline)
+	}
+	o.Bucket = func(address string) (objects.Store, error) {
+		src, err := env.remote(address)
+		store, lists := src.(objects.Store)
+		if err == nil && !lists {
+			err = fmt.Errorf("%s: the source from Env.Buckets cannot list a bucket", address)
+		}
+		return store, err
+	}
+	return parts.Open(ctx, o)
+}
+
+// openTable is open for a table that is read in place. other is nil unless the rows are read for an evaluation.
+func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test Dataset, err error) {
+	env.sampled = cmp.Or(env.sampled, new(parts.Kept))
+	defer env.sampled.Release()
+	table, err := c.openParts(ctx, env, c.ToPredict()[0])
+	if err != nil {
+		return nil, nil, err
+	}
+	dir, err := env.tableDir(table, c.Path)
+	if err != nil {
+		return nil, nil, err
+	}
+	inUse, err := markInUse(dir)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	var m *manifest
+	isNew := false
+	if other == nil {
+		m, isNew, err = c.fitOnce(ctx, env, table, dir)
+	} else {
+		m, err = c.describeFor(other, table)
+	}
+	if err == nil {
+		m.Notes = slices.Concat(m.Notes, tableNotes(table))
+		m.Table.Splits, m.Table.Order = parts.Splits{Test: c.TestSplit, Validation: env.Validation}, table.Order()
+		from := parts.Config{Table: table, CacheDir: dir}
+		if env.KeepBytes > 0 && env.KeepDir != "" {
+			from.CacheDir, from.CacheBytes = env.keptRows(), env.KeepBytes
+		}
+		train, test, err = c.openInPlace(m, from, env, inUse)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, inUse.Close())
+	}
+	if isNew {
+		if err := parts.Of(train).Set.LoadSample(ctx); err != nil {
+			return nil, nil, errors.Join(err, Close(train, test))
+		}
+	}
+	return train, test, nil
+}
+
+// tableDir creates the directory of a table in the cache, and removes those of its earlier versions.
+func (e Env) tableDir(table *parts.Table, path string) (string, error) {
+	decoded, err := e.decodedDir()
+	if err != nil {
+		return "", err
+	}
+	if !urls.IsBucket(path) {
+		if path, err = filepath.Abs(e.at(path)); err != nil {
+			return "", err
+		}
+	}
+	version := table.Version()
+	dir := filepath.Join(decoded, "parts-"+hex.EncodeToString(version[:12]))
+	if files.Exists(filepath.Join(dir, versionsName)) {
+		return dir, nil
+	}
+	read := source.Versions{"parts at " + path: hex.EncodeToString(version[:])}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return "", err
+	}
+	e.markCache(decoded)
+	if err := removeOutdated(decoded, read); err != nil {
+		e.log().Warn("cannot remove outdated data from the cache", "error", err)
+	}
+	return dir, files.WriteJSON(filepath.Join(dir, versionsName), read)
+}
+
+// fitOnce returns the manifest of a table from its directory in the cache. If it is not there, it is new.
+func (c *CSV) fitOnce(ctx context.Context, env Env, table *parts.Table, dir string) (_ *manifest, isNew bool, _ error) {
+	m, err := newManifest(c)
+	if err != nil {
+		return nil, false, err
+	}
+	fileFor := func(env Env) string {
+		settings := fmt.Sprint(numerics.Of(env.Numerics), env.Target, env.Targets)
+		key := sha256.Sum256(fmt.Appendf(nil, "dlnode fit 1\n%s\n%s\n%s", settings, m.Spec, env.Fitted.Encode()))
+		return filepath.Join(dir, "fit-"+hex.EncodeToString(key[:12])+".json")
+	}
+	cached, err := files.ReadJSON[*manifest](fileFor(env))
+	if err == nil && cached != nil && cached.Table != nil && hasSample(&cached.Table.Binding, table, env) {
+		return cached, false, nil
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		env.log().Warn("a cached preprocessing is corrupt; fitting it again", "error", err)
+	}
+	if err := c.fit(ctx, env, table, m); err != nil {
+		return nil, false, err
+	}
+	err = files.WriteJSON(fileFor(env), m)
+	if env.Target == "" && env.Targets == nil { // the job will come from this data
+		env.Target = m.Table.Info.targetType()
+		err = errors.Join(err, files.WriteJSON(fileFor(env), m))
+	}
+	return m, true, err
+}
+
+// hasSample reports whether a cached manifest was fitted to the sample of the run that a table is bound to, if any.
+func hasSample(cached *parts.Binding, table *parts.Table, env Env) bool {
+	sameSample := func(a, b parts.Part) bool { return env.Parts == nil || maps.Equal(a.Sampled, b.Sampled) }
+	return slices.EqualFunc(cached.Parts, table.Parts, sameSample)
+}
+
+// fit fits the preprocessing that env.Fitted does not give to a sample of a table, and stores it in m.
+func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest) error {
+	sample, err := table.Sample(ctx, c.TestSplit)
+	if err != nil {
+		return err
+	}
+	own, err := c.withTokenizer(env)
+	if err != nil {
+		return err
+	}
+	w := &setWriter{Log: &m.Notes}
+	r, err := tabular.Fit(ctx, sample, own.fittingOptions(env), &imagefile.Budget{}, w.Log)
+	if err != nil {
+		return err
+	}
+	if len(r.Transform.Pictures) > 0 {
+		return errors.New("in_place: the model reads images, and a table with images cannot be read in place")
+	}
+	r.Account()
+	w.account(sample.Usage)
+	m.Fields, m.Table = w.manifest.Fields, &manifestTable{Binding: table.Binding, Info: tableInfo(r)}
+	if info := m.Table.Info; info.Classes > 0 {
+		if m.Table.Classes, err = r.CountClasses(ctx, info.Classes); err != nil {
+			return err
+		}
+	}
+	if name := splitColumnIn(table.Columns); name != "" && !slices.Contains(c.Ignore, name) {
+		m.Notes.Warn("column %s does not split a table that is read in place (name the files after the splits)", name)
+	}
+	const text = "the table is read in place; its preprocessing is fitted to %d of its %d rows"
+	m.Notes.Note(text, len(sample.Train), table.Len(split.Train))
+	return nil
+}
+
+// splitColumnIn returns the column that would name the split of each row if the table were read as a whole, or "".
+func splitColumnIn(columns []string) string {
+	if at := match.Column(columns, "split"); at >= 0 {
+		return columns[at]
+	}
+	return ""
+}
+
+// describeFor returns the manifest of a table on which a trained model is evaluated.
+func (c *CSV) describeFor(o *Other, table *parts.Table) (*manifest, error) {
+	info := o.info()
+	needed := append(tabular.Fields(info.Preprocess.Table), c.ToPredict()...)
+	if _, err := match.Columns(table.Columns, false, needed...); err != nil {
+		return nil, fmt.Errorf("%v: %w", table, err)
+	}
+	m, err := newManifest(c)
+	if err != nil {
+		return nil, err
+	}
+	m.Table = &manifestTable{Binding: table.Binding, Info: info}
+	return m, nil
+}
+
+// tableNotes returns the notes that depend on what lies beside the parts.
+func tableNotes(table *parts.Table) diag.Log {
+	notes := table.Notes
+	if n := len(table.Others); n > 0 {
+		const text = "the run keeps the parts that it began with, and does not read %d other Parquet files, such as %s " +
+			"(to train on them, use --from RUN)"
+		notes = append(notes, diag.Note{Topic: diag.OnSamples, Text: fmt.Sprintf(text, n, table.Others[n-1])})
+	}
+	return notes
+}

@@ -1,0 +1,179 @@
+package step
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/parts"
+)
+
+// No node reads all of a table that is read in place, so the run fingerprint covers only the footers of its parts. The
+// rest becomes known as the run goes on. Each header therefore says what the rank has found in its microbatches:
+//
+//   - The digests of the row groups that the state does not have yet. They become part of the state, and every later
+//     read must match them. Which row groups a step reads does not depend on the ranks, so neither does the state.
+//   - The number of skipped rows. They make a microbatch shorter, and count as samples whose gradient is zero.
+
+// findings is what a rank has found in its microbatches.
+type findings struct {
+	skipped uint64
+	digests []parts.Digest
+}
+
+func (f *findings) reset() { f.skipped, f.digests = 0, f.digests[:0] }
+
+// add adds other findings, and leaves each digest once.
+func (f *findings) add(other findings) {
+	f.skipped += other.skipped
+	if len(other.digests) == 0 {
+		return
+	}
+	f.digests = append(f.digests, other.digests...)
+	slices.SortFunc(f.digests, func(a, b parts.Digest) int { return cmp.Or(a.Group-b.Group, cmp.Compare(a.Value, b.Value)) })
+	f.digests = slices.Compact(f.digests)
+}
+
+const (
+	findingsFixed = 8 + 4
+	digestBytes   = 4 + 8
+)
+
+// findingsLen returns the maximum length of the findings in a header.
+func (t *Task) findingsLen() int {
+	if t.InPlace == nil {
+		return 0
+	}
+	return findingsFixed + 2*digestBytes*t.InPlace.NumGroups() // a row group may change while a rank reads it
+}
+
+func (f findings) append(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint64(b, f.skipped)
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(f.digests)))
+	for _, d := range f.digests {
+		b = binary.LittleEndian.AppendUint32(b, uint32(d.Group))
+		b = binary.LittleEndian.AppendUint64(b, d.Value)
+	}
+	return b
+}
+
+// parseFindings decodes the findings at the start of b for a table of some row groups, and returns the rest of b.
+func parseFindings(b []byte, groups int) (f findings, rest []byte, err error) {
+	errInvalid := errors.New("invalid digests of row groups")
+	if len(b) < findingsFixed {
+		return f, nil, errInvalid
+	}
+	f.skipped, rest = binary.LittleEndian.Uint64(b), b[findingsFixed:]
+	for range binary.LittleEndian.Uint32(b[8:]) {
+		if len(rest) < digestBytes || int64(binary.LittleEndian.Uint32(rest)) >= int64(groups) {
+			return f, nil, errInvalid
+		}
+		group, value := binary.LittleEndian.Uint32(rest), binary.LittleEndian.Uint64(rest[4:])
+		f.digests, rest = append(f.digests, parts.Digest{Group: int(group), Value: value}), rest[digestBytes:]
+	}
+	return f, rest, nil
+}
+
+// checkRowGroups compares the row groups of the current microbatch with the state, and notes what is new.
+func (w *worker) checkRowGroups() error {
+	found, known := findings{skipped: w.current.found.skipped}, w.attempt.rowGroups
+	for _, d := range w.current.found.digests {
+		switch {
+		case d.Group >= len(known) || known[d.Group] == 0:
+			found.digests = append(found.digests, d)
+		case known[d.Group] != d.Value:
+			return w.task.InPlace.Reject(d.Group)
+		}
+	}
+	if !w.checking {
+		w.found.add(found)
+	}
+	return nil
+}
+
+// checkRowGroups returns an error if the ranks have read different versions of a row group.
+func (j *judge) checkRowGroups() error {
+	digests := j.verdict.found.digests
+	for i := 1; i < len(digests); i++ {
+		if digests[i].Group == digests[i-1].Group {
+			return fmt.Errorf("%w: %w", ErrDataChanged, j.task.InPlace.Changed(digests[i].Group))
+		}
+	}
+	return nil
+}
+
+// commitRowGroups adds the new digests of a verdict to the state. It leaves the old list, which attempts refer to.
+func (t *Task) commitRowGroups(s *State, vd *Verdict) {
+	if len(vd.found.digests) == 0 {
+		return
+	}
+	all := make([]uint64, t.InPlace.NumGroups())
+	copy(all, s.RowGroups)
+	for _, d := range vd.found.digests {
+		all[d.Group] = d.Value
+	}
+	s.RowGroups = all
+}
+
+// readRows reads the planned samples at once, if they are rows of a table that is read in place.
+func (s *samples) readRows(mb microbatch) (err error) {
+	s.reading = s.ctx
+	if s.task.InPlace == nil {
+		return nil
+	}
+	s.found.reset()
+	s.skips = slices.Grow(s.skips[:0], len(s.indices))[:len(s.indices)]
+	clear(s.skips)
+	if borrowed, ok := s.data.(*loan); ok {
+		s.found.add(findings{digests: borrowed.digests})
+		return nil
+	}
+	s.task.readAhead(mb)
+	s.reading, err = s.rows.Load(s.ctx, s.data, s.indices)
+	s.found.add(findings{digests: s.rows.Digests})
+	return err
+}
+
+// readAhead begins to load the current and the next window of the shard of a microbatch.
+func (t *Task) readAhead(mb microbatch) {
+	if mb.kind != Update || !t.Sharded() || t.Plan.Shards.Window == 0 {
+		return
+	}
+	current, next := t.Plan.Upcoming(mb.step, mb.index)
+	lastStep := t.TotalSteps() - 1
+	if last, _ := t.Plan.Upcoming(lastStep, mb.index); t.Plan.Epoch(mb.step) == t.Plan.Epoch(lastStep) && last[0] == current[0] {
+		next = nil
+	}
+	for _, r := range slices.Concat(current, next) {
+		parts.ReadAhead(t.Train, r.Lo, r.Hi)
+	}
+}
+
+// dropSkipped removes the skipped rows from the batch. If no sample remains, the batch gets one whose weight is zero,
+// since a unit of work needs a gradient.
+func (s *samples) dropSkipped() {
+	s.isEmpty = false
+	if !slices.Contains(s.skips, true) {
+		return
+	}
+	b, n := &s.batch, 0
+	nx, ny := len(b.X)/b.N, len(b.Y)/b.N
+	for j, isSkipped := range s.skips {
+		if !isSkipped {
+			copy(b.X[n*nx:], b.X[j*nx:][:nx])
+			copy(b.Y[n*ny:], b.Y[j*ny:][:ny])
+			b.IDs[n] = b.IDs[j]
+			n++
+		}
+	}
+	s.found.skipped = uint64(b.N - n)
+	if s.isEmpty = n == 0; s.isEmpty {
+		n, b.W = 1, s.weights[:1]
+		clear(b.X[:nx])
+		clear(b.Y[:ny])
+		clear(b.W)
+	}
+	b.N, b.X, b.Y, b.IDs = n, b.X[:n*nx], b.Y[:n*ny], b.IDs[:n]
+}
