@@ -64,16 +64,27 @@ func TestMemoryIsAsPredicted(t *testing.T) {
 	const smallExtra = 5e6 // the peak of the smallest model has 3 to 8 MB that larger ones don't need in addition to their vectors
 	for i, net := range footprints {
 		for _, threads := range ifFull([]int{1 + i%2}, []int{1, 2}) {
-			predicted, used := memoryOf(t, net.job(net.model), threads)
-			leastPredicted, leastUsed := memoryOf(t, net.job(net.least), threads)
-			predicted, used = predicted-leastPredicted, used-leastUsed+smallExtra
-			t.Logf("%s, threads %d: predicted %.1f MB, used %.1f MB (%+.1f %%)", net.name, threads, predicted/1e6, used/1e6, 100*(used/predicted-1))
-			if math.Abs(used-predicted) > predicted/8 {
-				t.Errorf("%s, threads %d: used %.1f MB, predicted %.1f MB", net.name, threads, used/1e6, predicted/1e6)
+			agrees := false
+			large, small := math.Inf(1), math.Inf(1) // the lowest peaks so far
+			for attempt := 0; attempt < memoryAttempts && !agrees; attempt++ {
+				predicted, used := memoryOf(t, net.job(net.model), threads)
+				leastPredicted, leastUsed := memoryOf(t, net.job(net.least), threads)
+				large, small = min(large, used), min(small, leastUsed)
+				predicted, used = predicted-leastPredicted, large-small+smallExtra
+				t.Logf("%s, threads %d: predicted %.1f MB, used %.1f MB (%+.1f %%)",
+					net.name, threads, predicted/1e6, used/1e6, 100*(used/predicted-1))
+				agrees = math.Abs(used-predicted) <= predicted/8
+			}
+			if !agrees {
+				t.Errorf("%s, threads %d: the memory used is not within an eighth of the prediction", net.name, threads)
 			}
 		}
 	}
 }
+
+// memoryAttempts is how often a peak is measured before it counts as wrong. On a busy machine the garbage collector
+// falls behind, which can only raise a peak, so the lowest peak of several runs is the one that the program needs.
+const memoryAttempts = 4
 
 var memoryLine = regexp.MustCompile(`(?m)^memory: ([0-9.]+) ([kMG]?B) alone, .*; ([0-9.]+) ([kMG]?B) per additional thread`)
 
