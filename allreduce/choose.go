@@ -21,6 +21,8 @@ const (
 	// The next byte is one more than the algorithm that the rank prefers. It is zero if the rank's header has not
 	// arrived yet, or if the rank runs a release that knows no preferences.
 	preferenceShift = costBits
+	// favorsRing is the flag that the rank applies ringMargin. Ranks of earlier releases don't.
+	favorsRing Model = 1 << 62
 	// linked is the flag that all links of the rank are up.
 	linked Model = 1 << 63
 )
@@ -100,12 +102,12 @@ func (r *Reducer) SetModel(m Model) {
 	r.ownModel = r.ownModel&^costMask | m&costMask
 }
 
-// prefer makes this rank report its GroupConfig.Preferred. It is called once, before the first op.
+// prefer makes this rank report its GroupConfig.Preferred, and favorsRing. It is called once, before the first op.
 func (r *Reducer) prefer(a Algorithm) {
 	if a == Tree {
 		a = Ring
 	}
-	r.ownModel |= Model(a+1) << preferenceShift
+	r.ownModel |= Model(a+1)<<preferenceShift | favorsRing
 }
 
 // preferred returns the algorithm that follows from the preferences of all ranks: see GroupConfig.Preferred.
@@ -133,8 +135,10 @@ func (r *Reducer) Linked() { r.ownModel |= linked }
 // Choose returns the algorithm that the next op uses if a is requested. Auto selects the one that the ranks prefer,
 // or else the cheapest one, by the Models that came with the headers of the last op. Until all links of all ranks are
 // up, the result is Ring, which needs links between neighbours only. All ranks get the same result.
+//
+// The members of a [Group] keep the Ring unless the cheapest algorithm is predicted to save a tenth of its time.
 func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
-	m, all := Model(0), linked
+	m, all := Model(0), linked|favorsRing
 	for _, o := range r.models {
 		m, all = slowest(m, o), all&o
 	}
@@ -142,13 +146,22 @@ func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 		a = r.preferred()
 	}
 	switch {
-	case r.cfg.World > 3 && all == 0 || a == Tree: // up to three ranks are all neighbours
+	case r.cfg.World > 3 && all&linked == 0 || a == Tree: // up to three ranks are all neighbours
 		return Ring
 	case a != Auto:
 		return a
 	}
-	return Choose(m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes)
+	best := Choose(m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes)
+	predict := func(a Algorithm) uint64 { return cost(a, m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes) }
+	if ring := predict(Ring); all&favorsRing != 0 && ring-predict(best) < ring/ringMargin {
+		return Ring
+	}
+	return best
 }
+
+// ringMargin is the inverse of the share of the Ring's time that another algorithm must save. The Ring uses the fewest
+// links, and a smaller gain is within the error of the measurements.
+const ringMargin = 10
 
 // Choose returns the cheapest algorithm.
 func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorithm {

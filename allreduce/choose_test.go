@@ -80,7 +80,7 @@ func TestChoices(t *testing.T) {
 
 func TestRanksAgreeOnWhatTheyPrefer(t *testing.T) {
 	const earlierRelease = numAlgorithms
-	const cheapest = Direct // for this vector
+	const cheapest = Exchange // for this vector
 	for _, c := range []struct {
 		preferred []Algorithm
 		want      Algorithm
@@ -109,8 +109,47 @@ func TestRanksAgreeOnWhatTheyPrefer(t *testing.T) {
 		}
 		for rank, r := range ranks {
 			r.models = reported
-			if got := r.Choose(Auto, 1<<24); got != c.want {
+			if got := r.Choose(Auto, 16); got != c.want {
 				t.Errorf("%v: rank %d chooses %v, want %v", c.preferred, rank, got, c.want)
+			}
+		}
+	}
+}
+
+func TestRanksKeepTheRingUnlessAnotherAlgorithmSavesATenth(t *testing.T) {
+	const world = 8
+	link := func(roundTrip time.Duration) Model { // 100 Mbit/s
+		return NewModel(LinkCost{roundTrip / 2, 8 * time.Microsecond, 80 * time.Millisecond}, LinkCost{})
+	}
+	for _, c := range []struct {
+		roundTrip time.Duration
+		elements  int
+		earlier   int // the number of ranks of the release before the margin
+		want      Algorithm
+	}{
+		{200 * time.Microsecond, 1 << 20, 0, Ring},
+		{200 * time.Microsecond, 1 << 20, 1, Direct},
+		{200 * time.Microsecond, 1 << 20, world, Direct},
+		{200 * time.Microsecond, 1 << 10, 0, Direct},
+		{14 * time.Millisecond, 1 << 20, 0, Ring},   // Direct saves 9 %
+		{18 * time.Millisecond, 1 << 20, 0, Direct}, // 11 %
+	} {
+		var ranks []*Reducer
+		var reported []Model
+		for rank := range world {
+			r := New(Config{Rank: rank, World: world})
+			r.prefer(Auto)
+			r.Linked()
+			r.SetModel(link(c.roundTrip))
+			if rank < c.earlier {
+				r.ownModel &^= favorsRing
+			}
+			ranks, reported = append(ranks, r), append(reported, r.ownModel)
+		}
+		for rank, r := range ranks {
+			r.models = reported
+			if got := r.Choose(Auto, c.elements); got != c.want {
+				t.Errorf("%+v: rank %d chooses %v", c, rank, got)
 			}
 		}
 	}

@@ -57,7 +57,8 @@
 // [Choose] selects the cheapest algorithm from the link costs that the ranks have measured and sent in their headers
 // ([Model]). All ranks have the same measurements, so they make the same choice. Links beyond the ring's may come up late: until all
 // ranks have reported that theirs are up, every op is a Ring. The members of a [Group] can also prefer an algorithm,
-// which travels in the same way: see GroupConfig.Preferred.
+// which travels in the same way: see GroupConfig.Preferred. Without a preference, they leave the Ring only for an
+// algorithm that is predicted to be a tenth faster.
 //
 // Sums are sent as float32 where that is exact, and elements may be compressed losslessly (package packing). The sender decides this per frame and records it in the frame's encoding.
 //

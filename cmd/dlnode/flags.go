@@ -36,7 +36,7 @@ func addDataFlags(c *cobra.Command, to *runner.DataSource, peers string) {
 // addAllReduceFlag adds --all-reduce to a command that starts nodes.
 func addAllReduceFlag(c *cobra.Command, to *allreduce.Algorithm) {
 	const usage = "`schedule` of the all-reduce: auto, ring, direct, exchange, binomial or two-level; " +
-		"auto is the fastest for the measured links, and all give the same model"
+		"auto is the ring unless another is predicted to be a tenth faster, and all give the same model"
 	c.Flags().Var((*schedule)(to), "all-reduce", usage)
 }
 

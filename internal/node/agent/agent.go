@@ -100,7 +100,8 @@ type agent struct {
 
 	epochEnded chan struct{} // see copyTestRows; nil unless the task reads a table in place
 
-	schedule allreduce.Algorithm // of the last update; Auto before the first
+	schedule        allreduce.Algorithm // of the last update; Auto before the first
+	scheduleIgnored bool                // the last group could not use Settings.AllReduce
 
 	report     *reporter
 	epochs     *epochWatcher // nil without Config.Epoch

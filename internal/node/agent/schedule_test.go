@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -51,5 +53,17 @@ func TestEveryScheduleGivesTheModelOfOneProcess(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestANodeSaysThatItsGroupCannotUseItsSchedule(t *testing.T) {
+	var log strings.Builder
+	a := &agent{log: slog.New(slog.NewTextHandler(&log, nil))}
+	a.cfg.AllReduce = allreduce.Binomial
+	for _, c := range []struct{ world, warnings int }{{1, 0}, {2, 1}, {3, 1}, {4, 1}, {3, 2}} {
+		a.checkSchedule(allreduce.Config{World: c.world})
+		if got := strings.Count(log.String(), "cannot use the binomial all-reduce"); got != c.warnings {
+			t.Fatalf("%d nodes: got %d warnings, want %d:\n%s", c.world, got, c.warnings, &log)
+		}
 	}
 }

@@ -113,6 +113,7 @@ const (
 // OpenGroup implements World.
 func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.GroupHandlers) replica.Link {
 	cfg.Preferred = a.cfg.AllReduce
+	a.checkSchedule(cfg.Config)
 	var g *rpc.Group
 	g = rpc.StartGroup(a.server.rpc, rpc.GroupConfig{
 		Group: cfg, Addrs: addrs, SetupTimeout: a.stretch(setupTimeout), Linger: a.stretch(linger), TLS: a.cfg.TLS,
