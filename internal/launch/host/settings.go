@@ -14,6 +14,7 @@ type Settings struct {
 	Threads      int           `json:"Threads"`
 	WaitForState time.Duration `json:"WaitForState"`
 	TensorBoard  bool          `json:"TensorBoard,omitempty"`
+	NoStandby    bool          `json:"NoStandby,omitempty"`
 	Workers      int           `json:"Workers,omitempty"` // of a search
 
 	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
@@ -27,6 +28,7 @@ func SettingsOf(o runner.Options) Settings {
 		Threads:      o.Threads,
 		WaitForState: o.WaitForState,
 		TensorBoard:  o.TensorBoard,
+		NoStandby:    o.NoStandby,
 		AllReduce:    o.AllReduce,
 	}
 }
@@ -38,6 +40,7 @@ func (s Settings) applyTo(o runner.Options) runner.Options {
 	o.Threads = s.Threads
 	o.WaitForState = s.WaitForState
 	o.TensorBoard = s.TensorBoard
+	o.NoStandby = s.NoStandby
 	o.AllReduce = s.AllReduce
 	return o
 }
