@@ -102,6 +102,8 @@ type Config struct {
 	// Cut reports whether everything sent to a gossip address is dropped, for tests that partition a network. It is called
 	// from many goroutines. nil: nothing is dropped.
 	Cut func(to netip.AddrPort) bool
+
+	noRepairs bool // for tests: memberlist's periodic exchange of states is off
 }
 
 // withDefaults returns c with its zero fields filled in.

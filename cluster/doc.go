@@ -16,10 +16,11 @@
 //   - The events of one node come in order: Up, any number of Updates, then Left or Failed. After Failed it may come Up
 //     again, if the suspicion was wrong or the network has healed. Left is final.
 //   - While emit is busy, only the newest event of each node is kept. Memory is bounded by the number of nodes.
+//   - Facts spread also where only TCP passes, within a few ProbeIntervals.
 //   - Discovery never stops. Seeds are resolved and tried again, and so are the last addresses of failed nodes,
 //     so that both sides of a network partition reconnect.
 //
-// Architecture invariant: only gossip.go and gossip_transport.go import memberlist.
+// Architecture invariant: only the files gossip*.go import memberlist.
 //
 // # Usage
 //

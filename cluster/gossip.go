@@ -32,6 +32,7 @@ type Gossip struct {
 	mail   *mailbox
 	peers  *peers
 	search *search
+	tcp    *tcpPeers
 	emit   func(Event)
 
 	starting sync.Mutex // held while memberlist starts
@@ -78,6 +79,7 @@ func Start(cfg Config, fact view.Fact, emit func(Event)) (*Gossip, error) {
 	}
 	g.tasks.Go(g.deliver)
 	g.tasks.Go(g.announce)
+	g.tasks.Go(g.gossipOverTCP)
 	g.tasks.Go(func() { g.search.run(g.work) })
 	if cfg.Wait {
 		return g, nil
@@ -97,6 +99,7 @@ func newGossip(cfg Config, seeds []seed, emit func(Event)) *Gossip {
 		log:   newLogBridge(cfg.Log),
 		mail:  newMailbox(),
 		peers: newPeers(),
+		tcp:   newTCPPeers(),
 		fresh: notify.NewSignal(),
 	}
 	g.search = newSearch(cfg, seeds, g.peers)
@@ -184,6 +187,10 @@ func (g *Gossip) settings(at netip.AddrPort) *memberlist.Config {
 	c.EnableCompression = false                                      // a fact is mostly a hash
 	c.Logger = g.log.logger()
 	c.Delegate, c.Events = delegate{g}, delegate{g}
+	c.Ping, c.DisableTcpPingsForNode = g.tcp, g.tcp.probeFailed
+	if g.cfg.noRepairs {
+		c.PushPullInterval = 0
+	}
 	return c
 }
 
