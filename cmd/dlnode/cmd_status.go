@@ -140,9 +140,12 @@ func notRunning(run string) error {
 // printStatus prints a status as text.
 func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	p := s.Progress
-	if s.State == "standby" && s.View != "" {
+	switch {
+	case s.State == "standby" && s.View != "":
 		w.printf("%s: training, with this node on standby\n", s.Job)
-	} else {
+	case s.State == "standby" && p.Waiting != "" && !strings.HasSuffix(p.Waiting, "on standby"):
+		w.printf("%s: waiting, with this node on standby\n", s.Job)
+	default:
 		w.printf("%s: %s\n", cmp.Or(s.Job, "no run"), s.State)
 	}
 	if s.GRPC == "" { // the host process has answered in place of its node

@@ -69,31 +69,62 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		return fmt.Errorf("the node at %s is %s, and in no run: specify a node that trains", node.addr, s.State)
 	}
 	nodes := slices.Concat(s.Members, s.Others)
-	if s.State == "stopping" { // it waits for the others
-		nodes = []train.MemberStatus{{Node: s.Node, Self: true}}
-		cmd.notef("%s is already stopping; waiting for %s", ui.Clean(s.Job), ui.Clean(s.Node))
+	if s.State == "stopping" {
+		cmd.notef("%s is already stopping; waiting for %s", ui.Clean(s.Job), ui.Plural(len(nodes), "node"))
 	} else {
 		cmd.notef("stopping %s on %s", ui.Clean(s.Job), ui.Plural(len(nodes), "node"))
 	}
-	replies, failures := make([]agent.StopReply, len(nodes)), make([]error, len(nodes))
+	stops := make([]nodeStop, len(nodes))
 	var requests sync.WaitGroup
 	for i, n := range nodes {
 		if n.Self {
 			n.Addr = node.addr // it may be a forwarded port
 		}
 		remind := func(text string) { cmd.notef("%s is %s", ui.Clean(n.Node), ui.Clean(text)) }
-		requests.Go(func() { replies[i], failures[i] = agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run), remind) })
+		requests.Go(func() {
+			reply, err := agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run), remind)
+			stops[i] = nodeStop{n, reply, err}
+		})
 	}
 	requests.Wait()
-	for i, n := range nodes {
-		if failures[i] == nil {
-			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
-		} else if r := replies[i]; r.Error != "" {
-			cause := fmt.Sprintf("%s has stopped, but lacks the newest checkpoint: %s", n.Node, r.Error)
-			failures[i] = errors.New(ui.Clean(cause) +
-				"\nIf its process is still running, free some disk space: it then saves its state, and exits")
-		} else {
-			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(failures[i]))))
+	if s.State == "stopping" { // a node may have exited since the status
+		stops = slices.DeleteFunc(stops, func(n nodeStop) bool { return !n.Self && wire.KindOf(n.err) == wire.Unreachable })
+	}
+	return cmd.reportStops(stops)
+}
+
+// A nodeStop is the outcome of asking a node to stop.
+type nodeStop struct {
+	train.MemberStatus
+	reply agent.StopReply
+	err   error
+}
+
+// reportStops prints the nodes that have the last step, and returns an error for the others. A node does not know that
+// it is behind if it has lost contact with the others, so the steps are compared here.
+func (cmd *stopCommand) reportStops(stops []nodeStop) error {
+	var last nodeStop
+	for _, n := range stops {
+		if n.reply.Step > last.reply.Step {
+			last = n
+		}
+	}
+	var failures []error
+	fail := func(remedy, format string, args ...any) {
+		failures = append(failures, errors.New(ui.Clean(fmt.Sprintf(format, args...))+remedy))
+	}
+	for _, n := range stops {
+		switch {
+		case n.reply.Error != "":
+			fail("\nIf its process is still running, free some disk space: it then saves its state, and exits",
+				"%s has stopped, but lacks the newest checkpoint: %s", n.Node, n.reply.Error)
+		case n.err != nil:
+			fail("", "%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(n.err))
+		case n.reply.Step < last.reply.Step:
+			fail("", "%s has stopped at step %d, but %s at step %d; to lose no step, resume the run with %[3]s",
+				n.Node, n.reply.Step, last.Node, last.reply.Step)
+		default:
+			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), n.reply.Step)
 		}
 	}
 	return errors.Join(failures...)

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
@@ -94,22 +95,31 @@ func (s *server) onStatus(ctx context.Context) ([]byte, error) {
 	return json.Marshal(s.completeStatus(ctx, own))
 }
 
-// completeStatus adds the view and the progress of the run, as the coordinator reports them, to the status of a node that is in no view.
-// It asks for one caller at a time, so two nodes that take each other for the coordinator don't ask in a circle.
+// completeStatus adds the view and the progress of the run, as the coordinator reports them, to the status of a node
+// that is in no view. It asks for one caller at a time, so two nodes that take each other for the coordinator only
+// wait for their time limits, and don't ask in a circle.
 func (s *server) completeStatus(ctx context.Context, own report.Status) report.Status {
 	i := slices.IndexFunc(own.Others, func(m report.MemberStatus) bool { return m.Role == "coordinator" && !m.Self })
-	if own.View != "" || own.State == "stopping" || i < 0 || !s.relaying.TryLock() {
+	if own.View != "" || own.State == "stopping" || i < 0 {
 		return own
 	}
-	defer s.relaying.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, 1500*time.Millisecond) // less than the caller waits
 	defer cancel()
+	s.relaying.Lock()
+	defer s.relaying.Unlock()
 	var run report.Status
 	answer, err := s.agent.client.Status(ctx, own.Others[i].Addr)
-	if err != nil || json.Unmarshal(answer, &run) != nil || run.View == "" || run.Trajectory != own.Trajectory {
+	if err != nil || json.Unmarshal(answer, &run) != nil || run.Trajectory != own.Trajectory {
 		return own // which shows that this node knows no view
 	}
-	run.Progress.Node, run.Progress.Waiting = own.Node, own.Progress.Waiting
+	if run.View == "" && run.State != "waiting" { // the coordinator has ended
+		return own
+	}
+	waiting := cmp.Or(own.Progress.Waiting, run.Progress.Waiting)
+	if own.State == "standby" || strings.HasSuffix(waiting, "to propose a view") { // the cause is at the coordinator
+		waiting = cmp.Or(run.Progress.Waiting, waiting)
+	}
+	run.Progress.Node, run.Progress.Waiting = own.Node, waiting
 	own.Progress, own.View, own.Members, own.Others = run.Progress, run.View, run.Members, run.Others
 	own.Rate, own.Speedup, own.LR, own.History, own.Holdings = run.Rate, run.Speedup, run.LR, run.History, run.Holdings
 	own.AllReduce = run.AllReduce

@@ -81,6 +81,8 @@ func (n *Node) judgeMachines(all []holding) {
 	for i := range all {
 		h, here := &all[i], byMachine[all[i].machine()]
 		switch {
+		case len(all) > 1 && len(byMachine) == 1:
+			h.Reason = "all nodes run on this machine"
 		case total.state == here.state && total.standby > here.standby:
 			h.Reason = "the other machines have only an older state, on standby"
 		case total.state == here.state:
