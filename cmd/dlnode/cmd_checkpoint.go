@@ -251,7 +251,7 @@ func writeTar(m *Main, path string, whole bool) error {
 		return cmp.Or(run.WriteArchive(w, rundir.Dir(cmp.Or(path, "."))), w.Flush())
 	}
 	if path == "" {
-		if _, path = rundir.NewestCheckpoints(); path == "" {
+		if _, path = locate.NewestRun(); path == "" {
 			return exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", rundir.Parent))
 		}
 	}

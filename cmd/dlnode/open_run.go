@@ -16,7 +16,6 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/run"
-	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // Help on the argument of the commands that open a run.
@@ -75,7 +74,7 @@ func (m *Main) findRun(path string) (*locate.Checkpoints, error) {
 // suggestRun adds the newest run to the error that there is none at a path.
 func suggestRun(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		if newest, _ := rundir.NewestCheckpoints(); newest != "" && !dispatch.IsDispatched(string(newest)) {
+		if newest, _ := locate.NewestRun(); newest != "" && !dispatch.IsDispatched(string(newest)) {
 			return fmt.Errorf("%w (the newest run is %s)", err, newest)
 		}
 	}

@@ -49,9 +49,13 @@ func ProgressOf(dir rundir.Dir) (Progress, error) {
 	if !ok {
 		return Progress{}, fmt.Errorf("no intact checkpoint in %s", dir.Checkpoints())
 	}
+	info, err := os.Stat(last.Path)
+	if err != nil {
+		return Progress{}, err
+	}
 	step := last.Manifest.Step
 	final, err := found.isFinal(last.Entry)
-	return Progress{Step: step, Text: fmt.Sprint("step ", step), Saved: last.at, Finished: final}, err
+	return Progress{Step: step, Text: fmt.Sprint("step ", step), Saved: info.ModTime(), Finished: final}, err
 }
 
 func searchProgress(dir rundir.Search) (p Progress, err error) {

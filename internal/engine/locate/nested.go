@@ -1,20 +1,26 @@
 package locate
 
 import (
+	"cmp"
 	"fmt"
-	"os"
+	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/job"
 )
 
-// A lastSave is the checkpoint that was written last in a run directory.
+// A lastSave is the checkpoint with the most steps in a run directory. File times decide nothing, since a copy of the
+// directory changes them.
 type lastSave struct {
 	dir rundir.Dir
 	checkpoint.Entry
-	at time.Time
+}
+
+// compareProgress orders checkpoints by how far they have trained.
+func compareProgress(a, b checkpoint.Entry) int {
+	return cmp.Or(cmp.Compare(a.Manifest.Step, b.Manifest.Step), cmp.Compare(a.Transition, b.Transition))
 }
 
 // lastSaveIn reports false if a directory has no checkpoint that can be read.
@@ -24,8 +30,8 @@ func lastSaveIn(dir rundir.Dir) (last lastSave, ok bool) {
 		return last, false
 	}
 	for _, e := range found.Entries {
-		if info, err := os.Stat(e.Path); err == nil && e.Err == nil && !info.ModTime().Before(last.at) {
-			last, ok = lastSave{dir, e, info.ModTime()}, true
+		if e.Err == nil && compareProgress(e, last.Entry) >= 0 {
+			last, ok = lastSave{dir, e}, true
 		}
 	}
 	return last, ok
@@ -40,12 +46,12 @@ func runsBelow(dir rundir.Dir) (all []lastSave) {
 			all = append(all, last)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b lastSave) int { return b.at.Compare(a.at) })
+	slices.SortStableFunc(all, func(a, b lastSave) int { return compareProgress(b.Entry, a.Entry) })
 	return all
 }
 
 // OtherRuns returns a remark if a run directory has, besides its own run, other runs in subdirectories. Otherwise it
-// returns "". The remark is a warning if one of them is newer.
+// returns "". The remark is a warning if one of them has trained further.
 func OtherRuns(path string) string {
 	others := runsBelow(rundir.Dir(path))
 	if others == nil {
@@ -60,9 +66,48 @@ func OtherRuns(path string) string {
 	}
 	took := fmt.Sprintf("%s has several runs; using its own, at step %d", path, own.Manifest.Step)
 	other := others[0]
-	if other.at.Before(own.at) {
-		return fmt.Sprintf("%s, and not the older one in %s", took, other.dir)
+	if compareProgress(other.Entry, own.Entry) <= 0 {
+		return fmt.Sprintf("%s, and not the one in %s, at step %d", took, other.dir, other.Manifest.Step)
 	}
 	return fmt.Sprintf("warning: %s. The one in %s is newer, at step %d; to use it, name that directory",
 		took, other.dir, other.Manifest.Step)
+}
+
+// NewestRun is like [rundir.NewestCheckpoints], but the file times only select the job. Of the runs of that job, which
+// may differ in when they end, it returns the one with the most steps.
+func NewestRun() (dir rundir.Dir, path string) {
+	dir, path = rundir.NewestCheckpoints()
+	if path == "" {
+		return "", ""
+	}
+	own := runsIn(dir)
+	i := slices.IndexFunc(own, func(r checkpoint.Run) bool { return filepath.Dir(r.Newest.Path) == path })
+	if i < 0 { // the caller reports what is wrong with it
+		return dir, path
+	}
+	top := dir
+	if above := filepath.Dir(string(dir)); above != rundir.Parent {
+		top = rundir.Dir(above)
+	}
+	below, _ := top.Subdirs() // it has just been listed
+	newest := own[i]
+	for _, d := range append(below, top) {
+		for _, r := range runsIn(d) {
+			sameJob := r.ID == newest.ID || job.DiffersInEnd(r.Job, newest.Job)
+			if sameJob && compareProgress(r.Newest, newest.Newest) > 0 {
+				dir, newest = d, r
+			}
+		}
+	}
+	return dir, filepath.Dir(newest.Newest.Path)
+}
+
+// runsIn returns the runs with checkpoints in a run directory, or none if it cannot be read.
+func runsIn(dir rundir.Dir) []checkpoint.Run {
+	store, err := checkpoint.Open(checkpoint.OS(), dir.Checkpoints())
+	if err != nil {
+		return nil
+	}
+	runs, _ := store.Trajectories() // most subdirectories have no checkpoints
+	return runs
 }
