@@ -19,7 +19,7 @@ import (
 // Training reads each sample once per epoch, in a new order each time, so the most recently used block is needed again last. Once
 // the file is full, most blocks are therefore never evicted: if a fraction s of the pack fits, the hit rate is s, whereas LRU
 // would achieve s²/2. All other blocks rotate through one eighth of the entries, so that the records of one block can be read
-// consecutively.
+// consecutively. After Reader.Localize, all entries may rotate.
 type blockCache struct {
 	index *Index
 	file  *os.File
@@ -32,6 +32,8 @@ type blockCache struct {
 	free  []int      // stack of vacant entries, lowest on top
 	next  int        // the next entry to reuse when none is free
 	put   []byte     // write buffer for one entry
+
+	allRotate bool // no entry is resident
 }
 
 const (
@@ -91,7 +93,22 @@ func (s *blockCache) entry(place int) uint64 {
 }
 
 // resident returns the number of entries that are never evicted.
-func (s *blockCache) resident() int { return len(s.owner) - (len(s.owner)+7)/8 }
+func (s *blockCache) resident() int {
+	if s.allRotate {
+		return 0
+	}
+	return len(s.owner) - (len(s.owner)+7)/8
+}
+
+// rotateAll sets whether the oldest of all blocks is evicted.
+func (s *blockCache) rotateAll(all bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if all != s.allRotate {
+		s.allRotate = all
+		s.next = s.resident()
+	}
+}
 
 // placeOf returns the number of the entry in a value of where.
 func placeOf(entry uint64) int64 { return int64(uint32(entry)) - 1 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -28,6 +29,9 @@ type Reader struct {
 	from    *origin   // the source of missing blocks; nil if the whole pack is local
 	locks   locks
 	blocks  *sync.Pool // *[]byte of a whole block
+
+	locality atomic.Pointer[locality] // nil before Localize
+	relays   atomic.Bool              // see Relay
 }
 
 // store holds the local blocks of a pack.

@@ -2,12 +2,14 @@ package pack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 )
 
-// A Reader is a source of its local blocks. It verifies them before returning them, and never downloads missing ones.
+// A Reader is a source of its local blocks. It verifies them before returning them, and downloads missing ones only
+// after Relay.
 var _ Source = (*Reader)(nil)
 
 func (r *Reader) String() string { return r.dir }
@@ -27,13 +29,17 @@ func (r *Reader) Whole(_ context.Context, name string, limit int64, check func([
 
 // Part implements Source for whole blocks. The error is fs.ErrNotExist if the first one is not
 // local.
-func (r *Reader) Part(_ context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
-	return r.index.fillBlocks(name, off, dst, check, func(b int, block []byte) error {
+func (r *Reader) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
+	n, err := r.index.fillBlocks(name, off, dst, check, func(b int, block []byte) error {
 		if err := r.store.block(b, block); err != nil {
 			return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 		}
 		return nil
 	})
+	if errors.Is(err, fs.ErrNotExist) && r.relays.Load() {
+		return r.relay(ctx, name, off, dst, check)
+	}
+	return n, err
 }
 
 // fillBlocks fills dst with consecutive blocks, stopping at the first one that fails.

@@ -135,7 +135,9 @@ func (r *Reader) download(ctx context.Context, b int, block []byte) error {
 	buf := f.runs.Get().(*[]byte)
 	defer f.runs.Put(buf)
 	s, off := r.index.place(b * r.index.PerBlock)
-	dst := (*buf)[:r.runLength(b)]
+	end, length := r.claimRun(b)
+	defer r.releaseRun(b, end)
+	dst := (*buf)[:length]
 	n, err := f.src.Part(ctx, shardName(s), off, dst, func(n int) error {
 		if n < len(block) {
 			return fmt.Errorf("%d of %d bytes", n, len(block))
@@ -159,13 +161,24 @@ func (r *Reader) download(ctx context.Context, b int, block []byte) error {
 	return err
 }
 
-// runLength returns the number of bytes to download, starting at block b.
-func (r *Reader) runLength(b int) int {
-	n := r.index.blockBytes(b)
-	for next := b + 1; next < r.index.blockEnd(b) && n+r.index.blockBytes(next) <= runBytes && r.store.wants(next); next++ {
-		n += r.index.blockBytes(next)
+// claimRun returns the end of the blocks to download, starting at block b, and their length in bytes. It locks those
+// after b, so that no other goroutine downloads them too.
+func (r *Reader) claimRun(b int) (end, length int) {
+	length = r.index.blockBytes(b)
+	for end = b + 1; end < r.index.blockEnd(b) && length+r.index.blockBytes(end) <= runBytes; end++ {
+		if !r.readsAhead(end-1) || r.locks.begin(end) != nil {
+			break
+		}
+		length += r.index.blockBytes(end)
 	}
-	return n
+	return end, length
+}
+
+// releaseRun unlocks what claimRun has locked.
+func (r *Reader) releaseRun(b, end int) {
+	for next := b + 1; next < end; next++ {
+		r.locks.end(next)
+	}
 }
 
 // keepRest caches the blocks that were downloaded after block b, up to the first corrupt one.
