@@ -34,6 +34,9 @@ func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error)
 	if first == nil {
 		return p, p.choosePrompts(ctx)
 	}
+	if t.Plan.Shards != nil && dataset.Remote(t.Train) { // scattered samples would make each node download all shards
+		p.data = dataset.Slice(p.data, 0, min(p.data.Len(), drawn))
+	}
 	all, err := candidates(ctx, p.data, first)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -96,7 +97,10 @@ type agent struct {
 	saver  *saver
 	donor  replica.DonorLimits // see checkMemory
 
-	lenders atomic.Pointer[[]replica.Lender] // of the last computation; nil unless the task has remote shards
+	// For a task with remote shards.
+	lenders     atomic.Pointer[[]replica.Lender] // of the last computation
+	localized   shard.Range                      // the shards for which the data cache is prepared
+	wantedCache int64                            // the largest size of that cache that a warning has asked for
 
 	epochEnded chan struct{} // see copyTestRows; nil unless the task reads a table in place
 

@@ -12,20 +12,32 @@ import (
 
 // A run that machines join without data depends on the node that has the data. Each joined node therefore copies all
 // data in the background, and announces when its copy is complete.
+//
+// With shards, a node loads only what it computes, and the run keeps depending on the nodes that have all data. The
+// exception are hosts and pods, whose client may leave only when two of them have everything.
 
 // firstDataCopy returns how much of the data the node has when it starts.
 func (a *agent) firstDataCopy() view.DataCopy {
 	switch from := a.cfg.FromPeers; {
 	case from == nil || from.OwnData:
 		return view.OwnData
-	case a.cfg.Joined != nil:
+	case a.cfg.Joined != nil && a.copiesAllData():
 		return view.CopyingData
 	}
 	return view.RemoteData
 }
 
+// copiesAllData reports whether the node takes part in copying the data.
+func (a *agent) copiesAllData() bool { return !a.task.Sharded() || a.isDispatched() }
+
+// isDispatched reports whether the client of --hosts or --kubernetes has started the node.
+func (a *agent) isDispatched() bool { return a.cfg.Joined != nil && a.cfg.Gossip.Discover != nil }
+
 // replicateData takes this node's part in copying the data, until that is done or ctx ends.
 func (a *agent) replicateData(ctx context.Context) {
+	if !a.copiesAllData() {
+		return
+	}
 	if a.cfg.Joined == nil && !notify.Wait(ctx, a.server.invited, 0) { // once it has invited a machine, it needs all blocks in order to serve them
 		return
 	}

@@ -141,7 +141,7 @@ func (a *agent) findData(ctx context.Context) error {
 		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
 			text := fmt.Sprintf("still looking for a node that has the %s: %v", a.cfg.FromPeers.wanted(), reason)
-			if a.cfg.Joined == nil || a.cfg.Gossip.Discover == nil { // otherwise the client of --hosts or --kubernetes starts the nodes
+			if !a.isDispatched() { // otherwise the client starts the nodes
 				text += ". To continue, start a node that has the " + a.cfg.FromPeers.wanted()
 			}
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})

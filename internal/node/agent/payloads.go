@@ -50,7 +50,7 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	case pull.Checkpoints:
 		return pull.Answer(a.cfg.Checkpoints, name, r.Offset, r.Length)
 	}
-	return s.data.part(ctx, name, r.Offset, r.Length)
+	return s.serveData(ctx, name, r)
 }
 
 // others returns the other nodes of this run, by name.

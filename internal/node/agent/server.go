@@ -30,6 +30,8 @@ type server struct {
 	exited atomic.Bool                   // the Host has exited, or the node gave up looking for data
 	data   sharedData
 
+	unserved atomic.Bool // see serveData
+
 	start   func() *swarm.State         // see agent.cutStart
 	copying atomic.Pointer[swarm.State] // the initial state, while this node copies it
 

@@ -151,6 +151,7 @@ func (a *agent) start(s *step.State) error {
 		table.BorrowFrom(a.peers.lendRows)
 		a.calls.Go(func() { a.copyTestRows(a.ctx) })
 	}
+	a.relayData()
 	a.pool = step.NewPool(a.engine)
 	a.saver.start(a.task.Job.Checkpoint.Keep)
 	a.self = a.newFact()

@@ -147,10 +147,8 @@ func (a *agent) progress(now time.Time) report.Progress {
 		waiting = forModelHash
 	} else if waiting == view.ForOthers && a.unanswered != "" {
 		waiting += " at " + a.unanswered
-	} else if why := a.peers.waiting(); why != "" && n.AwaitsShard() {
-		waiting += ", and so for " + why
-	} else if why := a.task.InPlace.Waiting(); why != "" && n.AwaitsShard() {
-		waiting += ", and so for " + why
+	} else if why := cmp.Or(a.peers.waiting(), a.task.InPlace.Waiting()); why != "" && n.AwaitsShard() {
+		waiting += "; " + why
 	}
 	p := report.Progress{
 		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,

@@ -18,6 +18,7 @@ var remedies = []struct{ wait, remedy string }{
 	{"to be reachable", "open the ports of those nodes, or stop one of them"},
 	{"admission: ", "let the other nodes connect to that address, or set --advertise to one that they can reach"},
 	{"belongs to another run", "stop that node, or open its gRPC port"},
+	{" (samples ", "restore that node's access to the data, or stop it if the other nodes have access"},
 	{"data: ", "start a node that has the data"},
 	{" has, for at most ", "start that node again with its command. To recompute the steps instead, restart this one with --wait-for-state 0"},
 }

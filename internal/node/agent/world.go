@@ -137,7 +137,7 @@ func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.G
 func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
 	if a.task.ReadsRemoteShards() {
-		a.lenders.Store(new(a.host.Node().Lenders()))
+		a.prepareShards(t.Shards)
 	}
 	alone := t.Alone
 	ended := func(c step.Contribution, err error) {

@@ -66,6 +66,7 @@ func (n *Node) tryLeave(now time.Time) {
 		return
 	}
 	n.reportSuccessors(now)
+	n.reportLastSource(now)
 	n.abandonStep(now)
 	n.exitOnceSaved(Exit{Reason: "left"})
 }

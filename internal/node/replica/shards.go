@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
@@ -149,6 +150,19 @@ func (n *Node) saveWhileWaiting(now time.Time) {
 	}
 	k.savedWaiting = now
 	n.save(source)
+}
+
+// reportLastSource warns that this node leaves although the others load their shards from it.
+func (n *Node) reportLastSource(now time.Time) {
+	if !n.task.Sharded() || n.ended != nil || n.stop != nil {
+		return
+	}
+	all := n.holdings()
+	self, others := all[0], all[1:]
+	if self.Data && len(others) > 0 && !slices.ContainsFunc(others, func(h holding) bool { return h.Data }) {
+		const text = "no other node has all data; if they lack a shard, they wait until this node is started again"
+		n.report(now, report.EventNeeded, self.Node, text, 0)
+	}
 }
 
 // isUnsaved reports whether the state has steps that are not on this node's disk, nor being written.
