@@ -118,6 +118,9 @@ func TestOnlyALargeAndLastingChangeOfSpeedMovesShards(t *testing.T) {
 			cluster.begin(3)
 			cluster.running()[0].slowdown = c.slowdown
 			cluster.until(c.lasts, cluster.hasEnded)
+			if own := cluster.running()[0].host.Node().Shards(); (own.Len() < 2) != c.moves {
+				cluster.failf("%v times slower for %s: the node owns the shards %v", c.slowdown, c.lasts, own)
+			}
 		})
 		if moved := count(r.Trace, "microbatches by speed") > 0; moved != c.moves {
 			t.Errorf("%v times slower for %s: shards moved is %v", c.slowdown, c.lasts, moved)
