@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -243,6 +244,18 @@ func TestAnyNodeCanFallSilentOrDie(t *testing.T) {
 
 			check(d.t, syscall.Kill(node, syscall.SIGCONT))
 			if got := c.exits(0).number(`left at step (\d+)`); got < step {
+				d.t.Errorf("step %d is fetched, but the node had reached step %d", got, step)
+			}
+		},
+		"a node whose locks are lost is shown, and its last step is fetched": func(d *desk) {
+			d.slow()
+			d.train("a").detach()
+			step := d.reachesBrake()
+			for _, pattern := range []string{"a/.dlnode/runs/*/lock", "a/.dlnode/runs/*/run/" + rundir.LockName} {
+				check(d.t, os.Remove(d.find(pattern)[0]))
+			}
+			d.start("status runs/job").exits(0, "job: training")
+			if got := d.start("stop runs/job").exits(0).number(`stopped at step (\d+)`); got < step {
 				d.t.Errorf("step %d is fetched, but the node had reached step %d", got, step)
 			}
 		},

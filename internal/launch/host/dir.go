@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,7 +91,7 @@ var errNotOrdered = errors.New("cannot order its node to leave")
 
 // pause makes the node save its state and leave, and returns the directory's lock. o is the current orders, or nil.
 func (d Dir) pause(ctx context.Context, o *Orders) (io.Closer, error) {
-	if kept, err := d.isKept(); err != nil {
+	if kept, err := d.isKept(Silence); err != nil {
 		return nil, err
 	} else if kept && o != nil {
 		hold := *o
@@ -148,19 +149,26 @@ func (d Dir) state(o *Orders) (State, error) {
 	return s, err
 }
 
-// lock takes the lock that Keep holds while it carries out orders. It returns files.ErrLocked if another process holds
-// the lock until ctx ends.
+// lock takes the lock that Keep holds while it carries out orders. It returns files.ErrLocked if the directory is kept
+// until ctx ends. Its callers change the directory, so it does not rely on the clock of another host.
 func (d Dir) lock(ctx context.Context) (io.Closer, error) {
 	for {
-		lock, err := files.Lock(d.path("lock"), os.O_CREATE)
-		if !errors.Is(err, files.ErrLocked) || !notify.Wait(ctx, nil, pollInterval) {
-			return lock, err
+		if kept, err := d.isKept(math.MaxInt64); err != nil {
+			return nil, err
+		} else if !kept {
+			if lock, err := files.Lock(d.path("lock"), os.O_CREATE); !errors.Is(err, files.ErrLocked) {
+				return lock, err
+			}
+		}
+		if !notify.Wait(ctx, nil, pollInterval) {
+			return nil, files.ErrLocked
 		}
 	}
 }
 
-// isKept reports whether a Keep process is carrying out the orders.
-func (d Dir) isKept() (bool, error) {
+// isKept reports whether a Keep process is carrying out the orders. A file server may lose its lock, so its socket and
+// its progress count too. Progress is not awaited if the last is older than maxAge.
+func (d Dir) isKept(maxAge time.Duration) (bool, error) {
 	lock, err := files.Lock(d.path("lock"), 0) // creates nothing, since the directory may belong to another run
 	if errors.Is(err, files.ErrLocked) {
 		return true, nil
@@ -168,7 +176,32 @@ func (d Dir) isKept() (bool, error) {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return false, fmt.Errorf("the file system of %s has no locks; make ~/.dlnode a link to a directory on a local disk", d)
 	}
-	return false, errors.Join(files.IgnoreMissing(err), lock.Close())
+	if err := errors.Join(files.IgnoreMissing(err), lock.Close()); err != nil {
+		return false, err
+	}
+	conn, err := net.Dial("unix", d.socket())
+	if err == nil {
+		return true, conn.Close()
+	}
+	return os.IsTimeout(err) || d.progresses(maxAge), nil // the backlog of a frozen keeper fills up
+}
+
+// progressWatch is how long the state of a running node must stay unchanged for its keeper to count as dead.
+const progressWatch = 4 * followInterval
+
+// progresses reports whether a keeper still writes the state of a running node.
+func (d Dir) progresses(maxAge time.Duration) bool {
+	first, err := d.state(nil) // the callers report a state that cannot be read
+	if err != nil || first.Phase == "" || first.Phase.Ended() || first.Heard.IsZero() || time.Since(first.Heard) > maxAge {
+		return false
+	}
+	for range progressWatch / pollInterval {
+		time.Sleep(pollInterval)
+		if s, err := d.state(nil); err == nil && !s.Heard.Equal(first.Heard) {
+			return s.Phase != ""
+		}
+	}
+	return false
 }
 
 // pollInterval is the time between two reads of a file that the other process writes.

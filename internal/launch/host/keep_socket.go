@@ -135,7 +135,7 @@ type observation struct {
 // observe describes the node. Its state is zero if the node has not ended and is not running, as after a crash. The
 // lines begin at an offset.
 func (d Dir) observe(ctx context.Context, o *Orders, offset int64) (seen observation, err error) {
-	kept, err := d.isKept() // first, since a keeper writes its state before it unlocks
+	kept, err := d.isKept(Silence) // first, since a keeper writes its state before it unlocks
 	if err != nil {
 		return seen, err
 	}
