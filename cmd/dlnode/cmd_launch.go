@@ -67,7 +67,8 @@ func newLaunchCommand(m *Main) *cobra.Command {
 	fl := c.Flags()
 	fl.IntVarP(&cmd.nodes, "nodes", "n", 4, "`number` of nodes to start")
 	fl.StringVar(&cmd.dir, "dir", "", "run `directory`; if it contains an earlier run, that run is resumed (default runs/JOB-TIME)")
-	fl.IntVar(&cmd.maxRestarts, "max-restarts", 3, "maximum `number` of restarts of a node that dies")
+	fl.IntVar(&cmd.maxRestarts, "max-restarts", 3,
+		"maximum `number` of restarts of a node that dies; the count is reset when the node has run for an hour")
 	fl.IntVar(&cmd.threads, "threads", 0, threadsUsage)
 	fl.BoolVar(&cmd.pin, "pin", true, pinUsage)
 	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)

@@ -60,8 +60,9 @@ type Config struct {
 	Ready func(train.Ready)
 	// Warn is called if a node has fallen silent, or waits for disk space. If it is nil, Display shows the warning.
 	Warn func(warning string)
-	// Unsaved lists the fleet while a node waits for disk space. If it is nil, a signal to this process ends the wait.
-	Unsaved *Unsaved
+	// Unsaved runs while a node waits for disk space, and gives up the unsaved steps if it returns before ctx ends. If it
+	// is nil, a signal to this process gives them up.
+	Unsaved func(ctx context.Context, reason string)
 	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool
 	// Watch is called with each progress that is shown. It may call the methods of Fleet, but must
@@ -163,6 +164,9 @@ func (f *Fleet) Kill(id, why string) error {
 	f.out.Killed(id)
 	return f.sup.Kill(id)
 }
+
+// Forget resets the count of the deaths of the node whose progress is shown.
+func (f *Fleet) Forget() { f.sup.Forget(f.out.reporter) }
 
 // Add starts another node and shows why.
 func (f *Fleet) Add(id, why string) error { return f.add(id, func() { f.out.Print("%s", why) }) }

@@ -7,21 +7,18 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
-const (
-	maxRestarts  = 5                      // of the node, by one call of Guard
-	restartPause = 200 * time.Millisecond // between a node's death and its restart
-)
-
 // Guard runs the process that calls [Keep], and restarts it if it dies. It is for a host, which has no supervisor.
-// After maxRestarts, it records that the node has failed. The next command of a client then tries again.
+// If it keeps dying, Guard records that the node has failed. The next command of a client then tries again.
 func Guard(ctx context.Context, cfg Config) error {
 	k := &keeper{Config: cfg, probes: agent.NewHealth()}
-	for deaths := 1; ; deaths++ {
+	for deaths := supervise.Deaths(0); ; {
+		began := time.Now()
 		process, death := cfg.startChild() // this too can fail for lack of memory
 		if death == nil {
 			death = process.Wait()
@@ -29,19 +26,20 @@ func Guard(ctx context.Context, cfg Config) error {
 		if death == nil {
 			return nil
 		}
+		wait, again := deaths.Add(time.Since(began), supervise.DefaultRestarts)
 		o, _, err := k.pending()
 		switch {
 		case o == nil && err == nil: // the node was about to end, or the run was removed
 			return nil
-		case deaths > maxRestarts:
+		case !again:
 			return k.giveUp(ctx, cfg.Dir.deathText(deaths, death))
 		case o != nil && o.Stop: // the next keeper only records the stop
 			k.warn(fmt.Sprintf("its node has died during the stop (%v)", death))
 		default:
 			k.warn(fmt.Sprintf("its node has died (%v), and restarts from its last checkpoint (%d of %d)",
-				death, deaths, maxRestarts))
+				death, deaths, supervise.DefaultRestarts))
 		}
-		if !notify.Wait(ctx, nil, restartPause) {
+		if !notify.Wait(ctx, nil, wait) {
 			return nil
 		}
 	}
@@ -69,7 +67,7 @@ func (cfg Config) startChild() (*exec.Cmd, error) {
 }
 
 // deathText describes a node that keeps dying. last is the error of its last process.
-func (d Dir) deathText(deaths int, last error) string {
+func (d Dir) deathText(deaths supervise.Deaths, last error) string {
 	const cause = "perhaps for lack of memory or disk space"
 	return fmt.Sprintf("its node has died %d times (%v), "+cause+"; its log ends with: %s",
 		deaths, last, lastLine(d.logFile()))

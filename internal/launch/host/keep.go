@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -68,9 +68,7 @@ type keeper struct {
 	Config
 	probes  *agent.Health
 	orders  atomic.Pointer[Orders]       // as last read
-	failed  atomic.Pointer[train.Result] // of a node that has just ended with an error
 	unsaved atomic.Pointer[unsavedState] // nil unless the disk has rejected the node's last checkpoint
-	trials  fleet.Unsaved                // those of a search whose last checkpoint the disk has rejected
 
 	// These come from the socket, and apply to the current node.
 	toldToStop, toldToHold atomic.Bool
@@ -126,7 +124,7 @@ func (k *keeper) whilePending(ctx context.Context, do func(o *Orders, last State
 	if o, _, err := k.pending(); o == nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, time.Second) // Serve takes the lock for a moment, to test it
+	waiting, cancel := context.WithTimeout(ctx, progressWatch+time.Second) // Serve takes the lock for a moment, to test it
 	defer cancel()
 	lock, err := k.Dir.lock(waiting)
 	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // the directory is in use, or was removed
@@ -149,7 +147,6 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 	working, done := context.WithCancel(context.Background())
 	following.Go(func() { k.follow(training, leave) })
 	following.Go(func() { k.saveProgress(working) })
-	following.Go(func() { k.followRemoval(working) })
 	var err error
 	phase := Stopped
 	if !o.Stop {
@@ -174,25 +171,24 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 // linger returns once the disk has all that the ended node has left, or nobody needs that any more.
 func (k *keeper) linger(ctx context.Context) {
 	defer k.dropRest()
-	for {
-		err := k.saveRest()
-		if err == nil || k.Dir.isRemoved() || k.isReleased() {
-			return
-		}
-		if ctx.Err() != nil {
-			k.Config.Log.Error("the process ends before the disk has taken its results", "error", err)
-			return
-		}
-		k.setLingers(err.Error())
-		notify.Wait(ctx, nil, followInterval)
+	needless := false
+	err := runner.AwaitDisk(ctx, k.saveRest, func(err error) bool {
+		needless = k.Dir.isRemoved() || k.isReleased()
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.lingers = err.Error()
+		return needless
+	})
+	if err != nil && !needless {
+		k.Config.Log.Error("the process ends before the disk has taken its results", "error", err)
 	}
 }
 
 // saveRest writes the checkpoint, the journal, the events and the state that are only in memory.
 func (k *keeper) saveRest() error {
 	if unsaved := k.unsaved.Load(); unsaved != nil {
-		if err := unsaved.save(); err != nil {
-			return fmt.Errorf("step %d is only in its node's memory: %w", unsaved.snapshot.Step, err)
+		if _, _, err := unsaved.Write(checkpoint.OS()); err != nil {
+			return fmt.Errorf("step %d is only in its node's memory: %w", unsaved.Snapshot.Step, err)
 		}
 		k.unsaved.Store(nil)
 	}
@@ -208,16 +204,10 @@ func (k *keeper) dropRest() {
 	k.unwritten, k.unjournaled = nil, nil
 }
 
-func (k *keeper) setLingers(why string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.lingers = why
-}
-
 // isReleased reports whether a client that removes the run has all results that are only in the keeper's memory.
 func (k *keeper) isReleased() bool {
 	upTo, unsaved := k.releasedUpTo.Load(), k.unsaved.Load()
-	return upTo != nil && (unsaved == nil || unsaved.snapshot.Transition <= *upTo)
+	return upTo != nil && (unsaved == nil || unsaved.Snapshot.Transition <= *upTo)
 }
 
 // tellToLeave answers keeperLeave.
@@ -278,12 +268,13 @@ func (k *keeper) follow(ctx context.Context, leave func()) {
 	}
 }
 
-// followRemoval ends the trials that wait for disk space once their search is discarded, until ctx ends.
-func (k *keeper) followRemoval(ctx context.Context) {
-	for notify.Wait(ctx, nil, followInterval) {
-		upTo := k.releasedUpTo.Load()
-		if discarded := upTo != nil && *upTo == Everything; discarded || k.Dir.isRemoved() {
-			k.trials.Discard()
+// awaitTrial implements fleet.Config.Unsaved. A trial is given up only once its search is discarded.
+func (k *keeper) awaitTrial(ctx context.Context, reason string) {
+	defer k.update(func(s *State) { s.Waits = "" }) // another trial that waits enters its reason again
+	for waits := true; waits; waits = notify.Wait(ctx, nil, followInterval) {
+		k.update(func(s *State) { s.Waits = reason })
+		if upTo := k.releasedUpTo.Load(); upTo != nil && *upTo == Everything || k.Dir.isRemoved() {
+			return
 		}
 	}
 }

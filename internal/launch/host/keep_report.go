@@ -42,13 +42,12 @@ func (k *keeper) update(change func(*State)) {
 // current returns the state, with the node's latest sign of life. The caller holds mu.
 func (k *keeper) current() State {
 	s := k.state
-	s.Waits = k.trials.Reason()
 	s.Heard = time.Now()
 	if !k.probes.Live() { // the node's loop, which reports the progress also during a long step, is blocked
 		s.Heard = s.Progressed
 	}
 	if unsaved := k.unsaved.Load(); unsaved != nil {
-		s.Unsaved = unsaved.describe()
+		s.Unsaved = &Saved{Newest: unsaved.Snapshot.Transition, Step: unsaved.Snapshot.Step}
 	}
 	return s
 }
@@ -79,8 +78,6 @@ func (k *keeper) Line(l train.Line) {
 		k.update(func(s *State) { s.Found = true })
 	case l.Result == nil:
 		k.appendLine(l)
-	case l.Result.Error != "":
-		k.failed.Store(l.Result)
 	}
 }
 

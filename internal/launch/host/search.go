@@ -102,7 +102,7 @@ func (k *keeper) tunerConfig(o *Orders, last State) (cfg tuner.Config, err error
 		Inputs:    run.Inputs{Dir: k.Dir.run(), Run: o.Invitation.Run, Job: o.Invitation.Job},
 		Listening: func(addr string) { k.Line(report.Line{Ready: &report.Ready{Node: o.Node, Gossip: addr}}) },
 		Met:       func() { k.update(func(s *State) { s.Found = true }) },
-		Unsaved:   &k.trials,
+		Unsaved:   k.awaitTrial,
 	}
 	cfg.Ended = func(tuner.Ended) {} // the client copies the results
 	cfg.Warn = func(err error) { k.warn(err.Error()) }

@@ -4,21 +4,24 @@ package host
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 func newSession(t *testing.T, keeper string) *session {
@@ -50,7 +53,7 @@ func saveCheckpoint(t *testing.T, d Dir, version uint64) string {
 func TestAKeeperThatKeepsDyingFailsTheAttempt(t *testing.T) {
 	s := newSession(t, "echo out of memory >&2; kill -9 $$")
 	poll := Poll{ID: "1", Orders: &Orders{ID: "1", Attempt: "now"}}
-	for range maxGuards {
+	for range 1 + guardRestarts {
 		if _, err := s.poll(t.Context(), poll); err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +74,7 @@ func TestAGuardRestartsItsNodeABoundedNumberOfTimes(t *testing.T) {
 	r, err := s.poll(t.Context(), Poll{ID: "1"})
 	must(t, err)
 	restarts := strings.Count(string(r.Lines), "restarts from its last checkpoint")
-	if r.Phase != Failed || !strings.HasSuffix(r.Error, ": out of memory") || restarts != maxRestarts {
+	if r.Phase != Failed || !strings.HasSuffix(r.Error, ": out of memory") || restarts != supervise.DefaultRestarts {
 		t.Errorf("after %d restarts, got %+v", restarts, r.State)
 	}
 }
@@ -171,7 +174,10 @@ func TestACheckpointIsFetchedFromMemory(t *testing.T) {
 	for i := range pageBytes {
 		snapshot.State[0].Data[i] = float32(i)
 	}
-	unsaved := newUnsavedState(snapshot, store.Dir(), 1, errors.New("the disk is full"))
+	unsaved := &unsavedState{Unsaved: runner.Unsaved{Snapshot: snapshot, Store: store.Dir(), Keep: 1}}
+	if _, err := unsaved.files(pageBytes); err == nil || !strings.Contains(err.Error(), errNoMemory.Error()) {
+		t.Errorf("without memory: got the error %v", err)
+	}
 	peer := func(_ context.Context, r pipe.Request) ([]byte, error) {
 		_, name := pull.Of(r.Name)
 		return unsaved.answer(name, r)
@@ -184,9 +190,6 @@ func TestACheckpointIsFetchedFromMemory(t *testing.T) {
 	must(t, err)
 	if checkpoint.Digest(got) != checkpoint.Digest(snapshot) || files.Exists(store.Path([32]byte{}, 20)) {
 		t.Error("the state differs, or was written to the disk")
-	}
-	if err := unsaved.write(newMemoryFS(checkpoint.OS(), pageBytes), 0); !errors.Is(err, errNoMemory) {
-		t.Errorf("without memory: got the error %v", err)
 	}
 }
 
@@ -309,4 +312,86 @@ func TestACopyReplacesWhatEarlierCopiesHaveLeft(t *testing.T) {
 	if _, err := CopyCheckpoint(t.Context(), s.answer, dir, [32]byte{}, 20, func(Transfer) {}); err != nil || files.Exists(partial) {
 		t.Errorf("the partial copy is left, or: %v", err)
 	}
+}
+
+// A file server may lose a lock, and a socket answers only on its own machine, so each sign of life must suffice.
+func TestAnySignOfLifeProtectsARun(t *testing.T) {
+	signs := map[string]func(*keeper) (end func()){
+		"lock": func(k *keeper) func() {
+			lock, err := k.Dir.lock(t.Context())
+			must(t, err)
+			return func() { must(t, lock.Close()) }
+		},
+		"socket": func(k *keeper) func() {
+			stop, err := k.listen()
+			must(t, err)
+			return stop
+		},
+		"progress": func(k *keeper) func() {
+			ctx, cancel := context.WithCancel(t.Context())
+			var saving sync.WaitGroup
+			saving.Go(func() {
+				for notify.Wait(ctx, nil, time.Millisecond) {
+					k.update(func(*State) {})
+				}
+			})
+			return func() { cancel(); saving.Wait() }
+		},
+	}
+	// Each use of the directory reports whether it has respected the node, which saves step 20 when it is told to leave.
+	uses := map[string]func(*session) bool{
+		"poll": func(s *session) bool {
+			r := order(t, s, Orders{})
+			return r.Active && r.Phase == Running && s.exited == nil
+		},
+		"list": func(s *session) bool {
+			all, err := s.parent.list(t.Context(), "")
+			return err == nil && len(all) == 1 && all[0].Active
+		},
+		"second keeper": func(s *session) bool {
+			started := false
+			must(t, (&keeper{Config: s.Config}).whilePending(t.Context(), func(*Orders, State) error {
+				started = true
+				return nil
+			}))
+			return !started
+		},
+		"removal": func(s *session) bool {
+			gone, err := s.remove(t.Context(), Removal{ID: "1", UpTo: 10})
+			return err == nil && !gone
+		},
+		"take-over": func(s *session) bool {
+			heir := &session{Config: Config{Dir: Dir(s.parent.path(DirName("1", "b")))}, parent: s.parent}
+			must(t, heir.takeOver(t.Context(), TakeOver{ID: "1", From: "a"}))
+			return files.Exists(heir.Dir.run().Checkpoints())
+		},
+	}
+	var cases sync.WaitGroup
+	for sign, give := range signs {
+		for use, respects := range uses {
+			s := newSession(t, "true")
+			if len(s.Dir.socket()) > 100 {
+				t.Skip("the temporary directory has too long a name for a socket")
+			}
+			o := &Orders{ID: "1"}
+			must(t, os.Mkdir(string(s.Dir), 0o700))
+			must(t, s.Dir.writeOrders(o))
+			k := &keeper{Config: s.Config, probes: agent.NewHealth()}
+			k.orders.Store(o)
+			end := give(k)
+			must(t, k.commit(func(s *State) { s.Phase = Running }))
+			ctx, done := context.WithCancel(t.Context())
+			cases.Go(func() {
+				defer end()
+				k.follow(ctx, func() { saveCheckpoint(t, s.Dir, 20) })
+			})
+			cases.Go(func() {
+				defer done()
+				if !respects(s) {
+					t.Errorf("a %s disregards the %s", use, sign)
+				}
+			})
+		}
+	}
+	cases.Wait()
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -37,13 +38,14 @@ type session struct {
 
 	mu        sync.Mutex // held by the calls that change the directory
 	abortSeed func()
-	served    string        // the ID of the run that has had the directory; the session does not undo its removal
-	ordered   bool          // the client has given orders; a client that only looks starts no keeper
-	unstored  *Orders       // orders that could not be stored, as on a full disk; each poll tries again
-	exited    chan struct{} // closed when this session's latest guard exits; nil if it has started no guard
-	deaths    []error       // of those guards; read only while none runs
-	heard     time.Time     // the latest State.Heard, which a full disk does not record
-	heardAt   time.Time     // from when the silence after it counts
+	served    string           // the ID of the run that has had the directory; the session does not undo its removal
+	ordered   bool             // the client has given orders; a client that only looks starts no keeper
+	unstored  *Orders          // orders that could not be stored, as on a full disk; each poll tries again
+	exited    chan struct{}    // closed when this session's latest guard exits; nil if it has started no guard
+	deaths    supervise.Deaths // of those guards
+	gaveUp    error            // why no further guard is started; read only while none runs
+	heard     time.Time        // the latest State.Heard, which a full disk does not record
+	heardAt   time.Time        // from when the silence after it counts
 	siblings  []Sibling
 	listedAt  time.Time // when siblings was read
 }
@@ -288,27 +290,29 @@ func (s *session) endNode(ctx context.Context, o *Orders, upTo uint64) (io.Close
 	return s.Dir.awaitNode(ctx)
 }
 
-// maxGuards is how many guards of a session may die, or fail to record the end of their node.
-const maxGuards = 3
+// guardRestarts is small, since each guard has restarted its node several times.
+const guardRestarts = 2
 
 // startGuard starts the Guard process, which outlives this process, unless that is still running.
 func (s *session) startGuard() error {
 	if s.exited != nil && !notify.Closed(s.exited) {
 		return nil
 	}
-	if n := len(s.deaths); n >= maxGuards {
-		return errors.New(s.Dir.deathText(n, s.deaths[n-1]))
+	if s.gaveUp != nil {
+		return s.gaveUp
 	}
 	guard, err := s.startChild()
 	if err != nil {
 		return err
 	}
-	exited := make(chan struct{})
+	began, exited := time.Now(), make(chan struct{})
 	s.exited = exited
 	go func() {
 		defer close(exited)
-		if err := guard.Wait(); err != nil {
-			s.deaths = append(s.deaths, err)
+		if err := guard.Wait(); err != nil { // it has died, or could not record the end of its node
+			if _, again := s.deaths.Add(time.Since(began), guardRestarts); !again {
+				s.gaveUp = errors.New(s.Dir.deathText(s.deaths, err))
+			}
 		}
 	}()
 	return nil

@@ -18,7 +18,6 @@ import (
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
-	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -89,8 +88,12 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 	}, k)
 	//lint:ignore SA5001 the result must also be closed after an error
 	defer result.Close(ctx)
-	switch unsaved := k.keepUnsaved(o, err); {
-	case unsaved != nil && unsaved.Finished: // the client computes the scores
+	unsaved := result.Unsaved
+	if unsaved != nil {
+		k.keepUnsaved(*unsaved)
+	}
+	switch {
+	case unsaved != nil && unsaved.Result.Finished: // the client computes the scores
 		return Finished, nil
 	case unsaved != nil && !result.Stopped: // it has left on the order Hold
 		return "", nil
@@ -108,21 +111,12 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 	return Failed, err
 }
 
-// keepUnsaved keeps the last state of a node that has ended with an error, if the disk has rejected that state. It then
-// returns the node's result, and otherwise nil.
-func (k *keeper) keepUnsaved(o *Orders, err error) *train.Result {
-	failed := k.failed.Swap(nil)
-	snapshot := runner.Unsaved(failed, err)
-	if snapshot == nil {
-		return nil
-	}
-	k.unsaved.Store(newUnsavedState(snapshot, k.Dir.run().Checkpoints(), o.Invitation.Keep, err))
-	k.warn(fmt.Sprintf("step %d stays in memory until it is fetched, or until the disk takes it", failed.Step))
-	result := *failed
-	*bridge.Of(&result) = nil
-	result.Error = ""
-	k.update(func(s *State) { s.Result = &result })
-	return &result
+// keepUnsaved keeps the last state of a node, which the disk has rejected.
+func (k *keeper) keepUnsaved(u runner.Unsaved) {
+	*bridge.Of(&u.Result) = nil
+	k.unsaved.Store(&unsavedState{Unsaved: u})
+	k.warn(fmt.Sprintf("step %d stays in memory until it is fetched, or until the disk takes it", u.Result.Step))
+	k.update(func(s *State) { s.Result = &u.Result })
 }
 
 // score computes and stores the scores of a finished run. If that fails, the client computes them.

@@ -19,38 +19,54 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Unsaved returns the last state of a node that has ended with an error, if the error is that the disk has rejected the
-// checkpoint of that state. Otherwise it returns nil.
-func Unsaved(result *train.Result, err error) *checkpoint.Snapshot {
-	rejected, ok := errors.AsType[*replica.UnsavedError](err)
-	if !ok || result == nil || result.Transition != rejected.Version {
-		return nil
-	}
-	if errors.As(err, new(*train.FatalError)) || errors.Is(err, checkpoint.ErrConflict) { // the state is not to be trusted
-		return nil
-	}
-	return *bridge.Of(result)
+// Unsaved is the last state of a node whose disk has rejected the checkpoint.
+type Unsaved struct {
+	Result   train.Result // as if the checkpoint were written
+	Snapshot *checkpoint.Snapshot
+	Store    string // the directory of the node's checkpoints
+	Keep     int    // as in checkpoint.Policy
 }
 
-// callerKeepsUnsaved reports whether the caller takes over what the disk rejects, as the keeper of a host does.
-func (n *node) callerKeepsUnsaved() bool { return n.guest.Unjournaled != nil }
+// Write writes the checkpoint, and returns its store and its path. The next checkpoint prunes what this one could not.
+func (u *Unsaved) Write(fsys checkpoint.FS) (store *checkpoint.Store, path string, err error) {
+	if store, err = checkpoint.Open(fsys, u.Store); err != nil {
+		return nil, "", err
+	}
+	r := checkpoint.WriteOne(store, u.Keep, u.Snapshot)
+	return store, r.Saved.Path, r.Err
+}
 
-// shouldWait reports whether the node has to keep a state that the disk has rejected with err.
-func (n *node) shouldWait(err error) bool {
+// AwaitDisk calls save until it succeeds. It returns the last error if ctx ends, or if giveUp, which it calls often,
+// returns true. It spends at most a tenth of the time on attempts, since each fills the disk for a moment.
+func AwaitDisk(ctx context.Context, save func() error, giveUp func(error) bool) (err error) {
+	for retryAt := time.Now(); ; {
+		if began := time.Now(); !began.Before(retryAt) {
+			err = save()
+			retryAt = began.Add(10 * time.Since(began))
+		}
+		if err == nil || giveUp(err) || !notify.Wait(ctx, nil, 250*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// awaitDisk handles a node that has ended with err. If the disk has rejected its last checkpoint, it writes that as
+// soon as the disk takes it, and reports the result again. It returns err if the node does not wait, or gives up.
+func (n *node) awaitDisk(result *train.Result, err error) error {
 	rejected, ok := errors.AsType[*replica.UnsavedError](err)
-	if !ok || n.callerKeepsUnsaved() {
-		return false
+	inDoubt := errors.As(err, new(*train.FatalError)) || errors.Is(err, checkpoint.ErrConflict)
+	if !ok || inDoubt || result.Transition != rejected.Version || *bridge.Of(result) == nil {
+		return err
+	}
+	unsaved := &Unsaved{Result: *result, Snapshot: *bridge.Of(result), Store: n.Checkpoints.Dir, Keep: n.Job.Checkpoint.Keep}
+	unsaved.Result.Error = ""
+	if n.guest.Unjournaled != nil { // the caller waits
+		n.result.Unsaved = unsaved
+		return err
 	}
 	inFleet := n.Mode == Supervised && n.Checkpoints.Dir != rundir.Dir(n.Dir).Checkpoints()
 	sharesDisk := inFleet || n.Group != nil // then the other nodes cannot save it either
-	return n.AwaitsDisk || disk.IsFull(err) && (sharesDisk || !rejected.Elsewhere)
-}
-
-// awaitDisk writes the last checkpoint of a node that has ended with err, as soon as the disk takes it, and reports the
-// result again. It returns err if the node does not wait, or gives up.
-func (n *node) awaitDisk(result *train.Result, err error) error {
-	snapshot := Unsaved(result, err)
-	if snapshot == nil || result.Step == 0 || !n.shouldWait(err) {
+	if waits := n.AwaitsDisk || disk.IsFull(err) && (sharesDisk || !rejected.Elsewhere); !waits || result.Step == 0 {
 		return err
 	}
 	// The lock keeps a second node from writing to the journal. This process may already hold it.
@@ -71,10 +87,10 @@ func (n *node) awaitDisk(result *train.Result, err error) error {
 		Step: result.Step,
 		Text: fmt.Sprintf("%s: %v", text, err),
 	}})
-	if result.Checkpoint = n.retrySave(ctx, snapshot); result.Checkpoint == "" {
+	if AwaitDisk(ctx, func() error { return n.saveLast(unsaved) }, n.isAbandoned) != nil {
 		return err
 	}
-	result.Error = ""
+	*result = unsaved.Result
 	if n.result.Stopped && !result.Finished {
 		result.Reason = "stopped"
 	}
@@ -82,35 +98,21 @@ func (n *node) awaitDisk(result *train.Result, err error) error {
 	return nil
 }
 
-// retrySave calls saveLast until it succeeds. It returns "" if ctx ends first, if the run directory is deleted, or
-// if the node's supervisor has exited.
-func (n *node) retrySave(ctx context.Context, snapshot *checkpoint.Snapshot) (path string) {
-	for pause := time.Duration(0); notify.Wait(ctx, nil, max(pause, time.Second)); {
-		orphaned := n.Mode == Supervised && os.Getppid() != n.parent
-		if _, err := os.Stat(n.Dir); orphaned || errors.Is(err, os.ErrNotExist) {
-			break
-		}
-		began := time.Now()
-		if path, err := n.saveLast(snapshot); err == nil {
-			return path
-		}
-		pause = 10 * time.Since(began) // each attempt fills the disk for a moment
-	}
-	return ""
+// isAbandoned reports whether the run directory is deleted, or the node's supervisor has exited.
+func (n *node) isAbandoned(error) bool {
+	_, err := os.Stat(n.Dir)
+	return errors.Is(err, os.ErrNotExist) || n.Mode == Supervised && os.Getppid() != n.parent
 }
 
-// saveLast writes the rest of the journal, and then a checkpoint, whose path it returns.
-func (n *node) saveLast(snapshot *checkpoint.Snapshot) (path string, err error) {
+// saveLast writes the rest of the journal, and then the checkpoint.
+func (n *node) saveLast(u *Unsaved) (err error) {
 	if n.unjournaled, err = journal.AppendLines(rundir.Dir(n.Dir).Journal(), n.unjournaled); err != nil {
-		return "", err
+		return err
 	}
-	store, err := checkpoint.Open(checkpoint.OS(), n.Checkpoints.Dir)
-	if err != nil {
-		return "", err
+	store, path, err := u.Write(checkpoint.OS())
+	if err == nil && n.cfg.Mirror != nil {
+		n.cfg.Mirror.Offer(store, u.Snapshot.Trajectory, u.Snapshot.Transition)
 	}
-	r := checkpoint.WriteOne(store, n.Job.Checkpoint.Keep, snapshot)
-	if r.Err == nil && n.cfg.Mirror != nil {
-		n.cfg.Mirror.Offer(store, snapshot.Trajectory, snapshot.Transition)
-	}
-	return r.Saved.Path, r.Err
+	u.Result.Checkpoint = path
+	return err
 }

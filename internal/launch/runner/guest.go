@@ -25,7 +25,7 @@ type Guest struct {
 	Met      func(agent.Peers) // as in agent.Hooks
 	Discover func() []string   // returns more seed addresses for each attempt to join; may be nil
 
-	// Unjournaled is as in agent.Hooks. A caller that sets it also keeps the [Unsaved] state, so the node does not wait
+	// Unjournaled is as in agent.Hooks. A caller that sets it also keeps Result.Unsaved, so the node does not wait
 	// for its disk.
 	Unjournaled func(text []byte)
 }

@@ -239,7 +239,7 @@ func (n *node) train(ctx context.Context) error {
 	n.takePartInScoring()
 	start := time.Now()
 	bridge.Of(&n.watch).Node = &n.cfg
-	if !n.callerKeepsUnsaved() {
+	if n.guest.Unjournaled == nil {
 		n.cfg.Unjournaled = func(text []byte) { n.unjournaled = text }
 	}
 	result, err := train.Run(ctx, n.watch)

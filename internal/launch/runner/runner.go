@@ -139,6 +139,8 @@ type Result struct {
 	Data  *dataset.Info // describes the training set; nil unless the node has read the data itself
 	Saved *run.Saved    // set for a Solo or joined node that has started or resumed the run
 
+	Unsaved *Unsaved // set with the error of a disk, if Guest.Unjournaled is set
+
 	Started bool // a Solo node has started or resumed the run, or its client has handed it to other machines
 	Stopped bool // the whole run was stopped, even if this node has failed meanwhile
 

@@ -8,16 +8,10 @@ import (
 	"time"
 )
 
-// Policy says when nodes are restarted, and how long they may take to leave. Zero durations stand for
-// the defaults.
+// Policy says which nodes are restarted, and how long they may take to leave.
 type Policy struct {
-	// MaxRestarts is how often a node is restarted.
+	// MaxRestarts is as for [Deaths.Add].
 	MaxRestarts int
-	// Backoff is the wait before the first restart. Each further wait is twice as long, up to
-	// MaxBackoff. Defaults: 250 ms and 10 s.
-	Backoff, MaxBackoff time.Duration
-	// Healthy is how long a node has to run until its next wait is Backoff again. Default: 30 s.
-	Healthy time.Duration
 	// LeaveGrace is the time between SIGTERM and SIGKILL. Default: 30 s for Leave, and 10 minutes for Interrupt,
 	// after which the last node may have to write and upload a checkpoint of gigabytes.
 	LeaveGrace time.Duration
@@ -25,11 +19,25 @@ type Policy struct {
 	Permanent []int
 }
 
-func (p Policy) withDefaults() Policy {
-	p.Backoff = cmp.Or(p.Backoff, 250*time.Millisecond)
-	p.MaxBackoff = cmp.Or(p.MaxBackoff, 10*time.Second)
-	p.Healthy = cmp.Or(p.Healthy, 30*time.Second)
-	return p
+// The restart policy of all processes that dlnode supervises.
+const (
+	DefaultRestarts = 5                      // unless the user can choose
+	firstBackoff    = 250 * time.Millisecond // doubles with each death
+	maxBackoff      = 10 * time.Second
+	forgetAfter     = time.Hour // a process that has run for so long has saved its progress, and is in no crash loop
+)
+
+// Deaths counts the recent deaths of a process that is restarted.
+type Deaths int
+
+// Add counts the death of a process that has run for some time, and returns the wait before its restart. again is false
+// if it was restarted maxRestarts times already since it last ran for forgetAfter.
+func (d *Deaths) Add(ran time.Duration, maxRestarts int) (wait time.Duration, again bool) {
+	if ran >= forgetAfter {
+		*d = 0
+	}
+	*d++
+	return min(firstBackoff<<min(*d-1, 16), maxBackoff), int(*d) <= maxRestarts
 }
 
 // Exit is how a process ended.
@@ -151,7 +159,7 @@ type node struct {
 	pid      int // of the newest process
 	alive    bool
 	since    time.Time // when the newest process was started
-	deaths   int       // in a row, each after less than Policy.Healthy
+	deaths   Deaths
 	again    time.Time // when to restart it, if it is Running and not alive
 	leaving  bool      // it was asked to leave or killed, and is not restarted
 	deadline time.Time // when to kill it, if it is leaving; zero for never
@@ -176,7 +184,7 @@ type effect struct {
 	event   Event // of report
 }
 
-func newMachine(p Policy) *machine { return &machine{policy: p.withDefaults()} }
+func newMachine(p Policy) *machine { return &machine{policy: p} }
 
 // take returns the effects since its last call.
 func (m *machine) take() []effect {
@@ -237,7 +245,8 @@ func (m *machine) exited(now time.Time, id string, exit Exit) {
 	n := m.node(id)
 	n.alive, n.last, n.deadline = false, exit, time.Time{}
 	e := Event{Kind: Exited, ID: id, PID: n.pid, Attempt: n.starts, Exit: exit}
-	switch reason := m.whyNot(n, exit); {
+	wait, again := n.deaths.Add(now.Sub(n.since), m.policy.MaxRestarts)
+	switch reason := m.whyNot(exit, again); {
 	case n.leaving:
 		n.outcome = Left
 	case exit.OK():
@@ -245,8 +254,7 @@ func (m *machine) exited(now time.Time, id string, exit Exit) {
 	case reason != "":
 		n.outcome, e.Reason = Lost, reason
 	default:
-		e.Wait = m.backoff(now, n)
-		n.again = now.Add(e.Wait)
+		e.Wait, n.again = wait, now.Add(wait)
 	}
 	e.Outcome = n.outcome
 	m.report(e)
@@ -256,7 +264,7 @@ func (m *machine) exited(now time.Time, id string, exit Exit) {
 }
 
 // whyNot returns why a node is not restarted, "" if it is.
-func (m *machine) whyNot(n *node, exit Exit) string {
+func (m *machine) whyNot(exit Exit, again bool) string {
 	switch {
 	case m.finished:
 		return "the job is finished"
@@ -264,23 +272,10 @@ func (m *machine) whyNot(n *node, exit Exit) string {
 		return "it would fail again in the same way"
 	case m.policy.MaxRestarts == 0:
 		return "restarts are disabled"
-	case n.starts > m.policy.MaxRestarts:
+	case !again:
 		return fmt.Sprintf("it was restarted %d times already", m.policy.MaxRestarts)
 	}
 	return ""
-}
-
-// backoff returns how long a node that died now waits for its restart.
-func (m *machine) backoff(now time.Time, n *node) time.Duration {
-	if now.Sub(n.since) >= m.policy.Healthy {
-		n.deaths = 0
-	}
-	wait := m.policy.Backoff
-	for range n.deaths {
-		wait = min(2*wait, m.policy.MaxBackoff)
-	}
-	n.deaths++
-	return wait
 }
 
 // finish cancels the restarts that are due later.

@@ -74,34 +74,42 @@ func (y *play) ended(t *testing.T, want ...Outcome) {
 
 var killed = Exit{Signal: "killed"}
 
-func TestADeadNodeIsRestartedWithGrowingDelays(t *testing.T) {
-	y := newPlay(Policy{MaxRestarts: 4, Backoff: time.Second, MaxBackoff: 3 * time.Second, Healthy: time.Minute}, "a", "b")
+func TestADeadNodeIsRestartedWithGrowingDelaysAndOldDeathsAreForgotten(t *testing.T) {
+	y := newPlay(Policy{MaxRestarts: 2}, "a", "b")
 	y.exits("a", killed)
-	y.wait(999 * time.Millisecond)
+	y.wait(249 * time.Millisecond)
+	y.expect(t, "start a 1\nstart b 1\na ended by signal: killed; restarting it in 250ms")
 	y.wait(time.Millisecond)
 	y.exits("a", Exit{Status: 1})
-	y.wait(2 * time.Second)
+	y.wait(time.Second)
+	y.wait(forgetAfter)
 	y.exits("a", killed)
-	y.wait(3 * time.Second)
-	y.wait(time.Minute) // healthy
+	y.wait(time.Second)
+	y.wait(forgetAfter - time.Second)
 	y.exits("a", killed)
 	y.wait(time.Second)
 	y.exits("a", killed)
 	y.exits("b", Exit{})
 	y.expect(t, `
-start a 1
-start b 1
-a ended by signal: killed; restarting it in 1s
 start a 2
-a exited with status 1; restarting it in 2s
+a exited with status 1; restarting it in 500ms
 start a 3
-a ended by signal: killed; restarting it in 3s
+a ended by signal: killed; restarting it in 250ms
 start a 4
-a ended by signal: killed; restarting it in 1s
+a ended by signal: killed; restarting it in 500ms
 start a 5
-a ended by signal: killed; not restarting it: it was restarted 4 times already
+a ended by signal: killed; not restarting it: it was restarted 2 times already
 b exited with status 0: finished`)
 	y.ended(t, Lost, Finished)
+}
+
+func TestTheBackoffIsBounded(t *testing.T) {
+	deaths := Deaths(6)
+	for range 100 {
+		if wait, again := deaths.Add(0, 1000); wait != maxBackoff || !again {
+			t.Fatalf("after %d deaths: got %v and %t", deaths, wait, again)
+		}
+	}
 }
 
 func TestAPermanentFailureIsNotRestarted(t *testing.T) {

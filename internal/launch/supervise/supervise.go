@@ -141,6 +141,9 @@ func (s *Supervisor) Spare(id string) error {
 	return s.ask("spare", id, func(time.Time) { s.machine.spare(id) })
 }
 
+// Forget resets the count of a node's deaths, since it is known to be in no crash loop. The id must be known.
+func (s *Supervisor) Forget(id string) { s.post(func(time.Time) { s.machine.node(id).deaths = 0 }) }
+
 // Interrupt asks all nodes to leave. The second call kills them.
 func (s *Supervisor) Interrupt() { s.post(s.machine.interrupt) }
 

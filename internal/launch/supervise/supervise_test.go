@@ -165,7 +165,7 @@ func TestNodesRunAndTheirOutputIsKept(t *testing.T) {
 
 func TestAFailedNodeIsReportedWithItsStatusAndLog(t *testing.T) {
 	r := newRecord()
-	cfg := r.config(t, Policy{MaxRestarts: 2, Backoff: time.Millisecond}, func(id string, _ int) Command {
+	cfg := r.config(t, Policy{MaxRestarts: 2}, func(id string, _ int) Command {
 		return child("exit " + id)
 	})
 	cfg.Line = nil // standard output goes to the log then
@@ -182,12 +182,12 @@ func TestAFailedNodeIsReportedWithItsStatusAndLog(t *testing.T) {
 
 func TestAKilledNodeIsRestartedAndCtrlCLetsAllLeave(t *testing.T) {
 	r := newRecord()
-	s := run(t, r.config(t, Policy{MaxRestarts: 1, Backoff: time.Millisecond}, as("work")), "a", "b")
+	s := run(t, r.config(t, Policy{MaxRestarts: 1}, as("work")), "a", "b")
 	r.await(t, 2, ": ready")
 	if err := s.Kill("a"); err != nil {
 		t.Fatal(err)
 	}
-	r.await(t, 1, "a ended by signal: killed; restarting it in 1ms")
+	r.await(t, 1, "a ended by signal: killed; restarting it in 250ms")
 	r.await(t, 2, "a: ready")
 	stop := s.ForwardInterrupts()
 	defer stop()
@@ -272,7 +272,7 @@ func TestAFrozenNodeCanBeKilled(t *testing.T) {
 
 func TestAFailedStartIsReportedAndRetried(t *testing.T) {
 	r := newRecord()
-	cfg := r.config(t, Policy{MaxRestarts: 1, Backoff: time.Millisecond}, func(_ string, attempt int) Command {
+	cfg := r.config(t, Policy{MaxRestarts: 1}, func(_ string, attempt int) Command {
 		if attempt == 1 {
 			return Command{Argv: []string{"/does/not/exist"}}
 		}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/ledger"
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -41,7 +40,8 @@ type Guest struct {
 	Inputs    run.Inputs
 	Listening func(addr string) // receives the address of its gossip
 	Met       func()            // is called when it finds another machine
-	Unsaved   *fleet.Unsaved    // lists the trials that wait for disk space; may be nil
+
+	Unsaved func(ctx context.Context, reason string) // as in fleet.Config
 }
 
 // Describe checks a search against its data as [Run] does, and returns its Spec and the job of its first trial. It fails if the trials

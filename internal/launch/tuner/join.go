@@ -91,10 +91,14 @@ func (r *trial) yield() {
 }
 
 // watch is called by the fleet with each progress.
-func (r *trial) watch(f *fleet.Fleet, _ train.Progress) {
+func (r *trial) watch(f *fleet.Fleet, p train.Progress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.nodes = f
+	if p.Step > r.reached { // deaths must not decide the result of a trial that advances
+		r.reached = p.Step
+		f.Forget()
+	}
 }
 
 // reach lets the nodes of other machines join those of the trial, and these join others.

@@ -42,6 +42,7 @@ type trial struct {
 	yielded bool         // the trial ends here without a result
 	nodes   *fleet.Fleet // nil before the first progress
 	helpers int          // nodes that were added to it so far
+	reached uint64       // the highest step of these nodes
 
 	pace pace
 }
@@ -66,12 +67,6 @@ func (p *pace) at(step, steps uint64) {
 		p.began, p.first = time.Now(), step
 	}
 	p.step, p.steps = step, steps
-}
-
-func (p *pace) reached() uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.step
 }
 
 // done returns the part of the steps that are done.
@@ -114,40 +109,28 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		return nil, nil
 	}
 	defer r.t.budget.release(r.need)
-	last := uint64(0)
-	for idle := 0; ; {
-		o, err := r.fleet(ctx)
-		paused, yielded := r.halted()
-		hashed := o.Finished && o.Result.ModelSHA256 != "" // a stop does not wait for the hash of a large model
-		if err == nil && (hashed || paused) {
-			return r.result(o), nil
-		}
-		if ctx.Err() != nil && (o.Result.Reason == "left" || o.Result.Finished) && o.Result.Error != "" {
-			return nil, &UnsavedError{r.number, o.Result.Step, o.Result.Error}
-		}
-		if err == nil || ctx.Err() != nil || yielded {
-			return nil, nil // it has saved its state
-		}
-		if reason := r.reason(o, err); reason != "" {
-			return r.failed(o.Result, reason), nil
-		}
-		idle++
-		if step := r.pace.reached(); step > last {
-			last, idle = step, 0
-		}
-		died, ok := errors.AsType[*fleet.Failure](err)
-		again := ok && (died.Status == 1 || died.Status == 2)
-		switch {
-		case again && idle < maxIdle:
-			continue
-		case again && died.Killed:
-			return r.failed(o.Result, "the system repeatedly killed its process, possibly because it ran out of memory"), nil
-		}
-		if r.t.cfg.Program != "" {
-			err = fmt.Errorf("%w\nLogs: %s", err, r.t.cfg.Dir.Trial(r.number).Logs())
-		}
-		return nil, fmt.Errorf("trial %d: %w", r.number, err)
+	o, err := r.fleet(ctx)
+	paused, yielded := r.halted()
+	hashed := o.Finished && o.Result.ModelSHA256 != "" // a stop does not wait for the hash of a large model
+	if err == nil && (hashed || paused) {
+		return r.result(o), nil
 	}
+	if ctx.Err() != nil && (o.Result.Reason == "left" || o.Result.Finished) && o.Result.Error != "" {
+		return nil, &UnsavedError{r.number, o.Result.Step, o.Result.Error}
+	}
+	if err == nil || ctx.Err() != nil || yielded {
+		return nil, nil // it has saved its state
+	}
+	if reason := r.reason(o, err); reason != "" {
+		return r.failed(o.Result, reason), nil
+	}
+	if died, ok := errors.AsType[*fleet.Failure](err); ok && died.Killed && died.Status == 1 {
+		return r.failed(o.Result, "the system repeatedly killed its process, possibly because it ran out of memory"), nil
+	}
+	if r.t.cfg.Program != "" {
+		err = fmt.Errorf("%w\nLogs: %s", err, r.t.cfg.Dir.Trial(r.number).Logs())
+	}
+	return nil, fmt.Errorf("trial %d: %w", r.number, err)
 }
 
 // UnsavedError reports that an interrupted trial could not write its last checkpoint, and resumes from an earlier one.
@@ -206,9 +189,6 @@ func (r *trial) halted() (paused, yielded bool) {
 	defer r.mu.Unlock()
 	return r.paused > 0, r.yielded
 }
-
-// maxRestarts is how often a fleet starts its node again, and maxIdle how many fleets in a row may die without a step forward.
-const maxRestarts, maxIdle = 3, 2
 
 // prepare writes the job file. The result is that of a trial that can't be built.
 func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
@@ -315,7 +295,7 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 		Program: cfg.Program, Env: slices.Concat([]string{fmt.Sprint("GOMAXPROCS=", b.Threads)}, cfg.Env, []string{fmt.Sprint("GOMEMLIMIT=", b.limit(r.need))}),
 		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: b.Threads,
 		Args: append([]string{"--log-level", "warn"}, cfg.Args...), Display: r, Attended: true,
-		Policy: supervise.Policy{MaxRestarts: maxRestarts, Permanent: []int{3, 4, 5, 6}}, Watch: r.watch,
+		Policy: supervise.Policy{MaxRestarts: supervise.DefaultRestarts, Permanent: []int{3, 4, 5, 6}}, Watch: r.watch,
 		Warn: func(warning string) { cfg.Warn(fmt.Errorf("trial %d: %s", r.number, warning)) },
 	}
 	if cfg.Guest != nil {
