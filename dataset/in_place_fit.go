@@ -199,6 +199,8 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	if err != nil {
 		return err
 	}
+	const text = "the table is read in place; its preprocessing and the counts of values are those of %d of its %d rows"
+	m.Notes.Note(text, len(sample.Train), table.Len(split.Train))
 	w := &setWriter{Log: &m.Notes}
 	r, err := tabular.Fit(ctx, sample, own.fittingOptions(env), &imagefile.Budget{}, w.Log)
 	if err != nil {
@@ -218,8 +220,6 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	if name := splitColumnIn(table.Columns); name != "" && !slices.Contains(c.Ignore, name) {
 		m.Notes.Warn("column %s does not split a table that is read in place (name the files after the splits)", name)
 	}
-	const text = "the table is read in place; its preprocessing is fitted to %d of its %d rows"
-	m.Notes.Note(text, len(sample.Train), table.Len(split.Train))
 	return nil
 }
 

@@ -30,7 +30,8 @@ func addDataFlags(c *cobra.Command, to *runner.DataSource, peers string) {
 	}
 	fl := c.Flags()
 	fl.StringVar(&to.From, "data", "", "data `source` that overrides the job's: a directory, URL or s3:// URL written by 'dlnode data pack'"+peers)
-	fl.Var((*size)(&to.CacheBytes), "data-cache", "size limit of the run directory's cache of remote data, such as 2GiB (default 16GiB from peers, unlimited from a URL)")
+	fl.Var((*size)(&to.CacheBytes), "data-cache", "size limit of the run directory's cache of remote data and "+
+		"of a table that is read in place, such as 2GiB (default 16GiB from peers, otherwise what the disk allows)")
 }
 
 // addAllReduceFlag adds --all-reduce to a command that starts nodes.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/advice"
 )
@@ -14,7 +15,11 @@ func (b *writer) data(d subject) {
 		b.line("# %s.", n)
 	}
 	if len(d.Columns) > 0 && !b.published {
-		b.line("# The columns:")
+		if table, isTable := d.Spec.(*dataset.CSV); isTable && table.InPlace {
+			b.line("# The columns, in a sample of the rows:")
+		} else {
+			b.line("# The columns:")
+		}
 		for _, c := range d.Columns[:min(len(d.Columns), maxColumns)] {
 			b.line("#   %s", strings.Join(strings.Fields(c), " "))
 		}

@@ -15,13 +15,13 @@ const (
 	maxOperations = 1e11 // operations that a matrix may cost: a few seconds
 )
 
-// countedOf returns the samples that the confusion matrix counts. It returns none if the model is too expensive.
-func countedOf(all int, operations int64) []int {
+// countedOf returns how many samples the confusion matrix counts. It returns 0 if the model is too expensive.
+func countedOf(all int, operations int64) int {
 	n := min(all, maxCounted, int(maxOperations/max(1, operations)))
 	if n < min(all, minCounted) {
-		return nil
+		return 0
 	}
-	return scatter(all, n)
+	return n
 }
 
 // operationsOf returns the number of operations in a forward pass for one sample.

@@ -41,7 +41,12 @@ func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error)
 	if err != nil {
 		return nil, err
 	}
-	p.shown, p.counted = choose(all, shown), countedOf(p.data.Len(), operationsOf(t))
+	p.shown = choose(all, shown)
+	if n := countedOf(p.data.Len(), operationsOf(t)); n > 0 {
+		if p.counted, err = readable(ctx, p.data, n); err != nil {
+			return nil, err
+		}
+	}
 	info := p.data.Info()
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	for _, i := range p.shown {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -25,6 +26,17 @@ func scatter(all, n int) []int {
 		indices[i] = lo + int(uint64(i)*0x9e3779b97f4a7c15>>33)%(hi-lo) // the golden ratio has no period
 	}
 	return indices
+}
+
+// readable is like scatter for a dataset. Of a table that is read in place, it returns only valid rows, and none that
+// this node would download for them alone.
+func readable(ctx context.Context, data dataset.Dataset, n int) ([]int, error) {
+	if parts.Of(data) == nil {
+		return scatter(data.Len(), n), nil
+	}
+	indices, err := parts.Some(ctx, data, n)
+	slices.Sort(indices)
+	return indices, err
 }
 
 // spread returns n positions in a sorted list of values, as far as possible from each other and from the ends.
@@ -58,7 +70,11 @@ func candidates(ctx context.Context, data dataset.Dataset, o *output) (all []can
 	info := data.Info()
 	x := make([]float32, info.InputLen())
 	n := max(2*shown, min(drawn, memory/(4*len(x))))
-	for _, i := range scatter(data.Len(), n) {
+	indices, err := readable(ctx, data, n)
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range indices {
 		c := candidate{index: i, class: -1, y: make([]float32, info.Target)}
 		if _, err := dataset.ReadContext(ctx, data, i, x, c.y); err != nil {
 			return nil, err

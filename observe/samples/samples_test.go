@@ -114,8 +114,8 @@ func TestNoMatrixTakesLong(t *testing.T) {
 	}{
 		{6000, 200_000, 1000}, {30, 200_000, 30}, {400, 300_000_000, 333}, {30, 3_000_000_000, 30}, {50_000, 8_000_000_000, 0},
 	} {
-		if got := countedOf(c.all, c.operations); len(got) != c.want {
-			t.Errorf("%d samples with %d operations each: %d are counted, want %d", c.all, c.operations, len(got), c.want)
+		if got := countedOf(c.all, c.operations); got != c.want {
+			t.Errorf("%d samples with %d operations each: %d are counted, want %d", c.all, c.operations, got, c.want)
 		}
 	}
 }

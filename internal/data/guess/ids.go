@@ -276,10 +276,10 @@ func (l *evidence) embed(ids, quantities []int) {
 		if !slices.Contains(ids, i) && !isWide {
 			continue
 		}
-		name, n := l.Header[i], l.distinctInTable(i)
-		values += n
+		name := l.Header[i]
+		values += l.distinctInTable(i)
 		l.IDs = append(l.IDs, name)
-		l.Columns[i] = fmt.Sprintf("%s: about %d IDs", tabular.ShownName(name), n)
+		l.Columns[i] = fmt.Sprintf("%s: about %d IDs", tabular.ShownName(name), l.surveys[i].Distinct())
 		if slices.Contains(quantities, i) {
 			l.NumericIDs = append(l.NumericIDs, name)
 			l.Columns[i] += ", also numeric"

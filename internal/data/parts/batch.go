@@ -103,7 +103,7 @@ func (b *Batch) record(rows *Rows, i int) []byte {
 func (r *Rows) Read(ctx context.Context, i int, x, y []float32) (id uint64, err error) {
 	b, _ := ctx.Value(batchKey{}).(*Batch)
 	if rec := b.record(r, i); rec != nil {
-		return r.ID(i), r.Set.unpack(rec, x, y)
+		return r.unpack(i, rec, x, y)
 	}
 	b, _ = r.Set.recent.Get().(*Batch)
 	if b.record(r, i) == nil {
@@ -112,7 +112,7 @@ func (r *Rows) Read(ctx context.Context, i int, x, y []float32) (id uint64, err 
 		}
 	}
 	defer r.Set.recent.Put(b)
-	return r.ID(i), r.Set.unpack(b.record(r, i), x, y)
+	return r.unpack(i, b.record(r, i), x, y)
 }
 
 // recentBlocks holds the batches that single reads have filled, since the next read is often for the next sample.
@@ -129,17 +129,21 @@ func (r *Rows) blockOf(ctx context.Context, i int, b *Batch) (*Batch, error) {
 	return b, b.read(ctx)
 }
 
-// unpack fills x and y from a record.
-func (s *Set) unpack(rec []byte, x, y []float32) error {
+// unpack fills x and y from the record of sample i, and returns its ID.
+func (r *Rows) unpack(i int, rec []byte, x, y []float32) (id uint64, err error) {
+	s, id := r.Set, r.ID(i)
 	if isSkipped(rec) {
-		return ErrSkipped
+		if s.skippedRows.Load() == 0 && s.isFirstWarning(ErrSkipped) { // another process has decoded the row group
+			s.log.Warn("the table has invalid rows, which are skipped, such as " + s.Origins([]uint64{id})[id])
+		}
+		return id, ErrSkipped
 	}
 	floats.DecodeFloat32s(y, rec)
 	floats.DecodeFloat32s(x[:s.compact], rec[4*len(y):])
 	if s.compact == len(x) && !s.hasCategories {
-		return nil
+		return id, nil
 	}
-	return tabular.Expand(s.coding.Options.Given.Features, x, s.compact)
+	return id, tabular.Expand(s.coding.Options.Given.Features, x, s.compact)
 }
 
 // ReadAhead begins to load the row groups of the samples [lo, hi) of a dataset, and keeps those that are loaded in the

@@ -165,7 +165,7 @@ func (d *decoder) warn(line int, w column.Warning) {
 	if w.Kind != column.UnseenCategory {
 		return
 	}
-	if _, reported := d.warned.LoadOrStore(w.Column, true); !reported {
+	if d.isFirstWarning(w.Column) {
 		const text = "column %s: categories that the preprocessing was not fitted to, such as %q in %s:%d, are encoded " +
 			"as all zeros (to learn all of them, list the column in ids)"
 		d.log.Warn(fmt.Sprintf(text, w.Column, w.Value, d.group.part.Name, line))

@@ -168,6 +168,16 @@ func (s *Set) Changed(group int) error {
 // Work returns a number that grows while row groups are being loaded.
 func (s *Set) Work() uint64 { return s.work.Load() }
 
+// IsLoading reports whether row groups are being loaded. s may be nil.
+func (s *Set) IsLoading() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.loads) > 0
+}
+
 // Waiting says why a row group cannot be loaded at the moment. It returns "" if all loads make progress, or if s
 // is nil.
 func (s *Set) Waiting() string {
@@ -333,12 +343,16 @@ func (s *Set) load(l *load, at stretch, held bool) error {
 	if err == nil && !held {
 		err = s.cache.put(s.fileOf(l.group, false), digest, w.records)
 	}
-	if s.cache.isThrashing() {
-		if _, reported := s.warned.LoadOrStore(s.cache, true); !reported {
-			s.log.Warn("the cache is too small for this node's shards, so it reads them many times: " + cacheRemedy)
-		}
+	if s.cache.isThrashing() && s.isFirstWarning(s.cache) {
+		s.log.Warn("the cache is too small for this node's shards, so it reads them many times: " + cacheRemedy)
 	}
 	return err
+}
+
+// isFirstWarning records a warning on a subject, and reports whether there was none before.
+func (s *Set) isFirstWarning(subject any) bool {
+	_, reported := s.warned.LoadOrStore(subject, true)
+	return !reported
 }
 
 // decodeGroup fills w.records from the table. It waits for as long as the store has transient failures.

@@ -54,7 +54,7 @@ type Part struct {
 
 // A Binding lists the parts of a table. A run stores it, and reads no other parts.
 type Binding struct {
-	Columns []string `json:"columns"` // of all parts, and then their partitions
+	Columns []string `json:"columns"` // the partitions, and then the columns of all parts
 	Parts   []Part   `json:"parts"`
 }
 
@@ -270,11 +270,8 @@ func (t *Table) joinColumns(ofParts [][]string) {
 			t.Notes.Warn("column %s is missing in the rows of some parts, such as %s", name, t.Parts[i].Name)
 		}
 	}
-	for _, key := range keys {
-		if !slices.Contains(t.Columns, key) {
-			t.Columns = append(t.Columns, key)
-		}
-	}
+	isColumn := func(key string) bool { return slices.Contains(t.Columns, key) }
+	t.Columns = append(slices.DeleteFunc(slices.Clone(keys), isColumn), t.Columns...)
 	if len(t.Partitions) > 0 && !t.options.Partitions {
 		const text = "partitions that are not read as columns: %s (set partitions: true to read them)"
 		t.Notes.Warn(text, diag.List(t.Partitions))

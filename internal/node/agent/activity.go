@@ -74,7 +74,8 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 	}
 	p := workLeft(a.task, s, part)
 	p.At, p.Version = now, s.Transition
-	if !n.Copying() {
+	filling := a.fillsCache(s)
+	if !n.Copying() && !filling {
 		p.Nodes = world
 	}
 	p.Busy, p.Backbone = a.engine.BackboneTime()
@@ -91,6 +92,8 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 		}
 	case copying:
 		r.Doing, r.Part = "copying the state", copied
+	case filling:
+		r.Doing = "reading the data"
 	case a.hashing:
 		r.Doing = "hashing the saved model"
 	case s.Next == step.Done && n.Saving():
@@ -102,6 +105,13 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 		r.Doing, r.Part = "validating", part
 	}
 	return r
+}
+
+// fillsCache reports whether the node is loading row groups that it will keep. Without windows, the first steps load
+// all of its shards, so their time says nothing about the later ones.
+func (a *agent) fillsCache(s *step.State) bool {
+	shards := a.task.Plan.Shards
+	return (shards == nil || shards.Window == 0) && s.Next == step.Update && a.task.InPlace.IsLoading()
 }
 
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.

@@ -95,7 +95,7 @@ var libraries = map[string][]string{
 	"github.com/aws/aws-sdk-go-v2":     {"internal/net/bucket/"},
 	"github.com/mitsuhiko/minijinja":   {"internal/data/chat/"},
 	"github.com/parquet-go/jsonlite":   {"dataset/table/json.go", "dataset/table/parquet*.go"},
-	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go"},
+	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go", "internal/testutil/parquetfile/"},
 	"github.com/pbnjay/memory":         {"internal/sys/memlimit/"},
 	"github.com/prometheus":            {"observe/metrics/"},
 	"github.com/xuri/excelize/v2":      {"dataset/table/workbook*.go"},

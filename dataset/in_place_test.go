@@ -1,0 +1,370 @@
+package dataset
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/objects"
+	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
+)
+
+const groupRows = 50
+
+func parquetOf(t *testing.T, rows [][]string, groupRows int) []byte {
+	t.Helper()
+	file, err := parquetfile.Encode(rows, groupRows)
+	must(t, err)
+	return file
+}
+
+// logParts returns three parts of four row groups each.
+func logParts(t *testing.T) map[string][]byte {
+	all := map[string][]byte{}
+	for i := range 3 {
+		all[fmt.Sprintf("part-%d.parquet", i)] = parquetOf(t, parquetfile.ClickLog(200*i, 200*i+200), groupRows)
+	}
+	return all
+}
+
+// logSpec returns the spec of such a log. The features are not normalized, so a sample shows the number of its row.
+func logSpec(path string) *CSV {
+	spec := newCSV()
+	spec.Path, spec.Target, spec.InPlace, spec.TestSplit = path, "y", true, 0
+	spec.IDs, spec.IDBins, spec.Missing, spec.Normalize = []string{"user"}, 1000, "median", "none"
+	return spec
+}
+
+// rowNumbers returns the value of column n in each sample, sorted.
+func rowNumbers(t *testing.T, d Dataset) (numbers []int) {
+	t.Helper()
+	const at = 4 // after the ID and three colors
+	for _, s := range readAll(t, d) {
+		numbers = append(numbers, int(s.X[at]))
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
+// shelf is a bucket in memory.
+type shelf struct {
+	empty
+	mu       sync.Mutex
+	files    map[string][]byte
+	read     int64 // bytes
+	failures int   // requests for ranges that are still to fail
+}
+
+const shelfURL = "s3://shelf/log/"
+
+func (s *shelf) env(t *testing.T) Env {
+	return Env{CacheDir: t.TempDir(), Buckets: func(string) (Source, error) { return s, nil }}
+}
+
+func (s *shelf) String() string { return strings.TrimSuffix(shelfURL, "/") }
+
+func (s *shelf) change(do func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	do()
+}
+
+func (s *shelf) Objects(context.Context, string) (all []objects.Object, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(s.files)) {
+		all = append(all, objects.Object{Name: name, Size: int64(len(s.files[name])), Version: "1"})
+	}
+	return all, nil
+}
+
+func (s *shelf) Range(_ context.Context, name string, off, n int64) (io.ReadCloser, string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	content, exists := s.files[name]
+	switch {
+	case !exists:
+		return nil, "", fs.ErrNotExist
+	case s.failures > 0:
+		s.failures--
+		return nil, "", errors.New("slow down")
+	}
+	s.read += n
+	return io.NopCloser(io.NewSectionReader(bytes.NewReader(content), off, n)), "1", nil
+}
+
+// readError returns the first error of reading all samples.
+func readError(d Dataset) error {
+	x, y := make([]float32, d.Info().InputLen()), make([]float32, d.Info().Target)
+	for i := range d.Len() {
+		if _, err := d.Read(i, x, y); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func wantErrorWith(t *testing.T, err error, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("the error is %v, want one with %q", err, text)
+		}
+	}
+}
+
+func TestRowsInPlaceAreEncodedAsThoseOfTheWholeTable(t *testing.T) {
+	t.Parallel()
+	spec := logSpec(writeTree(t, logParts(t)))
+	spec.Normalize, spec.Log1p = "standard", []string{"price"}
+	sameAsWholeTable(t, spec, 600)
+}
+
+// sameAsWholeTable compares the n samples of a table that is read in place with those from the reader of whole tables.
+// The table must be so small that its sample has all rows.
+func sameAsWholeTable(t *testing.T, spec *CSV, n int) {
+	t.Helper()
+	whole := *spec
+	whole.InPlace = false
+	values := func(spec Spec) (all []string) {
+		train, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
+		for _, s := range readAll(t, train) {
+			all = append(all, fmt.Sprint(s.X, s.Y))
+		}
+		slices.Sort(all)
+		return all
+	}
+	got := values(spec)
+	if diff := cmp.Diff(values(&whole), got); diff != "" || len(got) != n {
+		t.Errorf("%d samples, want %d; %s", len(got), n, diff)
+	}
+}
+
+func TestEachRowInPlaceIsInOneSplit(t *testing.T) {
+	t.Parallel()
+	spec := logSpec(writeTree(t, logParts(t)))
+	spec.TestSplit = 0.1
+	train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Validation: 0.25})
+	if test.Len() != 60 || HeldOut(train) != 135 {
+		t.Errorf("%d rows for testing and %d for validation, want 60 and 135", test.Len(), HeldOut(train))
+	}
+	tested := rowNumbers(t, test)
+	if tested[0] >= groupRows || tested[len(tested)-1] < 600-groupRows {
+		t.Errorf("the test rows %v are not from all over the table", tested)
+	}
+	for want, got := range slices.Sorted(slices.Values(append(rowNumbers(t, train), tested...))) {
+		if got != want {
+			t.Fatalf("the splits have row %d in the place of row %d", got, want)
+		}
+	}
+}
+
+func TestAFolderABucketAndPeersGiveTheSameSamples(t *testing.T) {
+	t.Parallel()
+	files := logParts(t)
+	spec := logSpec(writeTree(t, files))
+	spec.TestSplit = 0.1
+	train, test := opened(t, spec, Env{CacheDir: t.TempDir()})
+	inBucket := *spec
+	inBucket.Path = shelfURL
+	bucketTrain, bucketTest := opened(t, &inBucket, (&shelf{files: files}).env(t))
+	sameSamples(t, "training set in a bucket", train, bucketTrain)
+	sameSamples(t, "test set in a bucket", test, bucketTest)
+
+	peer, err := NewShare(t.Context(), spec, train, test)
+	must(t, err)
+	keep := t.TempDir()
+	copied, copiedTest := opened(t, spec, Env{Peers: peer, KeepDir: keep, KeepBytes: 1 << 20})
+	sameSamples(t, "training set from a peer", train, copied)
+	sameSamples(t, "test set from a peer", test, copiedTest)
+	alone, _ := opened(t, spec, Env{Peers: empty{}, KeepDir: keep, KeepBytes: 1 << 20})
+	sameSamples(t, "from the cache", train, alone)
+}
+
+// openBound opens a table in a bucket again, as a run does that has begun with it. Nothing is in the node's cache.
+func openBound(t *testing.T, s *shelf, between func()) (Dataset, error) {
+	env := s.env(t)
+	first, _ := opened(t, logSpec(shelfURL), env)
+	env.Parts, env.KeepDir, env.KeepBytes = parts.Of(first).Set.Bound(), t.TempDir(), 1<<20
+	s.change(between)
+	train, _, err := Open(t.Context(), logSpec(shelfURL), env)
+	if err == nil {
+		t.Cleanup(func() { must(t, Close(train)) })
+	}
+	return train, err
+}
+
+func TestANodeReadsOnlyTheRowGroupsOfItsSamplesAndOnlyOnce(t *testing.T) {
+	t.Parallel()
+	s := &shelf{files: logParts(t)}
+	train, err := openBound(t, s, func() {})
+	must(t, err)
+	bytesFor := func(lo, hi int) (n int64) {
+		s.change(func() { s.read = 0 })
+		for i := lo; i < hi; i++ {
+			read(t, train, i)
+		}
+		s.change(func() { n = s.read })
+		return n
+	}
+	if got, part := bytesFor(200, 400), int64(len(s.files["part-1.parquet"])); got == 0 || got > part {
+		t.Errorf("the samples of a part of %d bytes took %d bytes", part, got)
+	}
+	if got := bytesFor(200, 400); got != 0 {
+		t.Errorf("the second pass took %d bytes", got)
+	}
+}
+
+func TestFailedRequestsForRowGroupsAreRepeated(t *testing.T) {
+	t.Parallel()
+	s := &shelf{files: logParts(t)}
+	train, err := openBound(t, s, func() {})
+	must(t, err)
+	s.change(func() { s.failures = 2 })
+	must(t, readError(train))
+	if s.failures != 0 {
+		t.Errorf("%d requests did not fail", s.failures)
+	}
+}
+
+func TestABoundTableNamesAPartThatIsNotWhatItWas(t *testing.T) {
+	t.Parallel()
+	const name = "part-1.parquet"
+	for how, c := range map[string]struct {
+		change func(files map[string][]byte)
+		want   string
+	}{
+		"removed":  {func(f map[string][]byte) { delete(f, name) }, "was removed since the run began"},
+		"replaced": {func(f map[string][]byte) { f[name] = parquetOf(t, parquetfile.ClickLog(0, 150), groupRows) }, "bytes instead of"},
+		"footer":   {func(f map[string][]byte) { f[name][len(f[name])-20] ^= 1 }, "has changed since the run began"},
+		"page":     {func(f map[string][]byte) { f[name][200] ^= 1 }, "row group 1"},
+	} {
+		t.Run(how+" before opening", func(t *testing.T) {
+			s := &shelf{files: logParts(t)}
+			train, err := openBound(t, s, func() { c.change(s.files) })
+			if err == nil {
+				err = readError(train)
+			}
+			wantErrorWith(t, err, name, c.want)
+		})
+	}
+	t.Run("removed while open", func(t *testing.T) {
+		s := &shelf{files: logParts(t)}
+		train, err := openBound(t, s, func() {})
+		must(t, err)
+		s.change(func() { delete(s.files, name) })
+		wantErrorWith(t, readError(train), name, "was removed")
+	})
+}
+
+func TestABoundTableIgnoresLaterParts(t *testing.T) {
+	t.Parallel()
+	s := &shelf{files: logParts(t)}
+	before, _ := opened(t, logSpec(shelfURL), s.env(t))
+	after, err := openBound(t, s, func() { s.files["part-0a.parquet"] = parquetOf(t, parquetfile.ClickLog(600, 700), groupRows) })
+	must(t, err)
+	sameSamples(t, "with a new part", before, after)
+	if notes := fmt.Sprint(Notes(after)); !strings.Contains(notes, "1 other Parquet files, such as part-0a.parquet") {
+		t.Errorf("the notes do not name the new part: %s", notes)
+	}
+}
+
+func TestACacheOfRowGroupsStaysWithinItsLimit(t *testing.T) {
+	t.Parallel()
+	spec := logSpec(writeTree(t, logParts(t)))
+	want, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
+	env := Env{CacheDir: t.TempDir(), KeepDir: t.TempDir(), KeepBytes: parts.Of(want).Set.Bytes() / 4}
+	got, _ := opened(t, spec, env)
+	for range 2 {
+		sameSamples(t, "with a small cache", want, got)
+	}
+	size := int64(0)
+	for _, path := range cachedGroups(t, env.keptRows()) {
+		info, err := os.Stat(path)
+		must(t, err)
+		size += info.Size()
+	}
+	if size == 0 || size > env.KeepBytes {
+		t.Errorf("the cache has %d bytes, and a limit of %d", size, env.KeepBytes)
+	}
+}
+
+func cachedGroups(t *testing.T, dir string) []string {
+	found, err := filepath.Glob(filepath.Join(dir, "*.rows"))
+	must(t, err)
+	return found
+}
+
+func TestADamagedRowGroupInTheCacheIsLoadedAgain(t *testing.T) {
+	t.Parallel()
+	spec, env := logSpec(writeTree(t, logParts(t))), Env{CacheDir: t.TempDir(), KeepDir: t.TempDir(), KeepBytes: 1 << 20}
+	first, _ := opened(t, spec, env)
+	want, cached := readAll(t, first), cachedGroups(t, env.keptRows())
+	flipped, err := os.ReadFile(cached[0])
+	must(t, err)
+	flipped[len(flipped)/2] ^= 1
+	must(t, errors.Join(os.WriteFile(cached[0], flipped, 0o644), os.Truncate(cached[1], 100), os.Rename(cached[2], cached[3])))
+	second, _ := opened(t, spec, env)
+	if diff := cmp.Diff(want, readAll(t, second)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestAnInvalidRowInPlaceIsSkippedOrNamed(t *testing.T) {
+	t.Parallel()
+	rows := parquetfile.ClickLog(0, 200)
+	rows[120][4] = "" // the target
+	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows, groupRows)}))
+	spec.OnBroken = "skip"
+	train, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
+	valid, err := parts.Valid(t.Context(), train, split.Permutation(1, 0, train.Len()))
+	must(t, err)
+	if !errors.Is(readError(train), parts.ErrSkipped) || train.Len() != 200 || len(valid) != 199 {
+		t.Errorf("%d of %d samples are valid, want 199 of 200", len(valid), train.Len())
+	}
+	spec.OnBroken = "fail"
+	_, _, err = Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
+	wantErrorWith(t, err, "a.parquet:120")
+}
+
+func TestTheFootersShowATableThatIsSortedByItsTarget(t *testing.T) {
+	t.Parallel()
+	sorted := parquetfile.ClickLog(0, 600)
+	slices.SortStableFunc(sorted[1:], func(a, b []string) int { return strings.Compare(a[4], b[4]) })
+	for want, rows := range map[parts.Order][][]string{parts.Mixed: parquetfile.ClickLog(0, 600), parts.Sorted: sorted} {
+		dir := writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows, groupRows)})
+		train, _ := opened(t, logSpec(dir), Env{CacheDir: t.TempDir()})
+		if got := parts.Of(train).Set.Order; got != want {
+			t.Errorf("the order is %q, want %q", got, want)
+		}
+	}
+}
+
+func TestPartsInPlaceMayBeEmptyLackAColumnAndHavePartitions(t *testing.T) {
+	t.Parallel()
+	narrow := parquetfile.ClickLog(100, 200)
+	for i, row := range narrow {
+		narrow[i] = slices.Delete(row, 2, 3) // price
+	}
+	spec := logSpec(writeTree(t, map[string][]byte{
+		"day=mon/a.parquet": parquetOf(t, parquetfile.ClickLog(0, 100), groupRows),
+		"day=tue/a.parquet": parquetOf(t, narrow, groupRows),
+		"day=tue/b.parquet": parquetOf(t, parquetfile.ClickLog(0, 0), groupRows),
+	}))
+	spec.Partitions = true
+	sameAsWholeTable(t, spec, 200)
+}
