@@ -37,7 +37,7 @@ import (
 // checkInPlace returns an error for each field that needs all rows of a table.
 func (c *CSV) checkInPlace() error {
 	if !c.InPlace {
-		return field.Check(!urls.IsBucket(c.Path), "in_place", false, "true for a table in a bucket")
+		return nil
 	}
 	var errs []error
 	for _, f := range []struct {

@@ -83,11 +83,13 @@ func (s *shelf) change(do func()) {
 	do()
 }
 
-func (s *shelf) Objects(context.Context, string) (all []objects.Object, _ error) {
+func (s *shelf) Objects(_ context.Context, prefix string) (all []objects.Object, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(s.files)) {
-		all = append(all, objects.Object{Name: name, Size: int64(len(s.files[name])), Version: "1"})
+		if strings.HasPrefix(name, prefix) {
+			all = append(all, objects.Object{Name: name, Size: int64(len(s.files[name])), Version: "1"})
+		}
 	}
 	return all, nil
 }
@@ -367,4 +369,26 @@ func TestPartsInPlaceMayBeEmptyLackAColumnAndHavePartitions(t *testing.T) {
 	}))
 	spec.Partitions = true
 	sameAsWholeTable(t, spec, 200)
+}
+
+func TestAPartitionOfADeltaTableInABucketFollowsTheLog(t *testing.T) {
+	t.Parallel()
+	old, current := parquetOf(t, parquetfile.ClickLog(0, 100), groupRows), parquetOf(t, parquetfile.ClickLog(100, 160), groupRows)
+	action := func(kind, name string, content []byte) string {
+		return fmt.Sprintf(`{%q: {"path": "day=mon/%s", "size": %d}}`+"\n", kind, name, len(content))
+	}
+	table := &shelf{files: map[string][]byte{
+		"day=mon/old.parquet": old, "day=mon/new.parquet": current,
+		"_delta_log/00000000000000000000.json": []byte(action("add", "old.parquet", old)),
+		"_delta_log/00000000000000000001.json": []byte(action("remove", "old.parquet", old) + action("add", "new.parquet", current)),
+	}}
+	partition := &shelf{files: map[string][]byte{"old.parquet": old, "new.parquet": current}}
+	env := Env{CacheDir: t.TempDir(), Buckets: func(address string) (Source, error) {
+		return map[string]*shelf{"s3://shelf/log": table, "s3://shelf/log/day=mon": partition}[address], nil
+	}}
+	for _, path := range []string{"", "day=mon/", "day=m*"} {
+		if train, _ := opened(t, logSpec(shelfURL+path), env); train.Len() != 60 || readError(train) != nil {
+			t.Errorf("%q: %d samples, want the 60 that were not overwritten; %v", path, train.Len(), readError(train))
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/chat"
@@ -147,7 +148,11 @@ func printParts(out *printer, train, test dataset.Dataset) error {
 		}
 		row := []any{run.Splits[i], d.Len()}
 		for c := range classes {
-			row = append(row, counts[c])
+			if parts.Of(d) != nil { // estimated from a sample
+				row = append(row, fmt.Sprint("~", counts[c]))
+			} else {
+				row = append(row, counts[c])
+			}
 		}
 		t.add(append(row, fmt.Sprintf("%.8x", d.Fingerprint()))...)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -266,7 +267,8 @@ type jobSource func(context.Context) (string, error)
 
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (cmd *initCommand) findSource(data string) (jobSource, error) {
-	inBucket := urls.IsBucket(data)
+	isOtherFile := source.HasRecords(data) && !strings.HasSuffix(data, ".parquet")
+	inBucket := urls.IsBucket(data) && !isOtherFile
 	if strings.Contains(data, "://") && !inBucket {
 		code := codeUsage // as for an unknown name of a dataset
 		if cmd.from != "" || files.IsPattern(data) {

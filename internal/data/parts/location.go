@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -23,7 +24,8 @@ import (
 // A location is a folder, and the part of a path that selects files in it.
 type location struct {
 	store   objects.Store
-	pattern string // as in source.Listing; it may be the name of one file
+	pattern string   // as in source.Listing; it may be the name of one file
+	dirs    []string // the bucket and the directories that lead to the store; nil for a local folder
 }
 
 func locate(o Options) (location, error) {
@@ -42,7 +44,7 @@ func locate(o Options) (location, error) {
 		folders--
 	}
 	store, err := o.Bucket(urls.BucketScheme + strings.Join(elements[:folders], "/"))
-	return location{store, strings.Join(elements[folders:], "/")}, err
+	return location{store, strings.Join(elements[folders:], "/"), elements[:folders]}, err
 }
 
 // locateFolder returns the longest prefix of a path that is a directory, and the rest.
@@ -53,7 +55,7 @@ func locateFolder(name string) (location, error) {
 	dir, pattern := filepath.Clean(name), ""
 	for {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() || dir == filepath.Dir(dir) {
-			return location{folder(dir), pattern}, nil
+			return location{store: folder(dir), pattern: pattern}, nil
 		}
 		dir, pattern = filepath.Dir(dir), path.Join(filepath.Base(dir), pattern)
 	}
@@ -94,7 +96,12 @@ func (t *Table) find(ctx context.Context, at location) error {
 	if len(listed) == 0 {
 		return fmt.Errorf("%s has no files: %w", t.options.Path, fs.ErrNotExist)
 	}
-	inventory, err := at.account(ctx, t.options.Path, listed)
+	var inventory *source.Inventory
+	if dir, isLocal := at.store.(folder); isLocal {
+		inventory, err = dir.account(t.options.Path)
+	} else {
+		inventory, err = at.account(ctx, t.options, listed)
+	}
 	if err != nil {
 		return err
 	}
@@ -119,30 +126,61 @@ func (t *Table) find(ctx context.Context, at location) error {
 	return nil
 }
 
-// account returns what the listed files are. whole is the path from which the location was derived.
-func (at location) account(
-	ctx context.Context, whole string, listed map[string]objects.Object,
-) (*source.Inventory, error) {
-	if dir, isLocal := at.store.(folder); isLocal {
-		return dir.account(whole)
+// account returns what the listed files of a bucket are. They may be a part of a table with a log, which lies above.
+func (at location) account(ctx context.Context, o Options, listed map[string]objects.Object) (*source.Inventory, error) {
+	storeAt := func(n int) (objects.Store, error) { return o.Bucket(urls.BucketScheme + path.Join(at.dirs[:n]...)) }
+	l := source.Listing{Pattern: at.pattern, Entries: entriesOf(slices.Collect(maps.Values(listed)))}
+	l, n, err := l.WidenToLog(at.dirs, func(n int, prefix string) ([]source.Entry, error) {
+		store, err := storeAt(n)
+		if err != nil {
+			return nil, err
+		}
+		found, err := withRetries(ctx, func() ([]objects.Object, error) { return store.Objects(ctx, prefix) })
+		if errors.Is(err, fs.ErrPermission) { // credentials may be limited to the prefix of the data
+			return nil, nil
+		}
+		return entriesOf(found), err
+	})
+	if err != nil {
+		return nil, err
 	}
-	l := source.Listing{Pattern: at.pattern, Open: func(name string) (io.ReadCloser, error) {
-		return withRetries(ctx, func() (io.ReadCloser, error) {
-			if listed[name].Size == 0 {
-				return io.NopCloser(strings.NewReader("")), nil
-			}
-			content, _, err := at.store.Range(ctx, name, 0, listed[name].Size)
-			return content, err
-		})
-	}}
-	for _, o := range listed {
-		l.Entries = append(l.Entries, source.Entry{Name: o.Name, Size: o.Size})
+	root, err := storeAt(n)
+	if err != nil {
+		return nil, err
 	}
+	l.Open = opener(ctx, root, l.Entries)
 	inventory, err := source.Account(ctx, l)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", whole, err)
+		return nil, fmt.Errorf("%s: %w", o.Path, err)
+	}
+	for i, p := range inventory.Parts {
+		inventory.Parts[i].Name = strings.TrimPrefix(p.Name, path.Join(at.dirs[n:]...)+"/")
 	}
 	return inventory, nil
+}
+
+func entriesOf(all []objects.Object) (entries []source.Entry) {
+	for _, o := range all {
+		entries = append(entries, source.Entry{Name: o.Name, Size: o.Size})
+	}
+	return entries
+}
+
+// opener returns the function [source.Listing.Open] for some files of a store.
+func opener(ctx context.Context, store objects.Store, entries []source.Entry) func(string) (io.ReadCloser, error) {
+	sizes := map[string]int64{}
+	for _, e := range entries {
+		sizes[e.Name] = e.Size
+	}
+	return func(name string) (io.ReadCloser, error) {
+		if sizes[name] == 0 {
+			return io.NopCloser(strings.NewReader("")), nil
+		}
+		return withRetries(ctx, func() (io.ReadCloser, error) {
+			content, _, err := store.Range(ctx, name, 0, sizes[name])
+			return content, err
+		})
+	}
 }
 
 // A folder is a directory as an [objects.Store]. The version of a file is the time of its last change.

@@ -264,9 +264,14 @@ func (t *Table) joinColumns(ofParts [][]string) {
 			}
 		}
 	}
-	for _, name := range t.Columns {
+	const index = "" // of pandas, which stores it only in the parts where it is not a range
+	for _, name := range slices.Clone(t.Columns) {
 		lacks := func(columns []string) bool { return columns != nil && !slices.Contains(columns, name) }
-		if i := slices.IndexFunc(ofParts, lacks); i >= 0 && !slices.Contains(keys, name) {
+		switch i := slices.IndexFunc(ofParts, lacks); {
+		case i < 0 || slices.Contains(keys, name):
+		case name == index:
+			t.Columns = slices.DeleteFunc(t.Columns, func(c string) bool { return c == index })
+		default:
 			t.Notes.Warn("column %s is missing in the rows of some parts, such as %s", name, t.Parts[i].Name)
 		}
 	}

@@ -105,18 +105,59 @@ func logIn(tree fs.FS, dir string) string {
 	return ""
 }
 
-// widenToLog moves the root of a pattern up to the table with a log that contains it, if there is one. It passes only
-// partitions, and the directory data of Iceberg.
+// mayLieInTable reports whether a directory is a partition, or the directory data of Iceberg.
+func mayLieInTable(name string) bool { return isPartition(name) || name == "data" }
+
+// literal turns a name into a pattern that matches it.
+var literal = strings.NewReplacer("*", "[*]", "?", "[?]", "[", "[[]", `\`, `\\`)
+
+// WidenToLog is like widenToLog for the listing of a bucket, and adds the files of the log. dirs are the bucket and the
+// directories that lead to l. list returns the files below the first n of them whose names begin with a prefix. The
+// root of the result is at the first root of dirs. It lacks Open.
+func (l Listing) WidenToLog(
+	dirs []string, list func(n int, prefix string) ([]Entry, error),
+) (wide Listing, root int, err error) {
+	for root = len(dirs); ; root-- {
+		for _, log := range logDirs {
+			found, err := list(root, log+"/")
+			if err != nil {
+				return l, 0, err
+			}
+			isVersion := func(e Entry) bool { return icebergVersion.MatchString(path.Base(e.Name)) }
+			if len(found) > 0 && (log != icebergDir || slices.ContainsFunc(found, isVersion)) {
+				return l.seenFromAbove(path.Join(dirs[root:]...), found), root, nil
+			}
+		}
+		if root == 1 || !mayLieInTable(dirs[root-1]) {
+			return l, len(dirs), nil
+		}
+	}
+}
+
+// seenFromAbove returns the listing of a directory that has some other files, and those of l at a path.
+func (l Listing) seenFromAbove(at string, others []Entry) Listing {
+	wide := lister{listed: map[string]bool{}}
+	wide.Pattern = path.Join(literal.Replace(at), l.Pattern)
+	for _, e := range l.Entries {
+		e.Name = path.Join(at, e.Name)
+		wide.add(e)
+	}
+	for _, e := range others {
+		wide.add(e)
+	}
+	return wide.Listing
+}
+
+// widenToLog moves the root of a pattern up to the table with a log that contains it, if there is one.
 func widenToLog(root, pattern string) (string, string) {
-	escape := strings.NewReplacer("*", "[*]", "?", "[?]", "[", "[[]", `\`, `\\`)
 	dir, wider := root, pattern
 	for logIn(os.DirFS(dir), ".") == "" {
 		full, err := filepath.Abs(dir)
 		name := filepath.Base(full)
-		if err != nil || !isPartition(name) && name != "data" {
+		if err != nil || !mayLieInTable(name) {
 			return root, pattern
 		}
-		dir, wider = filepath.Join(dir, ".."), path.Join(escape.Replace(name), wider)
+		dir, wider = filepath.Join(dir, ".."), path.Join(literal.Replace(name), wider)
 	}
 	return dir, wider
 }
