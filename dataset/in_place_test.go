@@ -374,12 +374,13 @@ func TestPartsInPlaceMayBeEmptyLackAColumnAndHavePartitions(t *testing.T) {
 func TestAPartitionOfADeltaTableInABucketFollowsTheLog(t *testing.T) {
 	t.Parallel()
 	old, current := parquetOf(t, parquetfile.ClickLog(0, 100), groupRows), parquetOf(t, parquetfile.ClickLog(100, 160), groupRows)
+	const header = `{"protocol": {"minReaderVersion": 1}}` + "\n" + `{"metaData": {"partitionColumns": ["day"]}}` + "\n"
 	action := func(kind, name string, content []byte) string {
 		return fmt.Sprintf(`{%q: {"path": "day=mon/%s", "size": %d}}`+"\n", kind, name, len(content))
 	}
 	table := &shelf{files: map[string][]byte{
 		"day=mon/old.parquet": old, "day=mon/new.parquet": current,
-		"_delta_log/00000000000000000000.json": []byte(action("add", "old.parquet", old)),
+		"_delta_log/00000000000000000000.json": []byte(header + action("add", "old.parquet", old)),
 		"_delta_log/00000000000000000001.json": []byte(action("remove", "old.parquet", old) + action("add", "new.parquet", current)),
 	}}
 	partition := &shelf{files: map[string][]byte{"old.parquet": old, "new.parquet": current}}

@@ -132,6 +132,9 @@ func (c *cache) put(name string, digest record.Key, records []byte) (err error) 
 	if err := c.makeRoom(size); err != nil {
 		return err
 	}
+	if err := os.MkdirAll(c.dir, 0o777); err != nil { // the user may have cleared the cache
+		return err
+	}
 	path := filepath.Join(c.dir, name)
 	temp, release, err := files.Temp(path)
 	if err != nil {

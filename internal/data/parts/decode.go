@@ -134,7 +134,8 @@ func (d *decoder) skip(line int, cause error) error {
 	isMissing := errors.Is(cause, column.ErrMissing)
 	cause = fmt.Errorf("%s:%d: %w", d.table.pathOf(d.group.part), line, cause)
 	if !d.coding.Skip && !(isMissing && d.coding.Options.Missing == "drop") {
-		return fmt.Errorf("%w (to skip invalid rows, set on_broken: skip, and train with --from RUN)", cause)
+		const text = "%w (to skip invalid rows, set on_broken: skip; --from RUN keeps what a run has learned so far)"
+		return fmt.Errorf(text, cause)
 	}
 	d.skipped++
 	if d.cause == nil {

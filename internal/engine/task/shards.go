@@ -85,6 +85,6 @@ func (t *Task) CheckCache(nodes int) error {
 	default:
 		remedy += fmt.Sprintf(", or set %s, which reads one row group of each shard at a time", advice.Set("shuffle_window", 1))
 	}
-	const text = "the cache is too small: it has room for %.0f MB, but %d of the %d shards need %.0f MB (%s)"
+	const text = "the cache is too small: it has room for %.1f MB, but %d of the %d shards need %.1f MB (%s)"
 	return fmt.Errorf(text, float64(have)/1e6, own, all, float64(need)/1e6, remedy)
 }
