@@ -8,8 +8,8 @@ type Locality struct {
 }
 
 // Localize adapts the downloads and the cache of remote packed data to a sample order, so that each range is downloaded
-// once while it is in use. If the cache is too small for that, it returns an Env.KeepBytes that is enough, and otherwise
-// 0. It does nothing for other datasets.
+// once while it is in use. If the cache is too small for that, it returns an Env.KeepBytes that is enough, and
+// otherwise 0. It does nothing for other datasets.
 func Localize(d Dataset, l Locality) (wanted int64) {
 	p := packedBelow(d)
 	if p == nil || !p.remote {

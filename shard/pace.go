@@ -171,7 +171,8 @@ func (p *Pace) record(rank int, nanos, waves float64) {
 	p.waves[rank] = append(seen, nanos/waves)
 }
 
-// measured returns the speeds over at most the given number of recent timings. A rank without timings counts as fast as the others.
+// measured returns the speeds over at most the given number of recent timings. A rank without timings
+// counts as fast as the others.
 func (p *Pace) measured(steps int) []Speed {
 	speeds := make([]Speed, len(p.waves))
 	var known []float64

@@ -59,7 +59,7 @@ func (c *Cluster) loseShardFor(k int, d time.Duration) {
 	c.shards.missingUntil[k] = c.now + d
 }
 
-// awaitShards calls do when the process has the shards that it owns in an attempt, unless the computation is over by then.
+// awaitShards calls do when the process has its shards of an attempt, unless the computation is over by then.
 func (p *process) awaitShards(a *step.Attempt, over *bool, do func(waited time.Duration)) {
 	began := p.c.now
 	var poll func()

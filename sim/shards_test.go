@@ -85,7 +85,7 @@ func TestBorrowedSamplesIdentifyAFaultyNode(t *testing.T) {
 			r := mustRun(t, quietOptions(1, w, 3), func(c *Cluster) {
 				c.begin(3)
 				bad = c.running()[1]
-				c.injectGradientFault(bad, "gradients", func(_ *step.Attempt, _ int, grads []float32) { grads[0] += wrong })
+				c.injectGradientFault(bad, "gradients", func(_ *step.Attempt, _ int, g []float32) { g[0] += wrong })
 			})
 			if count(r.Trace, "fault: "+bad.id+" computed the gradient") == 0 {
 				t.Errorf("%s, %s gradient: %s is not identified as faulty\n%s", w.Name, name, bad.id, tail(r.Trace, 40))

@@ -76,7 +76,9 @@ func (t *Task) Lend(ctx context.Context, own shard.Range, r LoanRequest) ([]byte
 }
 
 // readRaw reads sample i of a microbatch, without augmentation.
-func (t *Task) readRaw(ctx context.Context, mb microbatch, data dataset.Dataset, i int, x, y []float32) (uint64, error) {
+func (t *Task) readRaw(
+	ctx context.Context, mb microbatch, data dataset.Dataset, i int, x, y []float32,
+) (id uint64, err error) {
 	if mb.kind == Update {
 		return dataset.ReadIn(ctx, data, dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(mb.step)}, i, x, y)
 	}
@@ -212,7 +214,7 @@ func (l *loans) keep(mb microbatch, borrowed *loan) {
 	l.kept[mb] = borrowed
 }
 
-// borrow replaces s.data by a loan of the planned microbatch, if that is of another rank's shard and its owner lends it.
+// borrow replaces s.data by a loan of the planned microbatch, if another rank owns it and lends it.
 func (s *samples) borrow() {
 	mb, l := s.planned, s.loans
 	if !l.borrows(s.task, mb) {

@@ -151,7 +151,7 @@ func TestOnlyWithShardsTheWaitForDataIsNoWork(t *testing.T) {
 		}
 		want := shard.Work{Nanos: uint64(now - delay + time.Millisecond), Threads: 1}
 		if vd.Work[0] != want || vd.DataDelay() != delay {
-			t.Errorf("shards %v: work %+v and delay %s, want %+v and %s", task.Sharded(), vd.Work, vd.DataDelay(), want, delay)
+			t.Errorf("work %+v and delay %s, want %+v and %s", vd.Work, vd.DataDelay(), want, delay)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
@@ -80,10 +81,13 @@ func (s *server) serveData(ctx context.Context, name string, r rpc.PartRequest) 
 	return part, err
 }
 
-// leavesFirstSamplesToOthers reports whether this node would have to download the first samples of the splits, which
-// another node has trained on.
-func (a *agent) leavesFirstSamplesToOthers() bool {
-	n := a.host.Node()
-	ownsFirst := n.Shards().Lo == 0 && n.Shards().Len() > 0
-	return a.task.ReadsRemoteShards() && a.isSourceOfShards() && a.trained && !ownsFirst
+// leavesAssessmentToOthers reports whether this node would download samples to assess the final model, although another
+// node assesses it. That is the first with its own source of data, which also computes the final scores.
+func (a *agent) leavesAssessmentToOthers() bool {
+	isEarlier := func(f view.Fact) bool {
+		finishes := f.Finished || !f.Leaving
+		return f.Trajectory == a.task.Trajectory && f.Data == view.OwnData && finishes && f.ID < a.self.ID
+	}
+	downloads := a.task.ReadsRemoteShards() && a.isSourceOfShards()
+	return downloads && slices.ContainsFunc(a.host.Node().Views().PeersAtEnd(), isEarlier)
 }

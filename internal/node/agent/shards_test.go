@@ -202,7 +202,6 @@ func TestEachOfFourNodesReadsOnlyItsShards(t *testing.T) {
 		}
 		f.run(t.Context(), nodes[0], nodes[1:]...)
 		f.checkFinished(want)
-		readAll := 0
 		for i := range read {
 			first, second := table.epochs(&read[i])
 			all := float64(read[i].bytes.Load()) / float64(table.bytes)
@@ -210,12 +209,12 @@ func TestEachOfFourNodesReadsOnlyItsShards(t *testing.T) {
 			if first > 0.35 || second > 0.01 || first < 0.25 && i > 0 {
 				t.Errorf("from %s, node %d reads %.3f of the data, then %.3f", source, i, first, second)
 			}
-			if all > 0.35 {
-				readAll++
+			if all > 0.35 && i > 0 {
+				t.Errorf("from %s, node %d has read %.3f of the data by the end", source, i, all)
 			}
 		}
-		if readAll > 1 { // one node assesses the model
-			t.Errorf("from %s, %d nodes have read more than their shards by the end", source, readAll)
+		if f.out["a"].Assessment == nil {
+			t.Errorf("from %s: the first node has not assessed the model", source)
 		}
 		if f.reported("has a copy of all data") {
 			t.Errorf("from %s: a node claims a copy of all data: %q", source, f.events)

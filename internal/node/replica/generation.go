@@ -72,7 +72,8 @@ type generation struct {
 func (n *Node) install(now time.Time, in view.Install) {
 	g := &generation{
 		view: in.View, name: in.View.Name(), rank: in.Rank, start: in.Start, open: true, stop: n.leaving, large: n.snapshots.large(),
-		pace: n.task.Plan.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion, confirmed: in.Start.Transition,
+		pace: n.task.Plan.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()),
+		spotCheckedAt: noVersion, confirmed: in.Start.Transition,
 	}
 	for i, m := range in.View.Members {
 		g.members[i].pingedAt = now

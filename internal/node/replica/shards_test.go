@@ -11,7 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
-// A node learns that all ranks know of a fatal verdict from the closing all-reduce, or from a rank that has completed it.
+// A node learns that all ranks know of a fatal verdict from the closing all-reduce, or from a rank that has
+// completed it.
 func TestOnlyChangedDataIsFatalAfterACheckpoint(t *testing.T) {
 	changed := fmt.Errorf("part-7: %w", step.ErrDataChanged)
 	for _, fatal := range []error{changed, errors.New("the loss is not finite")} {

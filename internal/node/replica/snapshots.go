@@ -21,7 +21,7 @@ type snapshots struct {
 	due     bool           // the next sound state must be written
 	err     error          // why the last state of the run is not on disk
 
-	written      uint64    // the version of the last Save, or from which the node has started; noVersion if that Save failed
+	written      uint64    // the version of the last Save, or at the start; noVersion if that Save failed
 	savedWaiting time.Time // see saveWhileWaiting; zero before the first time
 
 	reload func(upTo uint64) *checkpoint.Snapshot // see Host.reload
