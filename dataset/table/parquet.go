@@ -156,8 +156,8 @@ func (p *parquetFile) read(ctx context.Context, t *Table, store *columnar.Store,
 	for !p.done() && store.Bytes() < size {
 		if p.left <= 0 {
 			err = p.nextGroup()
-		} else {
-			err = p.readBlock(ctx, t, store, p.blockRows(min(size, blockBytes)))
+		} else if err = p.readBlock(ctx, t, store.Rows(), p.blockRows(min(size, blockBytes))); err == nil {
+			err = store.Add(p.builders)
 		}
 		if err != nil {
 			return err
@@ -200,9 +200,10 @@ func (p *parquetFile) blockRows(size int) int {
 	return int((p.left-1)/blocks + 1)
 }
 
-// readBlock decodes the next rows of the row group, and adds the valid ones to the store.
-func (p *parquetFile) readBlock(ctx context.Context, t *Table, store *columnar.Store, rows int) error {
-	if store.Rows()+len(t.dropped)+rows > maxRows {
+// readBlock decodes the next rows of the row group, and leaves the valid ones in p.builders. They follow before valid
+// rows of t.
+func (p *parquetFile) readBlock(ctx context.Context, t *Table, before, rows int) error {
+	if before+len(t.dropped)+rows > maxRows {
 		return fmt.Errorf("more than %d rows", maxRows)
 	}
 	p.left -= int64(rows)
@@ -221,12 +222,9 @@ func (p *parquetFile) readBlock(ctx context.Context, t *Table, store *columnar.S
 		return nil
 	})
 	if err == nil && (all.odd || !all.filled || p.wanted != nil) {
-		err = t.dropInvalid(p.builders, store.Rows(), rows, all.odd, p.wanted)
+		err = t.dropInvalid(p.builders, before, rows, all.odd, p.wanted)
 	}
-	if err != nil {
-		return err
-	}
-	return store.Add(p.builders)
+	return err
 }
 
 // valueTraits tells whether the rows of a block must be checked.

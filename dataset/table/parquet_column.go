@@ -9,6 +9,7 @@ import (
 
 	"github.com/parquet-go/jsonlite"
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding"
 
 	"github.com/dlnode/dlnode/internal/data/columnar"
 )
@@ -16,20 +17,24 @@ import (
 // parquetColumn converts the values of a top-level column to fields. It converts an entry of a dictionary only once for
 // each block.
 type parquetColumn struct {
-	columnar.Builder              // of the current block
-	root             *parquetNode // nil for a column that the file lacks
-	constant         []byte       // the value of such a column
-	leaves           []*parquetLeaf
-	json             bool // as Options.JSONFields
-	strings          bool // it is a leaf whose fields are the bytes of its values, if these are text
+	columnBuffers
+	root     *parquetNode // nil for a column that the file lacks
+	constant []byte       // the value of such a column
+	leaves   []*parquetLeaf
+	json     bool // as Options.JSONFields
+	strings  bool // it is a leaf whose fields are the bytes of its values, if these are text
 
-	numbers    []uint16 // 1 + the number in the block of null, and of each entry of the dictionary; 0 if it has none
-	odd, blank bool     // whether mayBeMalformed and mayBeSkipped are true of some value of the block
+	odd, blank bool // whether mayBeMalformed and mayBeSkipped are true of some value of the block
+	entry      [1]parquet.Value
+}
 
-	// Buffers.
-	cell  []byte
-	rows  []uint16
-	entry [1]parquet.Value
+// columnBuffers is the memory of a column, whose content is valid for one block.
+type columnBuffers struct {
+	columnar.Builder
+
+	numbers []uint16 // 1 + the number in the block of null, and of each entry of the dictionary; 0 if it has none
+	cell    []byte
+	rows    []uint16
 }
 
 // parquetNode is a column, or a part of a nested one.
@@ -119,19 +124,30 @@ func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
 		clear(p.numbers)
 	}
-	numbers := p.numbers
 	p.rows = slices.Grow(p.rows[:0], n)[:n]
+	numbers, rows := p.numbers, p.rows
+	var text []byte // of all entries, if they are strings
+	var offsets []uint32
+	if data := dictionary.Page().Data(); p.strings && data.Kind() == encoding.ByteArray {
+		text, offsets = data.ByteArray()
+	}
 	for i, entry := range leaf.entries[:n] {
 		if numbers[entry+1] == 0 {
-			k, err := p.addEntry(leaf, dictionary, entry, width)
+			var k uint16
+			var err error
+			if offsets != nil && entry >= 0 && isWord(text[offsets[entry]:offsets[entry+1]], width) { // fast path
+				k, err = p.AddValue(text[offsets[entry]:offsets[entry+1]])
+			} else {
+				k, err = p.addEntry(leaf, dictionary, entry, width)
+			}
 			if err != nil {
 				return err
 			}
 			numbers[entry+1] = k + 1
 		}
-		p.rows[i] = numbers[entry+1] - 1
+		rows[i] = numbers[entry+1] - 1
 	}
-	p.AddRows(p.rows...)
+	p.AddRows(rows...)
 	leaf.entries = leaf.entries[n:]
 	return nil
 }
@@ -140,11 +156,7 @@ func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 func (p *parquetColumn) addEntry(leaf *parquetLeaf, d parquet.Dictionary, entry int32, width int) (uint16, error) {
 	var v parquet.Value
 	if entry >= 0 {
-		v = d.Index(entry)
-		if p.strings && isWord(v.ByteArray(), width) { // fast path
-			return p.AddValue(v.ByteArray())
-		}
-		v = v.Level(0, p.root.MaxDefinitionLevel(), 0)
+		v = d.Index(entry).Level(0, p.root.MaxDefinitionLevel(), 0)
 	}
 	p.entry[0] = v
 	leaf.values = p.entry[:]

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -126,8 +127,8 @@ type GroupColumn struct {
 }
 
 // Read decodes some columns of a row group, at least one of which must be in the file. It calls use with consecutive
-// rows, in tables that stay valid. The line of a row is its number in the file, from 1. Unless wanted is nil, the
-// tables have only the rows whose lines it accepts.
+// rows, in tables that are valid during the call. The line of a row is its number in the file, from 1. Unless wanted is
+// nil, the tables have only the rows whose lines it accepts, and stay valid.
 func (f *Footer) Read(
 	ctx context.Context, group int, columns []GroupColumn, wanted func(line int) bool, use func(*Table) error,
 ) (err error) {
@@ -153,6 +154,7 @@ func (f *Footer) Read(
 	if !slices.ContainsFunc(columns, func(c GroupColumn) bool { return c.Index >= 0 }) {
 		return errors.New("the file has none of the table's columns")
 	}
+	defer reuseBuffers(p.columns)()
 	rows, before := f.Rows(), 0
 	for _, n := range rows[:group] {
 		before += n
@@ -160,17 +162,38 @@ func (f *Footer) Read(
 	for p.left = int64(rows[group]); p.left > 0; {
 		t := &Table{name: f.name, version: f.options.Numerics, before: before, listAll: true}
 		p.describe(t)
-		n, store := p.blockRows(blockBytes), &columnar.Store{HeapBytes: math.MaxInt}
-		if err := p.readBlock(ctx, t, store, n); err != nil {
+		n := p.blockRows(blockBytes)
+		if err := p.readBlock(ctx, t, 0, n); err != nil {
 			return err
 		}
-		if t.blocks, err = store.Blocks(); err != nil {
-			return err
-		}
+		t.blocks = columnar.BlocksOf(p.builders)
 		if err := use(t); err != nil {
 			return err
+		}
+		if wanted != nil { // the table keeps their memory
+			for _, b := range p.builders {
+				*b = columnar.Builder{}
+			}
 		}
 		before += n
 	}
 	return nil
+}
+
+// spareBuffers holds the memory of the columns of row groups that have been read, as *[]columnBuffers.
+var spareBuffers = sync.Pool{New: func() any { return new([]columnBuffers) }}
+
+// reuseBuffers gives some columns the memory of an earlier row group, until release is called.
+func reuseBuffers(columns []*parquetColumn) (release func()) {
+	spare := spareBuffers.Get().(*[]columnBuffers)
+	for i := range min(len(columns), len(*spare)) {
+		columns[i].columnBuffers = (*spare)[i]
+	}
+	return func() {
+		*spare = (*spare)[:0]
+		for _, c := range columns {
+			*spare = append(*spare, c.columnBuffers)
+		}
+		spareBuffers.Put(spare)
+	}
 }

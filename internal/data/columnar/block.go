@@ -102,11 +102,24 @@ func (b *Builder) AddValue(value []byte) (k uint16, err error) {
 
 // AddRows appends a row for each of the numbers of values.
 func (b *Builder) AddRows(values ...uint16) {
-	index := slices.Grow(b.index, 2*len(values))
-	for _, k := range values {
-		index = binary.LittleEndian.AppendUint16(index, k)
+	end := len(b.index)
+	b.index = slices.Grow(b.index, 2*len(values))[:end+2*len(values)]
+	added := b.index[end:]
+	for i, k := range values {
+		binary.LittleEndian.PutUint16(added[2*i:], k)
 	}
-	b.index = index
+}
+
+// BlocksOf returns the block that some builders hold, or none if it has no rows. It is valid until they change.
+func BlocksOf(columns []*Builder) []Block {
+	block := Block{Rows: len(columns[0].index) / 2}
+	if block.Rows == 0 {
+		return nil
+	}
+	for _, c := range columns {
+		block.Chunks = append(block.Chunks, c.Chunk)
+	}
+	return []Block{block}
 }
 
 // Keep removes all rows but the given ones, which are in ascending order.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/dataset/column"
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
@@ -51,7 +52,7 @@ func (w *workspace) reserve(size int) error {
 		if err := buffer.Check(int64(size)); err != nil {
 			return fmt.Errorf("%w (write the table with smaller row groups)", err)
 		}
-		w.records = make([]byte, size)
+		w.records = pages.Make[byte](size) // they are written in random order
 	}
 	w.records = w.records[:size]
 	return nil

@@ -18,7 +18,14 @@ type batchEncoder struct {
 	batch   *source.Batch
 	lookups []lookup // one for each ID column and then for each feature, as in the compact form of x
 	fields  [][]byte // of the current row, by their index in the table
+
+	// The lookups are done column by column for a few rows at a time, which stay in the processor's cache.
+	tile    []float32
+	first   int    // the first of these rows
+	unusual uint64 // a bit for each of them that has a NaN
 }
+
+const tileRows = 64
 
 // A lookup holds one element of x for all rows of a batch.
 type lookup struct {
@@ -44,7 +51,7 @@ func (e *batchEncoder) inBatch(at int) int {
 
 // start encodes the values of a batch, which must have e.columns.
 func (e *batchEncoder) start(b *source.Batch) {
-	e.batch = b
+	e.batch, e.first = b, -tileRows
 	fill := func(l *lookup, at int, encode func(value []byte) float32) {
 		c := &b.Columns[e.inBatch(at)]
 		l.index, l.encoded = c.Index, slices.Grow(l.encoded[:0], len(c.Values))
@@ -66,18 +73,30 @@ func (e *batchEncoder) start(b *source.Batch) {
 	}
 }
 
-// row is [Encoder.features] for row i of the batch. It sets the fields of the images and of the other columns.
-func (e *batchEncoder) row(i int, x []float32, warn func(column.Warning)) error {
-	values, usual := x[len(x)-len(e.lookups):], true
-	for k := range e.lookups {
-		l := &e.lookups[k]
-		v := l.encoded[l.index[i]]
-		values[k] = v
-		if v != v {
-			usual = false
+// lookUp fills the tile with the rows from first on.
+func (e *batchEncoder) lookUp(first int) {
+	width, rows := len(e.lookups), min(tileRows, len(e.batch.Rows)-first)
+	e.tile, e.first, e.unusual = slices.Grow(e.tile[:0], rows*width)[:rows*width], first, 0
+	for k, l := range e.lookups {
+		tile := e.tile[k:]
+		for i, at := range l.index[first:][:rows] {
+			v := l.encoded[at]
+			tile[i*width] = v
+			if v != v {
+				e.unusual |= 1 << i
+			}
 		}
 	}
-	if !usual {
+}
+
+// row is [Encoder.features] for row i of the batch. It sets the fields of the images and of the other columns.
+func (e *batchEncoder) row(i int, x []float32, warn func(column.Warning)) error {
+	if i < e.first || i >= e.first+tileRows {
+		e.lookUp(i)
+	}
+	width := len(e.lookups)
+	copy(x[len(x)-width:], e.tile[(i-e.first)*width:])
+	if e.unusual>>(i-e.first)&1 != 0 {
 		for k, at := range e.columns {
 			e.fields[at] = e.batch.Columns[k].Field(i)
 		}
