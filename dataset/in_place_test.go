@@ -25,7 +25,10 @@ import (
 
 const groupRows = 50
 
-func parquetOf(t *testing.T, rows [][]string, groupRows int) []byte {
+// logFile returns the rows [lo, hi) of the click log as a Parquet file.
+func logFile(t *testing.T, lo, hi int) []byte { return parquetOf(t, parquetfile.ClickLog(lo, hi)) }
+
+func parquetOf(t *testing.T, rows [][]string) []byte {
 	t.Helper()
 	file, err := parquetfile.Encode(rows, groupRows)
 	must(t, err)
@@ -36,7 +39,7 @@ func parquetOf(t *testing.T, rows [][]string, groupRows int) []byte {
 func logParts(t *testing.T) map[string][]byte {
 	all := map[string][]byte{}
 	for i := range 3 {
-		all[fmt.Sprintf("part-%d.parquet", i)] = parquetOf(t, parquetfile.ClickLog(200*i, 200*i+200), groupRows)
+		all[fmt.Sprintf("part-%d.parquet", i)] = logFile(t, 200*i, 200*i+200)
 	}
 	return all
 }
@@ -251,7 +254,7 @@ func TestABoundTableNamesAPartThatIsNotWhatItWas(t *testing.T) {
 		want   string
 	}{
 		"removed":  {func(f map[string][]byte) { delete(f, name) }, "was removed since the run began"},
-		"replaced": {func(f map[string][]byte) { f[name] = parquetOf(t, parquetfile.ClickLog(0, 150), groupRows) }, "bytes instead of"},
+		"replaced": {func(f map[string][]byte) { f[name] = logFile(t, 0, 150) }, "bytes instead of"},
 		"footer":   {func(f map[string][]byte) { f[name][len(f[name])-20] ^= 1 }, "has changed since the run began"},
 		"page":     {func(f map[string][]byte) { f[name][200] ^= 1 }, "row group 1"},
 	} {
@@ -277,7 +280,7 @@ func TestABoundTableIgnoresLaterParts(t *testing.T) {
 	t.Parallel()
 	s := &shelf{files: logParts(t)}
 	before, _ := opened(t, logSpec(shelfURL), s.env(t))
-	after, err := openBound(t, s, func() { s.files["part-0a.parquet"] = parquetOf(t, parquetfile.ClickLog(600, 700), groupRows) })
+	after, err := openBound(t, s, func() { s.files["part-0a.parquet"] = logFile(t, 600, 700) })
 	must(t, err)
 	sameSamples(t, "with a new part", before, after)
 	if notes := fmt.Sprint(Notes(after)); !strings.Contains(notes, "1 other Parquet files, such as part-0a.parquet") {
@@ -319,7 +322,9 @@ func TestADamagedRowGroupInTheCacheIsLoadedAgain(t *testing.T) {
 	flipped, err := os.ReadFile(cached[0])
 	must(t, err)
 	flipped[len(flipped)/2] ^= 1
-	must(t, errors.Join(os.WriteFile(cached[0], flipped, 0o644), os.Truncate(cached[1], 100), os.Rename(cached[2], cached[3])))
+	must(t, os.WriteFile(cached[0], flipped, 0o644))
+	must(t, os.Truncate(cached[1], 100))
+	must(t, os.Rename(cached[2], cached[3]))
 	second, _ := opened(t, spec, env)
 	if diff := cmp.Diff(want, readAll(t, second)); diff != "" {
 		t.Error(diff)
@@ -330,7 +335,7 @@ func TestAnInvalidRowInPlaceIsSkippedOrNamed(t *testing.T) {
 	t.Parallel()
 	rows := parquetfile.ClickLog(0, 200)
 	rows[120][4] = "" // the target
-	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows, groupRows)}))
+	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)}))
 	spec.OnBroken = "skip"
 	train, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
 	valid, err := parts.Valid(t.Context(), train, split.Permutation(1, 0, train.Len()))
@@ -348,7 +353,7 @@ func TestTheFootersShowATableThatIsSortedByItsTarget(t *testing.T) {
 	sorted := parquetfile.ClickLog(0, 600)
 	slices.SortStableFunc(sorted[1:], func(a, b []string) int { return strings.Compare(a[4], b[4]) })
 	for want, rows := range map[parts.Order][][]string{parts.Mixed: parquetfile.ClickLog(0, 600), parts.Sorted: sorted} {
-		dir := writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows, groupRows)})
+		dir := writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)})
 		train, _ := opened(t, logSpec(dir), Env{CacheDir: t.TempDir()})
 		if got := parts.Of(train).Set.Order; got != want {
 			t.Errorf("the order is %q, want %q", got, want)
@@ -363,9 +368,9 @@ func TestPartsInPlaceMayBeEmptyLackAColumnAndHavePartitions(t *testing.T) {
 		narrow[i] = slices.Delete(row, 2, 3) // price
 	}
 	spec := logSpec(writeTree(t, map[string][]byte{
-		"day=mon/a.parquet": parquetOf(t, parquetfile.ClickLog(0, 100), groupRows),
-		"day=tue/a.parquet": parquetOf(t, narrow, groupRows),
-		"day=tue/b.parquet": parquetOf(t, parquetfile.ClickLog(0, 0), groupRows),
+		"day=mon/a.parquet": logFile(t, 0, 100),
+		"day=tue/a.parquet": parquetOf(t, narrow),
+		"day=tue/b.parquet": logFile(t, 0, 0),
 	}))
 	spec.Partitions = true
 	sameAsWholeTable(t, spec, 200)
@@ -373,15 +378,16 @@ func TestPartsInPlaceMayBeEmptyLackAColumnAndHavePartitions(t *testing.T) {
 
 func TestAPartitionOfADeltaTableInABucketFollowsTheLog(t *testing.T) {
 	t.Parallel()
-	old, current := parquetOf(t, parquetfile.ClickLog(0, 100), groupRows), parquetOf(t, parquetfile.ClickLog(100, 160), groupRows)
+	old, current := logFile(t, 0, 100), logFile(t, 100, 160)
 	const header = `{"protocol": {"minReaderVersion": 1}}` + "\n" + `{"metaData": {"partitionColumns": ["day"]}}` + "\n"
 	action := func(kind, name string, content []byte) string {
 		return fmt.Sprintf(`{%q: {"path": "day=mon/%s", "size": %d}}`+"\n", kind, name, len(content))
 	}
+	overwrite := action("remove", "old.parquet", old) + action("add", "new.parquet", current)
 	table := &shelf{files: map[string][]byte{
 		"day=mon/old.parquet": old, "day=mon/new.parquet": current,
 		"_delta_log/00000000000000000000.json": []byte(header + action("add", "old.parquet", old)),
-		"_delta_log/00000000000000000001.json": []byte(action("remove", "old.parquet", old) + action("add", "new.parquet", current)),
+		"_delta_log/00000000000000000001.json": []byte(overwrite),
 	}}
 	partition := &shelf{files: map[string][]byte{"old.parquet": old, "new.parquet": current}}
 	env := Env{CacheDir: t.TempDir(), Buckets: func(address string) (Source, error) {

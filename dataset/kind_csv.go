@@ -176,7 +176,8 @@ func newCSV() *CSV {
 func (c *CSV) Validate() error {
 	o := c.options(Env{})
 	errs := []error{
-		c.check(), c.checkInPlace(), c.RowRoles.validate(o.TargetNames()), field.Within("text_options", o.TextOptions.Validate()),
+		c.check(), c.checkInPlace(), c.RowRoles.validate(o.TargetNames()),
+		field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
 		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none", "log"),

@@ -40,7 +40,7 @@ type manifest struct {
 	Train        manifestPart    `json:"train"`
 	Test         *manifestPart   `json:"test,omitempty"`
 	Keys         *manifestKeys   `json:"records,omitempty"`
-	Table        *manifestTable  `json:"table,omitempty"` // replaces Train, Test and Keys for a table that is read in place
+	Table        *manifestTable  `json:"table,omitempty"` // replaces Train, Test and Keys if a table is read in place
 
 	dir    string // has the file of Keys, or a copy of it
 	remote Source // has the files; nil if they are local

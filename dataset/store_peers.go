@@ -152,7 +152,8 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 	if m, _ := decodeManifest(text); m.Table != nil { // ours has decoded it
 		train, test, err = inPlaceFromPeers(m, spec, env)
 	} else {
-		train, test, err = openRemote(ctx, env, env.Peers, text, func(_ string, p manifestPart) string { return p.Index.String() })
+		byIndex := func(_ string, p manifestPart) string { return p.Index.String() }
+		train, test, err = openRemote(ctx, env, env.Peers, text, byIndex)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -13,8 +13,9 @@ import (
 )
 
 // Table holds the fields shared by the kinds that read one sample per row of a table: a delimited text file or a JSON Lines file
-// (plain, .gz, .zst or .bz2), an Excel workbook (.xlsx) or a Parquet file. Settings that are left unset are detected from the file and reported
-// before the first step. Title lines above the header, and rows of units or totals, are detected and skipped.
+// (plain, .gz, .zst or .bz2), an Excel workbook (.xlsx) or a Parquet file. Settings that are left unset are detected
+// from the file and reported before the first step. Title lines above the header, and rows of units or totals, are
+// detected and skipped.
 //
 // A table may consist of several files with the same columns. Files that are named after splits, such as train-00000-of-00002.parquet,
 // validation.jsonl and test/part-0.csv, form the training, validation and test sets. So do the rows of a table with a column

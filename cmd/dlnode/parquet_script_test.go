@@ -7,7 +7,8 @@ import (
 )
 
 // clicklog FILE FROM TO [HOW] writes some rows of parquetfile.ClickLog as Parquet. With HOW "disguised", the second row
-// group has changed, but not the size or the footer. With "gaps", a whole row group and some other rows lack the target.
+// group has changed, but not the size or the footer. With "gaps", a whole row group and some other rows lack the
+// target.
 func writeClickLog(ts *testscript.TestScript, args []string) {
 	const groupRows, target = 100, 4
 	rows := parquetfile.ClickLog(number(ts, args[1]), number(ts, args[2]))

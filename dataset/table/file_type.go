@@ -38,8 +38,8 @@ var foreign = []struct{ head, what string }{
 // kindBytes is the number of leading bytes used to detect the file type.
 const kindBytes = 64 << 10
 
-// CheckFile returns an error if the first bytes of a file, which may be compressed, show that it is not a table. It lets
-// callers fail early, before reading the whole file.
+// CheckFile returns an error if the first bytes of a file, which may be compressed, show that it is not a table. It
+// lets callers fail early, before reading the whole file.
 func CheckFile(path string, o Options) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 // into memory, so that other processes can safely modify it meanwhile.
 const mapBytes = 256 << 20
 
-// Open opens the table in a file, which may be compressed. Temporary files are created in the directory tmp. Every goroutine that reads
-// fields must do so inside [Guard].
+// Open opens the table in a file, which may be compressed. Temporary files are created in the directory tmp. Every
+// goroutine that reads fields must do so inside [Guard].
 func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 	if err := CheckFile(path, o); err != nil {
 		return nil, err

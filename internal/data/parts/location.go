@@ -127,7 +127,9 @@ func (t *Table) find(ctx context.Context, at location) error {
 }
 
 // account returns what the listed files of a bucket are. They may be a part of a table with a log, which lies above.
-func (at location) account(ctx context.Context, o Options, listed map[string]objects.Object) (*source.Inventory, error) {
+func (at location) account(
+	ctx context.Context, o Options, listed map[string]objects.Object,
+) (*source.Inventory, error) {
 	storeAt := func(n int) (objects.Store, error) { return o.Bucket(urls.BucketScheme + path.Join(at.dirs[:n]...)) }
 	l := source.Listing{Pattern: at.pattern, Entries: entriesOf(slices.Collect(maps.Values(listed)))}
 	l, n, err := l.WidenToLog(at.dirs, func(n int, prefix string) ([]source.Entry, error) {

@@ -31,8 +31,8 @@ func (s *Set) BorrowFrom(l Lender) {
 	s.lender = l
 }
 
-// BorrowTestRows puts the held-out records of the test set into the cache, as far as the [Lender] has them. The error is
-// fs.ErrNotExist if some are still missing.
+// BorrowTestRows puts the held-out records of the test set into the cache, as far as the [Lender] has them. The error
+// is fs.ErrNotExist if some are still missing.
 func (s *Set) BorrowTestRows(ctx context.Context) (missing error) {
 	var w workspace
 	for i := 0; s.Test != nil && i < len(s.Test.stretches); i++ {

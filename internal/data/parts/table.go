@@ -19,7 +19,6 @@
 package parts
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -296,5 +295,3 @@ func (t *Table) Version() [sha256.Size]byte {
 	}
 	return [sha256.Size]byte(h.Sum(nil))
 }
-
-func (t *Table) log() *slog.Logger { return cmp.Or(t.options.Log, slog.New(slog.DiscardHandler)) }

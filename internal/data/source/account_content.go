@@ -59,7 +59,8 @@ var (
 	// enginePart matches the names that Hadoop, Hive and Athena give to parts.
 	enginePart = regexp.MustCompile(`^(part-([mr]-)?\d+|\d{6}_\d+|\d{8}_\d{6}_\d{5}_)`)
 	// unfinishedName matches the extensions of backups and of files that are being written.
-	unfinishedName = regexp.MustCompile(`(\.(bak|old|orig|te?mp|part|partial|crdownload|incomplete|inprogress|_copying_)|~)$`)
+	unfinishedName = regexp.MustCompile(
+		`(\.(bak|old|orig|te?mp|part|partial|crdownload|incomplete|inprogress|_copying_)|~)$`)
 
 	objectStart = regexp.MustCompile(`^\x{FEFF}?\s*(\[\s*)?\{\s*"`)
 	objectLines = regexp.MustCompile(`^\x{FEFF}?\s*\{.*\}\s*\n\s*\{`)
@@ -170,7 +171,8 @@ func (l *Listing) verdictByContent(name string, v verdict) (verdict, error) {
 		v.reason = "their extension is not that of their content, JSON Lines (name them with a pattern)"
 	}
 	if f := foreignFormat(name, head, in); f != nil {
-		return verdict{reason: f.reason(), rows: f.sure || HasRecords(strings.TrimSuffix(name, path.Ext(name))), foreign: f}, nil
+		hasRows := f.sure || HasRecords(strings.TrimSuffix(name, path.Ext(name)))
+		return verdict{reason: f.reason(), rows: hasRows, foreign: f}, nil
 	}
 	return v, nil
 }

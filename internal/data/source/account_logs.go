@@ -96,7 +96,9 @@ func tableName(table string) string {
 }
 
 // followDelta makes parts of the current files of a Delta table, and by-products of its other files.
-func (l *Listing) followDelta(ctx context.Context, table string, log []string, files []*candidate, notes *diag.Log) error {
+func (l *Listing) followDelta(
+	ctx context.Context, table string, log []string, files []*candidate, notes *diag.Log,
+) error {
 	snapshot, err := deltalog.Read(ctx, log, func(name string) (io.ReadCloser, error) {
 		return l.Open(path.Join(table, deltalog.Dir, name))
 	})

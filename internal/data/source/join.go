@@ -13,7 +13,8 @@ type Named struct {
 	Path, Name string
 }
 
-// Join returns the rows of some tables with the same columns, in order. All are training rows. Invalid rows are skipped.
+// Join returns the rows of some tables with the same columns, in order. All are training rows. Invalid rows are
+// skipped.
 func Join(tables []Named) *Records {
 	r := &Records{
 		Header: tables[0].Columns(), Failures: &diag.Failures{Skip: true}, Usage: &schema.Usage{},

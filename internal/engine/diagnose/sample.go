@@ -32,7 +32,8 @@ type sample struct {
 	indices []int
 }
 
-// draw reads up to n samples, always the same ones. From remote packed data it reads the first samples, which share a few blocks.
+// draw reads up to n samples, always the same ones. From remote packed data it reads the first samples, which share a
+// few blocks.
 func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample, error) {
 	nx, ny := t.Model.InputLen(), d.Info().Target
 	n = min(n, d.Len(), max(minSamples, maxValues/(nx+ny)))

@@ -17,7 +17,8 @@ import (
 // dealsShares reports whether the shares of a round are dealt. With shards, that would make every node read all data.
 func (t *Task) dealsShares() bool {
 	_, inRounds := t.scheme.(*rounds)
-	return inRounds && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) && t.Backbone == nil && t.Trained.SkipsPadding()
+	return inRounds && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) &&
+		t.Backbone == nil && t.Trained.SkipsPadding()
 }
 
 // deal says which share of each step of a round each virtual worker computes: shares[i][unit] for step first+i.

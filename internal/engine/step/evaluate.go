@@ -75,7 +75,8 @@ func (p *Pool) evaluate(ctx context.Context, params []float32, exps []int16, pro
 		}
 		seen, bad := splitNonFinite(c.Scalars.Seen())
 		if !exact.Overflow(a.ScalarExps, seen) {
-			return t.evaluationOf(a, c.Scalars.Acc(), c.Scalars.Bits(), c.Count-c.found.skipped, t.Trained.Penalty(params), bad), nil
+			scored := c.Count - c.found.skipped
+			return t.evaluationOf(a, c.Scalars.Acc(), c.Scalars.Bits(), scored, t.Trained.Penalty(params), bad), nil
 		}
 		exact.Raise(a.ScalarExps, seen)
 		a.Retries++

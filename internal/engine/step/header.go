@@ -50,7 +50,8 @@ var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Far
 func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, nanos, auditNanos uint64) []byte {
 	h := header{
 		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
-		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit, Nanos: nanos, Threads: c.threadsAndWait(), AuditNanos: auditNanos,
+		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit,
+		Nanos: nanos, Threads: c.threadsAndWait(), AuditNanos: auditNanos,
 	}
 	if a.Kind == Update {
 		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()+c.Rows.ints()

@@ -32,7 +32,9 @@ func (f *findings) add(other findings) {
 		return
 	}
 	f.digests = append(f.digests, other.digests...)
-	slices.SortFunc(f.digests, func(a, b parts.Digest) int { return cmp.Or(a.Group-b.Group, cmp.Compare(a.Value, b.Value)) })
+	slices.SortFunc(f.digests, func(a, b parts.Digest) int {
+		return cmp.Or(a.Group-b.Group, cmp.Compare(a.Value, b.Value))
+	})
 	f.digests = slices.Compact(f.digests)
 }
 
@@ -143,7 +145,8 @@ func (t *Task) readAhead(mb microbatch) {
 	}
 	current, next := t.Plan.Upcoming(mb.step, mb.index)
 	lastStep := t.TotalSteps() - 1
-	if last, _ := t.Plan.Upcoming(lastStep, mb.index); t.Plan.Epoch(mb.step) == t.Plan.Epoch(lastStep) && last[0] == current[0] {
+	last, _ := t.Plan.Upcoming(lastStep, mb.index)
+	if t.Plan.Epoch(mb.step) == t.Plan.Epoch(lastStep) && last[0] == current[0] { // the run ends in this window
 		next = nil
 	}
 	for _, r := range slices.Concat(current, next) {

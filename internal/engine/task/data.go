@@ -38,8 +38,8 @@ func WithLabels(j *job.Job, train, test dataset.Dataset) (a, b dataset.Dataset, 
 	return a, b, nil
 }
 
-// DataEnv returns env with the settings that depend on the job: the numerics version, the validation split and the kind of
-// each target.
+// DataEnv returns env with the settings that depend on the job: the numerics version, the validation split and the kind
+// of each target.
 func DataEnv(j *job.Job, env dataset.Env) dataset.Env {
 	env.Numerics, env.Target = j.Numerics, targetOf(j.Loss)
 	env.Validation = cmp.Or(j.Validation, &job.Validation{}).Split

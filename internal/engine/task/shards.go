@@ -45,7 +45,8 @@ func (t *Task) orderWarnings() (all []dataset.Note) {
 		case parts.Sorted:
 			warn("the table is sorted by its target, so shuffle_window can ruin the model: %s", noSafeWindow)
 		case parts.Unknown:
-			warn("the footers do not show whether the table is sorted by its target; if it is, shuffle_window can ruin the model")
+			warn("the footers do not show whether the table is sorted by its target; " +
+				"if it is, shuffle_window can ruin the model")
 		}
 	}
 	if norms := t.BatchNorms(); len(norms) > 0 && table.Order == parts.Sorted {
@@ -83,7 +84,8 @@ func (t *Task) CheckCache(nodes int) error {
 	case table.BytesFor(own, all, usualWindow) <= have:
 		remedy += fmt.Sprintf(", or set %s", advice.Set("shuffle_window", usualWindow))
 	default:
-		remedy += fmt.Sprintf(", or set %s, which reads one row group of each shard at a time", advice.Set("shuffle_window", 1))
+		const text = ", or set %s, which reads one row group of each shard at a time"
+		remedy += fmt.Sprintf(text, advice.Set("shuffle_window", 1))
 	}
 	const text = "the cache is too small: it has room for %.1f MB, but %d of the %d shards need %.1f MB (%s)"
 	return fmt.Errorf(text, float64(have)/1e6, own, all, float64(need)/1e6, remedy)

@@ -29,7 +29,8 @@ func IsBucket(text string) bool {
 // NotPacked returns the error for data at a URL that is not packed data. setting names the field or flag with the URL. The error
 // doesn't quote the URL, which may contain a token.
 func NotPacked(setting string) error {
-	const text = "%s is a URL, but only packed data is read from URLs, and Parquet files in a bucket with in_place: true. " +
+	const text = "%s is a URL, but only packed data is read from URLs, " +
+		"and Parquet files in a bucket with in_place: true. " +
 		"Download the data, and use the local path; to serve it to other machines, run 'dlnode data pack', " +
 		"upload the result, and pass its URL to --data"
 	return fmt.Errorf(text, setting)

@@ -373,8 +373,8 @@ func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
 }
 
-// OtherPartsError is an IncompatibleError of a node that has not started, and whose job is that of the run. It has found
-// other parts of a table than the run began with.
+// OtherPartsError is an IncompatibleError of a node that has not started, and whose job is that of the run. It has
+// found other parts of a table than the run began with.
 type OtherPartsError struct {
 	*IncompatibleError
 	Parts []byte // those of the run, as in dataset.Env; set by the caller that has copied them

@@ -205,7 +205,8 @@ func (n *node) setTask(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	existing, bound := origin.Existing, origin.Parts // Reopen lasts for the whole run, and must not keep origin.From in memory
+	// Reopen lasts for the whole run, and must not keep origin.From in memory.
+	existing, bound := origin.Existing, origin.Parts
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
 		return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: bound})
 	}
