@@ -30,7 +30,7 @@ var (
 
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	seeds := []int{445, 88000151} // these have failed before
+	seeds := []int{445, 88000151, 97314822} // these have failed before
 	for i := range *simSeeds {
 		seeds = append(seeds, *simFrom+i)
 	}

@@ -63,7 +63,7 @@ func (s *State) beginHandover() {
 		return
 	}
 	for _, old := range s.filter((*machine).hasTrialsToPass) {
-		old.passesTrials = true
+		old.passesTrials, old.missed = true, false
 		s.handoverAt = s.now
 		for _, m := range s.machines {
 			m.outdated, m.getsTrials = m != old, false
@@ -74,7 +74,8 @@ func (s *State) beginHandover() {
 
 // hasTrialsToPass reports whether a machine that has left the search needs a handover that has not begun.
 func (m *machine) hasTrialsToPass() bool {
-	if m.dropped == "" || m.passesTrials || m.Settled {
+	repeats := m.missed && m.up() && !m.Own.Active
+	if m.dropped == "" || (m.passesTrials && !repeats) || m.Settled {
 		return false
 	}
 	fetchedButNotPassed := m.retired && m.Own.Newest > 0
@@ -97,8 +98,11 @@ func (s *State) continueHandover(to *machine) {
 	}
 	if from, d := s.latestOf(func(d Dir) bool { return !d.Active }); from != nil {
 		s.start(Fetch, from, d)
-	} else {
-		to.getsTrials = true
-		s.seed(to)
+		return
 	}
+	for _, old := range s.filter(func(m *machine) bool { return m.passesTrials && (!m.up() || m.Own.Active) }) {
+		old.missed = true
+	}
+	to.getsTrials = true
+	s.seed(to)
 }

@@ -114,6 +114,7 @@ type memory struct {
 
 	wasIndependent bool // its running node has been Independent, which lapses while a node returns from standby
 	passesTrials   bool // a handover has begun for its trials
+	missed         bool // that handover has continued without its last state, so another must follow
 	outdated       bool // it must not run until the handover has seeded it
 	getsTrials     bool // its latest Seed is that of the latest handover
 
