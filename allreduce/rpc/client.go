@@ -50,9 +50,10 @@ type Client struct {
 
 	received atomic.Uint64 // blob bytes
 
-	mu     sync.Mutex
-	closed bool
-	conns  map[connKey]*pooledConn
+	mu      sync.Mutex
+	closed  bool
+	conns   map[connKey]*pooledConn
+	sweeper *time.Timer // calls sweep; nil unless that is due
 }
 
 // connKey identifies a connection: there is one for control calls and one for blobs per address.
@@ -93,6 +94,9 @@ func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
+	if c.sweeper != nil {
+		c.sweeper.Stop()
+	}
 	for key, p := range c.conns {
 		delete(c.conns, key)
 		p.close()
@@ -170,7 +174,9 @@ func (c *Client) acquire(key connKey) *pooledConn {
 	}
 	p := c.conns[key]
 	if p == nil {
-		c.sweep()
+		if c.sweeper == nil {
+			c.sweeper = time.AfterFunc(idleConnTimeout, c.sweep)
+		}
 		p = &pooledConn{clientConn: newClientConn(c.connConfig(key))}
 		c.conns[key] = p
 	}
@@ -219,12 +225,18 @@ func (c *Client) retire(key connKey, p *pooledConn) {
 	}
 }
 
-// sweep closes connections that have been idle for idleConnTimeout.
+// sweep closes connections that have been idle for idleConnTimeout. It repeats while any is left.
 func (c *Client) sweep() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for key, p := range c.conns {
 		if p.users == 0 && time.Since(p.used) > idleConnTimeout {
 			c.retire(key, p)
 			p.close()
 		}
+	}
+	c.sweeper = nil
+	if len(c.conns) > 0 {
+		c.sweeper = time.AfterFunc(idleConnTimeout, c.sweep)
 	}
 }

@@ -277,22 +277,22 @@ func TestClosingTheClientEndsItsCalls(t *testing.T) {
 	}
 }
 
-func TestUnusedConnectionsAreSwept(t *testing.T) {
+func TestUnusedConnectionsAreClosedWithoutAFurtherCall(t *testing.T) {
 	s, other := serve(t, listen(t), Handlers{Ping: pong}), serve(t, listen(t), Handlers{Ping: pong})
 	c := newClient(t, ClientConfig{})
-	if _, err := c.Ping(t.Context(), s.Addr(), 0); err != nil {
-		t.Fatal(err)
+	for _, addr := range []string{s.Addr(), other.Addr()} {
+		if _, err := c.Ping(t.Context(), addr, 0); err != nil {
+			t.Fatal(err)
+		}
 	}
-	c.mu.Lock()
-	c.conns[connKey{addr: s.Addr()}].used = time.Now().Add(-2 * idleConnTimeout)
-	c.mu.Unlock()
-	if _, err := c.Ping(t.Context(), other.Addr(), 0); err != nil {
-		t.Fatal(err)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.conns) != 1 {
-		t.Fatalf("%d connections", len(c.conns))
+	for i, addr := range []string{s.Addr(), other.Addr()} {
+		if c.sweeper == nil || !c.sweeper.Stop() {
+			t.Fatal("no sweep is due")
+		}
+		c.conns[connKey{addr: addr}].used = time.Now().Add(-2 * idleConnTimeout)
+		if c.sweep(); len(c.conns) != 1-i {
+			t.Fatalf("%d connections, want %d", len(c.conns), 1-i)
+		}
 	}
 }
 
