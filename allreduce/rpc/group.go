@@ -63,7 +63,8 @@ type Group struct {
 	delivered  sync.Cond          // signalled when delivering becomes false
 	near       allreduce.LinkCost // slowest link measured within the zone
 	far        allreduce.LinkCost // slowest link measured to another zone
-	packers    [2]packer          // for partial sums, and for results
+	bulks      bulkClock
+	packers    [2]packer // for partial sums, and for results
 	poller     *poller
 
 	inUse   atomic.Int64  // payloads that gRPC has not released

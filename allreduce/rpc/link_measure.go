@@ -30,7 +30,26 @@ type measurement struct {
 	roundTrip int64              // minimum time of a ping, in nanoseconds
 	burst     int64              // minimum time of a burst
 	bulk      int64              // minimum time of a bulk frame
+	bulkAlone int64              // minimum time that it would have taken beyond a ping, without the other links' frames
+	sharedAt  time.Duration      // bulkClock.shared when the current bulk frame was sent
 	cost      allreduce.LinkCost // the result
+}
+
+// A bulkClock divides the time among a member's bulk frames in flight. A member measures all its links at once, and
+// they share its network interface, so each would otherwise seem as many times slower as there are links.
+type bulkClock struct {
+	inFlight int
+	at       time.Time     // of the last change
+	shared   time.Duration // the time that a frame would have got if it had always been in flight
+}
+
+// add changes the number of frames in flight, and returns the shared time so far.
+func (c *bulkClock) add(now time.Time, frames int) time.Duration {
+	if c.inFlight > 0 {
+		c.shared += now.Sub(c.at) / time.Duration(c.inFlight)
+	}
+	c.inFlight, c.at = c.inFlight+frames, now
+	return c.shared
 }
 
 // measure starts the next step. In a large world only neighbours measure their link: the slowest of all ranks counts, and the ring
@@ -55,6 +74,7 @@ func (l *link) measure() {
 			l.queue.addSmall(f)
 		default:
 			f.Payload = zeros
+			b.sharedAt = l.g.bulks.add(b.started, 1)
 			l.queue.addLarge(f, mem.SliceBuffer(zeros))
 		}
 	})
@@ -81,16 +101,23 @@ func (l *link) stepDone(took int64) {
 	case b.step < pingSteps+burstSteps:
 		least(&b.burst, took)
 	default:
-		least(&b.bulk, took)
+		b.bulkDone(took, l.g.bulks.add(b.started.Add(time.Duration(took)), -1))
 	}
 	if b.enough() {
 		b.started = time.Time{}
 		b.cost = b.result()
-		l.g.measured(l.rank, b.cost)
+		l.g.measured(l.rank, b.costAlone())
 		return
 	}
 	b.step++
 	l.nextDue = true
+}
+
+// bulkDone records the time of a bulk frame. shared is that of the member's bulkClock.
+func (b *measurement) bulkDone(took int64, shared time.Duration) {
+	least(&b.bulk, took)
+	share := float64(shared-b.sharedAt) / float64(max(took, 1))
+	least(&b.bulkAlone, int64(share*float64(max(took-b.roundTrip, 0))))
 }
 
 // enough reports whether the step that is done is the last one.
@@ -112,6 +139,17 @@ func (b *measurement) result() allreduce.LinkCost {
 	frame := min(max(b.burst-b.roundTrip, 0)/(burstFrames-1), alpha)
 	beta := max(b.bulk-b.roundTrip, 0) * (1 << 20) / bulkBytes
 	return allreduce.LinkCost{Alpha: time.Duration(alpha), Frame: time.Duration(frame), Beta: time.Duration(beta)}
+}
+
+// costAlone is like result, for a link that has the member's interface to itself. The cost model needs that, since it
+// counts the frames and bytes of all links of a rank together.
+func (b *measurement) costAlone() allreduce.LinkCost {
+	cost := b.result()
+	if alone := time.Duration(b.bulkAlone * (1 << 20) / bulkBytes); alone < cost.Beta {
+		share := float64(alone) / float64(cost.Beta) // the bursts have competed in the same way
+		cost.Frame, cost.Beta = time.Duration(share*float64(cost.Frame)), alone
+	}
+	return cost
 }
 
 // measured updates this member's Model with the cost of one more link.

@@ -54,3 +54,22 @@ func TestASlowLinkIsMeasuredByOneBulkFrame(t *testing.T) {
 		}
 	}
 }
+
+// Each frame takes 100 ms on the member's interface. The last link has a bottleneck of its own.
+func TestLinksThatAreMeasuredAtOnceDoNotSeemSlower(t *testing.T) {
+	const ms = time.Millisecond
+	var bulks bulkClock
+	start := time.Unix(1, 0)
+	links := make([]measurement, 4)
+	for i := range links {
+		links[i].sharedAt = bulks.add(start, 1)
+	}
+	for i, c := range []struct{ took, want time.Duration }{
+		{400 * ms, 100 * ms}, {400 * ms, 100 * ms}, {400 * ms, 100 * ms}, {1200 * ms, 900 * ms},
+	} {
+		links[i].bulkDone(int64(c.took), bulks.add(start.Add(c.took), -1))
+		if got := links[i].costAlone().Beta * bulkBytes >> 20; got != c.want {
+			t.Errorf("link %d: a frame takes %v, want %v", i, got, c.want)
+		}
+	}
+}
