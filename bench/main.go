@@ -34,7 +34,8 @@ type command interface {
 var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command, cores.Command,
-	cluster.Command, cluster.Torch, cluster.AllReduce, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
+	cluster.Command, cluster.Torch, cluster.AllReduce, cluster.Steps, nodes.Command, nodes.Recovery,
+	allreduce.Command, allreduce.Schedules,
 	pretrained.Probabilities, pretrained.Answers, pretrained.Sample,
 }
 

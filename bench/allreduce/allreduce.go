@@ -116,7 +116,8 @@ func (c *config) measure(ctx context.Context, env *harness.Env) (Result, error) 
 // report is what every side writes as JSON. It has a row for each size.
 type report struct {
 	Rows []struct {
-		Micros float64 `json:"median_us"`
+		Micros   float64 `json:"median_us"`
+		Schedule string  `json:"schedule"` // only of dlnode
 	}
 }
 
