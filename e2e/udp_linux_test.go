@@ -94,7 +94,9 @@ func TestStatusAndStopAreTheSameAtAnyNodeAndWithoutUDP(t *testing.T) {
 			}
 			follower := func() int {
 				answer := o.runAt(0)
-				return slices.IndexFunc(names, func(id string) bool { return !strings.Contains(answer, id+":coordinator") })
+				return slices.IndexFunc(names, func(id string) bool {
+					return !strings.Contains(answer, id+":coordinator")
+				})
 			}
 			nodes := []*process{start(0), start(1), start(2)}
 			o.awaitAgreement("training", all, trains)
@@ -103,7 +105,7 @@ func TestStatusAndStopAreTheSameAtAnyNodeAndWithoutUDP(t *testing.T) {
 			nodes[gone].signal(syscall.SIGTERM)
 			nodes[gone].exit()
 			rest := slices.Delete(slices.Clone(all), gone, gone+1)
-			o.awaitAgreement("the pause", rest, func(answer string) bool { return strings.Contains(answer, "min_nodes") })
+			o.awaitAgreement("the pause", rest, func(s string) bool { return strings.Contains(s, "min_nodes") })
 
 			nodes[gone] = start(gone)
 			o.awaitAgreement("training again", all, trains)
@@ -114,7 +116,7 @@ func TestStatusAndStopAreTheSameAtAnyNodeAndWithoutUDP(t *testing.T) {
 				saved, err := locate.ProgressOf(rundir.Dir(filepath.Join(o.dir, p.ID)))
 				check(t, err)
 				if code != 0 || exit != 0 || strings.Count(out, fmt.Sprintf(": stopped at step %d\n", saved.Step)) != 3 {
-					t.Errorf("%s exits with %d and has step %d; stop exits with %d:\n%s", p.ID, exit, saved.Step, code, out)
+					t.Errorf("%s: code %d, step %d; stop: code %d\n%s", p.ID, exit, saved.Step, code, out)
 				}
 				if e, gaveUp := p.Output().Event("stuck"); gaveUp {
 					t.Errorf("%s: %s", p.ID, e.Text)

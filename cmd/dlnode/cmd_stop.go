@@ -88,7 +88,9 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 	}
 	requests.Wait()
 	if s.State == "stopping" { // a node may have exited since the status
-		stops = slices.DeleteFunc(stops, func(n nodeStop) bool { return !n.Self && wire.KindOf(n.err) == wire.Unreachable })
+		stops = slices.DeleteFunc(stops, func(n nodeStop) bool {
+			return !n.Self && wire.KindOf(n.err) == wire.Unreachable
+		})
 	}
 	return cmd.reportStops(stops)
 }

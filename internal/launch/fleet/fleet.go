@@ -60,8 +60,8 @@ type Config struct {
 	Ready func(train.Ready)
 	// Warn is called if a node has fallen silent, or waits for disk space. If it is nil, Display shows the warning.
 	Warn func(warning string)
-	// Unsaved runs while a node waits for disk space, and gives up the unsaved steps if it returns before ctx ends. If it
-	// is nil, a signal to this process gives them up.
+	// Unsaved runs while a node waits for disk space, and gives up the unsaved steps if it returns before ctx ends.
+	// If it is nil, a signal to this process gives them up.
 	Unsaved func(ctx context.Context, reason string)
 	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool

@@ -192,7 +192,8 @@ const progressWatch = 4 * followInterval
 // progresses reports whether a keeper still writes the state of a running node.
 func (d Dir) progresses(maxAge time.Duration) bool {
 	first, err := d.state(nil) // the callers report a state that cannot be read
-	if err != nil || first.Phase == "" || first.Phase.Ended() || first.Heard.IsZero() || time.Since(first.Heard) > maxAge {
+	runs := err == nil && first.Phase != "" && !first.Phase.Ended()
+	if !runs || first.Heard.IsZero() || time.Since(first.Heard) > maxAge {
 		return false
 	}
 	for range progressWatch / pollInterval {

@@ -124,7 +124,7 @@ func (k *keeper) whilePending(ctx context.Context, do func(o *Orders, last State
 	if o, _, err := k.pending(); o == nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, progressWatch+time.Second) // Serve takes the lock for a moment, to test it
+	waiting, cancel := context.WithTimeout(ctx, progressWatch+time.Second) // Serve tests the lock by taking it
 	defer cancel()
 	lock, err := k.Dir.lock(waiting)
 	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // the directory is in use, or was removed

@@ -32,7 +32,8 @@ func (u *unsavedState) files(spare int64) (*memoryFS, error) {
 		memory, unpruned := newMemoryFS(checkpoint.OS(), spare), u.Unsaved
 		unpruned.Keep = 0
 		if _, _, err := unpruned.Write(memory); err != nil {
-			return nil, fmt.Errorf("step %d is only in its node's memory, and can't be sent from there: %v", u.Snapshot.Step, err)
+			return nil, fmt.Errorf("step %d is only in its node's memory, and can't be sent from there: %v",
+				u.Snapshot.Step, err)
 		}
 		u.memory = memory
 	}

@@ -58,7 +58,7 @@ func (n *node) awaitDisk(result *train.Result, err error) error {
 	if !ok || inDoubt || result.Transition != rejected.Version || *bridge.Of(result) == nil {
 		return err
 	}
-	unsaved := &Unsaved{Result: *result, Snapshot: *bridge.Of(result), Store: n.Checkpoints.Dir, Keep: n.Job.Checkpoint.Keep}
+	unsaved := &Unsaved{*result, *bridge.Of(result), n.Checkpoints.Dir, n.Job.Checkpoint.Keep}
 	unsaved.Result.Error = ""
 	if n.guest.Unjournaled != nil { // the caller waits
 		n.result.Unsaved = unsaved

@@ -18,7 +18,7 @@ func (a *agent) checkSchedule(group allreduce.Config) {
 	warned := a.scheduleIgnored
 	a.scheduleIgnored = !slices.Contains(possible, asked)
 	if a.scheduleIgnored && !warned {
-		const text = "these %d nodes cannot use the %v all-reduce, and use the ring; set --all-reduce to auto or one of %v"
+		const text = "these %d nodes cannot use the %v all-reduce, and use the ring; --all-reduce can be one of %v"
 		a.log.Warn(fmt.Sprintf(text, group.World, asked, possible))
 	}
 }
