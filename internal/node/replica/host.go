@@ -404,6 +404,7 @@ func (h *Host) compareRuns(s unanswered) {
 		h.event(func(now time.Time) {
 			mayAskAgain := now.Sub(s.since) < askTimeout
 			neitherStarted := s.Fact.Entry == 0 && h.node.State().Transition == 0
+			isSenior := h.givesWayTo(s.Stranger, answer)
 			switch {
 			case err != nil && mayAskAgain:
 				s.next = now.Add(askAgain)
@@ -413,9 +414,9 @@ func (h *Host) compareRuns(s unanswered) {
 			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
-			case s.Senior && h.hasOtherParts(answer):
+			case isSenior && h.node.State().Transition == 0 && h.hasOtherParts(answer):
 				h.node.Abort(&OtherPartsError{IncompatibleError: e})
-			case s.Senior || e.Fork:
+			case isSenior || e.Fork:
 				h.node.Abort(e)
 			default:
 				h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: s.Fact.ID, Text: e.Error() + "; it can't join"})
@@ -462,12 +463,24 @@ func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *Incomp
 	return e, adopted
 }
 
-// hasOtherParts reports whether this node has not started, and could join the run that an answer to Describe describes
-// if it read the same parts.
+// givesWayTo reports whether this node is the junior of a node of another run, given its answer to Describe. If neither
+// is a member yet, their names decide only as a last resort.
+func (h *Host) givesWayTo(s view.Stranger, answer []byte) bool {
+	isMember := func(f *view.Fact) bool { return f.Trajectory == h.task.Trajectory && f.Entry != 0 }
+	isNew, otherIsNew := h.node.State().Transition == 0, s.Fact.Transition == 0
+	switch {
+	case isNew != otherIsNew && h.hasOtherParts(answer): // a run resumes, and a new node has found later parts
+		return isNew
+	case s.Fact.Entry == 0 && h.node.Views().PeersThat(isMember) != nil: // both are joining this run
+		return false
+	}
+	return s.Senior
+}
+
+// hasOtherParts reports whether an answer to Describe describes this node's job, on other parts of a table.
 func (h *Host) hasOtherParts(answer []byte) bool {
 	var other step.Identity
-	isNew := h.node.State().Transition == 0
-	return isNew && json.Unmarshal(answer, &other) == nil && h.task.Identity().HasOtherParts(other)
+	return json.Unmarshal(answer, &other) == nil && h.task.Identity().HasOtherParts(other)
 }
 
 func (h *Host) compute(e Compute) {

@@ -362,6 +362,40 @@ func TestANodeOfAnotherRunIsReportedAndCannotJoin(t *testing.T) {
 	}
 }
 
+// A node that starts late may find more parts of a table than the run has, just while another node is joining.
+func TestAJoiningNodeGivesWayToAnotherOnlyIfItsRunHasNoMembers(t *testing.T) {
+	for _, hasMember := range []bool{false, true} {
+		s := newStage(t, 2)
+		other := s.task.Identity()
+		other.Data[0]++
+		s.on[0].describe = func() ([]byte, error) { return json.Marshal(other) }
+		s.settle()
+		s.hosts[0].Up(view.Fact{ID: "A", Incarnation: 9, Addr: "addr-A", Trajectory: [32]byte{1}}) // senior by its name
+		if hasMember {
+			member := s.hosts[1].Node().Views().Fact()
+			member.Entry = 1
+			s.hosts[0].Up(member)
+		}
+		s.settle()
+		if e := s.hosts[0].Exit(); (e == nil) != hasMember {
+			t.Errorf("with a member: %v; exit %+v", hasMember, e)
+		}
+	}
+}
+
+func TestANewNodeTakesThePartsOfARunThatResumes(t *testing.T) {
+	s := newStage(t, 1)
+	other := s.task.Identity()
+	other.Data[0]++
+	other.Parts[0]++
+	s.on[0].describe = func() ([]byte, error) { return json.Marshal(other) }
+	s.hosts[0].Up(view.Fact{ID: "x", Incarnation: 9, Addr: "addr-x", Trajectory: [32]byte{1}, Transition: 5})
+	s.settle()
+	if e := s.hosts[0].Exit(); e == nil || !errors.As(e.Err, new(*OtherPartsError)) {
+		t.Errorf("exit %+v", e)
+	}
+}
+
 // A node that adopts a fork restarts, and with a fixed port it answers for its earlier process.
 func TestANodeThatHasRestartedInThisRunIsNotRejected(t *testing.T) {
 	s := newStage(t, 1)
