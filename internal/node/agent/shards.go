@@ -2,7 +2,9 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
@@ -75,6 +77,9 @@ func (a *agent) isSourceOfShards() bool {
 // itself, so it logs the first one that it cannot serve.
 func (s *server) serveData(ctx context.Context, name string, r rpc.PartRequest) ([]byte, error) {
 	part, err := s.data.part(ctx, name, r.Offset, r.Length)
+	if s.agent.task.InPlace != nil && errors.Is(err, fs.ErrNotExist) { // the request was only for cached rows
+		return part, err
+	}
 	if err != nil && r.Length > 0 && ctx.Err() == nil && s.agent.isSourceOfShards() && !s.unserved.Swap(true) {
 		s.agent.log.Warn("cannot read data for another node, which waits for it; restore the data", "error", err)
 	}
