@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,10 +17,10 @@ import (
 
 var _ objects.Store = (*Bucket)(nil)
 
-// Objects implements [objects.Store]. The version of an object is its ETag.
+// Objects implements [objects.Store].
 func (b *Bucket) Objects(ctx context.Context, prefix string) (all []objects.Object, err error) {
 	err = b.each(ctx, prefix, func(name string, o minio.ObjectInfo) {
-		all = append(all, objects.Object{Name: name, Size: o.Size, Version: strings.Trim(o.ETag, `"`)})
+		all = append(all, objects.Object{Name: name, Size: o.Size, Version: versionOf(o)})
 	})
 	return all, err
 }
@@ -37,5 +38,11 @@ func (b *Bucket) Range(ctx context.Context, name string, off, n int64) (io.ReadC
 	if err != nil {
 		return nil, "", b.explain("read", name, err)
 	}
-	return r, strings.Trim(info.ETag, `"`), nil
+	return r, versionOf(info), nil
+}
+
+// versionOf returns the ETag of an object, or else the second of its last change. A gateway has no ETag for a file that
+// was written to its disk directly.
+func versionOf(o minio.ObjectInfo) string {
+	return cmp.Or(strings.Trim(o.ETag, `"`), fmt.Sprint(o.LastModified.Unix()))
 }
