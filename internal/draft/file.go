@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -78,7 +79,12 @@ func IsJobFile(path string) bool {
 }
 
 // portableData returns the path of the data in the same form on every system.
-func (c Command) portableData() string { return filepath.ToSlash(filepath.Clean(c.Data)) }
+func (c Command) portableData() string {
+	if urls.IsBucket(c.Data) {
+		return strings.TrimRight(c.Data, "/")
+	}
+	return filepath.ToSlash(filepath.Clean(c.Data))
+}
 
 // stored returns a command that a job file holds as text, as author writes it.
 func stored(command string) advice.Command { return advice.Command{}.With(shell.Split(command)...) }
