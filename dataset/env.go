@@ -35,6 +35,9 @@ type Env struct {
 	// Parts binds a table that is read in place to the parts that a run began with, as its checkpoints list them.
 	// nil takes the parts that are there. Other data ignores it.
 	Parts []byte
+	// TableAt is the address of a table that is read in place. With Peers, only the description of the table comes from
+	// them, and its rows are read from there. Other data ignores it.
+	TableAt string
 
 	kept    *source.Kept // the files that detection has parsed; may be nil
 	sampled *parts.Kept  // the row groups that it has downloaded; may be nil

@@ -89,12 +89,28 @@ func (t *manifestTable) validate() error {
 }
 
 // inPlaceFromPeers is fromPeers for a table that the other nodes read in place.
-func inPlaceFromPeers(m *manifest, spec Spec, env Env) (train, test Dataset, err error) {
+func inPlaceFromPeers(ctx context.Context, m *manifest, spec Spec, env Env) (train, test Dataset, err error) {
 	c, ok := spec.(*CSV)
 	if !ok {
 		return nil, nil, fmt.Errorf("%s data is not read in place", spec.Kind())
 	}
-	return c.openInPlace(m, parts.Config{Peers: env.Peers, CacheDir: env.keptRows(), CacheBytes: env.KeepBytes}, env, nil)
+	from := parts.Config{Peers: env.Peers, CacheDir: env.keptRows(), CacheBytes: env.KeepBytes}
+	if env.TableAt == "" {
+		return c.openInPlace(m, from, env, nil)
+	}
+	if env.Parts, err = json.Marshal(m.Table.Binding); err != nil {
+		return nil, nil, err
+	}
+	located := c.Table
+	located.Path = env.TableAt
+	o, err := located.partsOptions(env, "")
+	if err == nil {
+		from.Table, err = parts.Await(ctx, o)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return c.openInPlace(m, from, env, nil)
 }
 
 // keptRows returns the directory of the row groups in a size-limited cache.

@@ -61,17 +61,26 @@ func (c *CSV) checkInPlace() error {
 
 // openParts lists the parts of a table. target may be empty.
 func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.Table, error) {
+	o, err := t.partsOptions(env, target)
+	if err != nil {
+		return nil, err
+	}
+	return parts.Open(ctx, o)
+}
+
+// partsOptions returns the options with which openParts opens a table.
+func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
 	o := parts.Options{
 		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
 		Kept: env.sampled, Log: env.Log,
 	}
 	switch {
 	case numerics.FilesByExtension.In(env.Numerics):
-		return nil, fmt.Errorf("in_place: not supported by runs with numerics: %d (start a new run)", env.Numerics)
+		return o, fmt.Errorf("in_place: not supported by runs with numerics: %d (start a new run)", env.Numerics)
 	case !urls.IsBucket(t.Path):
 		o.Path = env.at(t.Path)
 	case env.Offline:
-		return nil, fmt.Errorf("%s: %w", t.Path, ErrOffline)
+		return o, fmt.Errorf("%s: %w", t.Path, ErrOffline)
 	}
 	o.Bucket = func(address string) (objects.Store, error) {
 		src, err := env.remote(address)
@@ -81,7 +90,7 @@ func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.T
 		}
 		return store, err
 	}
-	return parts.Open(ctx, o)
+	return o, nil
 }
 
 // openTable is open for a table that is read in place. other is nil unless the rows are read for an evaluation.

@@ -127,7 +127,7 @@ func (s *Share) part(name string) (part pack.Source, file string, err error) {
 }
 
 // OpenPeers is like [Open] with Env.Peers, but accepts a spec without paths, such as that of a canonical job. It reads nothing except
-// from env.Peers and env.KeepDir.
+// from env.Peers, env.KeepDir and env.TableAt.
 func OpenPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
 	if train, test, err = fromPeers(ctx, spec, env); err != nil {
 		return nil, nil, fmt.Errorf("dataset %s: %w", spec.Kind(), err)
@@ -150,7 +150,7 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 		}
 	}
 	if m, _ := decodeManifest(text); m.Table != nil { // ours has decoded it
-		train, test, err = inPlaceFromPeers(m, spec, env)
+		train, test, err = inPlaceFromPeers(ctx, m, spec, env)
 	} else {
 		byIndex := func(_ string, p manifestPart) string { return p.Index.String() }
 		train, test, err = openRemote(ctx, env, env.Peers, text, byIndex)

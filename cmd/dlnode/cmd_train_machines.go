@@ -38,6 +38,8 @@ func (f *machineFlags) add(fl *pflag.FlagSet) {
 	fl.IntVar(&f.pods.CPUs, "cpus", 1, "`number` of CPUs and threads of each pod")
 	fl.StringVar(&f.pods.Patch, "kubernetes-patch", "", "`file` with a patch of the StatefulSet, such as tolerations or a pull secret")
 	fl.StringVar(&f.pods.StorageClass, "storage-class", "", "`name` of the StorageClass of the pods' volumes (default that of the cluster)")
+	fl.StringVar(&f.pods.BucketSecret, "bucket-secret", "",
+		"`name` of a Secret with the AWS_* variables with which the pods read a table in a bucket")
 	fl.BoolVar(&f.printManifests, "print-manifests", false, "print the objects of --kubernetes instead of training; if they exist, the command uses them")
 }
 
@@ -47,7 +49,7 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 		return cmp.Or(slices.DeleteFunc(strings.Fields(names), func(name string) bool { return !fl.Changed(name) })...)
 	}
 	forHosts, forPods := given("hosts hostfile"), given("kubernetes")
-	switch only, local := given("image cpus storage-class kubernetes-patch print-manifests"), given(localFlags); {
+	switch only, local := given(podFlags), given(localFlags); {
 	case forHosts != "" && forPods != "":
 		return nil, usage("--%s cannot be combined with --kubernetes", forHosts)
 	case forPods == "" && only != "":
@@ -72,6 +74,9 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 	return &dispatch.Options{Release: release(), Kubernetes: &f.pods}, invalid(field.Check(f.pods.Pods > 0, "--kubernetes", f.pods.Pods, "1 or more"),
 		field.Check(f.pods.CPUs > 0, "--cpus", f.pods.CPUs, "1 or more"), needsProgram("kubectl", forPods))
 }
+
+// podFlags are the flags that need --kubernetes.
+const podFlags = "image cpus storage-class bucket-secret kubernetes-patch print-manifests"
 
 // localFlags are the flags that apply only to a node on this machine.
 const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file background"

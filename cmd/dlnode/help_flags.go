@@ -38,7 +38,7 @@ var flagGroups = []struct{ title, flags string }{
 	{"Monitoring", "http advertise-http tensorboard health log-level log-format events"},
 	{"Planning for several machines", "machines link"},
 	{"Training on hosts through ssh", "hosts hostfile program"},
-	{"Training on Kubernetes", "kubernetes image cpus storage-class kubernetes-patch print-manifests"},
+	{"Training on Kubernetes", "kubernetes " + podFlags},
 	{"Cluster", "listen join shared name label expect expect-for min-nodes no-standby wait-for-state"},
 	{"Network", "bind grpc advertise advertise-grpc zone all-reduce"},
 	{"Security", "secret-file insecure tls-cert tls-key tls-ca"},

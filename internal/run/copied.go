@@ -35,6 +35,22 @@ func (r *Run) copiedData() (*job.Job, string) {
 	return nil, ""
 }
 
+// copiedEnv returns the settings with which the copy of a job's data is read.
+func (l Loader) copiedEnv(j *job.Job) dataset.Env {
+	env := GuestEnv(l.Env, j, noPeers{})
+	env.KeepDir, env.KeepBytes = l.copied, l.copiedLimit()
+	return env
+}
+
+// GuestEnv returns the settings with which a node reads the data of a job that it has received. They lead only to the
+// peers, to the node's cache, and to own.TableAt, which no job or peer can set.
+func GuestEnv(own dataset.Env, j *job.Job, peers dataset.Source) dataset.Env {
+	return dataset.Env{
+		Peers: peers, KeepDir: own.KeepDir, KeepBytes: own.KeepBytes,
+		TableAt: own.TableAt, Buckets: own.Buckets, Numerics: j.Numerics,
+	}
+}
+
 func (l Loader) copiedLimit() int64 {
 	if l.inputs != nil { // no peer could replace an evicted block
 		return math.MaxInt64 / 2

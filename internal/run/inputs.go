@@ -17,6 +17,8 @@ type Inputs struct {
 	Dir rundir.Dir // has the data in its cache, and the initial state among its checkpoints
 	Run [32]byte   // the run's fingerprint
 	Job string     // the run's job, in canonical form
+
+	Table string `json:",omitempty"` // as in dataset.Env.TableAt
 }
 
 // OtherInputs returns a field by which two jobs may have different samples or start from different trained weights. It returns "" if the
@@ -67,6 +69,7 @@ func (in *Inputs) Adopt(j *job.Job) error {
 func (l Loader) With(in *Inputs) Loader {
 	if in != nil {
 		l.inputs, l.copied = in, in.Dir.Cache()
+		l.Env.TableAt = in.Table
 	}
 	return l
 }

@@ -78,7 +78,7 @@ func (l Loader) OpenData(ctx context.Context, j *job.Job) (train, test dataset.D
 	if j.Data == nil && l.Train != nil {
 		train, test, err = task.WithLabels(j, l.Train, nil)
 	} else if l.copied != "" {
-		train, test, err = dataset.OpenPeers(ctx, j.Data.(dataset.Spec), dataset.Env{Peers: noPeers{}, KeepDir: l.copied, KeepBytes: l.copiedLimit()})
+		train, test, err = dataset.OpenPeers(ctx, j.Data.(dataset.Spec), l.copiedEnv(j))
 		if err == nil {
 			train, test, err = task.WithLabels(j, train, test)
 		}

@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ const (
 	heldSuffix = ".held"
 )
 
-// openCache opens the cache in a directory. A limit of 0 stands for most of the free space.
+// openCache opens the cache in a directory. It takes at most limit bytes unless that is 0, and not all free space.
 func openCache(dir string, limit int64) (*cache, error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, err
@@ -53,17 +54,14 @@ func openCache(dir string, limit int64) (*cache, error) {
 	if err := errors.Join(err, files.SweepDir(dir)); err != nil {
 		return nil, err
 	}
-	c := &cache{dir: dir, limit: limit, entries: map[string]*entry{}}
+	c := &cache{dir: dir, limit: cmp.Or(limit, 1<<62), entries: map[string]*entry{}}
 	for _, f := range found {
 		if ext := filepath.Ext(f.Name()); ext == allSuffix || ext == heldSuffix {
 			c.has(f.Name())
 		}
 	}
-	if limit == 0 {
-		c.limit = 1 << 62
-		if free, known := disk.Free(dir); known {
-			c.limit = c.size + free/5*4 // the rest is for checkpoints
-		}
+	if free, known := disk.Free(dir); known {
+		c.limit = min(c.limit, c.size+free/5*4) // the rest is for checkpoints
 	}
 	return c, nil
 }

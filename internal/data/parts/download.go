@@ -49,6 +49,9 @@ func withRetries[T any](ctx context.Context, request func() (T, error)) (result 
 		}
 		return err
 	})
+	if err != nil && !isFinal(err) {
+		err = unavailableError{err}
+	}
 	return result, err
 }
 

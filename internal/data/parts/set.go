@@ -376,7 +376,7 @@ func (s *Set) decodeGroup(l *load, w *workspace) (record.Key, error) {
 		}
 		l.failure.Store(&err)
 		if _, reported := s.warned.LoadOrStore(s.table, true); !reported {
-			s.log.Warn("waiting for data: a request has failed, and is repeated until it succeeds", "error", err)
+			s.log.Warn(waitingText, "error", err)
 		}
 		notify.Wait(s.life, nil, pause)
 	}

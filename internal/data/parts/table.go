@@ -12,6 +12,7 @@
 //
 //	table.go, location.go   the parts to which a run is bound; finding them in a folder or a bucket
 //	download.go             reading their bytes, and noticing changes
+//	access.go               checking that a machine can read them, and waiting until it can
 //	sample.go               the rows from which the preprocessing is fitted
 //	rows.go, batch.go       the splits, and the samples in them
 //	set.go, decode.go       loading a row group; its records

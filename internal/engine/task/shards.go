@@ -59,6 +59,20 @@ func (t *Task) orderWarnings() (all []dataset.Note) {
 const noSafeWindow = "the model would learn which windows occur together. Only whole shards are safe, " +
 	"or a table that was written in random order"
 
+// ownShards returns how many shards each of so many nodes reads. A job without shards has one for each microbatch.
+func (t *Task) ownShards(nodes int) int {
+	all := t.Plan.MaxMicrobatches()
+	if t.Plan.Shards == nil {
+		return all
+	}
+	return (all + nodes - 1) / nodes
+}
+
+// CacheBytes returns the size of the cache that each of so many nodes needs for a table that is read in place.
+func (t *Task) CacheBytes(nodes int) int64 {
+	return t.InPlace.BytesFor(t.ownShards(nodes), t.Plan.MaxMicrobatches(), t.Job.ShuffleWindow)
+}
+
 // CheckCache returns an error if the cache is too small for a node's shards of a table that is read in place, when so
 // many nodes train. Such a node would read its row groups again and again.
 func (t *Task) CheckCache(nodes int) error {
@@ -66,11 +80,8 @@ func (t *Task) CheckCache(nodes int) error {
 	if table == nil {
 		return nil
 	}
-	own := all
-	if t.Plan.Shards != nil {
-		own = (all + nodes - 1) / nodes
-	}
-	need, have := table.BytesFor(own, all, window), table.CacheBytes()
+	own := t.ownShards(nodes)
+	need, have := t.CacheBytes(nodes), table.CacheBytes()
 	if need <= have {
 		return nil
 	}

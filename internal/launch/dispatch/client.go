@@ -63,6 +63,7 @@ type machine struct {
 // another computer.
 type connection struct {
 	*link
+	denied string     // as in steer.View
 	verb   steer.Verb // the current order, or 0
 	orders atomic.Pointer[host.Orders]
 	wake   notify.Signal // makes the watcher poll now
@@ -204,7 +205,7 @@ func (c *client) view(m *machine) steer.View {
 	v := steer.View{
 		Instance: m.conn.Instance, Mortal: m.conn.Mortal, Absent: r.Absent, Own: dir(m.Node, r.Active, r.Saved),
 		Former: r.Former, Phase: r.Phase, Error: r.Error, Fatal: r.Fatal, Stuck: r.Stuck,
-		Seeded: r.Seeded, Independent: r.Holds,
+		Seeded: r.Seeded, Independent: r.Holds, Denied: m.conn.denied,
 		Seeking: r.Phase == host.Running && !r.Found && r.Ready == nil,
 	}
 	for _, s := range r.Siblings {
@@ -230,7 +231,7 @@ func (c *client) begin(now time.Time, goal steer.Goal) {
 	c.began = now
 	cfg := steer.Config{
 		Goal: goal, Seeded: c.rec.Seeded, Spread: kinds[c.rec.Kind].spread, Steps: c.steps, Firewall: c.firewallAdvice(),
-		RemovesUnseen: c.ownsObjects(),
+		RemovesUnseen: c.ownsObjects(), Access: c.accessAdvice(),
 	}
 	if c.rec.Pods == nil {
 		cfg.Vanished = ". If the name has led to another computer or account before, the run may continue there; see:\n  " +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/steer"
@@ -44,7 +45,9 @@ type source interface {
 	// answer serves the requests of a machine that is being seeded.
 	answer(context.Context, pipe.Request) ([]byte, error)
 	// needs returns the bytes of memory and storage for a pod.
-	needs(cpus int) (memory, storage int64)
+	needs(Kubernetes) (memory, storage int64)
+	// probe returns nil unless the machines read the data from a bucket.
+	probe() *parts.Probe
 	// fingerprint identifies the work, whoever runs it.
 	fingerprint() [32]byte
 }

@@ -22,6 +22,7 @@ type Kubernetes struct {
 	Patch string `json:"Patch"` // a file with a patch for the StatefulSet, or ""
 
 	StorageClass string `json:"StorageClass,omitempty"` // "" for the default of the cluster
+	BucketSecret string `json:"BucketSecret,omitempty"` // a Secret whose keys become variables of the pods, or ""
 	PatchSum     string `json:"PatchSum,omitempty"`     // identifies the content of Patch; set by the client
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -55,6 +56,7 @@ func openLocal(ctx context.Context, o runner.Request, rec *record, log *slog.Log
 		if version := job.NumericsOf([]byte(rec.Invitation.Job)); o.Job.CanResume(version) {
 			o.Job.Resume(version)
 		}
+		o.Loader.Env.Parts = rec.Parts // likewise
 	}
 	o.Loader.Env = o.Data.Env(o.Loader.Env, o.Dir)
 	origin, err := o.Loader.FindOrigin(ctx, o.Job, l.checkpoints, o.Fork)
@@ -162,8 +164,10 @@ func (l *local) prepare() (uint64, error) {
 	return max(l.version, fetched.Version), err
 }
 
-func (l *local) needs(cpus int) (memory, storage int64) {
-	return memoryOf(l.task, cpus), storageOf(l.task)
+func (l *local) needs(k Kubernetes) (memory, storage int64) {
+	return memoryOf(l.task, k.CPUs), storageOf(l.task, (k.Pods+1)/2) // half of the pods may be away, or slow
 }
+
+func (l *local) probe() *parts.Probe { return l.task.InPlace.Probe() }
 
 func (l *local) fingerprint() [32]byte { return l.task.Trajectory }

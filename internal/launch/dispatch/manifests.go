@@ -107,7 +107,7 @@ func (k overlay) kustomization() ([]byte, error) {
 		patches, failure = append(patches, object{"target": object{"kind": kind}, "patch": string(text)}), cmp.Or(failure, err)
 	}
 	set := func(path string, value any) object { return object{"op": "replace", "path": path, "value": value} }
-	memoryBytes, storageBytes := k.source.needs(k.CPUs)
+	memoryBytes, storageBytes := k.source.needs(k.Kubernetes)
 	memory, storage := fmt.Sprint((memoryBytes/(256*mebi)+1)*256, "Mi"), fmt.Sprint(storageBytes/gibi+1, "Gi")
 	volume := object{"accessModes": []string{"ReadWriteOnce"}, "resources": object{"requests": object{"storage": storage}}}
 	if k.StorageClass != "" {
@@ -120,6 +120,10 @@ func (k overlay) kustomization() ([]byte, error) {
 		set(container+"/resources", object{"requests": object{"cpu": strconv.Itoa(k.CPUs), "memory": memory}, "limits": object{"memory": memory}}),
 		set("/spec/volumeClaimTemplates/0", claim),
 	})
+	if k.BucketSecret != "" {
+		variables := []object{{"secretRef": object{"name": k.BucketSecret}}}
+		add("StatefulSet", []object{{"op": "add", "path": container + "/envFrom", "value": variables}})
+	}
 	if k.allPorts {
 		add(networkPolicy, []object{{"op": "remove", "path": "/spec/ingress/0/ports"}})
 	}
@@ -204,14 +208,27 @@ func memoryOf(t *step.Task, threads int) int64 {
 	return node + node/8 + serving
 }
 
-// storageOf returns an upper bound of the bytes in a pod's volume: the data as floats, the initial state while it is
-// copied and stored, and the checkpoints. If the job keeps all checkpoints, it plans for twenty.
-func storageOf(t *step.Task) int64 {
+// storageOf returns an upper bound of the bytes in a pod's volume: the data, the initial state while it is copied and
+// stored, and the checkpoints. If the job keeps all checkpoints, it plans for twenty. nodes is as for cachedBytes.
+func storageOf(t *step.Task, nodes int) int64 {
 	const journals = 512 << 20
+	checkpoints := int64(cmp.Or(t.Job.Checkpoint.Keep, 20) + 3)
+	return cachedBytes(t, nodes) + 2*t.HeldBytes() + checkpoints*t.StateBytes() + journals
+}
+
+// cachedBytes returns the space for the data. A pod stores all of it, except that it needs only its own shards of a
+// table in a bucket. nodes is the least number of pods that share these.
+func cachedBytes(t *step.Task, nodes int) int64 {
+	withReserve := func(size int64) int64 { return size + size/4 } // the cache leaves a fifth of the disk free
+	if t.InPlace.Probe() != nil {
+		return withReserve(t.CacheBytes(nodes))
+	}
+	if t.InPlace != nil {
+		return withReserve(t.InPlace.Bytes())
+	}
 	samples, info := t.AllData.Len(), t.Train.Info()
 	if t.Test != nil {
 		samples += t.Test.Len()
 	}
-	checkpoints := int64(cmp.Or(t.Job.Checkpoint.Keep, 20) + 3)
-	return 4*int64(samples)*int64(info.InputLen()+info.Target) + 2*t.HeldBytes() + checkpoints*t.StateBytes() + journals
+	return 4 * int64(samples) * int64(info.InputLen()+info.Target)
 }

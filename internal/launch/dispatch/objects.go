@@ -254,6 +254,8 @@ func (c *client) unchangeable(k Kubernetes) string {
 		return "--cpus"
 	case made.StorageClass != k.StorageClass:
 		return "--storage-class"
+	case made.BucketSecret != k.BucketSecret:
+		return "--bucket-secret"
 	case made.PatchSum != k.PatchSum && (made.PatchSum != "" || made.Patch != k.Patch): // early records have no sum
 		return "--kubernetes-patch"
 	}

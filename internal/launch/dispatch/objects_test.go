@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train/report"
@@ -36,8 +37,9 @@ func standInKubectl(t *testing.T, branches string) (calls func() string) {
 
 type smallSource struct{ source }
 
-func (smallSource) needs(int) (memory, storage int64) { return 1, 1 }
-func (smallSource) fingerprint() [32]byte             { return [32]byte{} }
+func (smallSource) needs(Kubernetes) (memory, storage int64) { return 1, 1 }
+func (smallSource) fingerprint() [32]byte                    { return [32]byte{} }
+func (smallSource) probe() *parts.Probe                      { return nil }
 
 func podsClient(rec *record, log io.Writer) *client {
 	c := (&site{display: &display{log: slog.New(slog.NewTextHandler(log, nil))}, hosts: new(hosts)}).observer("runs/x", rec)
@@ -99,6 +101,15 @@ func TestEventsExplainAFailingVolume(t *testing.T) {
 		*name=data-x-0,type=Warning*) echo '{"items": [{"reason": "ProvisioningFailed", "message": "no such class"}]}';;`)
 	if _, err := new(Pods).start(t.Context(), "x-0"); fmt.Sprint(err) != "ProvisioningFailed: no such class" {
 		t.Errorf("got the error %v", err)
+	}
+}
+
+func TestThePodsGetTheVariablesOfTheBucketSecret(t *testing.T) {
+	k := Kubernetes{BucketSecret: "reader"}
+	text, err := overlay{Kubernetes: k, plan: plan{source: smallSource{}}}.kustomization()
+	const want = `containers/0/envFrom","value":[{"secretRef":{"name":"reader"}}]`
+	if got := strings.ReplaceAll(string(text), `\`, ""); !strings.Contains(got, want) {
+		t.Errorf("got %s: %v", got, err)
 	}
 }
 

@@ -37,6 +37,9 @@ type record struct {
 	KeepBase    bool             `json:"KeepBase"`    // the initial weights are public, so hosts may keep them for later runs
 	Checkpoints string           `json:"Checkpoints"` // on this machine; a relative path starts at the run directory
 
+	Table string          `json:"Table,omitempty"` // as in host.Orders
+	Parts json.RawMessage `json:"Parts,omitempty"` // as in dataset.Env
+
 	Machines []*Machine `json:"Machines"`
 	Programs []string   `json:"Programs,omitempty"` // as in Options, but absolute
 	Pods     *Pods      `json:"Pods,omitempty"`     // nil for hosts
@@ -112,6 +115,7 @@ func (r *record) orders(to *Machine) *host.Orders {
 	o := &host.Orders{
 		ID: r.ID, Label: r.Label, Kind: r.Kind, Spec: r.Spec, Node: to.Node, Secret: r.Secret, Invitation: r.Invitation,
 		Seeds: r.seeds(), KeepBase: r.KeepBase, Checkpoints: r.Checkpoints, Resumes: r.Resumes, Machines: map[string]string{},
+		Table: r.Table,
 	}
 	for _, m := range r.Machines {
 		if m.Used {
@@ -128,6 +132,7 @@ func (r *record) orders(to *Machine) *host.Orders {
 func (r *record) restore(o host.Orders) {
 	r.Kind, r.Spec, r.Secret, r.Invitation, r.KeepBase = o.Kind, o.Spec, o.Secret, o.Invitation, o.KeepBase
 	r.Resumes, r.Stopping, r.Checkpoints = max(r.Resumes, o.Resumes), r.Stopping || o.Stop, rundir.CheckpointsName
+	r.Table = o.Table
 	if filepath.IsLocal(o.Checkpoints) {
 		r.Checkpoints = o.Checkpoints
 	}

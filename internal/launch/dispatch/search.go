@@ -57,6 +57,9 @@ func Search(ctx context.Context, cfg tuner.Config, bind string, o Options, r run
 			return nil, err
 		}
 	}
+	if err := rec.bindTable(source.local); err != nil {
+		return nil, err
+	}
 	c, err := s.client(rundir.Dir(cfg.Dir), rec)
 	if err != nil {
 		return nil, err

@@ -27,6 +27,11 @@ type searchSource struct {
 }
 
 func openSearch(ctx context.Context, cfg tuner.Config, log *slog.Logger) (*searchSource, error) {
+	bound, err := recordedParts(rundir.Dir(cfg.Dir))
+	if err != nil {
+		return nil, err
+	}
+	cfg.Data.Env.Parts = bound
 	spec, first, err := cfg.Dir.Describe(ctx, cfg.Search, cfg.Data)
 	if err != nil {
 		return nil, err
@@ -62,20 +67,21 @@ func (s *searchSource) divide(cpus int) (workers, threads int) {
 }
 
 // needs plans for a trial of the largest size on each worker, and for the process that starts the trials.
-func (s *searchSource) needs(cpus int) (memory, storage int64) {
+func (s *searchSource) needs(k Kubernetes) (memory, storage int64) {
 	const (
 		tunerBytes = 64 << 20
 		mostPaused = 27 // trials in a group of successive halving
 	)
 	t, search := s.largest(), s.cfg.Search
-	workers, threads := s.divide(cpus)
+	workers, threads := s.divide(k.CPUs)
 	node := memoryOf(s.task, threads) + max(0, t.Resident(threads, 2)-s.task.Resident(threads, 2))
 	stored := workers + search.Best
 	if search.Stop != "none" {
 		stored += mostPaused
 	}
 	checkpoints := int64(min(stored, search.Trials) * (cmp.Or(t.Job.Checkpoint.Keep, 20) + 2))
-	return int64(workers)*node + tunerBytes + agent.DataBytes(s.task) + t.StateBytes(), storageOf(s.task) + checkpoints*t.StateBytes()
+	memory = int64(workers)*node + tunerBytes + agent.DataBytes(s.task) + t.StateBytes()
+	return memory, storageOf(s.task, 1) + checkpoints*t.StateBytes()
 }
 
 // largest returns the task that needs the most memory among the probes of the search.

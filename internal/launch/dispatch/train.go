@@ -56,6 +56,9 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 		rec = newRecord(dir)
 		rec.Invitation, rec.KeepBase = agent.Invite(l.task), run.HasPublishedBase(l.task)
 	}
+	if err := rec.bindTable(l); err != nil {
+		return result, err
+	}
 	rec.Checkpoints, _ = run.CheckpointDir(l.task.Job, "")
 	c, err := s.client(dir, rec)
 	if err != nil {

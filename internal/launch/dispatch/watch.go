@@ -74,6 +74,10 @@ func (w *watcher) poll(ctx context.Context, l *link) error {
 		return err
 	}
 	conn, peer := &connection{link: l, wake: notify.NewSignal()}, l.peer(w.rec.dirOf(w.m.Node))
+	var err error
+	if conn.denied, err = w.probe(ctx, peer); err != nil {
+		return err
+	}
 	for last := (reply{}); ctx.Err() == nil; notify.Wait(ctx, conn.wake, pollInterval) {
 		r := reply{number: conn.polls.Add(1), after: conn.orders.Load()}
 		request := host.Poll{ID: w.rec.ID, Offset: max(w.offset, 0)}

@@ -61,6 +61,7 @@ const (
 	CallSeed     = "seed"      // Seed; the machine calls back for pull.Start, pull.Checkpoints and pull.Data
 	CallStatus   = "status"    // → report.Status, or null if no node answers
 	CallList     = "list"      // → []Entry
+	CallProbe    = "probe"     // parts.Probe → why the machine cannot read the bucket, or ""
 	CallTakeOver = "take-over" // TakeOver
 	CallRemove   = "discard"   // Removal → whether the Dir is gone
 	CallRemoveV1 = "remove"    // Orders.ID
@@ -92,6 +93,7 @@ type Orders struct {
 	Kind     string          `json:"Kind,omitempty"`     // a key of kinds
 	Spec     json.RawMessage `json:"Spec,omitempty"`     // defined by the kind
 	Examples bool            `json:"Examples,omitempty"` // the node records example predictions for the live page
+	Table    string          `json:"Table,omitempty"`    // s3://BUCKET/PREFIX of data that the machine reads itself
 
 	// With these fields, a client that has lost its record can adopt the run.
 	Label       Label             `json:"Label,omitzero"`

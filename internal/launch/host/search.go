@@ -98,8 +98,9 @@ func (k *keeper) tunerConfig(o *Orders, last State) (cfg tuner.Config, err error
 	if cfg.Program, err = os.Executable(); err != nil {
 		return cfg, err
 	}
+	cfg.Data.Env.Buckets = k.Node.Loader.Env.Buckets
 	cfg.Guest = &tuner.Guest{
-		Inputs:    run.Inputs{Dir: k.Dir.run(), Run: o.Invitation.Run, Job: o.Invitation.Job},
+		Inputs:    run.Inputs{Dir: k.Dir.run(), Run: o.Invitation.Run, Job: o.Invitation.Job, Table: o.Table},
 		Listening: func(addr string) { k.Line(report.Line{Ready: &report.Ready{Node: o.Node, Gossip: addr}}) },
 		Met:       func() { k.update(func(s *State) { s.Found = true }) },
 		Unsaved:   k.awaitTrial,

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/proc"
@@ -99,6 +100,8 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		return answerJSON(r, func(seed Seed) (any, error) { return nil, s.seed(ctx, seed) })
 	case CallStatus:
 		return answerJSON(r, func(any) (any, error) { return s.status(ctx) })
+	case CallProbe:
+		return answerJSON(r, func(p parts.Probe) (any, error) { return probe(ctx, p), nil })
 	case CallTakeOver:
 		return answerJSON(r, func(t TakeOver) (any, error) { return nil, s.takeOver(ctx, t) })
 	case CallRemove:

@@ -24,7 +24,7 @@ import (
 // training is the work of dlnode train: one node of a run.
 type training struct{}
 
-func (training) independent(k *keeper) bool { return k.probes.Ready() }
+func (training) independent(k *keeper) bool { return k.probes.Independent() }
 
 func (training) keepsUnsaved() bool { return true }
 
@@ -75,6 +75,7 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 	n.Bind = cmp.Or(n.Bind, ":0")
 	n.Access = access.Credentials{Secret: o.Secret}
 	n.Data.CacheBytes = allData
+	n.Loader.Env.TableAt = o.Table
 	if err := n.ResolveInterfaces(); err != nil {
 		return Failed, err
 	}
@@ -127,6 +128,7 @@ func (k *keeper) score(ctx context.Context, result runner.Result) {
 	var o runner.ScoreOptions
 	o.Loader = k.Node.Loader
 	o.Loader.Env.KeepBytes = allData
+	o.Loader.Env.TableAt = k.orders.Load().Table
 	o.Progress = func(p evaluate.Progress) {
 		k.mu.Lock()
 		defer k.mu.Unlock()

@@ -29,7 +29,7 @@ func (training) seed(ctx context.Context, s *session, seed Seed) (err error) {
 	if err != nil {
 		return err
 	}
-	train, test, err := s.copyData(ctx, j.Data.(dataset.Spec))
+	train, test, err := s.copyData(ctx, o, j.Data.(dataset.Spec))
 	defer func() { err = errors.Join(err, dataset.Close(train, test)) }()
 	if err != nil {
 		return fmt.Errorf("cannot store the data: %w", err)
@@ -111,11 +111,12 @@ func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoin
 	return files.RemoveAll(s.Dir.pieces())
 }
 
-// copyData fills the node's cache with all samples. The caller closes the datasets, also after an error.
-func (s *session) copyData(ctx context.Context, spec dataset.Spec) (train, test dataset.Dataset, err error) {
+// copyData fills the node's cache with all samples, or only with the description of a table in a bucket. The caller
+// closes the datasets, also after an error.
+func (s *session) copyData(ctx context.Context, o *Orders, spec dataset.Spec) (train, test dataset.Dataset, err error) {
 	env := dataset.Env{Peers: &clientData{session: s}, KeepDir: s.Dir.run().Cache(), KeepBytes: allData, Log: s.Log}
-	if train, test, err = dataset.OpenPeers(ctx, spec, env); err != nil {
-		return nil, nil, err
+	if train, test, err = dataset.OpenPeers(ctx, spec, env); err != nil || o.Table != "" {
+		return train, test, err
 	}
 	if err = dataset.Fetch(ctx, train); err == nil && test != nil {
 		err = dataset.Fetch(ctx, test)

@@ -47,6 +47,7 @@ type View struct {
 	Instance string // equal for two names of one running machine; "" if unknown
 	Obeys    Verb   // the last order that the machine received on this connection before it reported, or 0
 	Mortal   bool   // a logout may end its node
+	Denied   string // why it could not read the run's bucket when the connection began; "" if it could
 
 	Absent   bool     // the machine has no directory for its node
 	Own      Dir      // that directory

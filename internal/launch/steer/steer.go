@@ -3,6 +3,7 @@
 //
 //	identify   which directory belongs to which machine, under any name or address
 //	train      which machine gets the run, and which machines take part
+//	access     whether the machines can read the run's bucket
 //	collect    what is fetched, and whether the run may be removed from its machines
 //	spread     what differs for a search, whose machines are no replicas
 //
@@ -37,6 +38,7 @@ type Config struct {
 	Steps    uint64 // of the whole run; 0 if unknown
 	Firewall string // advice for machines that cannot reach each other
 	Vanished string // appended to the warning that a machine has lost its files
+	Access   string // advice for machines that are Denied; "" if the run reads no bucket
 
 	RemovesUnseen bool // Remove also deletes the files of machines that do not answer, such as the volumes of pods
 }

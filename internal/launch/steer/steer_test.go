@@ -82,6 +82,8 @@ func TestDecisions(t *testing.T) {
 		stop     = Config{Steps: 100, Seeded: true, Goal: Collect}
 		pods     = Config{Steps: 100, Seeded: true, RemovesUnseen: true}
 		empty    = View{Absent: true}
+		bucket   = Config{Steps: 100, Access: "add a key"}
+		denied   = View{Absent: true, Denied: "no key"}
 		seeking  = View{Phase: Running, Seeking: true}
 		trains   = View{Phase: Running, Independent: true, Step: 35, Own: Dir{Active: true, Newest: 30, Step: 30}}
 		stopped  = func(step uint64) View { return View{Phase: Stopped, Own: saved("", step)} }
@@ -112,6 +114,14 @@ func TestDecisions(t *testing.T) {
 	}{
 		"the first host is preferred briefly": {
 			cfg: fresh, machines: all(away("a", Untried), up("b", empty)), want: `^2 Seed b`, never: "Run"},
+		"a new run does not begin if a machine lacks access": {
+			cfg: bucket, machines: all(up("a", empty), away("b", Pending)), change: at(5, up("b", denied)),
+			want: `^5 Remove`, never: "Seed"},
+		"a machine that cannot try the bucket delays the run briefly": {
+			cfg: bucket, machines: all(up("a", empty), away("b", Pending)), want: `waiting for b to try.*^20 Seed a`},
+		"a later machine without access is left out": {
+			cfg: Config{Seeded: true, Access: "add a key"}, machines: all(up("a", trains), up("b", denied)),
+			want: `b is left out: it cannot read the data: no key add a key.*Run a`, never: "Run b"},
 		"pods are awaited for 15 minutes": {
 			cfg: fresh, machines: all(away("a", Pending)), want: `^900 Remove`},
 		"a run that nothing reaches stays": {

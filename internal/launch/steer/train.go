@@ -16,6 +16,7 @@ type training struct {
 	moved    bool      // the run was moved away from a machine that no other machine could reach
 	failure  string
 
+	checkedAt  time.Time // when the first machine has said whether it can read the bucket
 	handoverAt time.Time // when the last handover began
 }
 
@@ -74,6 +75,7 @@ func (s *State) train() {
 	switch {
 	case s.any(func(m *machine) bool { return m.Phase == Scoring }):
 		s.once(Say, "scoring the saved model; Ctrl-C skips this")
+	case s.checksAccess():
 	case s.worthWaiting():
 		s.retireUnlisted()
 		s.beginHandover()

@@ -14,7 +14,8 @@ import (
 // data in the background, and announces when its copy is complete.
 //
 // With shards, a node loads only what it computes, and the run keeps depending on the nodes that have all data. The
-// exception are hosts and pods, whose client may leave only when two of them have everything.
+// exception are hosts and pods, whose client may leave only when two of them have everything, unless they read a
+// bucket.
 
 // firstDataCopy returns how much of the data the node has when it starts.
 func (a *agent) firstDataCopy() view.DataCopy {
@@ -28,7 +29,12 @@ func (a *agent) firstDataCopy() view.DataCopy {
 }
 
 // copiesAllData reports whether the node takes part in copying the data.
-func (a *agent) copiesAllData() bool { return !a.task.Sharded() || a.isDispatched() }
+func (a *agent) copiesAllData() bool {
+	if readsItself := a.cfg.FromPeers == nil || a.cfg.FromPeers.OwnData; readsItself && a.task.InPlace != nil {
+		return false // it loads the row groups that others ask for
+	}
+	return !a.task.Sharded() || a.isDispatched()
+}
 
 // isDispatched reports whether the client of --hosts or --kubernetes has started the node.
 func (a *agent) isDispatched() bool { return a.cfg.Joined != nil && a.cfg.Gossip.Discover != nil }

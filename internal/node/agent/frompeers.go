@@ -27,7 +27,7 @@ type FromPeers struct {
 	Open func(ctx context.Context, others dataset.Source) (*step.Task, error)
 	// Forget deletes what Open has cached, if that turns out to be a different dataset. It is nil if Open caches nothing.
 	Forget func() error
-	// OwnData means that Open reads a local dataset, and only the initial state comes from other nodes.
+	// OwnData means that Open reads the samples from a source outside the cluster, and only the rest from other nodes.
 	OwnData bool
 	// Fallback builds the task from local data, or returns nil. It is called once, if no node with the data is found within
 	// FallbackAfter. It may be nil.

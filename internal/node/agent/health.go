@@ -24,6 +24,7 @@ type Health struct {
 	began  time.Time
 	turned atomic.Int64 // time of the last loop iteration, as a time.Duration since began; 0 while there is no loop
 	member atomic.Bool  // see replica.Node.IsReady
+	whole  atomic.Bool  // the node needs no other node for its data
 }
 
 // Services of grpc.health.v1. The empty name, which stands for the whole program, means ready.
@@ -75,9 +76,13 @@ func (h *Health) blockedFor() time.Duration {
 // Ready reports whether the node has completed its copies, and trains with the others, is on standby, or has the final state.
 func (h *Health) Ready() bool { return h.member.Load() && h.Live() }
 
+// Independent reports whether the node is ready, and could continue the run alone.
+func (h *Health) Independent() bool { return h.Ready() && h.whole.Load() }
+
 // turn is called by the loop after each event.
 func (h *Health) turn(n *replica.Node) {
 	h.turned.Store(int64(time.Since(h.began)))
+	h.whole.Store(n.Ended() || n.Views().Fact().Data.Complete())
 	h.member.Store(n.IsReady())
 }
 

@@ -20,6 +20,8 @@ import (
 //   - JoinedJob accepts only a canonical form, which has no field that locates something.
 //   - joinedTask builds the task from that job and from the bytes of other nodes. It uses neither the Loader nor dataset.Open, which
 //     are what opens the files of a job.
+//
+// A host also reads the bucket in Env.TableAt. That address comes from its own user's login, not from an invitation.
 
 // JoinedJob returns the job of an invitation. Its name is a valid file name, and its checkpoints are in the run directory.
 func JoinedJob(inv *agent.Invitation) (*job.Job, error) {
@@ -63,7 +65,8 @@ func (n *node) setJoinedTask() error {
 	n.Joined.Cache.Limit = cmp.Or(n.Joined.Cache.Limit, n.Loader.Env.KeepBytes)
 	n.FromPeers = &agent.FromPeers{
 		Job: n.Job, Kept: dataset.KeptFromPeers(kept, spec) && (start != nil || !n.Joined.Forked),
-		Forget: func() error { return dataset.ForgetPeers(kept) },
+		OwnData: n.Loader.Env.TableAt != "",
+		Forget:  func() error { return dataset.ForgetPeers(kept) },
 		Open: func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 			t, err := n.joinedTask(ctx, others, start)
 			if err != nil {
@@ -90,7 +93,8 @@ func (n *node) joinedTask(ctx context.Context, others dataset.Source, start *che
 			return nil, err
 		}
 	}
-	env := dataset.Env{Peers: others, KeepDir: n.Loader.Env.KeepDir, KeepBytes: n.Loader.Env.KeepBytes, Log: n.Log}
+	env := run.GuestEnv(n.Loader.Env, n.Job, others)
+	env.Log = n.Log
 	train, test, err := dataset.OpenPeers(ctx, n.Job.Data.(dataset.Spec), env)
 	if err != nil {
 		return nil, run.DataError{Err: err}

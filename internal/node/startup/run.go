@@ -279,6 +279,9 @@ func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origi
 // checkCache fails if the node's shards will not fit in its cache. It only warns if the number of nodes is unknown.
 func (n *node) checkCache(t *step.Task) error {
 	nodes := max(1, n.Expect, n.MinNodes)
+	if n.Joined != nil {
+		nodes = max(nodes, n.Joined.Nodes)
+	}
 	err := t.CheckCache(nodes)
 	if err == nil {
 		return nil

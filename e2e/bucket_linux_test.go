@@ -1,0 +1,248 @@
+package e2e
+
+import (
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
+)
+
+// tableJob has 40 steps in each of its 3 epochs, so the brake of a desk suits it.
+const tableJob = `name: job
+data: {csv: {path: "%s", in_place: true, target: y, ignore: [n], missing: median, test_split: 0.2}}
+validation: {split: 0.2}
+model: [{dense: {units: 8, activation: relu}}, {dense: {units: 1, activation: sigmoid}}]
+loss: binary_crossentropy
+optimizer: {adam: {learning_rate: 0.001}}
+batch: {global: 64, microbatch: 8}
+shuffle: shards
+epochs: 3
+checkpoint: {every_steps: 20}
+`
+
+const storeSecret = "k7Qw2mZp9xLr4VbT8nHc3JdY6sFg1AeU"
+
+// A store is a desk whose laptop has a table in the folder logs, and the same table in the bucket s3://logs. Its
+// machines have no access until they are given a key.
+type store struct {
+	*desk
+	service  *fakes3.Server
+	down     atomic.Bool
+	requests map[string]*atomic.Int64 // by machine
+}
+
+func newStore(d *desk) *store {
+	s := &store{desk: d, service: &fakes3.Server{Bucket: "logs"}, requests: map[string]*atomic.Int64{}}
+	check(d.t, os.Mkdir(d.path(laptop, "logs"), 0o700))
+	for i := range 4 {
+		part := s.addPart(fmt.Sprintf("part-%d.parquet", i), 1000*i)
+		writeFile(d.t, d.path(laptop, "logs"), fmt.Sprintf("part-%d.parquet", i), part)
+	}
+	writeFile(d.t, d.path(laptop), "folder.yaml", fmt.Sprintf(tableJob, "logs"))
+	s.writeJob("s3://logs")
+	s.giveKey(laptop, fakes3.Key)
+	return s
+}
+
+// addPart puts 1000 rows into the bucket, and returns their file.
+func (s *store) addPart(name string, first int) string {
+	part, err := parquetfile.Encode(parquetfile.ClickLog(first, first+1000), 100)
+	check(s.t, err)
+	s.service.Add(name, part)
+	return string(part)
+}
+
+// writeJob writes job.yaml and search.yaml.
+func (s *store) writeJob(path string) {
+	job := fmt.Sprintf(tableJob, path)
+	writeFile(s.t, s.path(laptop), "job.yaml", job)
+	writeFile(s.t, s.path(laptop), "search.yaml", strings.Replace(job, "0.001", "{min: 0.001, max: 0.01}", 1)+
+		"tune: {objective: val_loss, trials: 2, stop: none}\n")
+}
+
+// giveKey writes the AWS settings in the home of a machine, with an endpoint that counts its requests.
+func (s *store) giveKey(machine, key string) {
+	count := new(atomic.Int64)
+	s.requests[machine] = count
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if count.Add(1); s.down.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		s.service.ServeHTTP(w, r)
+	}))
+	s.t.Cleanup(server.Close)
+	check(s.t, os.MkdirAll(s.path(machine, ".aws"), 0o700))
+	const config = "[default]\nendpoint_url = %s\naws_access_key_id = %s\naws_secret_access_key = any\n"
+	writeFile(s.t, s.path(machine, ".aws"), "config", fmt.Sprintf(config, server.URL, key))
+}
+
+// as starts dlnode with the home and the cache of a machine, and without the AWS variables of the test.
+func (s *store) as(machine, args string) *deskCommand {
+	var words []string
+	for _, pair := range os.Environ() {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "XDG_") {
+			words = append(words, "-u", name)
+		}
+	}
+	words = append(words, "HOME="+s.path(machine), "DLNODE_DATA="+s.path(machine, "cache"))
+	words = append(words, "DLNODE_SECRET="+storeSecret, program)
+	return s.exec("env", append(words, strings.Fields(args)...)...)
+}
+
+func (s *store) train(hosts string) *deskCommand {
+	return s.as(laptop, "train job.yaml --threads 1 --bind 127.0.0.1:0 --no-standby --hosts "+hosts)
+}
+
+// localSum returns the hash of the model that one process trains on the folder.
+func (s *store) localSum() string {
+	return s.as(laptop, "train folder.yaml --threads 1 --dir here").exits(0).says(modelSum)
+}
+
+// forgetRows empties the cache of row groups of a machine.
+func (s *store) forgetRows(machine string) {
+	check(s.t, filepath.WalkDir(s.path(machine), func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".rows" {
+			return files.Remove(path)
+		}
+		return files.IgnoreMissing(err) // a node is replacing its files
+	}))
+}
+
+func withStore(play func(*store)) func(*desk) { return func(d *desk) { play(newStore(d)) } }
+
+func TestHostsTrainOnATableInPlace(t *testing.T) {
+	onDesks(t, map[string]func(*desk){
+		"hosts without access are named before the start": withStore(func(s *store) {
+			s.giveKey("b", "unknown")
+			s.train("a,b").exits(1, "not started, since a, b cannot read the data", "a: .*no credentials found",
+				"b: .*InvalidAccessKeyId", `~/\.aws/credentials`)
+			s.isClean()
+		}),
+		"hosts read the bucket themselves": withStore(func(s *store) {
+			s.giveKey("a", fakes3.Key)
+			s.slow()
+			s.train("a").detach()
+			s.addPart("later.parquet", 4000)
+			s.as(laptop, "status runs/job").exits(0)
+			c := s.train("a,b")
+			c.says("b is left out: it cannot read the data: .*no credentials found")
+			c.signal(syscall.SIGTERM).exits(0)
+
+			s.giveKey("b", fakes3.Key)
+			c = s.train("a,b")
+			c.says("since it has been copied to a, b")
+			const forProbe = 4 // the region, a listing, and a footer in two requests
+			s.await("b to read the table", func() bool { return s.requests["b"].Load() > forProbe })
+			s.reachesBrake()
+			s.as(laptop, "stop runs/job").exits(0)
+			c.code()
+			s.release()
+			c = s.train("a,b").exits(0, "Scores on 800 test records", "does not read 1 other Parquet file")
+			if strings.Contains(c.String(), "warning: cannot") {
+				s.t.Errorf("a host has a problem:\n%s", c)
+			}
+			c.exits(0, s.localSum())
+			s.as(laptop, "eval runs/job").exits(0, "800 ")
+			s.isClean()
+		}),
+		"a node that restarts in an outage waits for the bucket": withStore(func(s *store) {
+			s.giveKey("a", fakes3.Key)
+			s.slow()
+			c := s.train("a")
+			c.says("continues without this computer")
+			s.down.Store(true)
+			s.signalNode("a", syscall.SIGKILL)
+			c.says("waiting for data: .*list s3://logs")
+			s.down.Store(false)
+			s.release()
+			c.exits(0, s.localSum())
+		}),
+		"a search reads the bucket": withStore(func(s *store) {
+			s.giveKey("a", fakes3.Key)
+			const search = "tune search.yaml --workers 1 --threads 1 "
+			got := s.as(laptop, search+"--bind 127.0.0.1:0 --hosts a").exits(0).says(searchSums)
+			if want := s.as(laptop, search+"--dir here").exits(0).says(searchSums); got != want {
+				s.t.Errorf("the search ends with\n%s\nbut on one machine with\n%s", got, want)
+			}
+		}),
+		"a local folder is copied before the client may leave": withStore(func(s *store) {
+			s.writeJob("logs")
+			s.survivesAlone()
+		}),
+		"packed data with shards is copied before the client may leave": withStore(func(s *store) {
+			job := deskJob + "shuffle: shards\n"
+			writeFile(s.t, s.path(laptop), "folder.yaml", job)
+			s.as(laptop, "data pack folder.yaml packed").exits(0)
+			const synthetic = "synthetic: {samples: 400, features: 64, classes: 4}"
+			writeFile(s.t, s.path(laptop), "job.yaml", strings.Replace(job, synthetic, "packed: {path: packed}", 1))
+			s.survivesAlone()
+		}),
+	})
+}
+
+// survivesAlone checks that the host that was not seeded finishes the run, once the client has said that it may leave.
+func (s *store) survivesAlone() {
+	s.slow()
+	c := s.train("a,b")
+	seeded := c.says(`sending the run to (\w)`)
+	other := map[string]string{"a": "b", "b": "a"}[seeded]
+	c.detach()
+	s.powerOff(seeded)
+	s.release()
+	s.await("the end", func() bool { return s.processes(other, "") == nil })
+	s.train(other).exits(0, s.localSum())
+}
+
+// The model of a bucket is that of a folder, with a kill, an outage, and nodes that get their shards from their peers.
+func TestABucketGivesTheModelOfAFolder(t *testing.T) {
+	inParallel(t)
+	s := newStore(newDesk(t))
+	start := func(name, args string) *deskCommand {
+		s.giveKey(name, fakes3.Key)
+		return s.as(name, fmt.Sprintf("%s --name %s --dir ../%[2]s/run --threads 1 --no-standby --events", args, name))
+	}
+	s.slow()
+	first := start("first", "run job.yaml")
+	join := "run job.yaml --join " + first.says(`"gossip":"(.*?)"`)
+	victim := start("victim", join)
+	first.says(`"world":2`)
+	s.addPart("later.parquet", 4000)
+	nodes := []*deskCommand{
+		first,
+		start("late", join),
+		start("peers", join+" --data peers"),
+		start("invited", "join --bind 127.0.0.1:0 --grpc 127.0.0.1:0 "+first.says(`"grpc":"(.*?)"`)),
+	}
+	first.says(`"world":5`)
+
+	s.down.Store(true)
+	victim.signal(syscall.SIGKILL).code()
+	s.forgetRows("first")
+	s.forgetRows("late")
+	s.forgetRows("peers")
+	s.forgetRows("invited")
+	s.release()
+	first.says(`waiting for data: .*s3://logs/part-\d\.parquet`)
+	s.down.Store(false)
+
+	want := s.localSum()
+	for _, node := range nodes {
+		node.exits(0, `"model_sha256":"`+want)
+	}
+	for _, guest := range []string{"peers", "invited"} {
+		if n := s.requests[guest].Load(); n > 0 {
+			t.Errorf("the node %s has sent %d requests to the bucket", guest, n)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package parts
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+)
+
+// A Probe is what another machine needs in order to check that it can read a table in a bucket.
+type Probe struct {
+	Address string // as in Options.Path
+	Part    Part   // any of the table
+}
+
+// Probe returns the probe of a set that is read from a bucket. It returns nil for other sets, and if s is nil.
+func (s *Set) Probe() *Probe {
+	if s == nil || s.table == nil || !urls.IsBucket(s.table.options.Path) {
+		return nil
+	}
+	first := slices.IndexFunc(s.groups, func(g group) bool { return g.part.Split == split.Train })
+	return &Probe{Address: s.table.options.Path, Part: *s.groups[first].part}
+}
+
+// Check lists the part of the probe and reads its footer, which takes the same permissions as reading the table. It
+// repeats no request. Only o.Bucket is used.
+func (p Probe) Check(ctx context.Context, o Options) error {
+	o.Path = p.Address
+	at, err := locate(o)
+	if err != nil {
+		return err
+	}
+	if _, err := at.store.Objects(ctx, p.Part.Name); err != nil {
+		return err
+	}
+	t := &Table{options: o, store: at.store, footers: map[string]*footer{}}
+	if _, err = t.readFooter(ctx, &p.Part); errors.As(err, new(PartError)) {
+		return errors.New(t.pathOf(&p.Part) + " is absent or different there, so the endpoint may be another service")
+	}
+	return err
+}
+
+// An unavailableError is a transient failure that has outlasted a few attempts.
+type unavailableError struct{ error }
+
+func (e unavailableError) Unwrap() error { return e.error }
+
+// Await is like [Open], but waits for as long as the store has transient failures. It is for a node that no user
+// would start again.
+func Await(ctx context.Context, o Options) (*Table, error) {
+	const pause = 2 * time.Second
+	for warned := false; ; warned = true {
+		t, err := Open(ctx, o)
+		if !errors.As(err, new(unavailableError)) || !notify.Wait(ctx, nil, pause) {
+			return t, err
+		}
+		if !warned && o.Log != nil {
+			o.Log.Warn(waitingText, "error", err)
+		}
+	}
+}
+
+const waitingText = "waiting for data: a request has failed, and is repeated until it succeeds"
