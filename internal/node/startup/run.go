@@ -258,6 +258,9 @@ func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origi
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
+	if table, ok := n.Job.Data.(*dataset.CSV); ok && table.InPlace { // its problems show only during training
+		l.Env.Log = cmp.Or(l.Env.Log, n.Log)
+	}
 	origin.HasPeers = n.hasPeers()
 	origin.InProgram = n.InProgram
 	p, err := l.Prepare(ctx, n.Job, origin)
