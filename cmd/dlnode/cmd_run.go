@@ -46,7 +46,7 @@ type nodeFlags struct {
 var (
 	// trainNodeFlags are those of dlnode train.
 	trainNodeFlags = strings.Fields(`dir threads fork http tensorboard listen expect expect-for wait-for-state
-		bind grpc advertise advertise-grpc secret-file shared left-code all-reduce no-standby`)
+		bind grpc advertise advertise-grpc secret-file shared left-code all-reduce no-standby data-cache`)
 	// dlnode join has all but notForJoin, whose values a joined node takes from the cluster, or doesn't need.
 	notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
 )

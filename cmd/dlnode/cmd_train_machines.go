@@ -79,7 +79,7 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 const podFlags = "image cpus storage-class bucket-secret kubernetes-patch print-manifests"
 
 // localFlags are the flags that apply only to a node on this machine.
-const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file background"
+const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file background data-cache"
 
 func needsProgram(name, flag string) error {
 	if _, err := exec.LookPath(name); err != nil {

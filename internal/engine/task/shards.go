@@ -10,9 +10,13 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// longestRun is the number of consecutive samples of a table that a microbatch reads at once. It determines the order,
-// so it is part of the numerics.
-const longestRun = 256
+// A microbatch reads runs of consecutive samples of a table at once. The samples of a run share their row group, so
+// in a sorted table they resemble each other, and a batch needs many runs. These limits determine the order, so they
+// are part of the numerics.
+const (
+	longestRun = 256
+	fewestRuns = 128 // in a batch
+)
 
 // shards returns how the job cuts the training set into shards, or nil if it does not.
 func (t *Task) shards() *shard.Shards {
@@ -21,7 +25,7 @@ func (t *Task) shards() *shard.Shards {
 	}
 	s := &shard.Shards{Window: t.Job.ShuffleWindow}
 	if rows := parts.Of(t.Train); rows != nil {
-		s.Groups, s.Run = rows.Groups(), min(longestRun, t.Plan.Micro)
+		s.Groups, s.Run = rows.Groups(), min(longestRun, t.Plan.Micro, t.Plan.Global/fewestRuns)
 	}
 	return s
 }
