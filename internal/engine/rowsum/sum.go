@@ -56,6 +56,7 @@ type stripe struct {
 
 	encoded []byte               // memory for Append
 	row     []int64              // likewise
+	order   []uint64             // likewise
 	decoded rowset.Rows[float64] // memory for Merge
 }
 
@@ -205,7 +206,7 @@ func dropZeros(r *Rows, width int) {
 }
 
 // Bytes returns an upper bound of the memory of a sum that has held some rows, with its mean.
-func Bytes(rows, width int) int64 { return rowset.Bytes(rows, (8+4)*width+4) }
+func Bytes(rows, width int) int64 { return rowset.Bytes(rows, (8+4)*width+4+8) }
 
 // exponentOf converts the exponent field of a float32 to an exponent of package exact.
 func exponentOf(field uint8) int16 {

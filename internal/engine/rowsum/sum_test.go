@@ -144,9 +144,11 @@ func TestAQuantizedRowTakesFourBitsForEachValue(t *testing.T) {
 	s := New(100, 16, 8)
 	s.Reset(testExponent)
 	empty := len(s.Append(nil, sequential))
-	s.Add(Rows{Indices: []uint32{5}, Values: slices.Repeat([]float32{-7 * 0x1p-9, 7 * 0x1p-9}, 8)}, new(Scratch))
-	if n := len(s.Append(nil, sequential)) - empty; n != rowOverhead+8 {
-		t.Errorf("the row takes %d bytes, want %d", n, rowOverhead+8)
+	values := slices.Repeat([]float32{-7 * 0x1p-9, 7 * 0x1p-9}, 16)
+	s.Add(Rows{Indices: []uint32{5 + stripes, 5}, Values: values}, new(Scratch))
+	const want = 1 + 2*(leastRow+8) // the first row also has the size
+	if n := len(s.Append(nil, sequential)) - empty; n != want {
+		t.Errorf("two rows take %d bytes, want %d", n, want)
 	}
 }
 

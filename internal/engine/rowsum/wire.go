@@ -12,15 +12,20 @@ import (
 // little-endian. A stripe is:
 //
 //	4 bytes     the number of rows
-//	each row    its index in 3 bytes, a shift s and a size b in 1 byte each, and its values as signed integers of
-//	            b bits, padded to whole bytes. A total is such an integer times 2^s.
+//	each row    in ascending order:
+//	              varint   its place in the stripe, minus that of the row before
+//	              1 byte   a shift s, plus newSize if the next byte is there
+//	              1 byte   a size b, unless it is that of the row before
+//	              its values as signed integers of b bits, padded to whole bytes. A total is such an integer times 2^s.
 //	8 bytes     the sum of the indices, plus the CRC-32C of the bytes before
 //
 // One format suits both kinds of steps: the totals of an exact step need about 32 bits, and quantized ones 4 or a few
 // more.
 const (
 	stripeOverhead = 4 + 8
-	rowOverhead    = 3 + 1 + 1
+	rowOverhead    = 3 + 1 + 1 // at most
+	leastRow       = 1 + 1
+	newSize        = 0x80
 	maxBits        = 55 // of a total, which is at most 2^53, with its sign
 )
 
@@ -47,11 +52,23 @@ func (s *Sum) Append(b []byte, parallel ParallelFor) []byte {
 func (p *stripe) encode() {
 	width := p.totals.Width
 	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(p.totals.Indices)))
-	p.row = resize(p.row, width)
+	p.row, p.order = resize(p.row, width), resize(p.order, len(p.totals.Indices))
 	for i, index := range p.totals.Indices {
+		p.order[i] = uint64(index/stripes)<<32 | uint64(i)
+	}
+	slices.Sort(p.order)
+	var lastPlace uint64
+	var lastSize uint
+	for _, key := range p.order {
+		place, i := key>>32, int(uint32(key))
 		shift, size := toIntegers(p.row, p.totals.Values[i*width:][:width])
-		b = append(b, byte(index), byte(index>>8), byte(index>>16), byte(shift), byte(size))
-		b = appendBits(b, p.row, shift, size)
+		b = binary.AppendUvarint(b, place-lastPlace)
+		if size == lastSize {
+			b = append(b, byte(shift))
+		} else {
+			b = append(b, byte(shift)|newSize, byte(size))
+		}
+		b, lastPlace, lastSize = appendBits(b, p.row, shift, size), place, size
 	}
 	p.encoded = binary.LittleEndian.AppendUint64(b, p.indexSum+uint64(kernel.CRC32C(0, b)))
 }
@@ -130,21 +147,30 @@ func (s *Sum) decode(i int, b []byte) (ok bool) {
 		return false
 	}
 	count, end := binary.LittleEndian.Uint32(b), len(b)-8
-	if uint64(count) > uint64(min((end-4)/rowOverhead, s.tableRows/stripes+1)) {
+	if uint64(count) > uint64(min((end-4)/leastRow, s.tableRows/stripes+1)) {
 		return false
 	}
 	out := &s.stripes[i].decoded
 	out.Indices, out.Values = resize(out.Indices, int(count)), resize(out.Values, int(count)*s.width)
-	at := 4
+	at, index := 4, uint64(i)
+	var size uint
 	for k := range out.Indices {
-		head := binary.LittleEndian.Uint64(b[at:]) // the checksum follows, so 8 bytes are there
-		index, shift, size := uint32(head&0xffffff), uint(byte(head>>24)), uint(byte(head>>32))
-		next := at + rowOverhead + valueBytes(s.width, int(size))
-		if next > end || size > maxBits || int(index) >= s.tableRows || int(index%stripes) != i {
+		gap, n := binary.Uvarint(b[at : at+3]) // the checksum follows, so 8 bytes are there
+		if n <= 0 {
 			return false
 		}
-		out.Indices[k] = index
-		readBits(out.Values[k*s.width:][:s.width], b[at+rowOverhead:], shift, size)
+		shift := uint(b[at+n])
+		at += n + 1
+		if shift >= newSize {
+			shift, size, at = shift-newSize, uint(b[at]), at+1
+		}
+		index += gap * stripes
+		next := at + valueBytes(s.width, int(size))
+		if next > end || size > maxBits || index >= uint64(s.tableRows) {
+			return false
+		}
+		out.Indices[k] = uint32(index)
+		readBits(out.Values[k*s.width:][:s.width], b[at:], shift, size)
 		at = next
 	}
 	return at == end && sumOf(out.Indices)+uint64(kernel.CRC32C(0, b[:end])) == binary.LittleEndian.Uint64(b[end:])
@@ -157,6 +183,14 @@ func readBits(row []float64, b []byte, shift, size uint) {
 		return
 	}
 	unused := (64 - size) & 63
+	if uint(len(row))*size <= 64 { // fast path for a quantized row
+		word := binary.LittleEndian.Uint64(b)
+		for j := range row {
+			row[j] = float64(int64(word<<unused) >> unused << (shift & 63))
+			word >>= size & 63
+		}
+		return
+	}
 	var bit uint
 	for j := range row {
 		word := binary.LittleEndian.Uint64(b[bit/8:]) >> (bit % 8)
