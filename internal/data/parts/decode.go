@@ -9,9 +9,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/dataset/column"
 	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"

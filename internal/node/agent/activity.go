@@ -18,6 +18,7 @@ type activity struct {
 	forecast  speedup.Forecast
 	attempt   *step.Attempt // the latest one that a report has seen
 	since     time.Time     // when it was first seen
+	later     bool          // it is not the first one
 	slow      bool          // the one before it took slowAttempt or longer
 	heartbeat time.Time     // of the last progress record
 	standby   bool          // the node was on standby at the last report
@@ -66,6 +67,7 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 	}
 	attempt, part := a.engine.Progress()
 	if attempt != c.attempt {
+		c.later = c.attempt != nil
 		c.attempt, c.since, c.slow = attempt, now, c.attempt != nil && now.Sub(c.since) >= slowAttempt
 	}
 	running := world > 0 && attempt != nil && attempt.Transition == s.Transition
@@ -107,11 +109,12 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 	return r
 }
 
-// fillsCache reports whether the node is loading row groups that it will keep. Without windows, the first steps load
-// all of its shards, so their time says nothing about the later ones.
+// fillsCache reports whether the node is loading more row groups than it will later, so that the time says nothing
+// about later steps. Without windows, the first steps load all of its shards. With them, the first loads two of each.
 func (a *agent) fillsCache(s *step.State) bool {
 	shards := a.task.Plan.Shards
-	return (shards == nil || shards.Window == 0) && s.Next == step.Update && a.task.InPlace.IsLoading()
+	inWindows := shards != nil && shards.Window > 0 && a.report.activity.later
+	return !inWindows && s.Next == step.Update && a.task.InPlace.IsLoading()
 }
 
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.
