@@ -260,7 +260,7 @@ func (h *Host) do(e Effect) {
 	case view.Announce:
 		h.world.Announce(e.Fact)
 	case view.Stranger:
-		h.compareRuns(unanswered{Stranger: e, since: h.world.Now()})
+		h.compareRuns(unanswered{Stranger: e, since: h.world.Now(), wasNew: h.node.State().Transition == 0})
 	case OpenGroup:
 		h.openGroup(e)
 	case CloseGroup:
@@ -387,6 +387,7 @@ func (e *OtherPartsError) Unwrap() error { return e.IncompatibleError }
 type unanswered struct {
 	view.Stranger
 	since, next time.Time // times of the first and the next request
+	wasNew      bool      // this node had not trained at the first request; it may begin alone before the answer arrives
 }
 
 // A node of another run is asked again, since it may be starting or restarting, as nodes do that join a fork.
@@ -404,7 +405,7 @@ func (h *Host) compareRuns(s unanswered) {
 		h.event(func(now time.Time) {
 			mayAskAgain := now.Sub(s.since) < askTimeout
 			neitherStarted := s.Fact.Entry == 0 && h.node.State().Transition == 0
-			isSenior := h.givesWayTo(s.Stranger, answer)
+			isSenior := h.givesWayTo(s, answer)
 			switch {
 			case err != nil && mayAskAgain:
 				s.next = now.Add(askAgain)
@@ -414,7 +415,7 @@ func (h *Host) compareRuns(s unanswered) {
 			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
-			case isSenior && h.node.State().Transition == 0 && h.hasOtherParts(answer):
+			case isSenior && s.wasNew && h.hasOtherParts(answer):
 				h.node.Abort(&OtherPartsError{IncompatibleError: e})
 			case isSenior || e.Fork:
 				h.node.Abort(e)
@@ -465,9 +466,9 @@ func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *Incomp
 
 // givesWayTo reports whether this node is the junior of a node of another run, given its answer to Describe. If neither
 // is a member yet, their names decide only as a last resort.
-func (h *Host) givesWayTo(s view.Stranger, answer []byte) bool {
+func (h *Host) givesWayTo(s unanswered, answer []byte) bool {
 	isMember := func(f *view.Fact) bool { return f.Trajectory == h.task.Trajectory && f.Entry != 0 }
-	isNew, otherIsNew := h.node.State().Transition == 0, s.Fact.Transition == 0
+	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
 	switch {
 	case isNew != otherIsNew && h.hasOtherParts(answer): // a run resumes, and a new node has found later parts
 		return isNew
