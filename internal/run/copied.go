@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -33,6 +34,18 @@ func (r *Run) copiedData() (*job.Job, string) {
 		}
 	}
 	return nil, ""
+}
+
+// cacheOfRows returns the size-limited cache in which a run has kept the rows of a table that is read in place, or "".
+func (r *Run) cacheOfRows(j *job.Job) string {
+	if table, ok := j.Data.(*dataset.CSV); ok && table.InPlace {
+		for _, d := range rundir.Around(r.Path) {
+			if files.Exists(d.Cache()) {
+				return d.Cache()
+			}
+		}
+	}
+	return ""
 }
 
 // copiedEnv returns the settings with which the copy of a job's data is read.

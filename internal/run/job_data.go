@@ -48,6 +48,9 @@ func (l Loader) withPlaces(run *Run, jobFile string, open func(Loader, []place) 
 		return err
 	}
 	j := places[0].Job
+	if l.Env.KeepBytes > 0 && l.Env.KeepDir == "" {
+		l.Env.KeepDir = run.cacheOfRows(j)
+	}
 	ambiguous := mayHaveLostPath(j) && l.Env.Packed == ""
 	l.Env.Offline = l.Env.Offline || ambiguous
 	if err = open(l, places); ambiguous && errors.Is(err, dataset.ErrOffline) {
