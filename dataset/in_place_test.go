@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"maps"
@@ -74,6 +75,8 @@ type shelf struct {
 
 const shelfURL = "s3://shelf/log/"
 
+func etag(content []byte) string { return fmt.Sprint(crc32.ChecksumIEEE(content)) }
+
 func (s *shelf) env(t *testing.T) Env {
 	return Env{CacheDir: t.TempDir(), Buckets: func(string) (Source, error) { return s, nil }}
 }
@@ -91,7 +94,7 @@ func (s *shelf) Objects(_ context.Context, prefix string) (all []objects.Object,
 	defer s.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(s.files)) {
 		if strings.HasPrefix(name, prefix) {
-			all = append(all, objects.Object{Name: name, Size: int64(len(s.files[name])), Version: "1"})
+			all = append(all, objects.Object{Name: name, Size: int64(len(s.files[name])), Version: etag(s.files[name])})
 		}
 	}
 	return all, nil
@@ -109,7 +112,7 @@ func (s *shelf) Range(_ context.Context, name string, off, n int64) (io.ReadClos
 		return nil, "", errors.New("slow down")
 	}
 	s.read += n
-	return io.NopCloser(io.NewSectionReader(bytes.NewReader(content), off, n)), "1", nil
+	return io.NopCloser(io.NewSectionReader(bytes.NewReader(content), off, n)), etag(content), nil
 }
 
 // readError returns the first error of reading all samples.
@@ -256,7 +259,7 @@ func TestABoundTableNamesAPartThatIsNotWhatItWas(t *testing.T) {
 		"removed":  {func(f map[string][]byte) { delete(f, name) }, "was removed since the run began"},
 		"replaced": {func(f map[string][]byte) { f[name] = logFile(t, 0, 150) }, "bytes instead of"},
 		"footer":   {func(f map[string][]byte) { f[name][len(f[name])-20] ^= 1 }, "has changed since the run began"},
-		"page":     {func(f map[string][]byte) { f[name][200] ^= 1 }, "row group 1"},
+		"page":     {func(f map[string][]byte) { f[name][200] ^= 1 }, "has changed since the run began"},
 	} {
 		t.Run(how+" before opening", func(t *testing.T) {
 			s := &shelf{files: logParts(t)}
@@ -267,6 +270,19 @@ func TestABoundTableNamesAPartThatIsNotWhatItWas(t *testing.T) {
 			wantErrorWith(t, err, name, c.want)
 		})
 	}
+	t.Run("corrupt while open", func(t *testing.T) {
+		s := &shelf{files: logParts(t)}
+		train, err := openBound(t, s, func() {})
+		must(t, err)
+		s.change(func() { s.files[name][200] ^= 1 })
+		wantErrorWith(t, readError(train), name, "row group 1")
+	})
+	t.Run("with another digest than a checkpoint has", func(t *testing.T) {
+		train, err := openBound(t, &shelf{files: logParts(t)}, func() {})
+		must(t, err)
+		parts.Of(train).Set.Require([]uint64{5: 2})
+		wantErrorWith(t, readError(train), name, "has changed in row group 2")
+	})
 	t.Run("removed while open", func(t *testing.T) {
 		s := &shelf{files: logParts(t)}
 		train, err := openBound(t, s, func() {})
@@ -398,4 +414,60 @@ func TestAPartitionOfADeltaTableInABucketFollowsTheLog(t *testing.T) {
 			t.Errorf("%q: %d samples, want the 60 that were not overwritten; %v", path, train.Len(), readError(train))
 		}
 	}
+}
+
+func TestRowsOfAChangedPartAreNotTakenForThoseOfTheRestoredOne(t *testing.T) {
+	t.Parallel()
+	const name = "part-1.parquet"
+	s := &shelf{files: logParts(t)}
+	env, original := s.env(t), s.files[name]
+	first, _ := opened(t, logSpec(shelfURL), env)
+	disguised, err := parquetfile.Disguise(parquetfile.ClickLog(200, 400), groupRows, 1, "n")
+	must(t, err)
+	env.KeepDir, env.KeepBytes = t.TempDir(), 1<<20
+	during, _ := opened(t, logSpec(shelfURL), env)
+	s.change(func() { s.files[name] = disguised })
+	if cmp.Equal(readAll(t, first), readAll(t, during)) {
+		t.Fatal("the change has no effect")
+	}
+	s.change(func() { s.files[name] = original })
+	after, _ := opened(t, logSpec(shelfURL), env)
+	sameSamples(t, "after the part was restored", first, after)
+}
+
+func TestARowWithoutValuesIsInvalid(t *testing.T) {
+	t.Parallel()
+	rows := parquetfile.ClickLog(0, 200)
+	clear(rows[120])
+	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)}))
+	_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
+	wantErrorWith(t, err, "a.parquet:120", "in all columns")
+}
+
+func TestTheTestRowsOfASortedTableHaveItsRareClass(t *testing.T) {
+	t.Parallel()
+	rows := parquetfile.ClickLog(0, 100*groupRows)
+	for i, row := range rows[1:] {
+		row[4] = map[bool]string{false: "0", true: "1"}[i < groupRows]
+	}
+	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)}))
+	spec.TestSplit = 0.04
+	_, test := opened(t, spec, Env{CacheDir: t.TempDir()})
+	if !slices.ContainsFunc(readAll(t, test), func(s sample) bool { return s.Y[0] == 1 }) {
+		t.Errorf("none of the %d test rows has the class of the first row group", test.Len())
+	}
+}
+
+func TestANodeKnowsWhichPartItCouldNotServe(t *testing.T) {
+	t.Parallel()
+	s := &shelf{files: logParts(t)}
+	train, err := openBound(t, s, func() {})
+	must(t, err)
+	source, err := NewShare(t.Context(), logSpec(shelfURL), train, nil)
+	must(t, err)
+	guest, _ := opened(t, logSpec(shelfURL), Env{Peers: source, KeepDir: t.TempDir(), KeepBytes: 1 << 20})
+	must(t, parts.Of(train).Set.Unserved())
+	s.change(func() { delete(s.files, "part-1.parquet") })
+	wantErrorWith(t, readError(guest), "part-1.parquet")
+	wantErrorWith(t, parts.Of(train).Set.Unserved(), "part-1.parquet was removed")
 }

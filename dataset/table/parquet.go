@@ -82,7 +82,12 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 }
 
 // openParquetFile reads the footer of a file.
-func openParquetFile(in io.ReaderAt, size int64, options ...parquet.FileOption) (*parquet.File, error) {
+func openParquetFile(in io.ReaderAt, size int64, options ...parquet.FileOption) (_ *parquet.File, err error) {
+	defer func() {
+		if r := recover(); r != nil { // the library does not validate the whole footer
+			err = fmt.Errorf("the Parquet file is corrupt: %v", r)
+		}
+	}()
 	options = append(options, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 	f, err := parquet.OpenFile(in, size, options...)
 	if err != nil {

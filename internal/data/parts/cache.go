@@ -160,6 +160,13 @@ func (c *cache) put(name string, digest record.Key, records []byte) (err error) 
 	return nil
 }
 
+// hasRoom reports whether a file of some size fits without evicting another.
+func (c *cache) hasRoom(size int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.size+digestSize+size <= c.limit
+}
+
 // makeRoom evicts the files that were not used for the longest time, and those of held-out records last.
 func (c *cache) makeRoom(size int64) error {
 	for {

@@ -68,14 +68,14 @@ type decoder struct {
 	line      int   // of the first row
 	written   []bool
 
-	skipped int
-	cause   error // of the first skipped row
+	skipped map[int]bool // by row
+	cause   error        // of the first skipped row
 }
 
 // decode fills records with those of a row group.
 func (s *Set) decode(ctx context.Context, g *group, from *download, records []byte) (record.Key, error) {
 	d := &decoder{Set: s, group: g, digest: from.digest(), records: records, positions: g.positions(), line: g.line()}
-	d.written = make([]bool, g.rows)
+	d.written, d.skipped = make([]bool, g.rows), map[int]bool{}
 	var invalid error
 	err := from.footer.Read(ctx, g.number, from.columns, nil, func(t *reader.Table) error {
 		invalid = d.add(ctx, t)
@@ -89,7 +89,9 @@ func (s *Set) decode(ctx context.Context, g *group, from *download, records []by
 	case err != nil:
 		return 0, s.table.corrupt(g.part, fmt.Errorf("row group %d: %w", g.number+1, err))
 	}
-	d.markSkipped()
+	if err := d.markSkipped(); err != nil {
+		return 0, PartError{err}
+	}
 	return d.digest, nil
 }
 
@@ -138,7 +140,7 @@ func (d *decoder) skip(line int, cause error) error {
 		const text = "%w (to skip invalid rows, set on_broken: skip; --from RUN keeps what a run has learned so far)"
 		return fmt.Errorf(text, cause)
 	}
-	d.skipped++
+	d.skipped[line-d.line] = true
 	if d.cause == nil {
 		d.cause = cause
 	}
@@ -146,20 +148,28 @@ func (d *decoder) skip(line int, cause error) error {
 }
 
 // markSkipped writes the records of the rows that gave no sample.
-func (d *decoder) markSkipped() {
+func (d *decoder) markSkipped() error {
 	for row, position := range d.positions {
-		if !d.written[row] {
-			rec := d.records[position*d.recordSize:][:d.recordSize]
-			clear(rec)
-			binary.LittleEndian.PutUint32(rec, skippedMark)
-			d.seal(row)
+		if d.written[row] {
+			continue
 		}
+		if !d.skipped[row] { // the reader has left it out
+			if err := d.skip(d.line+row, fmt.Errorf("%w in all columns that the job uses", column.ErrMissing)); err != nil {
+				return err
+			}
+		}
+		rec := d.records[position*d.recordSize:][:d.recordSize]
+		clear(rec)
+		binary.LittleEndian.PutUint32(rec, skippedMark)
+		d.seal(row)
 	}
 	// Each warning is for at least twice as many rows as the last, so that a table with many row groups gets few.
-	total := d.skippedRows.Add(int64(d.skipped))
-	if before := total - int64(d.skipped); d.skipped > 0 && math.Ilogb(float64(total)) > math.Ilogb(float64(before)) {
+	n := int64(len(d.skipped))
+	total := d.skippedRows.Add(n)
+	if before := total - n; n > 0 && math.Ilogb(float64(total)) > math.Ilogb(float64(before)) {
 		d.log.Warn(fmt.Sprintf("invalid rows that this node has skipped so far: %d, such as %v", total, d.cause))
 	}
+	return nil
 }
 
 // warn reports the first category of each column that the preprocessing does not know.

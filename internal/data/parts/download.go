@@ -147,6 +147,7 @@ func (t *Table) readFooter(ctx context.Context, p *Part) (*footer, error) {
 type download struct {
 	footer  *footer
 	columns []reader.GroupColumn
+	version string // of the part, if that is not the one that was listed
 }
 
 // digest identifies the content.
@@ -188,6 +189,9 @@ func (t *Table) download(ctx context.Context, g *group, columns []string, memory
 		}
 		if err != nil {
 			return nil, err
+		}
+		if version != t.versions[g.part.Name] {
+			d.version = version
 		}
 		for _, c := range r.columns {
 			off, n := f.Extent(g.number, c.Index)

@@ -134,9 +134,21 @@ func (s *Set) Answer(ctx context.Context, name string, position int64, dst []byt
 	if kind == "rows" && s.table != nil {
 		defer s.expect(at)()
 		digest, err = s.read(ctx, at, dst[digestSize:])
+		if broken, ok := errors.AsType[PartError](err); ok {
+			s.unserved.CompareAndSwap(nil, &broken)
+		}
 	} else {
 		digest, err = s.readCached(at, dst[digestSize:])
 	}
 	binary.LittleEndian.PutUint64(dst, uint64(digest))
 	return err
+}
+
+// Unserved returns the error of the first part that was changed or corrupt when another node asked for its rows, or
+// nil. s may be nil.
+func (s *Set) Unserved() error {
+	if s == nil || s.unserved.Load() == nil {
+		return nil
+	}
+	return *s.unserved.Load()
 }

@@ -17,7 +17,8 @@ import (
 //	│ test │ validation │ training                    │
 //
 // Rows are held out of all row groups of a small table, and of some evenly spaced row groups of a large one. Otherwise
-// each validation would read the whole table.
+// each validation would read the whole table. If the table is sorted by its target, any row group may be the only one
+// with some class, so all of them give rows.
 
 const (
 	fewestDonors = 32   // row groups that give held-out rows
@@ -25,12 +26,15 @@ const (
 )
 
 // draw returns how many rows each row group gives to a split, which gets a fraction of the rows that are not taken.
-func draw(groups []group, taken []int, fraction float64) []int {
+func draw(groups []group, taken []int, fraction float64, order Order) []int {
 	drawn := make([]int, len(groups))
 	if fraction == 0 {
 		return drawn
 	}
 	stride := max(1, int(min(float64(len(groups)/fewestDonors), usualShare/fraction)))
+	if order == Sorted {
+		stride = 1
+	}
 	free := func(i int) int { return groups[i].rows - taken[i] }
 	rows, given := 0, 0
 	for lo := 0; lo < len(groups); lo += stride {
@@ -89,8 +93,8 @@ func (s *Set) split(f Splits) error {
 	if s.Binding.Len(split.Validation) > 0 {
 		f.Validation = 0
 	}
-	tested := draw(training, make([]int, len(training)), f.Test)
-	validated := draw(training, tested, f.Validation)
+	tested := draw(training, make([]int, len(training)), f.Test, s.Order)
+	validated := draw(training, tested, f.Validation, s.Order)
 	s.Train, s.Test, s.held = &Rows{Set: s}, &Rows{Set: s}, make([]int, len(s.groups))
 	validation := &Rows{}
 	for i, g := range s.groups {

@@ -130,7 +130,7 @@ func (t *Table) Sample(ctx context.Context, testSplit float64) (*source.Records,
 	}
 	held := map[int]int{} // by group.first
 	training := t.trainingGroups()
-	for i, n := range draw(training, make([]int, len(training)), testSplit) {
+	for i, n := range draw(training, make([]int, len(training)), testSplit, t.Order()) {
 		held[training[i].first] = n
 	}
 	var tables []source.Named

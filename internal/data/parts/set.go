@@ -77,6 +77,10 @@ type Set struct {
 	loads  map[string]*load // by the name of the file
 	lender Lender
 
+	required  []uint64                  // see Require
+	rewritten sync.Map                  // the version of the last download from each *Part
+	unserved  atomic.Pointer[PartError] // see Unserved
+
 	work        atomic.Uint64
 	skippedRows atomic.Int64
 	warned      sync.Map // the subjects of the warnings that are given once
@@ -155,6 +159,14 @@ func (s *Set) Bound() []byte {
 	return s.bound
 }
 
+// Require makes reads fail unless their row groups have the digests that a run has stored, of which 0 is unknown. It
+// must be called before the set is used concurrently. s may be nil.
+func (s *Set) Require(digests []uint64) {
+	if s != nil {
+		s.required = digests
+	}
+}
+
 // Changed returns the error for a row group whose digest is not the one that it had before.
 func (s *Set) Changed(group int) error {
 	g := &s.groups[group]
@@ -199,10 +211,27 @@ func (s *Set) Waiting() string {
 
 // fileOf returns the name of the file with all records of a row group, or with its held-out records.
 func (s *Set) fileOf(group int, held bool) string {
-	if held {
-		return fmt.Sprintf("%s-%d-%d%s", s.coding.Key, group, s.held[group], heldSuffix)
+	return s.fileOfVersion(group, held, s.versionOf(group))
+}
+
+// versionOf returns the [download.version] with which the part of a row group was last read.
+func (s *Set) versionOf(group int) string {
+	stored, _ := s.rewritten.Load(s.groups[group].part)
+	version, _ := stored.(string)
+	return version
+}
+
+// fileOfVersion is fileOf for the records of a [download.version]. Those of a part that was written again have files of
+// their own, so that they are not taken for the original ones when the user has restored the part.
+func (s *Set) fileOfVersion(group int, held bool, version string) string {
+	key := s.coding.Key
+	if version != "" {
+		key = fmt.Sprintf("%s-%x", key, uint64(record.OfBytes([]byte(version))))
 	}
-	return fmt.Sprintf("%s-%d%s", s.coding.Key, group, allSuffix)
+	if held {
+		return fmt.Sprintf("%s-%d-%d%s", key, group, s.held[group], heldSuffix)
+	}
+	return fmt.Sprintf("%s-%d%s", key, group, allSuffix)
 }
 
 // isHeld reports whether a stretch is in a file of held-out records.
@@ -260,6 +289,9 @@ func (s *Set) read(ctx context.Context, at stretch, dst []byte) (record.Key, err
 	const mostLoads = 5
 	for loads := 0; ; loads++ {
 		digest, err := s.readCached(at, dst)
+		if err == nil && at.group < len(s.required) && cmp.Or(s.required[at.group], uint64(digest)) != uint64(digest) {
+			return 0, s.Changed(at.group)
+		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			return digest, err
 		}
@@ -330,19 +362,21 @@ func (s *Set) load(l *load, at stretch, held bool) error {
 	w = cmp.Or(w, new(workspace))
 	defer s.workspaces.Put(w)
 	digest, err := s.copyFromPeers(l.group, held, w)
+	hasAll, version := !held, s.versionOf(l.group)
 	if errors.Is(err, errNotCopied) {
-		held = false
-		digest, err = s.decodeGroup(l, w)
+		hasAll = !held || s.cache.hasRoom(int64(g.rows*s.recordSize)) // a validation must not evict the windows
+		digest, version, err = s.decodeGroup(l, w)
 	}
 	if err != nil {
 		return err
 	}
 	if n := s.held[l.group]; n > 0 && n < g.rows {
-		err = s.cache.put(s.fileOf(l.group, true), digest, w.records[:n*s.recordSize])
+		err = s.cache.put(s.fileOfVersion(l.group, true, version), digest, w.records[:n*s.recordSize])
 	}
-	if err == nil && !held {
-		err = s.cache.put(s.fileOf(l.group, false), digest, w.records)
+	if err == nil && hasAll {
+		err = s.cache.put(s.fileOfVersion(l.group, false, version), digest, w.records)
 	}
+	s.rewritten.Store(g.part, version)
 	if s.cache.isThrashing() && s.isFirstWarning(s.cache) {
 		s.log.Warn("the cache is too small for this node's shards, so it reads them many times: " + cacheRemedy)
 	}
@@ -355,12 +389,13 @@ func (s *Set) isFirstWarning(subject any) bool {
 	return !reported
 }
 
-// decodeGroup fills w.records from the table. It waits for as long as the store has transient failures.
-func (s *Set) decodeGroup(l *load, w *workspace) (record.Key, error) {
+// decodeGroup fills w.records from the table, and returns their digest and [download.version]. It waits for as long as
+// the store has transient failures.
+func (s *Set) decodeGroup(l *load, w *workspace) (digest record.Key, version string, err error) {
 	const firstPause, longestPause = 250 * time.Millisecond, 5 * time.Second
 	g := &s.groups[l.group]
 	if err := w.reserve(g.rows * s.recordSize); err != nil {
-		return 0, fmt.Errorf("%v: %w", g, err)
+		return 0, "", fmt.Errorf("%v: %w", g, err)
 	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		d, err := s.table.download(s.life, g, s.usedColumns(), &w.download)
@@ -370,9 +405,10 @@ func (s *Set) decodeGroup(l *load, w *workspace) (record.Key, error) {
 				s.log.Info("no longer waiting for data")
 			}
 			l.failure.Store(nil)
-			return s.decode(s.life, g, d, w.records)
+			digest, err = s.decode(s.life, g, d, w.records)
+			return digest, d.version, err
 		case isFinal(err) || s.life.Err() != nil:
-			return 0, err
+			return 0, "", err
 		}
 		l.failure.Store(&err)
 		if _, reported := s.warned.LoadOrStore(s.table, true); !reported {

@@ -89,7 +89,8 @@ func (w *worker) take(a *Attempt, unit, most int, params []float32, then microba
 	if err := w.fetch(mb, then); err != nil {
 		return 0, err
 	}
-	tokens, short := w.task.Trained.ComputedTokens(&w.current.batch), w.current.batch.N < w.task.Plan.Micro
+	tokens := w.task.Trained.ComputedTokens(&w.current.batch)
+	short := w.current.batch.N < w.task.Plan.Micro || w.current.isEmpty
 	if n > 0 && p.filled+tokens > p.tokens {
 		if done, err = w.flush(params); err != nil {
 			return 0, err

@@ -85,13 +85,15 @@ func (e *Engine) longestWait() (longest time.Duration) {
 	return longest
 }
 
-// AwaitedShard names the data that a worker is waiting for. It returns "" if none waits, or if the task has no shards.
-// Any goroutine may call it.
+// AwaitedShard names the data that a worker is waiting for. It returns "" if none waits, or if the task has neither
+// shards nor a table that is read in place. Any goroutine may call it.
 func (e *Engine) AwaitedShard() string {
 	for _, w := range e.workers {
 		switch awaited := int(w.wait.shard.Load()); {
 		case awaited == awaitsValidation:
 			return "the validation samples of " + e.task.Train.Info().Name
+		case awaited > 0 && !e.task.Sharded():
+			return "the samples of " + e.task.Train.Info().Name
 		case awaited > 0:
 			return e.task.DescribeShard(awaited - 1)
 		}

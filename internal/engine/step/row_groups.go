@@ -3,10 +3,12 @@ package step
 import (
 	"cmp"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/parts"
 )
 
@@ -117,6 +119,17 @@ func (t *Task) commitRowGroups(s *State, vd *Verdict) {
 		all[d.Group] = d.Value
 	}
 	s.RowGroups = all
+}
+
+// RowGroupsOf returns [Meta.RowGroups] of a checkpoint, or nil if its state is not readable.
+func RowGroupsOf(snap *checkpoint.Snapshot) []uint64 {
+	var stored struct {
+		RowGroups []uint64 `json:"row_groups"`
+	}
+	if json.Unmarshal(snap.Meta, &stored) != nil {
+		return nil
+	}
+	return stored.RowGroups
 }
 
 // readRows reads the planned samples at once, if they are rows of a table that is read in place.

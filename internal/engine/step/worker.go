@@ -153,7 +153,7 @@ func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 func (w *worker) fetch(mb, then microbatch) error {
 	w.loading.Store(true)
 	defer w.loading.Store(false)
-	if w.task.Sharded() {
+	if w.task.Sharded() || w.task.InPlace != nil {
 		defer w.endWait(w.beginWait(mb))
 	}
 	if w.checking {

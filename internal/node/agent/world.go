@@ -29,8 +29,8 @@ func (a *agent) Signs() replica.Signs {
 	s := replica.Signs{
 		Work: a.engine.WorkDone() + a.client.Received(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()), Disk: a.saver.disk.Load(),
 	}
-	if a.task.ReadsRemoteShards() {
-		s.Shard = a.engine.AwaitedShard()
+	if a.task.ReadsRemoteShards() || a.task.InPlace != nil {
+		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.InPlace.Unserved()
 	}
 	if s.Shard != "" {
 		s.Doing = "it is waiting for " + s.Shard

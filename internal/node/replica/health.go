@@ -154,6 +154,8 @@ type Signs struct {
 	Doing string // its current activity, if that can be slow: "it is waiting for samples"
 	Shard string // the remote shard that its computation waits for, or "": see step.Engine.AwaitedShard
 	Disk  uint64 // file operations of checkpoints, and bytes that a Fetch has received
+
+	BrokenData error // why the node cannot read data that another node needs from it
 }
 
 // computing is what a node does if Signs.Doing is empty.
@@ -196,6 +198,9 @@ type ownWork struct {
 // CheckOwnWork reports work that makes no progress, and ends it if other nodes or the exit wait for it. It is called with
 // every Tick.
 func (n *Node) CheckOwnWork(now time.Time, s Signs) {
+	if s.BrokenData != nil && n.gen != nil && n.exiting == nil {
+		n.saveAndFail(now, s.BrokenData)
+	}
 	o, g, doing := &n.health.work, n.gen, cmp.Or(s.Doing, computing)
 	passed := min(max(now.Sub(o.checkedAt), 0), maxTick)
 	o.checkedAt = now

@@ -174,7 +174,7 @@ func (n *Node) isUnsaved() bool {
 
 // failToCompute ends the node because its share could not be computed.
 func (n *Node) failToCompute(now time.Time, err error) {
-	if !n.task.Sharded() {
+	if !n.task.Sharded() && n.task.InPlace == nil {
 		n.exit(Exit{Err: err})
 		return
 	}
