@@ -221,10 +221,13 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	r.Account()
 	w.account(sample.Usage)
 	m.Fields, m.Table = w.manifest.Fields, &manifestTable{Binding: table.Binding, Info: tableInfo(r)}
-	if info := m.Table.Info; info.Classes > 0 {
-		if m.Table.Classes, err = r.CountClasses(ctx, info.Classes); err != nil {
-			return err
-		}
+	targets, err := r.CountTargets(ctx, m.Table.Info.Classes)
+	if err != nil {
+		return err
+	}
+	m.Table.Classes = targets.Classes
+	if targets.Invalid > 0 {
+		m.Notes.Warn("%d of the %d rows in the sample are invalid: %v", targets.Invalid, len(r.Train), targets.Cause)
 	}
 	if name := splitColumnIn(table.Columns); name != "" && !slices.Contains(c.Ignore, name) {
 		m.Notes.Warn("column %s does not split a table that is read in place (name the files after the splits)", name)
@@ -260,7 +263,7 @@ func tableNotes(table *parts.Table) diag.Log {
 	notes := table.Notes
 	if n := len(table.Others); n > 0 {
 		const text = "the run keeps the parts that it began with, and does not read %d other Parquet files, such as %s " +
-			"(to train on them, use --from RUN)"
+			"(to train on them, write another job with --from RUN --output NAME.yaml)"
 		notes = append(notes, diag.Note{Topic: diag.OnSamples, Text: fmt.Sprintf(text, n, table.Others[n-1])})
 	}
 	return notes

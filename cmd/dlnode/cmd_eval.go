@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
@@ -216,7 +217,7 @@ func (cmd *evalCommand) data() (evaluate.Data, error) {
 
 // specOn returns the dataset that --on names, which is empty if it is a path.
 func specOn(on string) (specArg, error) {
-	if _, err := os.Stat(on); err == nil && !draft.IsJobFile(on) {
+	if _, err := os.Stat(on); err == nil && !draft.IsJobFile(on) || urls.IsBucket(on) {
 		return specArg{}, nil
 	}
 	if files, err := source.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file

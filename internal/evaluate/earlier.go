@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
@@ -85,9 +86,13 @@ func scoreEarlier(ctx context.Context, saved *run.Saved, path string, req Reques
 	if req.Against, _, err = req.Loader.OpenSaved(ctx, saved); err != nil {
 		return nil, err
 	}
+	offline := req.Loader.Env.Offline
 	req.Loader.Env.Offline, req.Loader.Env.Packed = true, "" // packed data would be that of the new run
 	if req.Model, err = req.Loader.OpenToEvaluate(ctx, path, saved.Base.Model); err != nil {
 		return nil, err
+	}
+	if step.DataUseOf(req.Model.Snapshot).Parts != nil { // of a table in a bucket, only some row groups are downloaded
+		req.Loader.Env.Offline = offline
 	}
 	req.Data, req.Scores, req.Team, req.reversed = Data{heldOut: true}, AllScores, nil, true
 	r, err := Run(ctx, req)

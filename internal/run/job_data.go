@@ -81,7 +81,8 @@ func (l Loader) jobDataIn(ctx context.Context, run *Run, places []place) (*JobDa
 		own.Dir = l.Env.Dir
 		return l.unchanged(ctx, run, j, start, verifiable)
 	})
-	if failure != nil && known != nil {
+	isBound := step.DataUseOf(run.Snapshot).Parts != nil // other parts would not show which rows were trained on
+	if failure != nil && known != nil && !isBound {
 		return l.changed(ctx, run, places, known)
 	}
 	if failure != nil {

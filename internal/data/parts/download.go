@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
@@ -107,8 +108,13 @@ func (t *Table) readFooter(ctx context.Context, p *Part) (*footer, error) {
 		}
 		return t.corrupt(p, err)
 	}
+	noFooter := ErrNotParquet
+	if strings.HasSuffix(p.Name, ".parquet") {
+		noFooter = errors.New("it may be cut off (write or upload it again)")
+	}
+	noFooter = fmt.Errorf("it does not end with the footer of a Parquet file; %w", noFooter)
 	if p.Size <= trailerSize {
-		return nil, invalid(ErrNotParquet)
+		return nil, invalid(noFooter)
 	}
 	trailer := make([]byte, trailerSize)
 	if _, err := t.readAt(ctx, p, trailer, p.Size-trailerSize); err != nil {
@@ -116,7 +122,7 @@ func (t *Table) readFooter(ctx context.Context, p *Part) (*footer, error) {
 	}
 	length := trailerSize + int64(binary.LittleEndian.Uint32(trailer))
 	if string(trailer[4:]) != "PAR1" || length > p.Size {
-		return nil, invalid(fmt.Errorf("it does not end with the footer of a Parquet file, and %w", ErrNotParquet))
+		return nil, invalid(noFooter)
 	}
 	if err := buffer.Check(length); err != nil {
 		return nil, t.corrupt(p, err)

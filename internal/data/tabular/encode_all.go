@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -96,13 +97,25 @@ func withGiven(ctx context.Context, t *source.Records, o Options) (*Fitted, erro
 	return r, r.findTarget(ctx)
 }
 
-// CountClasses returns the number of training rows in each of the classes of a single target.
-func (r *Fitted) CountClasses(ctx context.Context, classes int) ([]int, error) {
-	counts, y := make([]int, classes), make([]float32, r.target.width())
-	return counts, r.Each(ctx, r.Train, func(_ int, fields [][]byte) error {
-		if _, invalid := r.target.encode(fields, y); invalid == nil {
-			counts[int(y[0])]++
+// TargetCounts describes the targets of the training rows.
+type TargetCounts struct {
+	Classes []int // the rows of each class of a single target
+	Invalid int   // rows
+	Cause   error // of the first invalid row
+}
+
+// CountTargets counts the targets of the training rows. classes is 0 unless there is a single target with classes.
+func (r *Fitted) CountTargets(ctx context.Context, classes int) (c TargetCounts, _ error) {
+	c.Classes = make([]int, classes)
+	y := make([]float32, r.target.width())
+	err := r.Each(ctx, r.Train, func(_ int, fields [][]byte) error {
+		switch _, invalid := r.target.encode(fields, y); {
+		case invalid != nil:
+			c.Invalid, c.Cause = c.Invalid+1, cmp.Or(c.Cause, invalid)
+		case classes > 0:
+			c.Classes[int(y[0])]++
 		}
 		return nil
 	})
+	return c, err
 }
