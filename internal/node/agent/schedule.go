@@ -11,7 +11,7 @@ import (
 // a group could use it.
 func (a *agent) checkSchedule(group allreduce.Config) {
 	asked := a.cfg.AllReduce
-	if group.World == 1 || asked == allreduce.Auto || asked == allreduce.Tree {
+	if group.World == 1 || asked == allreduce.Auto {
 		return
 	}
 	possible := allreduce.Algorithms(group.World, group.Zones)
