@@ -37,6 +37,10 @@ const (
 	dealtWaiting   = 0.3  // the share of the waiting time that remains if the longest samples are assigned first
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
+	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
+	rowRate = 105e6         // parameters per second
+	rowLink = 3.5 * Gigabit // the most at which a machine takes them in
+
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
 )
 
@@ -98,8 +102,9 @@ func (l layout) exchange(j *job.Job, w Work) float64 {
 	case l.units() > l.workers(), l.localSteps > 1 && j.Lora != nil:
 		bits = summedBits
 	}
-	params := float64(w.Params) + float64(w.RowParams*float64(l.batch.Global))
-	return params/packingRate + l.link.seconds(float64(bits)*params)
+	params, inRows := float64(w.Params), float64(w.RowParams*float64(l.batch.Global))
+	dense := params/packingRate + l.link.seconds(float64(bits)*params)
+	return dense + inRows/rowRate + min(l.link, rowLink).seconds(float64(bits)*inRows)
 }
 
 // waiting returns how much longer than the average the machine with the longest samples takes for a step, as a share
