@@ -34,7 +34,6 @@ type columnBuffers struct {
 
 	numbers []uint16 // 1 + the number in the block of null, and of each entry of the dictionary; 0 if it has none
 	cell    []byte
-	rows    []uint16
 }
 
 // parquetNode is a column, or a part of a nested one.
@@ -77,7 +76,7 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 			break
 		}
 		if len(p.leaves) > 0 && len(p.leaves[0].entries) > 0 {
-			n := min(rows, len(p.leaves[0].entries))
+			n := min(rows, len(p.leaves[0].entries), entriesAtOnce)
 			rows, err = rows-n, p.addEntries(p.leaves[0], n, width)
 			continue
 		}
@@ -94,9 +93,7 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 
 // repeat adds rows that have the constant.
 func (p *parquetColumn) repeat(rows int) error {
-	p.rows = slices.Grow(p.rows[:0], rows)[:rows]
-	clear(p.rows)
-	p.AddRows(p.rows...)
+	p.AddRows(make([]uint16, rows)...)
 	p.blank = mayBeSkipped(p.constant)
 	_, err := p.AddValue(inOneLine(p.constant))
 	return err
@@ -117,6 +114,9 @@ func (p *parquetColumn) checkLeaves(wantRow bool) error {
 	return nil
 }
 
+// entriesAtOnce bounds the rows of addEntries, so that its buffers stay in the processor's L1 cache.
+const entriesAtOnce = 2048
+
 // addEntries adds the next n rows of a flat column, which refer to its dictionary.
 func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 	dictionary := leaf.page.Dictionary()
@@ -124,32 +124,44 @@ func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
 		clear(p.numbers)
 	}
-	p.rows = slices.Grow(p.rows[:0], n)[:n]
-	numbers, rows := p.numbers, p.rows
 	var text []byte // of all entries, if they are strings
 	var offsets []uint32
 	if data := dictionary.Page().Data(); p.strings && data.Kind() == encoding.ByteArray {
 		text, offsets = data.ByteArray()
 	}
-	for i, entry := range leaf.entries[:n] {
-		if numbers[entry+1] == 0 {
-			var k uint16
-			var err error
-			if offsets != nil && entry >= 0 && isWord(text[offsets[entry]:offsets[entry+1]], width) { // fast path
-				k, err = p.AddValue(text[offsets[entry]:offsets[entry+1]])
-			} else {
-				k, err = p.addEntry(leaf, dictionary, entry, width)
-			}
-			if err != nil {
-				return err
-			}
-			numbers[entry+1] = k + 1
+	var rows [entriesAtOnce]uint16
+	var added [entriesAtOnce]int32
+	for _, entry := range numberEntries(rows[:], added[:], leaf.entries[:n], p.numbers, p.NumValues()) {
+		var err error
+		if offsets != nil && entry >= 0 && isWord(text[offsets[entry]:offsets[entry+1]], width) { // fast path
+			_, err = p.AddValue(text[offsets[entry]:offsets[entry+1]])
+		} else {
+			_, err = p.addEntry(leaf, dictionary, entry, width)
 		}
-		rows[i] = numbers[entry+1] - 1
+		if err != nil {
+			return err
+		}
 	}
-	p.AddRows(rows...)
+	p.AddRows(rows[:n]...)
 	leaf.entries = leaf.entries[n:]
 	return nil
+}
+
+// numberEntries stores the number of each entry's value in rows. numbers is as in columnBuffers, for a block that has
+// some values already. The result, in the memory of added, is the entries that have got the next numbers.
+func numberEntries(rows []uint16, added, entries []int32, numbers []uint16, values int) []int32 {
+	rows, count := rows[:len(entries)], 0
+	for i, entry := range entries {
+		number := int(numbers[entry+1])
+		if number == 0 {
+			added[count] = entry
+			count++
+			number = values + count
+			numbers[entry+1] = uint16(number)
+		}
+		rows[i] = uint16(number - 1)
+	}
+	return added[:count]
 }
 
 // addEntry is addValue for an entry of a dictionary, or for null if entry is -1.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 )
@@ -62,16 +63,28 @@ func (l *parquetLeaf) nextPage() (err error) {
 		l.entries = l.entries[:l.page.NumValues()]
 		return nil
 	}
-	all := l.entryBuffer[:0]
-	for _, level := range l.page.DefinitionLevels() {
-		entry := int32(-1)
-		if level > 0 {
-			entry, l.entries = l.entries[0], l.entries[1:]
-		}
-		all = append(all, entry)
-	}
-	l.entries, l.entryBuffer = all, all
+	l.entryBuffer = withNulls(l.entryBuffer, l.entries, l.page.DefinitionLevels())
+	l.entries = l.entryBuffer
 	return nil
+}
+
+// withNulls returns an entry for each definition level: -1 for level 0, and otherwise the next of entries. It reuses
+// dst, and panics if there are too few entries.
+//
+// Nulls are often as good as random, so the loop has no branch.
+func withNulls(dst, entries []int32, levels []byte) []int32 {
+	dst = slices.Grow(dst[:0], len(levels))[:len(levels)]
+	end := len(levels)
+	for ; end > 0 && levels[end-1] == 0; end-- { // no entry follows these
+		dst[end-1] = -1
+	}
+	next := 0
+	for i, level := range levels[:end] {
+		isNull := (int32(level) - 1) >> 31 // all bits or none
+		dst[i] = entries[next] | isNull
+		next += int(1 + isNull)
+	}
+	return dst
 }
 
 // peek returns the next value, or a null value if there is none.

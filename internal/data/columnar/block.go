@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"unsafe"
 
 	"github.com/dlnode/dlnode/internal/data/buffer"
 )
@@ -18,19 +19,22 @@ type Block struct {
 
 // A Chunk is a column of a [Block]. It consists of bytes, so that it can lie in a memory-mapped file.
 type Chunk struct {
-	index   []byte // for each row, the number of its value as a uint16
+	index   []byte // for each row, the number of its value as a uint16 in the processor's byte order
 	offsets []byte // where each value begins in text, and where the last one ends, each as a uint32
 	text    []byte
 }
 
 // Field returns the field of row i of the block.
-func (c *Chunk) Field(i int) []byte { return c.value(binary.LittleEndian.Uint16(c.index[2*i:])) }
+func (c *Chunk) Field(i int) []byte { return c.value(binary.NativeEndian.Uint16(c.index[2*i:])) }
 
 func (c *Chunk) value(k uint16) []byte {
 	bounds := binary.LittleEndian.Uint64(c.offsets[4*int(k):])
 	begin, end := uint32(bounds), uint32(bounds>>32)
 	return c.text[begin:end:end]
 }
+
+// NumValues returns the number of values, of which some may be in no row.
+func (c *Chunk) NumValues() int { return len(c.offsets)/4 - 1 }
 
 // Text returns the concatenated values.
 func (c *Chunk) Text() []byte { return c.text }
@@ -41,7 +45,7 @@ type Gatherer struct {
 	slots [MaxRows + 1]uint16 // for each value of a chunk, 1 + its index in the column, or 0
 }
 
-// Select sets the rows, which must be in ascending order. The first row of the block has the number first.
+// Select sets the rows, which must be distinct and in ascending order. The first row of the block has the number first.
 func (g *Gatherer) Select(rows []int, first int) {
 	g.rows = slices.Grow(g.rows[:0], len(rows))
 	for _, row := range rows {
@@ -52,13 +56,18 @@ func (g *Gatherer) Select(rows []int, first int) {
 // Gather fills dst with the selected rows of a chunk.
 func (g *Gatherer) Gather(dst *Column, c *Chunk) {
 	index, from := slices.Grow(dst.Index[:0], len(g.rows))[:len(g.rows)], c.index
-	for i, row := range g.rows {
-		at := 2 * int(row)
-		index[i] = binary.LittleEndian.Uint16(from[at : at+2])
+	if len(from) == 2*len(index) { // all rows are selected
+		copy(bytesOf(index), from)
+	} else {
+		for i, row := range g.rows {
+			at := 2 * int(row)
+			index[i] = binary.NativeEndian.Uint16(from[at : at+2])
+		}
 	}
-	all := len(c.offsets)/4 - 1
+	all := c.NumValues()
 	values := slices.Grow(dst.Values[:0], min(all, len(index)))
-	if 2*all <= len(index) { // dropping the unused values would cost more than it saves
+	// If there are few values, dropping the unused ones would cost more than it saves.
+	if 2*all <= len(index) || usesAllInOrder(index, all) {
 		values = values[:all]
 		for k := range values {
 			values[k] = c.value(uint16(k))
@@ -75,6 +84,16 @@ func (g *Gatherer) Gather(dst *Column, c *Chunk) {
 	}
 	clear(g.slots[:all])
 	dst.Values, dst.Index = values, index
+}
+
+// usesAllInOrder reports whether each of some values is in a row, and they are in the order of their first rows.
+func usesAllInOrder(index []uint16, values int) bool {
+	seen, early := 0, 0
+	for _, k := range index {
+		early |= seen - int(k) // negative if the row skips a value
+		seen = max(seen, int(k)+1)
+	}
+	return early >= 0 && seen == values
 }
 
 // A Builder builds a [Chunk] of at most [MaxRows] rows. Call Reset first.
@@ -97,17 +116,17 @@ func (b *Builder) AddValue(value []byte) (k uint16, err error) {
 	}
 	b.text = append(b.text, value...)
 	b.offsets = binary.LittleEndian.AppendUint32(b.offsets, uint32(len(b.text)))
-	return uint16(len(b.offsets)/4 - 2), nil
+	return uint16(b.NumValues() - 1), nil
 }
 
 // AddRows appends a row for each of the numbers of values.
 func (b *Builder) AddRows(values ...uint16) {
-	end := len(b.index)
-	b.index = slices.Grow(b.index, 2*len(values))[:end+2*len(values)]
-	added := b.index[end:]
-	for i, k := range values {
-		binary.LittleEndian.PutUint16(added[2*i:], k)
-	}
+	b.index = append(b.index, bytesOf(values)...)
+}
+
+// bytesOf returns the memory of some numbers of values.
+func bytesOf(values []uint16) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(values))), 2*len(values))
 }
 
 // BlocksOf returns the block that some builders hold, or none if it has no rows. It is valid until they change.

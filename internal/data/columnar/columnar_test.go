@@ -82,3 +82,17 @@ func TestAnyRowsOfAChunkAreGathered(t *testing.T) {
 		wantFields(t, &c, want)
 	})
 }
+
+func TestOnlyAnIndexWithAllValuesInOrderIsKept(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		index []uint16
+		want  bool
+	}{
+		{[]uint16{0, 1, 0, 2}, true}, {[]uint16{0, 2, 1}, false}, {[]uint16{0, 1, 1}, false}, {[]uint16{1, 2, 0}, false},
+	} {
+		if got := usesAllInOrder(c.index, 3); got != c.want {
+			t.Errorf("%v: got %v", c.index, got)
+		}
+	}
+}

@@ -35,6 +35,10 @@ type batchReader struct {
 
 func newBatchReaders() *sync.Pool { return &sync.Pool{New: func() any { return new(batchReader) }} }
 
+// joinedReaders serves all results of [Join], each of which is often read only once. Other tables have pools of their
+// own, since a reader keeps pointers into a table's mapped files.
+var joinedReaders = newBatchReaders()
+
 // EachBatch calls use with the given columns of the rows of a table, which must be in file order. A batch is valid only
 // during the call. EachBatch stops at the first error.
 func (r *Records) EachBatch(ctx context.Context, rows, columns []int, use func(*Batch) error) error {

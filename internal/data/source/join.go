@@ -14,11 +14,11 @@ type Named struct {
 }
 
 // Join returns the rows of some tables with the same columns, in order. All are training rows. Invalid rows are
-// skipped.
+// skipped. The tables must lie in the heap.
 func Join(tables []Named) *Records {
 	r := &Records{
 		Header: tables[0].Columns(), Failures: &diag.Failures{Skip: true}, Usage: &schema.Usage{},
-		several: true, batchReaders: newBatchReaders(),
+		several: true, batchReaders: joinedReaders,
 	}
 	for _, t := range tables {
 		f := &tableFile{keptFile: keptFile{Table: t.Table}, path: t.Path, name: t.Name}
