@@ -147,17 +147,22 @@ func (r *Rows) unpack(i int, rec []byte, x, y []float32) (id uint64, err error) 
 }
 
 // ReadAhead begins to load the row groups of the samples [lo, hi) of a dataset, and keeps those that are loaded in the
-// cache. It does nothing unless the dataset is read in place.
-func ReadAhead(dataset any, lo, hi int) {
+// cache. It reports whether all are loaded. It does nothing unless the dataset is read in place.
+func ReadAhead(dataset any, lo, hi int) (isLoaded bool) {
 	r := Of(dataset)
 	if r == nil || lo >= hi {
-		return
+		return true
 	}
+	isLoaded = true
 	_, first := dataset.(View).InPlace(lo)
 	_, last := dataset.(View).InPlace(hi - 1)
 	for first <= last {
 		s := r.from(first)
-		r.Set.expect(s)()
+		if r.Set.cached(s) == "" {
+			r.Set.begin(s)
+			isLoaded = false
+		}
 		first += s.n
 	}
+	return isLoaded
 }

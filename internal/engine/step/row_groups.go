@@ -151,7 +151,8 @@ func (s *samples) readRows(mb microbatch) (err error) {
 	return err
 }
 
-// readAhead begins to load the current and the next window of the shard of a microbatch.
+// readAhead begins to load the current window of the shard of a microbatch. Once that is loaded, it begins to load the
+// next one, which would otherwise delay the current windows of the other shards.
 func (t *Task) readAhead(mb microbatch) {
 	if mb.kind != Update || !t.Sharded() || t.Plan.Shards.Window == 0 {
 		return
@@ -162,7 +163,12 @@ func (t *Task) readAhead(mb microbatch) {
 	if t.Plan.Epoch(mb.step) == t.Plan.Epoch(lastStep) && last[0] == current[0] { // the run ends in this window
 		next = nil
 	}
-	for _, r := range slices.Concat(current, next) {
+	for _, r := range current {
+		if !parts.ReadAhead(t.Train, r.Lo, r.Hi) {
+			next = nil
+		}
+	}
+	for _, r := range next {
 		parts.ReadAhead(t.Train, r.Lo, r.Hi)
 	}
 }
