@@ -23,14 +23,15 @@ func isIDs(d subject, p dataset.Part) bool { return hasIDs(d) && p.Name == table
 func idLayers(d subject) network {
 	lo, hi, bins := d.Info.IDs()
 	const embedding = "embedding: {input_dim: %d, output_dim: %d, sparse: true, embeddings_initializer: zeros}"
-	return network{fmt.Sprintf(embedding, bins, embeddingWidth(hi-lo)), "flatten: {}"}
+	return network{fmt.Sprintf(embedding, bins, embeddingWidth(hi-lo, d.Samples)), "flatten: {}"}
 }
 
 // embeddingWidth returns the size of the vector of an ID. Many columns get narrower vectors, since the time of a step
-// grows with their total.
-func embeddingWidth(columns int) int {
-	const narrowest, widest, total = 4, 16, 160
-	width := widest
+// grows with their total. More samples can train a larger total.
+func embeddingWidth(columns, samples int) int {
+	const narrowest, widest = 4, 16
+	const leastTotal, mostTotal, samplesPerElement = 160, 320, 50_000
+	width, total := widest, min(max(leastTotal, samples/samplesPerElement), mostTotal)
 	for width > narrowest && width*columns > total {
 		width /= 2
 	}

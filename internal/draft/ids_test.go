@@ -173,3 +173,14 @@ func workOf(t *testing.T, text string) Work {
 	}
 	return w
 }
+
+func TestALargeTableGetsWiderVectors(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ columns, samples, want int }{
+		{10, 1e4, 16}, {11, 1e4, 8}, {22, 4e6, 4}, {22, 4e7, 8}, {20, 4e7, 16}, {41, 1e9, 4},
+	} {
+		if got := embeddingWidth(c.columns, c.samples); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
