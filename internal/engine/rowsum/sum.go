@@ -3,7 +3,7 @@
 // Terms are rounded to integers as in package exact, so each row of the mean is bit-identical to that of a dense sum.
 // But only the rows that the step uses exist:
 //
-//	unit ──Add──► totals of this rank ──Append──► all ranks ──Merge──► totals of the step ──Finish──► mean
+//	unit ──Add──► totals of this rank ──Append──► all ranks ──Finish──► mean
 //
 // A rank sends its totals to all others, and each adds them up itself. An all-reduce would have to send the rows of
 // all ranks twice, mostly as zeros, after another exchange to agree on them.
@@ -21,9 +21,6 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/rowset"
 )
-
-// stripes is the number of stripes. Row i belongs to stripe i % stripes.
-const stripes = 32
 
 // Rows is some rows of a gradient.
 type Rows = rowset.Rows[float32]
@@ -43,31 +40,54 @@ type Sum struct {
 	encodeStripe func(i int) // kept, so that Append does not allocate
 }
 
-// stripe holds the totals of the rows whose indices have one remainder.
+// stripe holds what a rank has summed of the rows of one stripe.
 type stripe struct {
-	mu     sync.Mutex
-	totals rowset.Set[float64] // integers
-	ints   uint64              // the sum mod 2^64 of the terms that Add has rounded
-	field  uint8               // the largest exponent field of those terms
-
-	// indexSum is what the indices in totals must add up to. It reveals a flipped bit that would move a total to
-	// another row, which the checksum of the integers cannot.
-	indexSum uint64
-
-	encoded []byte               // memory for Append
-	row     []int64              // likewise
-	order   []uint64             // likewise
-	decoded rowset.Rows[float64] // memory for Merge
+	mu sync.Mutex
+	totals
+	ints    uint64 // the sum mod 2^64 of the terms that Add has rounded
+	field   uint8  // the largest exponent field of those terms
+	encoded []byte // memory for Append
 }
+
+// totals holds rows of integers.
+type totals struct {
+	rowset.Set[float64]
+
+	// indexSum is what the indices must add up to. It reveals a flipped bit that would move a total to another row,
+	// which the checksum of the integers cannot.
+	indexSum uint64
+}
+
+func (t *totals) reset(width int) {
+	t.Reset()
+	t.Width, t.indexSum = width, 0
+}
+
+// add adds rows of integers.
+func (t *totals) add(indices []uint32, values []float64) {
+	known := len(t.Indices)
+	positions := t.Locate(indices)
+	kernel.AddToRowsF64(t.Values, values, positions, t.Width)
+	t.indexSum += sumOf(t.Indices[known:])
+}
+
+// A workspace is the memory for encoding or finishing one stripe. A thread uses it for one stripe after the other, so
+// it stays in the processor's cache.
+type workspace struct {
+	sorter
+	row     []int64              // that is being encoded
+	decoded rowset.Rows[float64] // of one rank
+	merged  totals               // of all ranks
+	mean    []float32            // in the order of the totals
+}
+
+var workspaces = sync.Pool{New: func() any { return new(workspace) }}
 
 // New returns the sum for a table of some rows of width values each. A step has at most the given number of terms,
 // over all ranks. Reset the sum before use.
 func New(tableRows, width, terms int) *Sum {
 	s := &Sum{tableRows: tableRows, width: width, bits: exact.Bits(terms)}
-	for i := range s.stripes {
-		s.stripes[i].totals.Width = width
-	}
-	s.encodeStripe = func(i int) { s.stripes[i].encode() }
+	s.encodeStripe = s.encode
 	return s
 }
 
@@ -76,8 +96,8 @@ func (s *Sum) Reset(exponent int16) {
 	s.exponent = exponent
 	for i := range s.stripes {
 		p := &s.stripes[i]
-		p.totals.Reset()
-		p.ints, p.field, p.indexSum = 0, 0, 0
+		p.reset(s.width)
+		p.ints, p.field = 0, 0
 	}
 }
 
@@ -118,7 +138,7 @@ func (s *Sum) Add(term Rows, m *Scratch) (beyond int) {
 // sortByStripe sets positions and indices. The rows of stripe i are those from starts[i] to starts[i+1].
 func (m *Scratch) sortByStripe(indices []uint32) (starts [stripes + 1]int) {
 	for _, index := range indices {
-		starts[index%stripes+1]++
+		starts[stripeOf(index)+1]++
 	}
 	for i := range stripes {
 		starts[i+1] += starts[i]
@@ -126,19 +146,11 @@ func (m *Scratch) sortByStripe(indices []uint32) (starts [stripes + 1]int) {
 	m.positions, m.indices = resize(m.positions, len(indices)), resize(m.indices, len(indices))
 	next := starts
 	for position, index := range indices {
-		at := next[index%stripes]
+		at := next[stripeOf(index)]
 		m.positions[at], m.indices[at] = uint32(position), index
-		next[index%stripes]++
+		next[stripeOf(index)]++
 	}
 	return starts
-}
-
-// add adds rows of integers to the totals.
-func (p *stripe) add(indices []uint32, values []float64) {
-	known := len(p.totals.Indices)
-	positions := p.totals.Locate(indices)
-	kernel.AddToRowsF64(p.totals.Values, values, positions, p.totals.Width)
-	p.indexSum += sumOf(p.totals.Indices[known:])
 }
 
 // Ints returns the sum mod 2^64 of all integers that Add has rounded: see exact.Sum.Ints.
@@ -162,30 +174,68 @@ func (s *Sum) Seen() int16 {
 func (s *Sum) Used() [][]uint32 {
 	lists := make([][]uint32, stripes)
 	for i := range lists {
-		lists[i] = s.stripes[i].totals.Indices
+		lists[i] = s.stripes[i].Indices
 	}
 	return lists
 }
 
-// Finish divides the totals by a divisor, as exact.Finish does. It returns the rows of the mean that are not zero, in
-// several parts, which are valid until the next Finish.
+// Finish divides the totals of all ranks by a divisor, as exact.Finish does. It returns the rows of the mean that are
+// not zero, in several parts, which are valid until the next Finish. Rows that are close in the table are close in a
+// part, which saves an update most of its misses of the TLB.
+//
+// messages is nil if this rank is alone. Otherwise there is one for each rank, this one included. Each begins with the
+// result of that rank's Append, which Finish removes from it.
 //
 // Unless a bit has flipped or a grid has overflowed, total is the sum of the Ints of all ranks.
-func (s *Sum) Finish(divisor float64, parallel ParallelFor) (mean []Rows, total uint64) {
-	var totals [stripes]uint64
+func (s *Sum) Finish(messages [][]byte, divisor float64, parallel ParallelFor) (mean []Rows, total uint64) {
+	received := make([][stripes][]byte, len(messages))
+	for rank := range messages {
+		received[rank], messages[rank] = cutStripes(messages[rank])
+	}
+	var sums [stripes]uint64
 	parallel(stripes, func(i int) {
-		p, out := &s.stripes[i], &s.mean[i]
-		out.Values = resize(out.Values, len(p.totals.Values))
-		whole := []exact.Window{{Hi: len(out.Values)}}
-		totals[i] = exact.Finish(out.Values, p.totals.Values, 0, whole, []int16{s.exponent}, s.bits, divisor)
-		totals[i] += p.indexSum - sumOf(p.totals.Indices)
-		out.Indices = append(out.Indices[:0], p.totals.Indices...)
-		dropZeros(out, s.width)
+		w := workspaces.Get().(*workspace)
+		defer workspaces.Put(w)
+		all := &s.stripes[i].totals
+		if messages != nil {
+			all = s.merge(w, i, received)
+		}
+		sums[i] = s.divide(w, &s.mean[i], all, divisor)
 	})
-	for _, sum := range totals {
+	for _, sum := range sums {
 		total += sum
 	}
 	return s.mean[:], total
+}
+
+// merge adds up stripe i of all ranks in a workspace.
+func (s *Sum) merge(w *workspace, i int, received [][stripes][]byte) *totals {
+	w.merged.reset(s.width)
+	for rank := range received {
+		if s.decode(&w.decoded, i, received[rank][i]) {
+			w.merged.add(w.decoded.Indices, w.decoded.Values)
+		} else {
+			w.merged.indexSum += 0x9e3779b97f4a7c15 // any odd number spoils the total
+		}
+	}
+	return &w.merged
+}
+
+// divide is Finish for the totals of one stripe.
+func (s *Sum) divide(w *workspace, mean *Rows, all *totals, divisor float64) (total uint64) {
+	w.mean = resize(w.mean, len(all.Values))
+	whole := []exact.Window{{Hi: len(w.mean)}}
+	total = exact.Finish(w.mean, all.Values, 0, whole, []int16{s.exponent}, s.bits, divisor)
+
+	order := w.byRun(all.Indices, s.tableRows)
+	mean.Indices, mean.Values = resize(mean.Indices, len(order)), resize(mean.Values, len(w.mean))
+	kernel.GatherRows(mean.Values, w.mean, order, s.width)
+	for k, position := range order {
+		mean.Indices[k] = all.Indices[position]
+	}
+	total += all.indexSum - sumOf(mean.Indices)
+	dropZeros(mean, s.width)
+	return total
 }
 
 // dropZeros removes the rows whose values are all zero.
@@ -222,6 +272,3 @@ func sumOf(indices []uint32) (sum uint64) {
 	}
 	return sum
 }
-
-// resize returns a slice of n elements, in the memory of s if that suffices. Their values are undefined.
-func resize[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }

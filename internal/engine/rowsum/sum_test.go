@@ -21,8 +21,12 @@ const testExponent = 3 // the values of drawTerm are below 2^3
 
 func drawTerm(t *rapid.T, tableRows, width int) (term Rows) {
 	term.Indices = rapid.SliceOfNDistinct(rapid.Uint32Max(uint32(tableRows-1)), 0, 20, rapid.ID).Draw(t, "indices")
+	value := rapid.Float32Range(-7.9, 7.9)
+	if rapid.Bool().Draw(t, "quantized") {
+		value = rapid.Map(rapid.IntRange(-8, 7), func(n int) float32 { return float32(n) / 4 })
+	}
 	n := len(term.Indices) * width
-	term.Values = rapid.SliceOfN(rapid.Float32Range(-7.9, 7.9), n, n).Draw(t, "values")
+	term.Values = rapid.SliceOfN(value, n, n).Draw(t, "values")
 	return term
 }
 
@@ -40,7 +44,8 @@ func byIndex(parts []Rows, width int) map[uint32][]float32 {
 func TestTheMeanIsThatOfADenseSumOnAnyRanks(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		tableRows, width := rapid.IntRange(1, 300).Draw(t, "rows"), rapid.IntRange(1, 20).Draw(t, "width")
+		tableRows := rapid.OneOf(rapid.IntRange(1, 300), rapid.Just(2*stripes*runRows+7)).Draw(t, "rows")
+		width := rapid.IntRange(1, 20).Draw(t, "width")
 		terms, world := rapid.IntRange(1, 9).Draw(t, "terms"), rapid.IntRange(1, 4).Draw(t, "world")
 		divisor := float64(rapid.IntRange(1, 100).Draw(t, "divisor"))
 		windows, exps := []exact.Window{{Hi: tableRows * width}}, []int16{testExponent}
@@ -67,8 +72,7 @@ func TestTheMeanIsThatOfADenseSumOnAnyRanks(t *testing.T) {
 			messages = append(messages, s.Append(nil, sequential))
 			ints, seen = ints+s.Ints(), max(seen, s.Seen())
 		}
-		ranks[0].Merge(messages, sequential)
-		mean, total := ranks[0].Finish(divisor, sequential)
+		mean, total := ranks[0].Finish(messages, divisor, sequential)
 		if total != ints || ints != dense.Ints() || seen != dense.Seen()[0] {
 			t.Fatalf("total %x, integers %x and exponent %d; the dense sum has %x and %d",
 				total, ints, seen, dense.Ints(), dense.Seen()[0])
@@ -87,6 +91,32 @@ func TestTheMeanIsThatOfADenseSumOnAnyRanks(t *testing.T) {
 	})
 }
 
+func TestTheRowsOfAStripeAreSortedAndKeepTheirIndices(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		tableRows := rapid.IntRange(1, 1<<24).Draw(t, "rows")
+		indices := rapid.SliceOf(rapid.Uint32Max(uint32(tableRows-1))).Draw(t, "indices")
+		var byStripe [stripes][]uint32
+		for _, index := range indices {
+			stripe := stripeOf(index)
+			if got := indexAt(int(stripe), uint64(placeOf(index))); got != uint64(index) {
+				t.Fatalf("row %d becomes %d", index, got)
+			}
+			byStripe[stripe] = append(byStripe[stripe], index)
+		}
+		var s sorter
+		for _, rows := range byStripe {
+			var got []uint32
+			for _, position := range s.byIndex(rows, tableRows) {
+				got = append(got, rows[position])
+			}
+			if !slices.Equal(got, slices.Sorted(slices.Values(rows))) {
+				t.Fatalf("%v is sorted as %v", rows, got)
+			}
+		}
+	})
+}
+
 // smallSum returns a sum of one term. The values of its first row add up to 0, however they are scaled.
 func smallSum() *Sum {
 	s := New(100, 3, 4)
@@ -99,14 +129,12 @@ func TestAFlippedBitInAMessageChangesTheTotalOrNothing(t *testing.T) {
 	t.Parallel()
 	sender := smallSum()
 	message := sender.Append(nil, sequential)
-	mean, _ := sender.Finish(1, sequential)
+	mean, _ := sender.Finish(nil, 1, sequential)
 	want := byIndex(mean, 3)
 	for bit := range 8 * len(message) {
 		corrupt := slices.Clone(message)
 		corrupt[bit/8] ^= 1 << (bit % 8)
-		s := smallSum()
-		s.Merge([][]byte{corrupt}, sequential)
-		mean, total := s.Finish(1, sequential)
+		mean, total := smallSum().Finish([][]byte{corrupt}, 1, sequential)
 		if got := byIndex(mean, 3); total == sender.Ints() && !maps.EqualFunc(got, want, slices.Equal) {
 			t.Errorf("bit %d of byte %d goes unnoticed, and gives %v", bit%8, bit/8, got)
 		}
@@ -117,11 +145,12 @@ func TestAFlippedIndexInMemoryChangesTheTotal(t *testing.T) {
 	t.Parallel()
 	for _, sends := range []bool{false, true} {
 		s := smallSum()
-		s.stripes[7].totals.Indices[0] ^= 2 * stripes // another row of the same stripe
+		s.stripes[0].Indices[0] ^= 16 // another row of the same stripe
+		var messages [][]byte
 		if sends {
-			s.Merge([][]byte{s.Append(nil, sequential)}, sequential)
+			messages = [][]byte{s.Append(nil, sequential)}
 		}
-		if _, total := s.Finish(1, sequential); total == s.Ints() {
+		if _, total := s.Finish(messages, 1, sequential); total == s.Ints() {
 			t.Errorf("the flip goes unnoticed; the rank sends its totals: %v", sends)
 		}
 	}
@@ -152,13 +181,12 @@ func TestAQuantizedRowTakesFourBitsForEachValue(t *testing.T) {
 	}
 }
 
-// FuzzMerge checks that no message makes Merge panic, or yields a row beyond the table.
+// FuzzMerge checks that no message makes Finish panic, or yields a row beyond the table.
 func FuzzMerge(f *testing.F) {
 	f.Add(smallSum().Append(nil, sequential))
 	f.Fuzz(func(t *testing.T, message []byte) {
 		s := smallSum()
-		s.Merge([][]byte{message}, sequential)
-		mean, _ := s.Finish(1, sequential)
+		mean, _ := s.Finish([][]byte{message}, 1, sequential)
 		for index := range byIndex(mean, s.width) {
 			if int(index) >= s.tableRows {
 				t.Errorf("row %d of %d", index, s.tableRows)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/rowset"
 )
 
 // The encoding of a sum is the length of each stripe in 4 bytes, followed by the stripes. All integers are
@@ -26,6 +27,7 @@ const (
 	rowOverhead    = 3 + 1 + 1 // at most
 	leastRow       = 1 + 1
 	newSize        = 0x80
+	leastBits      = 4  // of a value in a row that is not zero; most quantized rows then have the same size
 	maxBits        = 55 // of a total, which is at most 2^53, with its sign
 )
 
@@ -48,27 +50,25 @@ func (s *Sum) Append(b []byte, parallel ParallelFor) []byte {
 	return b
 }
 
-// encode sets stripe.encoded.
-func (p *stripe) encode() {
-	width := p.totals.Width
-	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(p.totals.Indices)))
-	p.row, p.order = resize(p.row, width), resize(p.order, len(p.totals.Indices))
-	for i, index := range p.totals.Indices {
-		p.order[i] = uint64(index/stripes)<<32 | uint64(i)
-	}
-	slices.Sort(p.order)
+// encode sets stripe.encoded of stripe i.
+func (s *Sum) encode(i int) {
+	w := workspaces.Get().(*workspace)
+	defer workspaces.Put(w)
+	p := &s.stripes[i]
+	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(p.Indices)))
+	w.row = resize(w.row, s.width)
 	var lastPlace uint64
 	var lastSize uint
-	for _, key := range p.order {
-		place, i := key>>32, int(uint32(key))
-		shift, size := toIntegers(p.row, p.totals.Values[i*width:][:width])
+	for _, position := range w.byIndex(p.Indices, s.tableRows) {
+		place := uint64(placeOf(p.Indices[position]))
+		shift, size := toIntegers(w.row, p.Values[int(position)*s.width:][:s.width])
 		b = binary.AppendUvarint(b, place-lastPlace)
 		if size == lastSize {
 			b = append(b, byte(shift))
 		} else {
 			b = append(b, byte(shift)|newSize, byte(size))
 		}
-		b, lastPlace, lastSize = appendBits(b, p.row, shift, size), place, size
+		b, lastPlace, lastSize = appendBits(b, w.row, shift, size), place, size
 	}
 	p.encoded = binary.LittleEndian.AppendUint64(b, p.indexSum+uint64(kernel.CRC32C(0, b)))
 }
@@ -85,7 +85,7 @@ func toIntegers(ints []int64, row []float64) (shift, size uint) {
 		return 0, 0
 	}
 	shift = uint(bits.TrailingZeros64(uint64(anyBit)))
-	return shift, min(uint(bits.Len64(uint64(magnitude>>shift)))+1, maxBits)
+	return shift, min(max(uint(bits.Len64(uint64(magnitude>>shift)))+1, leastBits), maxBits)
 }
 
 // appendBits appends size bits of each integer, from bit shift on.
@@ -104,27 +104,6 @@ func appendBits(b []byte, ints []int64, shift, size uint) []byte {
 	return out[:end]
 }
 
-// Merge replaces the totals by the sum of those of all ranks, this one included. Each of messages begins with the
-// result of a rank's Append, which Merge removes from it. If one is corrupt, the total of Finish shows that.
-func (s *Sum) Merge(messages [][]byte, parallel ParallelFor) {
-	parts := make([][stripes][]byte, len(messages))
-	for rank := range messages {
-		parts[rank], messages[rank] = cutStripes(messages[rank])
-	}
-	parallel(stripes, func(i int) {
-		p := &s.stripes[i]
-		p.totals.Reset()
-		p.indexSum = 0
-		for rank := range parts {
-			if s.decode(i, parts[rank][i]) {
-				p.add(p.decoded.Indices, p.decoded.Values)
-			} else {
-				p.indexSum += 0x9e3779b97f4a7c15 // any odd number spoils the total
-			}
-		}
-	})
-}
-
 // cutStripes returns the encoded stripes at the start of b, and the rest of b. Those that b lacks are empty.
 func cutStripes(b []byte) (parts [stripes][]byte, rest []byte) {
 	if len(b) < 4*stripes {
@@ -141,18 +120,17 @@ func cutStripes(b []byte) (parts [stripes][]byte, rest []byte) {
 	return parts, rest
 }
 
-// decode sets stripe.decoded of stripe i, and reports whether b is a valid encoding of that stripe.
-func (s *Sum) decode(i int, b []byte) (ok bool) {
+// decode fills out, and reports whether b is a valid encoding of stripe i.
+func (s *Sum) decode(out *rowset.Rows[float64], i int, b []byte) (ok bool) {
 	if len(b) < stripeOverhead {
 		return false
 	}
 	count, end := binary.LittleEndian.Uint32(b), len(b)-8
-	if uint64(count) > uint64(min((end-4)/leastRow, s.tableRows/stripes+1)) {
+	if uint64(count) > uint64(min((end-4)/leastRow, s.tableRows/stripes+runRows)) {
 		return false
 	}
-	out := &s.stripes[i].decoded
 	out.Indices, out.Values = resize(out.Indices, int(count)), resize(out.Values, int(count)*s.width)
-	at, index := 4, uint64(i)
+	at, place := 4, uint64(0)
 	var size uint
 	for k := range out.Indices {
 		gap, n := binary.Uvarint(b[at : at+3]) // the checksum follows, so 8 bytes are there
@@ -164,8 +142,8 @@ func (s *Sum) decode(i int, b []byte) (ok bool) {
 		if shift >= newSize {
 			shift, size, at = shift-newSize, uint(b[at]), at+1
 		}
-		index += gap * stripes
-		next := at + valueBytes(s.width, int(size))
+		place += gap
+		index, next := indexAt(i, place), at+valueBytes(s.width, int(size))
 		if next > end || size > maxBits || index >= uint64(s.tableRows) {
 			return false
 		}
@@ -176,21 +154,23 @@ func (s *Sum) decode(i int, b []byte) (ok bool) {
 	return at == end && sumOf(out.Indices)+uint64(kernel.CRC32C(0, b[:end])) == binary.LittleEndian.Uint64(b[end:])
 }
 
+// nibbles holds the signed integers of 4 bits.
+var nibbles = [16]float64{0, 1, 2, 3, 4, 5, 6, 7, -8, -7, -6, -5, -4, -3, -2, -1}
+
 // readBits is the inverse of appendBits. b has at least 8 bytes after the values.
 func readBits(row []float64, b []byte, shift, size uint) {
 	if size == 0 {
 		clear(row)
 		return
 	}
-	unused := (64 - size) & 63
-	if uint(len(row))*size <= 64 { // fast path for a quantized row
-		word := binary.LittleEndian.Uint64(b)
-		for j := range row {
-			row[j] = float64(int64(word<<unused) >> unused << (shift & 63))
-			word >>= size & 63
+	if size == leastBits && len(row)%2 == 0 { // fast path for a quantized row
+		scale := float64(int64(1) << (shift & 63))
+		for j, pair := range b[:len(row)/2] {
+			row[2*j], row[2*j+1] = nibbles[pair&15]*scale, nibbles[pair>>4]*scale
 		}
 		return
 	}
+	unused := (64 - size) & 63
 	var bit uint
 	for j := range row {
 		word := binary.LittleEndian.Uint64(b[bit/8:]) >> (bit % 8)

@@ -161,11 +161,11 @@ func CompleteReduce(t *Task, a *Attempt, c Contribution, headers [][]byte, total
 	if a.Kind != Update {
 		return r
 	}
+	if a.Alone {
+		encoded = nil
+	}
 	for _, sum := range c.Rows.sums {
-		if !a.Alone {
-			sum.Merge(encoded, parallel)
-		}
-		mean, ints := sum.Finish(t.scheme.divisor(t, a.Step), parallel)
+		mean, ints := sum.Finish(encoded, t.scheme.divisor(t, a.Step), parallel)
 		r.Mean.Tables, r.Total = append(r.Mean.Tables, mean), r.Total+ints
 	}
 	return r
