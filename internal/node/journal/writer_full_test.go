@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// disk is a file that takes at most limit bytes.
-type disk struct {
+// smallDisk is a file that takes at most limit bytes.
+type smallDisk struct {
 	bytes.Buffer
 	limit atomic.Int64
 }
 
-func (d *disk) Write(b []byte) (int, error) {
+func (d *smallDisk) Write(b []byte) (int, error) {
 	n, _ := d.Buffer.Write(b[:min(len(b), int(d.limit.Load())-d.Len())])
 	if n < len(b) {
 		return n, syscall.ENOSPC
@@ -23,7 +23,20 @@ func (d *disk) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-func (*disk) Close() error { return nil }
+func (d *smallDisk) ReadAt(b []byte, off int64) (int, error) {
+	return bytes.NewReader(d.Bytes()).ReadAt(b, off)
+}
+func (d *smallDisk) size() (int64, error) { return int64(d.Len()), nil }
+func (*smallDisk) Close() error           { return nil }
+
+// startOn starts a Writer that always opens the same file.
+func startOn(t *testing.T, f file) *Writer {
+	w, err := start("journal", func() (file, error) { return f, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
 
 // flushed returns the error of Flush after the Writer has tried to write all records.
 func flushed(w *Writer) error {
@@ -35,9 +48,9 @@ func flushed(w *Writer) error {
 
 func TestAFullDiskLeavesNoTraceOnceThereIsSpace(t *testing.T) {
 	for limit := int64(0); limit < 400; limit += 7 { // within and between lines
-		d := &disk{}
+		d := &smallDisk{}
 		d.limit.Store(limit)
-		w := start(d, "journal", seal{}, false)
+		w := startOn(t, d)
 		for step := range uint64(10) {
 			w.Write(Record{T: "step", Step: step + 1})
 		}
@@ -55,8 +68,8 @@ func TestAFullDiskLeavesNoTraceOnceThereIsSpace(t *testing.T) {
 }
 
 func TestStepsAreDroppedFirstWhileTheDiskStaysFull(t *testing.T) {
-	d := &disk{}
-	w := start(d, "journal", seal{}, false)
+	d := &smallDisk{}
+	w := startOn(t, d)
 	w.mu.Lock()
 	w.pending += maxRecords
 	w.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package disk recognizes the errors of a full disk, which differ between operating systems.
+// Package disk recognizes the errors of a full or failing disk, which differ between operating systems.
 package disk
 
 import (
@@ -9,4 +9,10 @@ import (
 // IsFull reports whether a write has failed for lack of space, also because of a quota or a limit on the size of files.
 func IsFull(err error) bool {
 	return slices.ContainsFunc(fullErrors(), func(full error) bool { return errors.Is(err, full) })
+}
+
+// IsTransient reports whether a file operation has failed for a reason that may pass by itself, such as the restart of
+// a file server.
+func IsTransient(err error) bool {
+	return slices.ContainsFunc(transientErrors(), func(transient error) bool { return errors.Is(err, transient) })
 }
