@@ -80,12 +80,12 @@ func (f *fitter) do(e Effect) {
 func (f *fitter) reduce(e Reduce) {
 	send := func([]int, allreduce.Frame) { panic("a frame for another rank, though there is only one") }
 	if _, err := f.sum.Start(e.Op, send); err != nil {
-		f.node.Abort(err)
+		f.node.Abort(time.Now(), err)
 		return
 	}
 	headers, ok := f.sum.Done()
 	if !ok {
-		f.node.Abort(errors.New("the all-reduce of a single rank is not complete"))
+		f.node.Abort(time.Now(), errors.New("the all-reduce of a single rank is not complete"))
 		return
 	}
 	f.node.Reduced(time.Now(), e.View, e.Op.Seq, headers, f.sum.Total())

@@ -40,6 +40,7 @@
 //	How is a corrupt state or gradient found? proof.go, with step.Judge
 //	What happens to a faulty node?            expel.go, which also has the rollback
 //	When is a checkpoint written?             cadence.go and snapshots.go; load.go reads it at the start
+//	What is saved before an exit?             exit.go
 //	What happens on Ctrl-C?                   leave.go and handover.go; stop.go if all nodes stop
 //	May this machine be turned off?           holdings.go
 //	Who reads which shard, and waits for it?  shards.go

@@ -97,6 +97,7 @@ type (
 		Err      error
 		Finished bool   // the state is final
 		Reason   string // human-readable
+		Lost     string // names the steps that neither a checkpoint nor another node is known to have; "" for none
 	}
 )
 

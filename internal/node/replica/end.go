@@ -1,14 +1,10 @@
 package replica
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -57,45 +53,6 @@ func (n *Node) endWith(now time.Time, sums step.Checksums) {
 
 // Ended reports whether the node has the final state, and at most waits for others to copy it.
 func (n *Node) Ended() bool { return n.ended != nil }
-
-// exitOnceSaved ends the node as soon as its state is on disk, if it should be there.
-func (n *Node) exitOnceSaved(e Exit) {
-	if n.proof.sound != n.state.Transition {
-		n.snapshots.due = false // the state is not confirmed; an older one is on disk or on other nodes
-	}
-	n.exiting = &e
-	n.trySave()
-}
-
-// tryExit ends the node if that is due and nothing is left to do.
-func (n *Node) tryExit(now time.Time) {
-	if n.gen != nil && n.health.work.closingFor < cancelWait {
-		return
-	}
-	if n.exiting == nil || n.snapshots.writing || n.snapshots.due || n.isNeeded(now) {
-		return
-	}
-	if n.stop != nil && !n.shareCheckpoint(now) {
-		return
-	}
-	if unsaved, ok := errors.AsType[*UnsavedError](n.snapshots.err); ok {
-		unsaved.Elsewhere = n.isKeptElsewhere(unsaved.Version)
-	}
-	n.exiting.Err = errors.Join(n.exiting.Err, n.snapshots.err)
-	n.exit(*n.exiting)
-}
-
-// isKeptElsewhere reports whether the last state of this node, which has the given version, outlives its exit.
-func (n *Node) isKeptElsewhere(version uint64) bool {
-	switch last := cmp.Or(n.gen, n.previous); {
-	case n.stop != nil:
-		return n.stop.newest >= version
-	case n.ended != nil: // no node learns whether the others have saved the final state, so rank 0 keeps it
-		return last == nil || last.rank > 0
-	}
-	trains := func(f view.Fact) bool { return f.Entry > 0 && !f.Leaving && !f.Standby && !f.Following }
-	return !n.isLastMember() && slices.ContainsFunc(n.views.Peers(), trains)
-}
 
 // isNeeded reports whether a finished node waits for others that are missing the final state.
 func (n *Node) isNeeded(now time.Time) bool {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -209,7 +210,7 @@ func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err err
 	case g.closing:
 		n.settle(now)
 	case err != nil:
-		n.failToCompute(now, err)
+		n.fail(now, err)
 		n.drain(now)
 	default:
 		n.reduce(now, c)
@@ -298,7 +299,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: vd.OutOfSync.Error()})
 	case g.fatal != nil:
 		g.faults = append(g.faults, vd.Faults...) // a state that differs is not saved
-		n.failRun(now, g.fatal)
+		n.fail(now, &step.FatalError{Err: g.fatal})
 	case vd.Fatal != nil:
 		g.fatal = vd.Fatal
 		n.beginClosing(now, vd)
@@ -492,9 +493,11 @@ func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
 		return
 	}
 	g.open = false
-	if c.Fatal && !errors.Is(g.fatal, step.ErrDataChanged) { // that one ends the node in settle, after a checkpoint
-		n.exit(Exit{Err: &step.FatalError{Err: errors.New(c.Reason)}})
-		return
+	if c.Fatal {
+		g.fatal = cmp.Or(g.fatal, errors.New(c.Reason))
+		if n.fail(now, &step.FatalError{Err: g.fatal}); n.over {
+			return
+		}
 	}
 	if orderly := c == (view.Cause{}); orderly && g.inClosingReduce() {
 		// The other member has judged all headers, this node's included, even if this node has not received them.
@@ -535,7 +538,7 @@ func (n *Node) settle(now time.Time) {
 	n.gen, n.previous = nil, g
 	switch {
 	case g.fatal != nil:
-		n.failRun(now, g.fatal)
+		n.fail(now, &step.FatalError{Err: g.fatal})
 		n.drain(now)
 	case n.expel(now, g):
 	case n.state.Next == step.Done && g.cause == view.Cause{} && g.inClosingReduce() && g.faults == nil:

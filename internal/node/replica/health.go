@@ -152,9 +152,10 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 type Signs struct {
 	Work  uint64 // operations of the model, samples read, bytes copied
 	Doing string // its current activity, if that can be slow: "it is waiting for samples"
-	Shard string // the remote shard that its computation waits for, or "": see step.Engine.AwaitedShard
+	Shard string // the remote or unreadable data that its computation waits for, or "": see step.Engine.AwaitedShard
 	Disk  uint64 // file operations of checkpoints, and bytes that a Fetch has received
 
+	Unreadable error // why the read of Shard is being retried
 	BrokenData error // why the node cannot read data that another node needs from it
 }
 
@@ -199,7 +200,7 @@ type ownWork struct {
 // every Tick.
 func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	if s.BrokenData != nil && n.gen != nil && n.exiting == nil {
-		n.saveAndFail(now, s.BrokenData)
+		n.Abort(now, s.BrokenData)
 	}
 	o, g, doing := &n.health.work, n.gen, cmp.Or(s.Doing, computing)
 	passed := min(max(now.Sub(o.checkedAt), 0), maxTick)
@@ -210,7 +211,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	}
 	o.work.update(s.Work, worked)
 	o.disk.update(s.Disk, worked)
-	if n.watchData(now, s.Shard, passed) { // not stuck: the node that took over the shard would wait for it too
+	if n.watchData(now, s, passed) { // not stuck: the node that took over the shard would wait for it too
 		o.idleTicks++
 		o.work = standstill{number: s.Work}
 	}
@@ -225,7 +226,8 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	} else if !g.closing {
 		o.closingFor = 0
 	} else if o.closingFor += passed; o.closingFor > HangLimit && o.work.since > HangLimit && n.exiting == nil {
-		n.exit(Exit{Err: fmt.Errorf("the computation did not stop within %s after its group was closed: %s", HangLimit, doing)})
+		const text = "the computation did not stop within %s after its group was closed: %s"
+		n.Abort(now, fmt.Errorf(text, HangLimit, doing))
 		return
 	}
 	fetching := n.stop != nil && n.stop.fetching != nil
@@ -237,13 +239,13 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	}
 	switch limit := n.stuckLimit(); {
 	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no other member can remove it
-		n.exit(Exit{Err: fmt.Errorf("no progress for %s: %s; exiting so that the standby nodes can take over", o.work.since.Round(time.Second), doing)})
-		return
+		const text = "no progress for %s: %s; exiting so that the standby nodes can take over"
+		n.Abort(now, fmt.Errorf(text, o.work.since.Round(time.Second), doing))
 	case o.work.since > limit && !o.work.reported:
 		o.work.reported = true
 		n.report(now, report.EventStuck, n.views.Self().ID, fmt.Sprintf("no progress for %s: %s", limit.Round(time.Second), doing), 0)
 	}
-	if o.disk.since <= saveLimit {
+	if o.disk.since <= saveLimit || n.over {
 		return
 	}
 	if fetching {

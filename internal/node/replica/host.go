@@ -178,7 +178,7 @@ func (h *Host) Readdressed(addr string) {
 }
 
 // Abort ends the node with an error.
-func (h *Host) Abort(err error) { h.event(func(time.Time) { h.node.Abort(err) }) }
+func (h *Host) Abort(err error) { h.event(func(now time.Time) { h.node.Abort(now, err) }) }
 
 // Leave starts an orderly exit.
 func (h *Host) Leave() { h.event(h.node.Leave) }
@@ -308,6 +308,10 @@ func (h *Host) do(e Effect) {
 
 func (h *Host) end(e Exit) {
 	h.exit = &e
+	if e.Lost != "" {
+		kind, last := string(report.EventCheckpointFailed), h.node.State().Step
+		h.world.Report(report.Event{Time: h.world.Now(), Kind: kind, Step: last, Text: e.Lost})
+	}
 	for _, w := range h.waiting {
 		w.reply(wire.Piece{}, ErrGone)
 	}
@@ -416,9 +420,9 @@ func (h *Host) compareRuns(s unanswered) {
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
 			case isSenior && s.wasNew && h.hasOtherParts(answer):
-				h.node.Abort(&OtherPartsError{IncompatibleError: e})
+				h.node.Abort(now, &OtherPartsError{IncompatibleError: e})
 			case isSenior || e.Fork:
-				h.node.Abort(e)
+				h.node.Abort(now, e)
 			default:
 				h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: s.Fact.ID, Text: e.Error() + "; it can't join"})
 			}

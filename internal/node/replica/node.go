@@ -2,7 +2,6 @@ package replica
 
 import (
 	"encoding/hex"
-	"errors"
 	"slices"
 	"time"
 
@@ -78,7 +77,7 @@ func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, now time.
 	n := &Node{
 		task: t, state: s, minNodes: cfg.MinNodes, starting: map[view.Node]view.Fact{},
 		proof:     proof{compared: noVersion, sound: noVersion, proved: s.Transition, auditStep: s.Step},
-		snapshots: snapshots{policy: newCadence(t, now), version: noVersion, written: s.Transition},
+		snapshots: snapshots{policy: newCadence(t, now), version: noVersion, written: s.Transition, savedStep: s.Step},
 		health:    health{stuck: map[view.Node]bool{}},
 		parallel:  step.Sequential, clock: func(f func()) time.Duration { f(); return 0 },
 	}
@@ -217,9 +216,6 @@ func (n *Node) Ready(now time.Time) { n.views.Ready(now); n.drain(now) }
 // Readdressed reports a new address at which other nodes reach this one.
 func (n *Node) Readdressed(now time.Time, addr string) { n.views.Readdressed(now, addr); n.drain(now) }
 
-// Abort ends the node with an error.
-func (n *Node) Abort(err error) { n.exit(Exit{Err: err}) }
-
 // Tick advances the timers. wires holds the connections of the group by rank; it is nil if there is no group.
 func (n *Node) Tick(now time.Time, wires []Wire) {
 	if g := n.gen; g != nil && g.open && !g.closing {
@@ -284,7 +280,7 @@ func (n *Node) perform(now time.Time, e view.Effect) {
 		e.Timeout += n.extraPatience(now, e.To)
 		n.emit(e)
 	case view.Fail:
-		n.exit(Exit{Err: &step.FatalError{Err: e.Err}})
+		n.fail(now, &step.FatalError{Err: e.Err})
 	case view.Expelled:
 		n.exit(Exit{Err: &ExpelledError{n.views.Self().ID, e.Reason, e.Final}})
 	case view.Note:
@@ -306,32 +302,6 @@ func (n *Node) report(now time.Time, kind report.EventKind, node, text string, t
 		e.Generation, e.View = n.gen.view.Generation, hex.EncodeToString(name[:8])
 	}
 	n.emit(Report{e})
-}
-
-func (n *Node) exit(e Exit) {
-	if n.over {
-		return
-	}
-	n.over = true
-	if n.gen != nil {
-		n.emit(CloseGroup{n.gen.name, n.exitCause(e)})
-		n.cancelWork()
-	}
-	n.cancelRehearsal()
-	n.emit(e)
-}
-
-// exitCause returns the cause that is sent to the other members on an exit. A fatal error ends the run on all of them.
-func (n *Node) exitCause(e Exit) view.Cause {
-	me := n.views.Self()
-	fatal := (*step.FatalError)(nil)
-	switch {
-	case errors.As(e.Err, &fatal):
-		return view.Cause{By: me, Reason: fatal.Error(), Fatal: true}
-	case e.Err != nil:
-		return view.Cause{Blame: me, By: me, Reason: e.Err.Error()}
-	}
-	return view.Cause{Blame: me, By: me, Reason: e.Reason}
 }
 
 // --- the state ---

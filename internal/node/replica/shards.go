@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -94,6 +92,7 @@ func (n *Node) Lenders() (all []Lender) {
 // dataWait is the wait of the running attempt for a shard.
 type dataWait struct {
 	shard    string // see Signs.Shard; "" if the attempt doesn't wait
+	cause    error  // see Signs.Unreadable
 	lasted   time.Duration
 	reported bool
 }
@@ -103,6 +102,13 @@ const (
 	waitSaveGap  = time.Minute     // between two such checkpoints, for a source that is slow in every step
 )
 
+func (w dataWait) String() string {
+	if w.cause == nil {
+		return w.shard
+	}
+	return fmt.Sprintf("%s (%v)", w.shard, w.cause)
+}
+
 func (w dataWait) isLong() bool { return w.lasted >= longDataWait }
 
 // AwaitsShard reports whether the running attempt has waited for a shard for some seconds.
@@ -110,8 +116,8 @@ func (n *Node) AwaitsShard() bool { return n.gen != nil && n.gen.computing && n.
 
 // watchData follows the wait of the running attempt for a shard, and reports whether there is one. passed is the time
 // since the last call.
-func (n *Node) watchData(now time.Time, awaited string, passed time.Duration) (waits bool) {
-	g := n.gen
+func (n *Node) watchData(now time.Time, s Signs, passed time.Duration) (waits bool) {
+	g, awaited := n.gen, s.Shard
 	if g == nil {
 		return false
 	}
@@ -123,13 +129,13 @@ func (n *Node) watchData(now time.Time, awaited string, passed time.Duration) (w
 		*w = dataWait{shard: awaited}
 		return awaited != ""
 	}
-	w.lasted += passed
+	w.lasted, w.cause = w.lasted+passed, s.Unreadable
 	if !w.isLong() {
 		return true
 	}
 	if !w.reported {
 		w.reported = true
-		n.report(now, report.EventData, n.views.Self().ID, fmt.Sprintf("step %d waits for %s", n.state.Step, awaited), 0)
+		n.report(now, report.EventData, n.views.Self().ID, fmt.Sprintf("step %d waits for %s", n.state.Step, w), 0)
 	}
 	n.saveWhileWaiting(now)
 	return true
@@ -163,44 +169,4 @@ func (n *Node) reportLastSource(now time.Time) {
 		const text = "no other node has all data; if they lack a shard, they wait until this node is started again"
 		n.report(now, report.EventNeeded, self.Node, text, 0)
 	}
-}
-
-// isUnsaved reports whether the state has steps that are not on this node's disk, nor being written.
-func (n *Node) isUnsaved() bool {
-	return n.state.Transition > 0 && n.state.Transition != n.snapshots.written
-}
-
-// --- data that cannot be read ---
-
-// failToCompute ends the node because its share could not be computed.
-func (n *Node) failToCompute(now time.Time, err error) {
-	if !n.task.Sharded() && n.task.InPlace == nil {
-		n.exit(Exit{Err: err})
-		return
-	}
-	n.saveAndFail(now, err)
-}
-
-// failRun ends the node because of a fatal verdict, which all ranks have reached.
-func (n *Node) failRun(now time.Time, verdict error) {
-	if !errors.Is(verdict, step.ErrDataChanged) {
-		n.exit(Exit{Err: &step.FatalError{Err: verdict}})
-		return
-	}
-	n.saveAndFail(now, &step.FatalError{Err: verdict})
-}
-
-// saveAndFail ends the node with an error of the data, after a checkpoint of the last completed step.
-func (n *Node) saveAndFail(now time.Time, err error) {
-	if n.exiting != nil && n.exiting.Err != nil {
-		return
-	}
-	g := cmp.Or(n.gen, n.previous)
-	n.closeGroup(now, n.exitCause(Exit{Err: err}))
-	if n.isUnsaved() && g.faults == nil && !g.rollback {
-		n.planLastSave()
-	}
-	n.leaving = true
-	n.views.Leave(now) // so that the others don't wait for the checkpoint
-	n.exitOnceSaved(Exit{Err: err})
 }

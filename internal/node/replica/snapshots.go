@@ -22,6 +22,7 @@ type snapshots struct {
 	err     error          // why the last state of the run is not on disk
 
 	written      uint64    // the version of the last Save, or at the start; noVersion if that Save failed
+	savedStep    uint64    // of the last Save that has succeeded, or at the start
 	savedWaiting time.Time // see saveWhileWaiting; zero before the first time
 
 	reload func(upTo uint64) *checkpoint.Snapshot // see Host.reload
@@ -187,6 +188,8 @@ func (n *Node) Saved(now time.Time, took time.Duration, err error) {
 	n.snapshots.err = nil
 	if err != nil {
 		n.snapshots.written = noVersion
+	} else {
+		n.snapshots.savedStep = n.snapshots.source.Step
 	}
 	if last := n.exiting != nil || n.snapshots.source.Next == step.Done; last && err != nil {
 		n.snapshots.err = &UnsavedError{Version: n.snapshots.source.Transition, Err: err}

@@ -196,7 +196,7 @@ func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
 		s.rehearsal = nil
 	case err != nil:
 		s.rehearsal = nil
-		n.exit(Exit{Err: err})
+		n.fail(now, err)
 	case r.units == 0:
 		n.compareDigest(now, c.SpotDigests[0])
 	default:

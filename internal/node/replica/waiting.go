@@ -29,7 +29,7 @@ func (n *Node) Waiting(now time.Time) string {
 	case g == nil:
 		return forView
 	case n.AwaitsShard():
-		return g.dataWait.shard
+		return g.dataWait.String()
 	case g.computing || g.attempt == nil:
 		return ""
 	}
