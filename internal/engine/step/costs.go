@@ -66,13 +66,28 @@ func (w *worker) countTokens(step uint64, r shard.Range) (tokens int, err error)
 	w.loading.Store(true)
 	defer w.loading.Store(false)
 	for mb := r.Lo; mb < r.Hi; mb++ {
-		b, err := w.costs.read(w.ctx, w.task, step, mb, &w.work)
+		n, err := w.readTokens(step, mb)
+		if err != nil {
+			err = w.engine.retry(w.ctx, err, func() (err error) {
+				n, err = w.readTokens(step, mb)
+				return err
+			})
+		}
 		if err != nil {
 			return 0, err
 		}
-		tokens += w.task.Trained.ComputedTokens(&b)
+		tokens += n
 	}
 	return tokens, nil
+}
+
+// readTokens reads a microbatch of a step, and returns the number of tokens that it computes.
+func (w *worker) readTokens(step uint64, mb int) (int, error) {
+	b, err := w.costs.read(w.ctx, w.task, step, mb, &w.work)
+	if err != nil {
+		return 0, err
+	}
+	return w.task.Trained.ComputedTokens(&b), nil
 }
 
 // read returns a microbatch of a step, which is valid until the next call. It counts each sample in work.

@@ -58,7 +58,8 @@ type Engine struct {
 	loadTime time.Duration    // totalLoadTime at the last begin
 	readTime time.Duration    // totalReadTime at the last collect
 
-	loans loans // of other ranks' shards
+	loans   loans // of other ranks' shards
+	retrier Retry // may be nil
 
 	spotDigests   []uint64     // as in Contribution
 	spotCheckTime atomic.Int64 // likewise
@@ -158,6 +159,23 @@ func (e *Engine) SetClock(now func() time.Duration) {
 	for _, w := range e.workers {
 		w.now = now
 	}
+}
+
+// A Retry receives the error with which a worker has failed to read samples, and may read them again. It returns the
+// last result.
+type Retry func(ctx context.Context, err error, again func() error) error
+
+// SetRetry enables retries. Without them, the first error ends a computation.
+func (e *Engine) SetRetry(r Retry) { e.retrier = r }
+
+func (e *Engine) retry(ctx context.Context, err error, again func() error) error {
+	if e.retrier == nil {
+		return err
+	}
+	if err = e.retrier(ctx, err, again); err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
 }
 
 // WorkDone counts the operations that the workers have computed and the samples that they have

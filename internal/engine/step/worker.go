@@ -115,9 +115,12 @@ func (w *worker) begin(a *Attempt) {
 	}
 }
 
-// load gets the samples of a microbatch, from the prefetcher if it has them.
+// load gets the samples of a microbatch, from the prefetcher if it has them. A spot check bypasses all caches.
 func (w *worker) load(mb microbatch) (err error) {
 	w.current.ctx = w.ctx
+	if w.checking {
+		return w.current.loadUncached(mb)
+	}
 	var start time.Duration
 	if w.now != nil {
 		start = w.now()
@@ -156,17 +159,12 @@ func (w *worker) fetch(mb, then microbatch) error {
 	if w.task.Sharded() || w.task.InPlace != nil {
 		defer w.endWait(w.beginWait(mb))
 	}
-	if w.checking {
-		w.current.ctx = w.ctx
-		if err := w.current.loadUncached(mb); err != nil {
+	if err := w.load(mb); err != nil {
+		if err = w.engine.retry(w.ctx, err, func() error { return w.load(mb) }); err != nil {
 			return err
 		}
-		return w.checkRowGroups()
 	}
-	if err := w.load(mb); err != nil {
-		return err
-	}
-	if err := w.checkRowGroups(); err != nil || w.prefetch == nil {
+	if err := w.checkRowGroups(); err != nil || w.checking || w.prefetch == nil {
 		return err
 	}
 	if inMemory := w.prefetchSamples(then); w.prefetch.worthwhile() && (w.prefetch.hasCPU || !inMemory) {

@@ -95,6 +95,7 @@ type agent struct {
 	engine *step.Engine
 	pool   *step.Pool // the threads of engine
 	saver  *saver
+	reads  *retrier            // of samples
 	donor  replica.DonorLimits // see checkMemory
 
 	// For a task with remote shards.
@@ -155,7 +156,7 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	j, err := journal.Open(cfg.Dir)
+	j, err := journal.OpenThrough(cfg.Dir, cfg.journalWriter)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"strings"
@@ -106,6 +107,9 @@ type Config struct {
 	fs             checkpoint.FS // nil is the operating system's
 	brake          brake.Wait    // replaces Brake
 	quickHashBytes int64         // 0 is the constant
+	outageLimit    time.Duration // likewise
+
+	journalWriter func(file io.Writer) io.Writer // see journal.OpenThrough
 }
 
 // withDefaults validates a Config and fills in the defaults.
@@ -113,6 +117,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.Threads = cmp.Or(cfg.Threads, cores.Threads())
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.quickHashBytes = cmp.Or(cfg.quickHashBytes, quickHashBytes)
+	cfg.outageLimit = cmp.Or(cfg.outageLimit, outageLimit)
 	cfg.Past = cmp.Or(cfg.Past, NewPast())
 	cfg.Health = cmp.Or(cfg.Health, NewHealth())
 	cfg.Gossip.Incarnation = cmp.Or(cfg.Gossip.Incarnation, cluster.NewIncarnation())

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -26,6 +27,9 @@ type saver struct {
 	journal *journal.Writer
 	mirror  *mirror.Mirror // nil if checkpoints are not copied elsewhere
 	log     *slog.Logger
+	ctx     context.Context // ends the retries
+	writes  *retrier
+	keep    int    // the number of checkpoints to retain
 	prepare func() // see checkpoint.WriterConfig
 
 	abandoned *atomic.Bool // all further writes fail with errAbandoned
@@ -36,12 +40,12 @@ type saver struct {
 }
 
 func newSaver(a *agent) (*saver, error) {
-	fsys := cmp.Or(a.cfg.fs, checkpoint.OS())
+	fsys := a.retrying(cmp.Or(a.cfg.fs, checkpoint.OS()))
 	if a.cfg.Sweeps != nil {
 		fsys = locklessFS{fsys, a.cfg.Sweeps}
 	}
 	abandoned := new(atomic.Bool)
-	fsys, disk := checkpoint.Watch(abandonableFS{fsys, abandoned})
+	fsys, progress := checkpoint.Watch(abandonableFS{fsys, abandoned})
 	store, err := checkpoint.Open(fsys, a.cfg.Checkpoints)
 	if err != nil {
 		return nil, err
@@ -49,7 +53,10 @@ func newSaver(a *agent) (*saver, error) {
 	if !a.task.LacksWeights() {
 		store.Decoder.Known = a.task.FrozenTensors()
 	}
-	return &saver{store: store, disk: disk, abandoned: abandoned, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, nil
+	return &saver{
+		store: store, disk: progress, abandoned: abandoned, queue: a.queue, journal: a.report.journal,
+		mirror: a.cfg.Mirror, log: a.log, ctx: a.ctx, writes: a.newRetrier("write a checkpoint", disk.IsTransient),
+	}, nil
 }
 
 // locklessFS applies Config.Sweeps. A wrong answer is harmless: a writer that loses its directory starts again.
@@ -135,6 +142,7 @@ func (a *agent) warnOfOtherInputs(others []checkpoint.Run) error {
 
 // start starts the writer's goroutine. keep is the number of checkpoints to retain.
 func (s *saver) start(keep int) {
+	s.keep = keep
 	s.writer = checkpoint.NewWriter(checkpoint.WriterConfig{Store: s.store, Keep: keep, Prepare: s.prepare, Done: s.written})
 }
 
@@ -149,8 +157,22 @@ func (s *saver) save(snap *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	})
 }
 
+// retry writes a snapshot again while the result is a transient error. It writes all files, since a failed sync may
+// have dropped any of their content.
+func (s *saver) retry(r checkpoint.Result) checkpoint.Result {
+	err := s.writes.retry(s.ctx, r.Err, func() error {
+		began := time.Now()
+		r = checkpoint.WriteOne(s.store, s.keep, r.Snapshot)
+		r.Took = time.Since(began)
+		return r.Err
+	})
+	r.Err = err
+	return r
+}
+
 // written runs on the goroutine of the writer or of the journal.
 func (s *saver) written(r checkpoint.Result) {
+	r = s.retry(r)
 	if s.mirror != nil && r.Err == nil { // before the writer can remove the checkpoint
 		s.mirror.Offer(s.store, r.Snapshot.Trajectory, r.Snapshot.Transition)
 	}

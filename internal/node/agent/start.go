@@ -138,6 +138,8 @@ func (a *agent) start(s *step.State) error {
 	if note := a.engine.MemoryNote(); note != "" {
 		a.log.Info(note)
 	}
+	a.reads = a.newRetrier("read the data", isUnreadable)
+	a.engine.SetRetry(a.reads.retry)
 	a.engine.SetClock(func() time.Duration { return time.Since(a.started) })
 	if f := a.cfg.Flip; f.ActiveIn(a.returns) && f.InGradients() {
 		a.engine.InjectFault(f.GradientFault(&a.faultInjected))

@@ -145,7 +145,7 @@ func (a *agent) copyCheckpoint(addr string) error {
 	if err != nil {
 		return err
 	}
-	r := checkpoint.WriteOne(a.saver.store, a.task.Job.Checkpoint.Keep, snap)
+	r := a.saver.retry(checkpoint.WriteOne(a.saver.store, a.saver.keep, snap))
 	if r.Err == nil {
 		a.queue.post(func() { a.saver.newest, a.saver.saved, a.stopCopy = r.Saved.Path, time.Now(), snap })
 	}

@@ -32,6 +32,9 @@ func (a *agent) Signs() replica.Signs {
 	if a.task.ReadsRemoteShards() || a.task.InPlace != nil {
 		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.InPlace.Unserved()
 	}
+	if err := a.reads.failure(); err != nil {
+		s.Shard, s.Unreadable = cmp.Or(s.Shard, "the samples of "+a.task.Train.Info().Name), err
+	}
 	if s.Shard != "" {
 		s.Doing = "it is waiting for " + s.Shard
 	}
