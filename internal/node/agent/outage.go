@@ -126,7 +126,8 @@ type retryingFile struct {
 func (f *retryingFile) Read(b []byte) (n int, err error) {
 	read := func() error {
 		n, err = f.file.Read(b)
-		if f.offset += int64(n); n > 0 {
+		f.offset += int64(n)
+		if n > 0 {
 			return nil // the next call meets the error again
 		}
 		return err

@@ -32,7 +32,8 @@ func (a *appender) add(r Record) {
 	r.Number = a.last.number + 1
 	b, err := json.Marshal(r)
 	if err != nil {
-		a.add(Record{T: "error", Time: time.Now(), Text: fmt.Sprintf("a record of type %s cannot be encoded: %v", r.T, err)})
+		text := fmt.Sprintf("a record of type %s cannot be encoded: %v", r.T, err)
+		a.add(Record{T: "error", Time: time.Now(), Text: text})
 		return
 	}
 	b = b[:len(b)-1] // the brace
@@ -107,7 +108,7 @@ func (a *appender) adaptTo(f file) error {
 	if torn {
 		a.text = []byte("\n")
 	}
-	if beginsFile := size == 0; (torn || beginsFile) && records[0].T != "open" { // only that may follow a torn line
+	if (torn || size == 0) && records[0].T != "open" { // only that may begin a file, or follow a torn line
 		a.add(Record{T: "open", Time: records[0].Time})
 	}
 	for _, r := range records {

@@ -86,7 +86,8 @@ func (w *Writer) run() {
 		if last {
 			err = w.finish(err)
 		}
-		if w.wrote(unwritten, err); err == nil {
+		w.wrote(unwritten, err)
+		if err == nil {
 			unwritten = 0
 		}
 		for _, f := range after {

@@ -495,7 +495,8 @@ func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
 	g.open = false
 	if c.Fatal {
 		g.fatal = cmp.Or(g.fatal, errors.New(c.Reason))
-		if n.fail(now, &step.FatalError{Err: g.fatal}); n.over {
+		n.fail(now, &step.FatalError{Err: g.fatal})
+		if n.over {
 			return
 		}
 	}
