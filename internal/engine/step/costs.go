@@ -68,10 +68,7 @@ func (w *worker) countTokens(step uint64, r shard.Range) (tokens int, err error)
 	for mb := r.Lo; mb < r.Hi; mb++ {
 		n, err := w.readTokens(step, mb)
 		if err != nil {
-			err = w.engine.retry(w.ctx, err, func() (err error) {
-				n, err = w.readTokens(step, mb)
-				return err
-			})
+			n, err = w.retryTokens(step, mb, err)
 		}
 		if err != nil {
 			return 0, err
@@ -88,6 +85,15 @@ func (w *worker) readTokens(step uint64, mb int) (int, error) {
 		return 0, err
 	}
 	return w.task.Trained.ComputedTokens(&b), nil
+}
+
+// retryTokens handles an error of readTokens. It is a function of its own because it allocates.
+func (w *worker) retryTokens(step uint64, mb int, failed error) (tokens int, err error) {
+	err = w.engine.retry(w.ctx, failed, func() (err error) {
+		tokens, err = w.readTokens(step, mb)
+		return err
+	})
+	return tokens, err
 }
 
 // read returns a microbatch of a step, which is valid until the next call. It counts each sample in work.
