@@ -41,6 +41,7 @@
 //	optim       applies the mean gradient, in the same way on every node
 //	checkpoint  saves the state atomically
 //
-// Each has a runnable example in its example_test.go. That of this package joins them into a data-parallel training
-// loop.
+// Each has a runnable example in its example_test.go. That of this package is the whole system in small: three nodes
+// find each other by gossip, and sum their gradients in a ring over gRPC. One crashes, and the others finish with the
+// bits of a single node. To write such a loop, begin with [github.com/dlnode/dlnode/allreduce/rpc].
 package dlnode

@@ -2,16 +2,19 @@ package dlnode_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
-	"os"
+	"net"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -23,101 +26,137 @@ model: [dense: {units: 8, activation: tanh}, dense: {units: 1, activation: sigmo
 loss: binary_crossentropy
 optimizer: {sgd: {learning_rate: 0.5}}
 batch: {global: 4, microbatch: 1}
-epochs: 300
 `
 
-var xorInputs, xorLabels = []float32{0, 0, 0, 1, 1, 0, 1, 1}, []float32{0, 1, 1, 0}
+var (
+	xor                  = must(job.ParseWithoutData("xor", []byte(xorJob)))
+	model                = must(nn.Build(must(xor.Network()), []int{2}, nn.Target{Len: 1, Classes: 2}))
+	xorInputs, xorLabels = []float32{0, 0, 0, 1, 1, 0, 1, 1}, []float32{0, 1, 1, 0}
+)
 
-// A data-parallel training loop, with all nodes in one goroutine. Package train adds gRPC, threads and recovery.
+// The whole system in small. Three nodes find each other by gossip, compute the gradients of their shards, and sum them
+// in a ring over gRPC. One crashes, and the others finish with the bits of a single node.
 func Example() {
-	j := must(job.ParseWithoutData("xor", []byte(xorJob)))
-	model := must(nn.Build(must(j.Network()), []int{2}, nn.Target{Len: 1, Classes: 2}))
-	world := discover("a", "b", "c")
-	params := fit(j, model, world)
-	fmt.Println(world, "nodes give the same bits as one:", slices.Equal(params, fit(j, model, 1)))
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	const steps = 300
 
-	dir := must(os.MkdirTemp("", "xor"))
-	defer os.RemoveAll(dir)
-	store := must(checkpoint.Open(checkpoint.OS(), dir))
-	tensors := []checkpoint.Tensor{{Name: "params", Shape: []int{len(params)}, Data: params}}
-	saved := must(store.Save(&checkpoint.Snapshot{Job: j.Canonical(), Meta: []byte("{}"), Model: tensors}))
-	loaded := must(store.Load(saved.Path)).Model[0].Data
-	fmt.Printf("%.0f\n", model.NewWorkspace(4).Forward(loaded, &nn.Batch{N: 4, X: xorInputs}, nn.Key{}, false))
+	a := start("a")
+	b, c := start("b", a.gossip.Addr()), start("c", a.gossip.Addr())
+	var nodes sync.WaitGroup
+	for n, last := range map[*node]uint64{a: steps, b: steps, c: 100} {
+		nodes.Go(func() {
+			check(n.gossip.Await(ctx, 3))
+			check(n.train(ctx, last))
+			n.crash() // c in the middle of the run, and the others after its end
+		})
+	}
+	nodes.Wait()
+
+	alone := start("alone")
+	defer alone.crash()
+	check(alone.train(ctx, steps))
+
+	fmt.Println("c has crashed after step", c.Step)
+	areEqual := slices.Equal(a.Params, alone.Params) && slices.Equal(b.Params, alone.Params)
+	fmt.Println("a and b have the bits of one node:", areEqual)
+	fmt.Printf("%.0f\n", model.NewWorkspace(4).Forward(a.Params, &nn.Batch{N: 4, X: xorInputs}, nn.Key{}, false))
 	// Output:
-	// 3 nodes give the same bits as one: true
+	// c has crashed after step 100
+	// a and b have the bits of one node: true
 	// [0 1 1 0]
 }
 
-// discover starts gossip for each node, and returns the number of nodes that have joined.
-func discover(names ...string) int {
-	var addresses []string
-	for _, name := range names {
-		cfg := cluster.Config{Name: name, Incarnation: cluster.NewIncarnation(), Join: addresses, Wait: true}
-		node := must(cluster.Start(cfg, view.Fact{ID: name, Incarnation: cfg.Incarnation}, func(cluster.Event) {}))
-		defer node.Close()
-		check(node.Joined(context.Background()))
-		addresses = append(addresses, node.Addr())
-	}
-	return len(addresses)
+// state is all that training has computed. Every node has a copy, so no node is needed by the others.
+type state struct {
+	Step   uint64
+	Params []float32
 }
 
-// fit trains a replica of the model on each rank, and returns the parameters of the first.
-func fit(j *job.Job, model *nn.Model, world int) []float32 {
-	n := model.NumParams()
-	plan := shard.Plan{N: len(xorLabels), Global: j.Batch.Global, Micro: j.Batch.Microbatch, Seed: j.Seed}
-	sgd := optim.New(j.Optimizer, n, 0)
-	work, gradient := model.NewWorkspace(plan.Micro), make([]float32, n)
-	tensors, exponents := []exact.Window{{Hi: n}}, []int16{8} // fixed point for gradients below 2^8
-	replicas := make([][]float32, world)
-	for rank := range replicas {
-		replicas[rank] = make([]float32, n)
-		model.Init(j.Seed, replicas[rank])
-	}
-	for step := range uint64(j.Epochs) { // an epoch has one step
-		ops := make([]allreduce.Op, world)
-		for rank, own := range shard.NewPace(world).Assign(plan.Microbatches(step), 0) {
-			sum := exact.NewSum(tensors, plan.MaxMicrobatches())
-			sum.Reset(exponents)
-			for mb := own.Lo; mb < own.Hi; mb++ {
-				i := plan.Samples(step, mb, nil)[0]
-				batch := &nn.Batch{N: 1, X: xorInputs[2*i : 2*i+2], Y: xorLabels[i : i+1]}
-				work.Forward(replicas[rank], batch, nn.Key{}, false)
-				work.Backward(replicas[rank], gradient, nil)
-				sum.Add(gradient) // in integers, so that the order does not matter
-			}
-			mean := func(lo, _ int, total []float64, _ [][]byte, out []float32) uint64 {
-				return exact.Finish(out, total, lo, tensors, exponents, sum.Bits(), float64(plan.Count(step)))
-			}
-			ops[rank] = allreduce.Op{Seq: 1, Vec: sum.Acc(), Out: make([]float32, n), Finish: mean}
-		}
-		allReduce(ops)
-		for rank, params := range replicas {
-			sgd.Step(params, ops[rank].Out, nil, step, 1)
-		}
-	}
-	return replicas[0]
+type node struct {
+	state
+	name   string
+	server *rpc.Server
+	gossip *cluster.Node
 }
 
-// allReduce completes the op of each rank. A queue of deliveries takes the place of the network.
-func allReduce(ops []allreduce.Op) {
-	ranks := make([]*allreduce.Reducer, len(ops))
-	var queue []func() error
-	var sender func(from int) allreduce.Emit
-	sender = func(from int) allreduce.Emit {
-		return func(peers []int, f allreduce.Frame) {
-			f.Payload = slices.Clone(f.Payload)
-			for _, to := range peers {
-				queue = append(queue, func() error { return ranks[to].Receive(from, f, sender(to)) })
-			}
+// start starts a node's gRPC server, and announces it by gossip.
+func start(name string, seeds ...string) *node {
+	n := &node{name: name, state: state{Params: make([]float32, model.NumParams())}}
+	model.Init(xor.Seed, n.Params)
+	n.server = rpc.Serve(rpc.ServerConfig{Listener: must(net.Listen("tcp", "127.0.0.1:0")), Local: rpc.TCP})
+	n.gossip = must(cluster.Join(cluster.Config{Name: name, Join: seeds}, n.server.Addr()))
+	return n
+}
+
+// crash closes the node's sockets without a word to the other nodes.
+func (n *node) crash() {
+	n.server.Close()
+	n.gossip.Close()
+}
+
+// train trains up to a step, with whichever nodes are alive.
+func (n *node) train(ctx context.Context, last uint64) error {
+	for {
+		members, changed := n.gossip.Members()
+		ring := rpc.StartRing(n.server, rpc.RingConfig{Self: n.name, Members: members})
+		err := n.catchUp(ctx, ring)
+		for err == nil && n.Step < last {
+			err = n.step(ctx, ring)
+		}
+		ring.Close()
+		if err == nil {
+			return nil
+		}
+		select { // a failed step has changed nothing, so the next ring repeats it
+		case <-changed:
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return errors.Join(err, ctx.Err())
 		}
 	}
-	for rank, op := range ops {
-		ranks[rank] = allreduce.New(allreduce.Config{Rank: rank, World: len(ops)})
-		must(ranks[rank].Start(op, sender(rank)))
+}
+
+// catchUp takes the latest state of any member. After a failure, some members may be a step ahead.
+func (n *node) catchUp(ctx context.Context, ring *rpc.Ring) error {
+	all, err := ring.AllGather(ctx, must(json.Marshal(n.state)))
+	for _, encoded := range all {
+		var other state
+		check(json.Unmarshal(encoded, &other))
+		if other.Step > n.Step {
+			n.state = other
+		}
 	}
-	for ; len(queue) > 0; queue = queue[1:] {
-		check(queue[0]())
+	return err
+}
+
+// step computes this node's microbatches, and applies the mean gradient of all nodes.
+func (n *node) step(ctx context.Context, ring *rpc.Ring) error {
+	plan := shard.Plan{N: len(xorLabels), Global: xor.Batch.Global, Micro: xor.Batch.Microbatch, Seed: xor.Seed}
+	own := shard.NewPace(ring.World()).Assign(plan.Microbatches(n.Step), 0)[ring.Rank()]
+
+	size := len(n.Params)
+	tensors, exponents := []exact.Window{{Hi: size}}, []int16{8} // fixed point for gradients below 2^8
+	sum := exact.NewSum(tensors, plan.MaxMicrobatches())
+	sum.Reset(exponents)
+	work, gradient := model.NewWorkspace(plan.Micro), make([]float32, size)
+	for mb := own.Lo; mb < own.Hi; mb++ {
+		i := plan.Samples(n.Step, mb, nil)[0]
+		work.Forward(n.Params, &nn.Batch{N: 1, X: xorInputs[2*i : 2*i+2], Y: xorLabels[i : i+1]}, nn.Key{}, false)
+		work.Backward(n.Params, gradient, nil)
+		sum.Add(gradient) // in integers, so the total does not depend on who adds what
 	}
+
+	mean, samples := make([]float32, size), float64(plan.Count(n.Step))
+	divide := func(lo, _ int, total []float64, _ [][]byte, out []float32) uint64 {
+		return exact.Finish(out, total, lo, tensors, exponents, sum.Bits(), samples)
+	}
+	if err := ring.AllReduce(ctx, allreduce.Op{Vec: sum.Acc(), Out: mean, Finish: divide}); err != nil {
+		return err
+	}
+	optim.New(xor.Optimizer, size, 0).Step(n.Params, mean, nil, n.Step, 1)
+	n.Step++
+	return nil
 }
 
 func must[T any](v T, err error) T {

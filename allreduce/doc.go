@@ -1,9 +1,30 @@
-// Package allreduce is the low-level implementation of the all-reduce; most users don't need it, since package train runs it
-// for them. An all-reduce sums one vector per rank and delivers the sum to every rank.
+// Package allreduce sums one vector per rank, and delivers the sum to every rank. The summands are integers, so the sum
+// has the same bits for any number of ranks. The default algorithm is the ring, which ring.go explains.
 //
-// It is pure: it has no network, clock or goroutine. A [Reducer] is a state machine that is called with events
-// ([Reducer.Start], [Reducer.Receive]) and emits the frames to send. A [Group] adds the links to its peers, and how
-// a group ends. Package allreduce/rpc drives them over gRPC streams; the simulator drives many of them in one
+// # Usage
+//
+// Each rank rounds its gradients to integers with package allreduce/exact, and sums them over gRPC with the Ring of
+// package allreduce/rpc:
+//
+//	tensors, exponents := []exact.Window{{Hi: size}}, []int16{8} // fixed point for gradients below 2^8
+//	sum := exact.NewSum(tensors, microbatchesOfAllRanks)
+//	sum.Reset(exponents)
+//	sum.Add(gradient) // once for each microbatch of this rank
+//
+//	mean := make([]float32, size)
+//	divide := func(lo, _ int, total []float64, _ [][]byte, out []float32) uint64 {
+//		return exact.Finish(out, total, lo, tensors, exponents, sum.Bits(), samplesOfAllRanks)
+//	}
+//	err := ring.AllReduce(ctx, allreduce.Op{Vec: sum.Acc(), Out: mean, Finish: divide})
+//
+// The documentation of package allreduce/rpc shows how to start a ring, and how to continue after a failure. Package
+// train does all of this for a job.
+//
+// # Structure
+//
+// This package is pure: it has no network, clock or goroutine. A [Reducer] is a state machine that is called with
+// events ([Reducer.Start], [Reducer.Receive]) and emits the frames to send. A [Group] adds the links to its peers, and
+// how a group ends. Package allreduce/rpc drives them over gRPC streams; the simulator drives many of them in one
 // goroutine.
 //
 // # Schedules

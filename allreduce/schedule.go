@@ -109,18 +109,6 @@ func NewSchedule(a Algorithm, rank, world int, zones []int) Schedule {
 	return s
 }
 
-// chain returns a place in the ring, cut between root and the rank after it: root+1, root+2, ..., root.
-func chain(root, rank, world int) Place {
-	p := Place{Root: root, Parent: (rank + 1) % world}
-	if rank == root {
-		p.Parent = -1
-	}
-	if left := (rank + world - 1) % world; left != root && world > 1 {
-		p.Children = []int{left}
-	}
-	return p
-}
-
 // star returns a place in the tree in which all ranks are children of the root. The children begin with the
 // rank after the root, so that roots do not all begin with the same one.
 func star(root, rank, world int) Place {
@@ -214,16 +202,4 @@ func Peers(rank, world int, zones []int) (peers []int) {
 		}
 	}
 	return peers
-}
-
-// Neighbours reports whether two ranks are next to one another in the ring. A group needs the links between
-// neighbours; others may come up late, or never.
-func Neighbours(a, b, world int) bool { return (a+1)%world == b || (b+1)%world == a }
-
-// Opens reports whether rank opens the link to peer; otherwise peer opens it. A rank opens the links to the half
-// of the ring on its right, and the lower of two opposite ranks opens theirs. So every rank is called by another
-// one, which notices at once if it is dead.
-func Opens(rank, peer, world int) bool {
-	steps := (peer - rank + world) % world
-	return 2*steps < world || 2*steps == world && rank < peer
 }

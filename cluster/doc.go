@@ -1,5 +1,24 @@
-// Package cluster is the low-level node discovery and failure detection; most users need only its Config, through package
-// train. It wraps memberlist, a gossip protocol (SWIM with Lifeguard):
+// Package cluster lets nodes find each other by gossip, and detects those that fail.
+//
+// # Usage
+//
+// Each node joins through the gossip address of any other node, and announces the address of its own server. Any
+// address other than loopback needs a secret:
+//
+//	cfg := cluster.Config{Name: "b", Bind: ":7946", Join: []string{"10.0.0.1:7946"}, Secret: secret}
+//	node, err := cluster.Join(cfg, "10.0.0.2:7947")
+//	...
+//	defer node.Close()
+//	err = node.Await(ctx, 3) // waits for two other nodes
+//	...
+//	members, changed := node.Members()
+//
+// The members can form a Ring of package allreduce/rpc. [Start] is the lower level, which reports each event. To train
+// a job, set train.Config.Gossip to the Config instead; the documentation of package train shows a whole cluster.
+//
+// # How it works
+//
+// The package wraps memberlist, a gossip protocol (SWIM with Lifeguard):
 //
 //	 seeds, lost nodes ─► search ─┐                         ┌─► emit(Event)
 //	                              ▼                         │  one goroutine
@@ -21,12 +40,4 @@
 //     so that both sides of a network partition reconnect.
 //
 // Architecture invariant: only the files gossip*.go import memberlist.
-//
-// # Usage
-//
-// For training, set train.Config.Gossip on each machine. Any address other than loopback needs a secret:
-//
-//	cfg.Gossip = cluster.Config{Name: "b", Bind: ":7946", Join: []string{"10.0.0.1:7946"}, Secret: secret}
-//
-// The documentation of package train shows a whole cluster. [Start] runs gossip alone.
 package cluster

@@ -1,33 +1,30 @@
 package cluster_test
 
 import (
+	"context"
 	"fmt"
 	"log"
-	"sync"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// A node joins another on a loopback port, and learns its name by gossip.
+// A node joins another on a loopback port, and learns its name and the address of its server by gossip.
 func Example() {
-	start := func(name string, join []string, emit func(cluster.Event)) *cluster.Gossip {
-		cfg := cluster.Config{Name: name, Incarnation: cluster.NewIncarnation(), Join: join, Wait: true}
-		gossip, err := cluster.Start(cfg, view.Fact{ID: name, Incarnation: cfg.Incarnation}, emit)
-		if err != nil {
-			log.Fatal(err)
-		}
-		return gossip
+	a, err := cluster.Join(cluster.Config{Name: "a"}, "10.0.0.1:7947")
+	if err != nil {
+		log.Fatal(err)
 	}
-	a := start("a", nil, func(cluster.Event) {})
 	defer a.Close()
-
-	var first sync.Once
-	found := make(chan string, 1)
-	b := start("b", []string{a.Addr()}, func(e cluster.Event) {
-		first.Do(func() { found <- e.Fact.ID })
-	})
+	b, err := cluster.Join(cluster.Config{Name: "b", Join: []string{a.Addr()}}, "10.0.0.2:7947")
+	if err != nil {
+		log.Fatal(err)
+	}
 	defer b.Close()
-	fmt.Println("b has found", <-found)
-	// Output: b has found a
+
+	if err := b.Await(context.Background(), 2); err != nil {
+		log.Fatal(err)
+	}
+	members, _ := b.Members()
+	fmt.Println(members)
+	// Output: map[a:10.0.0.1:7947 b:10.0.0.2:7947]
 }

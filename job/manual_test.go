@@ -441,6 +441,7 @@ func (m *manual) declaration(t reflect.Type) (spec *ast.TypeSpec, doc string) {
 // typeDoc returns the comment of a section's type, which it calls by name.
 func (m *manual) typeDoc(t reflect.Type, name string) string {
 	_, doc := m.declaration(t)
+	doc, _, _ = strings.Cut(doc, "\n\nIn Go, ") // the paragraphs from there on are not about job files
 	rest, ok := strings.CutPrefix(doc, t.Name()+" ")
 	if !ok {
 		m.t.Errorf("the comment of %v does not begin with its name", t)

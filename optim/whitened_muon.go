@@ -12,6 +12,14 @@ import (
 // like Muon (Jordan et al. 2024), it orthogonalizes the momentum, and it also evens out the gradients of the layer's
 // inputs or units. All other tensors, such as a head or trained tokens, are updated as by [Adam]. The gradient is first
 // divided by its global norm, so clip_norm has no effect.
+//
+// In Go, only [Over] can name the factors. With [New], all parameters fall back to Adam. For an adapter of rank 8 on a
+// layer with 64 inputs and 32 units:
+//
+//	optimizer := optim.Over(optim.NewWhitenedMuon(0.0015), []optim.Window{
+//		{Lo: 0, Hi: 64 * 8, Name: "dense/lora_kernel_a", Axes: 2, Columns: 8},
+//		{Lo: 64 * 8, Hi: 64*8 + 8*32, Name: "dense/lora_kernel_b", Axes: 2, Columns: 32},
+//	}, 0)
 type WhitenedMuon struct {
 	// The learning rate: a number or a [Schedule]. It is the root mean square of the step of each factor.
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`

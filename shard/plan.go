@@ -1,5 +1,19 @@
-// Package shard is the low-level, deterministic sampler that assigns samples to steps, microbatches and ranks; most users don't
-// need it, because package train uses it for them. Only the last of its three parts depends on the world size:
+// Package shard decides which samples each step trains on, and which rank computes them. The samples of a step are the
+// same for any number of ranks.
+//
+// # Usage
+//
+// Each rank finds the samples of its microbatches like this:
+//
+//	plan := shard.Plan{N: 1000, Global: 32, Micro: 8, Seed: 1}
+//	own := shard.NewPace(world).Assign(plan.Microbatches(step), 0)[rank]
+//	for mb := own.Lo; mb < own.Hi; mb++ {
+//		fmt.Println(plan.Samples(step, mb, nil))
+//	}
+//
+// # How it works
+//
+// Only the last of three parts depends on the world size:
 //
 //	Permutation  which sample is at position i of an epoch    from (seed, epoch)
 //	Plan         which positions are microbatch m of step t   from (t, m)
@@ -15,16 +29,6 @@
 //
 // Architecture invariant: this package does not know what a sample is. The caller reports the IDs of the records that it actually
 // read, so that IDSum compares the plan with them and not with itself.
-//
-// # Usage
-//
-// Each rank finds the samples of its microbatches like this:
-//
-//	plan := shard.Plan{N: 1000, Global: 32, Micro: 8, Seed: 1}
-//	own := shard.NewPace(world).Assign(plan.Microbatches(step), 0)[rank]
-//	for mb := own.Lo; mb < own.Hi; mb++ {
-//		fmt.Println(plan.Samples(step, mb, nil))
-//	}
 package shard
 
 import (

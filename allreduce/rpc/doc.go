@@ -1,5 +1,36 @@
-// Package rpc is the low-level gRPC transport between nodes; most users don't need it, since package train runs it for them. It
-// carries all-reduce frames, control calls, state transfers and data blocks.
+// Package rpc connects nodes by gRPC. It carries the all-reduce, and also control calls, state transfers and data.
+//
+// # Usage
+//
+// Each node starts a [Server], and announces its address with package cluster. It then trains in a [Ring] of the live
+// nodes. If one of them fails, the ring ends, and the others start a new one:
+//
+//	server := rpc.Serve(rpc.ServerConfig{Listener: listener})
+//	node, err := cluster.Join(cluster.Config{Name: name, Join: seeds}, server.Addr())
+//	...
+//	for step < steps {
+//		members, changed := node.Members()
+//		ring := rpc.StartRing(server, rpc.RingConfig{Self: name, Members: members})
+//		states, err := ring.AllGather(ctx, encodedState)
+//		// Take the state with the highest step, since some members may be a step ahead.
+//		for err == nil && step < steps {
+//			// Compute the microbatches of ring.Rank(), which package shard names.
+//			err = ring.AllReduce(ctx, op) // see package allreduce
+//			// Unless err is set, apply op.Out and count the step.
+//		}
+//		ring.Close()
+//		if err != nil {
+//			select {
+//			case <-changed:
+//			case <-time.After(time.Second):
+//			}
+//		}
+//	}
+//
+// The file example_test.go at the root of the module has such a loop in full. Package train adds threads, checkpoints,
+// joins during a run, and the detection of nodes that hang.
+//
+// # Structure
 //
 // A node has one [Server] on one port and one [Client]. There are three kinds of connections, so that a ping never waits
 // behind a tensor:

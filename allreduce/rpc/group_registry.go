@@ -61,6 +61,13 @@ func (r *registry) remove(g *Group) {
 	r.changed.Send()
 }
 
+// forget drops the closing note of a group, so that a stream for its fence waits for another group.
+func (r *registry) forget(fence allreduce.Fence) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ended = slices.DeleteFunc(r.ended, func(e ending) bool { return e.fence == fence })
+}
+
 // close makes add reject further groups, and returns the current ones.
 func (r *registry) close() []*Group {
 	r.mu.Lock()
