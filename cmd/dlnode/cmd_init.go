@@ -25,7 +25,6 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/urls"
-	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
@@ -299,7 +298,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
 		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Link: cmd.link, Settings: cmd.settings, Env: cmd.dataEnv(),
 		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task, Where: strings.Join(cmd.where, "; ")},
-		Timer:    draft.Timer{Threads: cores.Among(supervise.Processors()), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
+		Timer:    draft.Timer{Threads: cores.Among(supervise.Processors()), Trial: measuredFor},
 		Override: cmd.override,
 		Tested:   cmd.tested,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },

@@ -69,7 +69,7 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	if t := trait.Of(g.Spec); t.Samples == trait.Corpus { // the number of its samples depends on their length
 		*t.Length = cmp.Or(r.Settings.count(MaxLength), *t.Length)
 	}
-	if err := r.Timer.fitPhotos(ctx, g); err != nil {
+	if err := fitPhotos(g); err != nil {
 		return "", err
 	}
 	d, err := r.read(ctx, g, r.Env)
@@ -94,7 +94,7 @@ func (r Request) networkText(ctx context.Context, d subject) (string, error) {
 	if d.Earlier != nil { // measuring a step would load its weights
 		return fromScratch(d).String(), nil
 	}
-	return r.Timer.timedJob(ctx, d)
+	return r.timedJob(ctx, d)
 }
 
 // ErrNeedsBase is the error for chats without a model to fine-tune.
@@ -104,7 +104,7 @@ var ErrNeedsBase = errors.New("contains chats, which need a published language m
 func (r Request) ForBuiltIn(ctx context.Context, spec dataset.Spec, blank dataset.Dataset) (string, error) {
 	d := r.subject(recipe.Data{Spec: spec, Info: blank.Info(), Samples: blank.Len()})
 	if r.Machines == 1 {
-		return r.Timer.timedJob(ctx, d)
+		return r.timedJob(ctx, d)
 	}
 	f := fromScratch(d)
 	_, j, err := r.withSettings(f.String())

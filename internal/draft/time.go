@@ -3,39 +3,50 @@ package draft
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/cores"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 )
 
-// A Timer estimates how long training takes on this machine.
+// A Timer estimates how long training takes on this machine. The time affects only a comment, since the job must not
+// depend on this machine.
 type Timer struct {
 	Threads int
 	Trial   time.Duration // how long it trains to measure a step
-	Passive bool          // the time affects only comments, since the job must not depend on this machine
+
+	// Tests replace this machine.
+	clock    func() time.Time // nil is time.Now
+	shortage error            // stands for the result of step.Task.CheckMemory
 }
 
-const (
-	undisturbed   = 3 * time.Millisecond // a step this short is rarely preempted, even on a busy system
-	patienceFor   = 15 * time.Minute     // target for the training time of a first job
-	smallestPhoto = 64                   // pixels, to which photos are resized if more would take too long
-	sideStep      = 32
-)
-
-// timedJob returns the text of a job that says how long training takes on this machine.
-func (m Timer) timedJob(ctx context.Context, d subject) (string, error) {
-	took, err := m.trainingTime(ctx, d)
-	if err != nil {
-		return "", fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
+func (m Timer) now() time.Time {
+	if m.clock == nil {
+		return time.Now()
 	}
-	d.Takes = RoundedUp(took)
+	return m.clock()
+}
+
+const undisturbed = 3 * time.Millisecond // a step this short is rarely preempted, even on a busy system
+
+// timedJob returns the text of a job that says how long training takes on this machine. If this machine cannot hold the
+// job, the user gets a note instead, since the job may be meant for other machines.
+func (r Request) timedJob(ctx context.Context, d subject) (string, error) {
+	var shortage *memlimit.Error
+	switch took, err := r.Timer.trainingTime(ctx, d); {
+	case errors.As(err, &shortage):
+		r.Notify("This machine cannot train the job: " + shortage.Error())
+	case err != nil:
+		return "", fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
+	default:
+		d.Takes = RoundedUp(took)
+	}
 	return fromScratch(d).String(), nil
 }
 
@@ -65,6 +76,9 @@ func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, erro
 		return 0, err
 	}
 	t, err := step.NewTask(j, batch, nil)
+	if err == nil {
+		err = cmp.Or(m.shortage, t.CheckMemory(m.Threads, 1))
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -81,10 +95,10 @@ func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, erro
 // preempted at times, their mean CPU time per thread.
 func (m Timer) stepTime(ctx context.Context, r *step.Solo) (time.Duration, error) {
 	fastest := time.Duration(math.MaxInt64)
-	start, used := time.Now(), cores.CPUTime()
+	start, used := m.now(), cores.CPUTime()
 	steps := 0
-	for !r.Done() && (steps < 2 || time.Since(start) < m.Trial) {
-		began := time.Now()
+	for !r.Done() && (steps < 2 || m.now().Sub(start) < m.Trial) {
+		began := m.now()
 		change, err := r.Compute(ctx)
 		if err != nil {
 			return 0, err
@@ -92,11 +106,11 @@ func (m Timer) stepTime(ctx context.Context, r *step.Solo) (time.Duration, error
 		r.Commit()
 		if change.Kind == step.Update { // and not the end of an epoch
 			steps++
-			fastest = min(fastest, time.Since(began))
+			fastest = min(fastest, m.now().Sub(began))
 		}
 	}
 	if fastest == 0 { // the clock may be coarser than a step, as on Windows
-		fastest = time.Since(start) / time.Duration(steps)
+		fastest = m.now().Sub(start) / time.Duration(steps)
 	}
 	if used = cores.CPUTime() - used; fastest > undisturbed && used > 0 {
 		fastest = min(fastest, used/time.Duration(steps*m.Threads))
@@ -114,36 +128,6 @@ func dummyBatch(info dataset.Info, n int) (dataset.Dataset, error) {
 		y[i] = float32(i % 2)
 	}
 	return dataset.NewMemory(info, nil, x, y)
-}
-
-// fitPhotos sets the image size to the largest for which training takes at most patienceFor.
-func (m Timer) fitPhotos(ctx context.Context, g *dataset.Guess) error {
-	if g.Photos == 0 || m.Passive {
-		return nil
-	}
-	resize := trait.Of(g.Spec).Resize // the other columns of a table take no time worth mentioning
-	size, color := *resize.Size, *resize.Color
-	largest := size[0]
-	size[0], size[1] = smallestPhoto, smallestPhoto
-	channels := 3
-	if color == "gray" {
-		channels = 1
-	}
-	spec := &dataset.ImageFolder{Folder: dataset.Folder{Path: "photos", OnBroken: "fail"}, Size: size, Color: color}
-	took, err := m.trainingTime(ctx, subject{Name: "photos", Data: recipe.Data{
-		Spec: spec, Samples: g.Photos,
-		Info: dataset.Info{Name: "photos", Input: []int{smallestPhoto, smallestPhoto, channels}, Target: 1, Classes: 2},
-	}})
-	if err != nil {
-		return err
-	}
-	for side := largest; side > smallestPhoto; side -= sideStep {
-		if pixels := side * side / (smallestPhoto * smallestPhoto); took*time.Duration(pixels) <= patienceFor {
-			size[0], size[1] = side, side
-			break
-		}
-	}
-	return nil
 }
 
 // RoundedUp formats a duration, rounded up to minutes or hours.

@@ -11,11 +11,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -81,8 +85,7 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	}
 }
 
-// Larger images are resized to what the machine trains in a bearable time.
-func TestPhotosGetASizeThatSuitsTheMachine(t *testing.T) {
+func TestMorePhotosGetASmallerSize(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
 	writeImages(t, filepath.Join(dir, "photos"), 160, 1)
 	g, err := dataset.GuessSpec(ctx, "photos", dataset.Hints{}, dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")})
@@ -90,10 +93,39 @@ func TestPhotosGetASizeThatSuitsTheMachine(t *testing.T) {
 	if g.Photos != 2*len(encoders) {
 		t.Fatalf("%d photos found, want %d", g.Photos, 2*len(encoders))
 	}
-	g.Photos = 1e9
-	check(t, timer.fitPhotos(ctx, g))
-	if size := g.Spec.(*dataset.ImageFolder).Size[0]; size != smallestPhoto {
-		t.Errorf("a thousand million photos are resized to %d pixels, want %d", size, smallestPhoto)
+	for _, c := range []struct{ photos, side int }{{2000, 128}, {10_000, 96}, {1e9, smallestPhoto}} {
+		g.Photos = c.photos
+		check(t, fitPhotos(g))
+		if size := g.Spec.(*dataset.ImageFolder).Size; size[0] != c.side || size[1] != c.side {
+			t.Errorf("%d photos are resized to %v, want %d pixels", c.photos, size, c.side)
+		}
+	}
+}
+
+func TestEveryComputerWritesTheSameJob(t *testing.T) {
+	dir := t.TempDir()
+	writeImages(t, filepath.Join(dir, "photos"), 160, 2)
+	var now time.Time
+	slowClock := func() time.Time {
+		now = now.Add(time.Hour)
+		return now
+	}
+	small := Timer{Threads: 2, shortage: &memlimit.Error{What: "training", Need: 2e9, Limit: 1e9}}
+	var jobs []string
+	for _, timer := range []Timer{{Threads: 4}, {Threads: 1, clock: slowClock}, small} {
+		notes := ""
+		env := dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")}
+		r := Request{Name: "photos", Machines: 1, Env: env, Timer: timer, Notify: func(s string) { notes += s }}
+		r.Opened = func(dataset.Dataset) {}
+		text, err := r.ForFiles(t.Context(), "photos")
+		check(t, err)
+		jobs = append(jobs, regexp.MustCompile(`(?m)^# +takes up to .*\n`).ReplaceAllString(text, ""))
+		if isTold := strings.Contains(notes, "needs 2.00 GB"); isTold != (timer.shortage != nil) {
+			t.Errorf("with the shortage %v, the notes are %q", timer.shortage, notes)
+		}
+	}
+	if jobs = slices.Compact(jobs); len(jobs) != 1 || now.IsZero() {
+		t.Errorf("the jobs differ, or the clock was not read:\n%s", strings.Join(jobs, "\n"))
 	}
 }
 

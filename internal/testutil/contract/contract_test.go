@@ -116,7 +116,7 @@ func (c *contract) init(dir string) (text, notes string, err error) {
 // request returns what dlnode init asks for.
 func (c *contract) request() draft.Request {
 	r := draft.Request{
-		Name: "a", File: "a.yaml", Machines: 1, Env: c.env, Timer: draft.Timer{Threads: 1, Passive: true},
+		Name: "a", File: "a.yaml", Machines: 1, Env: c.env, Timer: draft.Timer{Threads: 1},
 		Hints:  dataset.Hints{Target: c.get("target"), Task: c.get("task")},
 		Notify: func(string) {},
 		Opened: func(dataset.Dataset) {},
