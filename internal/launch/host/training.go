@@ -94,6 +94,8 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 		k.keepUnsaved(*unsaved)
 	}
 	switch {
+	case unsaved != nil && unsaved.Cause != nil:
+		return Failed, unsaved.Cause
 	case unsaved != nil && unsaved.Result.Finished: // the client computes the scores
 		return Finished, nil
 	case unsaved != nil && !result.Stopped: // it has left on the order Hold

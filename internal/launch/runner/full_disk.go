@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -25,6 +26,7 @@ type Unsaved struct {
 	Snapshot *checkpoint.Snapshot
 	Store    string // the directory of the node's checkpoints
 	Keep     int    // as in checkpoint.Policy
+	Cause    error  // with which the node has failed, apart from its disk; or nil
 }
 
 // Write writes the checkpoint, and returns its store and its path. The next checkpoint prunes what this one could not.
@@ -51,15 +53,23 @@ func AwaitDisk(ctx context.Context, save func() error, giveUp func(error) bool) 
 }
 
 // awaitDisk handles a node that has ended with err. If the disk has rejected its last checkpoint, it writes that as
-// soon as the disk takes it, and reports the result again. It returns err if the node does not wait, or gives up.
+// soon as the disk takes it, reports the result again, and returns any other error of the node. It returns err if the
+// node does not wait, or gives up.
 func (n *node) awaitDisk(result *train.Result, err error) error {
 	rejected, ok := errors.AsType[*replica.UnsavedError](err)
-	inDoubt := errors.As(err, new(*train.FatalError)) || errors.Is(err, checkpoint.ErrConflict)
+	fatal, isFatal := errors.AsType[*train.FatalError](err)
+	inDoubt := isFatal && !errors.Is(err, step.ErrDataChanged) || errors.Is(err, checkpoint.ErrConflict)
 	if !ok || inDoubt || result.Transition != rejected.Version || *bridge.Of(result) == nil {
 		return err
 	}
-	unsaved := &Unsaved{*result, *bridge.Of(result), n.Checkpoints.Dir, n.Job.Checkpoint.Keep}
+	unsaved := &Unsaved{*result, *bridge.Of(result), n.Checkpoints.Dir, n.Job.Checkpoint.Keep, rejected.Cause}
+	if isFatal { // its public type decides the exit code
+		unsaved.Cause = fatal
+	}
 	unsaved.Result.Error = ""
+	if unsaved.Cause != nil {
+		unsaved.Result.Error = unsaved.Cause.Error()
+	}
 	if n.guest.Unjournaled != nil { // the caller waits
 		n.result.Unsaved = unsaved
 		return err
@@ -95,7 +105,7 @@ func (n *node) awaitDisk(result *train.Result, err error) error {
 		result.Reason = "stopped"
 	}
 	n.out.Line(train.Line{Result: result})
-	return nil
+	return unsaved.Cause
 }
 
 // isAbandoned reports whether the run directory is deleted, or the node's supervisor has exited.

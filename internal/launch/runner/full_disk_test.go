@@ -2,6 +2,7 @@ package runner
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -38,5 +39,37 @@ func TestAnAttendedNodeWaitsForItsDisk(t *testing.T) {
 		if saved != attended || errors.As(err, new(*replica.UnsavedError)) == attended {
 			t.Errorf("attended: %t; got the checkpoint %q and the error %v", attended, r.Checkpoint, err)
 		}
+	}
+}
+
+func TestANodeThatFailsKeepsItsErrorWhileItWaitsForItsDisk(t *testing.T) {
+	t.Parallel()
+	dir, disk := t.TempDir(), filepath.Join(t.TempDir(), "disk")
+	if err := os.Symlink(disk, rundir.Dir(dir).Checkpoints()); err != nil {
+		t.Skip("needs symbolic links: ", err)
+	}
+	table := filepath.Join(t.TempDir(), "table.csv")
+	rows := strings.Repeat("1,a\n0,b\n", 100)
+	check(t, os.WriteFile(table, []byte("x,y\n"+rows+"7,a\n"+rows), 0o600))
+	j, err := job.Parse("job.yaml", fmt.Appendf(nil, `
+data: {csv: {path: %q, target: y, normalize: none}}
+model: [embedding: {input_dim: 2, output_dim: 2}, flatten, dense: {units: 2, activation: softmax}]
+loss: sparse_categorical_crossentropy
+batch: {global: 1, microbatch: 1}`, table))
+	check(t, err)
+	request := Request{Job: j, Options: Options{Name: "host", Dir: dir, NoCurves: true, AwaitsDisk: true}}
+	request.Threads, request.Loader.Env.CacheDir = 1, t.TempDir()
+	out := &recorder{log: slog.New(ui.Handler{Func: func(r slog.Record) {
+		if strings.Contains(r.Message, "is only in memory") {
+			check(t, os.Mkdir(disk, 0o700))
+		}
+	}})}
+	r, err := Run(t.Context(), request, out)
+	r.Close(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "input_dim") || errors.As(err, new(*replica.UnsavedError)) {
+		t.Errorf("got the error %v, want only that of the sample", err)
+	}
+	if saved, err := os.ReadDir(disk); len(saved) == 0 {
+		t.Errorf("no checkpoint: %v", err)
 	}
 }

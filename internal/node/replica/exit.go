@@ -81,7 +81,7 @@ func (n *Node) tryExit(now time.Time) {
 		return
 	}
 	if unsaved, ok := errors.AsType[*UnsavedError](n.snapshots.err); ok {
-		unsaved.Elsewhere = n.isKeptElsewhere(unsaved.Version)
+		unsaved.Cause, unsaved.Elsewhere = n.exiting.Err, n.isKeptElsewhere(unsaved.Version)
 	}
 	n.exiting.Err = errors.Join(n.exiting.Err, n.snapshots.err)
 	n.exit(*n.exiting)

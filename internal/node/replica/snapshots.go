@@ -167,6 +167,7 @@ func (n *Node) restoreSound() bool {
 type UnsavedError struct {
 	Version uint64 // of that checkpoint
 	Err     error
+	Cause   error // of the exit itself; nil if the node has finished, left or stopped
 
 	Elsewhere bool // another node has saved that state, continues from it, or is responsible for keeping it
 }
