@@ -50,7 +50,8 @@ var (
 	byProductName = regexp.MustCompile(`^(` + strings.Join([]string{
 		`(readme|licen[cs]e|notice|citation|changelog|copying)(\.(md|txt|rst|cff))?`,
 		`(dataset_infos?|dataset_dict|dataset-metadata|datapackage|croissant)\.json`,
-		`manifest|.*-manifest\.csv|.*\.metadata|.*_\$folder\$`, // Redshift, Athena, EMR
+		`manifest|.*_\$folder\$`, // Redshift, EMR
+		`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}-manifest\.csv|.*\.metadata`, // Athena, with the ID of a query
 		`.*\.(crc|md5|sha1|sha256)|(md5|sha1|sha256)sums(\.txt)?`,
 		`~\$.*`, // Excel's lock
 	}, "|") + `)$`)

@@ -24,6 +24,9 @@ const (
 	icebergDir = "metadata"
 )
 
+// hudiMarker begins the name of a file in each partition of a Hudi table. The partition may have any name.
+const hudiMarker = ".hoodie_partition_metadata"
+
 var logDirs = []string{deltalog.Dir, hudiDir, icebergDir}
 
 // icebergVersion matches the file that describes a version of an Iceberg table.
@@ -75,6 +78,11 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 		}
 		if err != nil {
 			return nil, &FormatError{Whole: true, err: err}
+		}
+	}
+	for _, f := range files {
+		if dir, name := path.Split(f.Name); strings.HasPrefix(name, hudiMarker) && !f.logged {
+			return nil, &FormatError{Whole: true, err: unreadLog(dir, "a partition of a Hudi", convertHudi)}
 		}
 	}
 	return files, nil

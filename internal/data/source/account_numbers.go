@@ -43,7 +43,7 @@ func (l *Listing) warnOfNumbers(parts []Part, notes *diag.Log) {
 				"(remove the outdated parts): %s", listFiles(s.names))
 		} else if absent := l.absent(s); absent != nil {
 			notes.Warn("%d of %d parts are absent (complete the download or the export): %s",
-				len(absent), s.totals[0], listFiles(absent))
+				len(absent), s.totals[0], listFiles(absent)+s.otherNumbering())
 		}
 	}
 }
@@ -51,17 +51,31 @@ func (l *Listing) warnOfNumbers(parts []Part, notes *diag.Log) {
 // absent returns the names that a series lacks, except those that the pattern leaves out. The numbers begin with 0,
 // unless the last one shows that they begin with 1.
 func (l *Listing) absent(s *series) (names []string) {
-	first, total, m := 0, s.totals[0], s.first
+	first, total := 0, s.totals[0]
 	if s.have[total] && !s.have[0] {
 		first = 1
 	}
 	for n := first; n < first+total; n++ {
-		name := fmt.Sprintf("%s%0*d%s%s%s", m[1], len(m[2]), n, m[3], m[4], m[5])
+		name := s.nameOf(n)
 		if selected, _ := l.selects(name); selected && !s.have[n] {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// nameOf returns the name of the part with a number.
+func (s *series) nameOf(n int) string {
+	m := s.first
+	return fmt.Sprintf("%s%0*d%s%s%s", m[1], len(m[2]), n, m[3], m[4], m[5])
+}
+
+// otherNumbering continues the list of absent parts, if nothing shows whether the numbers begin with 0 or with 1.
+func (s *series) otherNumbering() string {
+	if total := s.totals[0]; !s.have[0] && !s.have[total] {
+		return fmt.Sprintf(" (if the numbers begin with 1, read %s for the first)", printable(s.nameOf(total)))
+	}
+	return ""
 }
 
 // atoi returns the value of a few digits.

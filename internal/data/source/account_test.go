@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -82,8 +85,11 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 	}{
 		"by-products": {files: tree{
 			"part-10.csv": delimited, "part-2.csv": delimited, "_SUCCESS": "", ".part-2.csv.crc": "?", "README.md": "#",
-			"_temporary/0/part-3.csv": delimited, "q-manifest.csv": "s3://b/q", "dataset_info.json": "{}", "a.png": "?",
+			"_temporary/0/part-3.csv": delimited, "dataset_info.json": "{}", "a.png": "?",
+			"0f8fad5b-d9cb-469f-a165-70867728950e-manifest.csv": "s3://b/q",
 		}, parts: "part-2.csv; part-10.csv"},
+		"a table named like a manifest": {files: tree{"a.csv": delimited, "b-manifest.csv": delimited},
+			parts: "a.csv; b-manifest.csv"},
 		"other files": {files: tree{"a.csv": delimited, "load.py": "pass"},
 			parts: "a.csv", note: "they are not tables: load.py"},
 		"hidden table": {files: tree{"a.csv": delimited, "_old/b.csv": delimited},
@@ -109,6 +115,8 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 		"absent part": {files: tree{"t-00000-of-00003.csv": delimited, "t-00002-of-00003.csv": ""},
 			parts: "t-00000-of-00003.csv; t-00002-of-00003.csv", warning: "1 of 3 parts are absent " +
 				"(complete the download or the export): t-00001-of-00003.csv"},
+		"first or last part": {files: tree{"1-of-2.csv": delimited},
+			parts: "1-of-2.csv", warning: "0-of-2.csv (if the numbers begin with 1, read 2-of-2.csv"},
 		"parts from 1": {files: tree{"1-of-2.csv": delimited, "2-of-2.csv": delimited}, parts: "1-of-2.csv; 2-of-2.csv"},
 		"chosen part":  {files: tree{"0-of-2.csv": delimited}, pattern: "0-*", parts: "0-of-2.csv"},
 		"outdated part": {files: tree{"0-of-1.csv": delimited, "1-of-2.csv": delimited},
@@ -162,6 +170,8 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 func TestADatasetThatCannotBeReadIsNamed(t *testing.T) {
 	for want, files := range map[string]tree{
 		"this is a Hudi table":    {".hoodie/hoodie.properties": "", "a.parquet": parquetHead},
+		"a partition of a Hudi":   {".hoodie_partition_metadata": "", "a.parquet": parquetHead},
+		"its log has no commits":  {"_delta_log/": "", "a.parquet": parquetHead},
 		"t is an Iceberg table":   {"t/metadata/00001-9f3a.metadata.json": "{}", "t/data/a.parquet": parquetHead},
 		"a.parquet is absent":     {commit0: deltaCommit("+a.parquet"), "b.parquet": parquetHead},
 		"1 bytes instead of 6":    {commit0: deltaCommit("+a.parquet"), "a.parquet": "P"},
@@ -193,5 +203,31 @@ func TestAFailedRequestIsNoVerdict(t *testing.T) {
 	}
 	if _, err := Account(t.Context(), l); !errors.Is(err, failure) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestTheLogOfADeltaTableIsFoundThroughLinks(t *testing.T) {
+	dir := t.TempDir()
+	for name, content := range (tree{
+		"log/" + path.Base(commit0): deltaCommit("+k=1/new.parquet"),
+		"table/k=1/new.parquet":     parquetHead,
+		"table/k=1/old.parquet":     parquetHead,
+	}) {
+		name = filepath.Join(dir, name)
+		err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(content), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for link, target := range map[string]string{"table/_delta_log": "log", "latest": "table/k=1"} {
+		if err := os.Symlink(filepath.Join(dir, target), filepath.Join(dir, link)); err != nil {
+			t.Skip("needs symbolic links: ", err)
+		}
+	}
+	for _, name := range []string{"table", "table/k=1", "latest"} {
+		found, err := FindFiles(filepath.Join(dir, name))
+		if err != nil || len(found.Train) != 1 || filepath.Base(found.Train[0]) != "new.parquet" {
+			t.Errorf("%s: got %q, %v", name, found.Train, err)
+		}
 	}
 }

@@ -134,9 +134,11 @@ func mayJoin(a, b *tableFile) bool {
 	if len(difference(a.Columns(), b.Columns())) == 0 {
 		return true
 	}
-	shared := a.stored() - len(without(a.Table.Columns(), b.Table.Columns()))
-	return a.hasKeys() && b.hasKeys() && 2*shared > min(a.stored(), b.stored())
+	return a.hasKeys() && b.hasKeys() && ShareMostColumns(a.Table.Columns(), b.Table.Columns())
 }
+
+// ShareMostColumns reports whether two headers have more than half of the shorter one in common.
+func ShareMostColumns(a, b []string) bool { return 2*(len(a)-len(without(a, b))) > min(len(a), len(b)) }
 
 // noteAbsentColumns reports the columns that some files lack. It drops the row names if they are among these.
 func (g *openTable) noteAbsentColumns() {

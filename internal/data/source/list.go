@@ -59,6 +59,9 @@ func (l *lister) visit(name string, d fs.DirEntry, err error) error {
 	if l.isImage(name) {
 		return nil
 	}
+	if path.Base(name) == deltalog.Dir && d.Type()&fs.ModeSymlink != 0 { // WalkDir follows a link only at its root
+		return l.visitLinkedLog(name)
+	}
 	size := int64(NotRegular)
 	switch info, err := fs.Stat(l.tree, name); {
 	case err == nil && info.Mode().IsRegular():
@@ -72,11 +75,24 @@ func (l *lister) visit(name string, d fs.DirEntry, err error) error {
 	return nil
 }
 
+// visitLinkedLog lists the log of a Delta table that is a link to a directory.
+func (l *lister) visitLinkedLog(name string) error {
+	l.add(Entry{Name: name + "/"})
+	entries, err := fs.ReadDir(l.tree, name)
+	for _, e := range entries {
+		err = errors.Join(err, fs.WalkDir(l.tree, path.Join(name, e.Name()), l.visit))
+	}
+	return err
+}
+
 // visitDir skips the directories that hold no parts, such as .git.
 func (l *lister) visitDir(name string) error {
 	_, log, _ := cutLog(name + "/")
 	switch hidden := slices.ContainsFunc(l.unasked(name), isSkipped); {
-	case name == "." || log == deltalog.Dir:
+	case name == ".":
+		return nil
+	case log == deltalog.Dir:
+		l.add(Entry{Name: name + "/"}) // so that an empty log is noticed
 		return nil
 	case hidden:
 		l.add(Entry{Name: name + "/"})
@@ -151,6 +167,11 @@ func (l Listing) seenFromAbove(at string, others []Entry) Listing {
 // widenToLog moves the root of a pattern up to the table with a log that contains it, if there is one.
 func widenToLog(root, pattern string) (string, string) {
 	dir, wider := root, pattern
+	if info, err := os.Lstat(filepath.Clean(root)); err == nil && info.Mode()&fs.ModeSymlink != 0 {
+		if target, err := filepath.EvalSymlinks(root); err == nil && logIn(os.DirFS(root), ".") == "" {
+			dir = target // a link such as latest may name a partition
+		}
+	}
 	for logIn(os.DirFS(dir), ".") == "" {
 		full, err := filepath.Abs(dir)
 		name := filepath.Base(full)
