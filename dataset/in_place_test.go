@@ -392,6 +392,28 @@ func TestPartsInPlaceMayBeEmptyLackAColumnAndHavePartitions(t *testing.T) {
 	sameAsWholeTable(t, spec, 200)
 }
 
+func TestPartsInPlaceWithOtherColumnsAreNotJoined(t *testing.T) {
+	t.Parallel()
+	unlabeled := parquetfile.ClickLog(100, 200)
+	target := slices.Index(unlabeled[0], logSpec("").Target)
+	for i, row := range unlabeled {
+		unlabeled[i] = slices.Delete(row, target, target+1)
+	}
+	files := map[string][]byte{"train.parquet": logFile(t, 0, 100), "test.parquet": parquetOf(t, unlabeled)}
+	env := Env{CacheDir: t.TempDir()}
+	train, test, err := Open(t.Context(), logSpec(writeTree(t, files)), env)
+	must(t, err)
+	if train.Len() != 100 || test != nil {
+		t.Errorf("got %d training samples, and the test set %v", train.Len(), test)
+	}
+	must(t, Close(train, test))
+
+	users := [][]string{{unlabeled[0][0], "age", "city"}, {"1", "30", "Oslo"}}
+	files = map[string][]byte{"clicks.parquet": logFile(t, 0, 100), "users.parquet": parquetOf(t, users)}
+	_, _, err = Open(t.Context(), logSpec(writeTree(t, files)), env)
+	wantErrorWith(t, err, "users.parquet has the columns", "clicks.parquet")
+}
+
 func TestAPartitionOfADeltaTableInABucketFollowsTheLog(t *testing.T) {
 	t.Parallel()
 	old, current := logFile(t, 0, 100), logFile(t, 100, 160)

@@ -132,6 +132,7 @@ func (at location) account(
 ) (*source.Inventory, error) {
 	storeAt := func(n int) (objects.Store, error) { return o.Bucket(urls.BucketScheme + path.Join(at.dirs[:n]...)) }
 	l := source.Listing{Pattern: at.pattern, Entries: entriesOf(slices.Collect(maps.Values(listed)))}
+	denied := ""
 	l, n, err := l.WidenToLog(at.dirs, func(n int, prefix string) ([]source.Entry, error) {
 		store, err := storeAt(n)
 		if err != nil {
@@ -139,6 +140,7 @@ func (at location) account(
 		}
 		found, err := withRetries(ctx, func() ([]objects.Object, error) { return store.Objects(ctx, prefix) })
 		if errors.Is(err, fs.ErrPermission) { // credentials may be limited to the prefix of the data
+			denied = store.String()
 			return nil, nil
 		}
 		return entriesOf(found), err
@@ -154,6 +156,11 @@ func (at location) account(
 	inventory, err := source.Account(ctx, l)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", o.Path, err)
+	}
+	if denied != "" && n == len(at.dirs) {
+		const text = "%s cannot be listed; if it is a Delta, Hudi or Iceberg table, its deleted and outdated rows " +
+			"are read too (allow listing it, so that dlnode finds its log)"
+		inventory.Notes.Warn(text, denied)
 	}
 	for i, p := range inventory.Parts {
 		inventory.Parts[i].Name = strings.TrimPrefix(p.Name, path.Join(at.dirs[n:]...)+"/")

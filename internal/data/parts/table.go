@@ -35,6 +35,7 @@ import (
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/objects"
 )
@@ -237,11 +238,57 @@ func (t *Table) readFooters(ctx context.Context) error {
 			return nil
 		})
 	}
-	if err := all.Wait(); err != nil || t.options.Bound != nil {
+	err := all.Wait()
+	if err != nil || t.options.Bound != nil {
 		return err
 	}
-	t.joinColumns(columns)
-	return nil
+	if columns, err = t.selectParts(columns); err == nil {
+		t.joinColumns(columns)
+	}
+	return err
+}
+
+// selectParts takes the columns of each part, and returns an error if the parts are different tables. It drops the test
+// parts if they lack a column that all training parts have, since those of competitions have no labels. It returns the
+// columns of the remaining parts.
+func (t *Table) selectParts(ofParts [][]string) ([][]string, error) {
+	first := -1
+	var inAll []string // of the training parts
+	for i, p := range t.Parts {
+		switch {
+		case p.Split != split.Train || !p.hasRows():
+		case first < 0:
+			first, inAll = i, slices.DeleteFunc(slices.Clone(ofParts[i]), func(name string) bool { return name == "" })
+		default:
+			inAll = slices.DeleteFunc(inAll, func(name string) bool { return !slices.Contains(ofParts[i], name) })
+		}
+	}
+	dropsTest := false
+	for i, p := range t.Parts {
+		if first < 0 || !p.hasRows() {
+			continue
+		}
+		at := slices.IndexFunc(inAll, func(name string) bool { return !slices.Contains(ofParts[i], name) })
+		switch {
+		case p.Split == split.Test && at >= 0 && !dropsTest:
+			dropsTest = true
+			t.Notes.Warn("the test files are not used: %s lacks column %s", p.Name, inAll[at])
+		case p.Split != split.Test && !source.ShareMostColumns(ofParts[first], ofParts[i]):
+			const text = "%s has the columns %s, but %s has the columns %s (the files of a table must share most of them)"
+			own, others := diag.List(ofParts[i]), diag.List(ofParts[first])
+			return nil, fmt.Errorf(text, t.pathOf(&p), own, t.Parts[first].Name, others)
+		}
+	}
+	for i, p := range slices.Backward(slices.Clone(t.Parts)) {
+		if dropsTest && p.Split == split.Test {
+			t.Parts, ofParts = slices.Delete(t.Parts, i, i+1), slices.Delete(ofParts, i, i+1)
+		}
+	}
+	return ofParts, nil
+}
+
+func (p *Part) hasRows() bool {
+	return slices.ContainsFunc(p.Rows, func(rows int) bool { return rows > 0 })
 }
 
 // joinColumns sets the columns from those of each part. A part may lack some, which are then missing in its rows.
@@ -254,7 +301,7 @@ func (t *Table) joinColumns(ofParts [][]string) {
 		if !t.options.Partitions {
 			t.Parts[i].Partition = nil
 		}
-		if !slices.ContainsFunc(t.Parts[i].Rows, func(rows int) bool { return rows > 0 }) {
+		if !t.Parts[i].hasRows() {
 			ofParts[i] = nil
 			continue
 		}
