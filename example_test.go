@@ -154,7 +154,8 @@ func (n *node) step(ctx context.Context, ring *rpc.Ring) error {
 	if err := ring.AllReduce(ctx, allreduce.Op{Vec: sum.Acc(), Out: mean, Finish: divide}); err != nil {
 		return err
 	}
-	optim.New(xor.Optimizer, size, 0).Step(n.Params, mean, nil, n.Step, 1)
+	var moments [][]float32 // plain SGD has none; those of Adam would be a part of the state
+	optim.New(xor.Optimizer, size, 0).Step(n.Params, mean, moments, n.Step, 1)
 	n.Step++
 	return nil
 }
