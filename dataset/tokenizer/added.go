@@ -73,10 +73,11 @@ func (a *addedTokens) split(text []byte, between func(part []byte, first bool), 
 			if t.SingleWord && !alone(text, start, end) {
 				continue
 			}
-			if t.Left {
-				start = max(from, start-spaceAtEnd(text[:start]))
+			if t.Left && from < start {
+				start -= spaceAtEnd(text[from:start])
 			}
 			if t.Right {
+				end = max(end, from) // the previous token may have taken this whitespace
 				end += spaceAtStart(text[end:])
 			}
 			if from < start {

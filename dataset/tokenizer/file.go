@@ -97,6 +97,9 @@ func parse(content []byte) (*Tokenizer, error) {
 
 // newTokenizer prepares a file for use.
 func newTokenizer(f file) (t *Tokenizer, err error) {
+	if err := f.checkLimits(); err != nil {
+		return nil, err
+	}
 	t = &Tokenizer{file: f, special: map[int32]bool{}, changed: map[int32]string{}}
 	v := f.Model.words()
 	if t.tokens, err = v.tokens(); err != nil {
@@ -114,6 +117,9 @@ func newTokenizer(f file) (t *Tokenizer, err error) {
 	}
 	if f.PostProcessor != nil {
 		t.before, t.after = f.PostProcessor.around()
+	}
+	if len(t.before)+len(t.after) > maxAffixes {
+		return nil, fmt.Errorf("post_processor: %w", errAffixes)
 	}
 	for _, id := range slices.Concat(t.before, t.after) {
 		if _, ok := t.Token(id); !ok {
@@ -134,6 +140,9 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 	t.file.AddedTokens = added
 	var raw, normalized, special []*addedToken
 	for _, a := range added {
+		if err := t.prepareAdded(a); err != nil {
+			return err
+		}
 		for int(a.ID) >= len(t.tokens) {
 			t.tokens = append(t.tokens, "")
 		}
@@ -159,16 +168,24 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 	t.spelled = newAddedTokens(special, func(a *addedToken) string { return a.Content })
 	t.raw = newAddedTokens(raw, func(a *addedToken) string { return a.Content })
 	t.normalized = newAddedTokens(normalized, func(a *addedToken) string {
-		if t.file.Normalizer == nil {
-			return a.Content
+		if text, ok := t.changed[a.ID]; ok {
+			return text
 		}
-		text := string(t.file.Normalizer.normalize(nil, []byte(a.Content)))
-		if text != a.Content {
-			t.changed[a.ID] = text
-		}
-		return text
+		return a.Content
 	})
 	return nil
+}
+
+// prepareAdded checks the length of an added token, and records what the normalizer makes of it.
+func (t *Tokenizer) prepareAdded(a *addedToken) error {
+	if err := checkSearched("added_tokens", len(a.Content)); err != nil || !a.Normalized || t.file.Normalizer == nil {
+		return err
+	}
+	text := string(t.file.Normalizer.normalize(nil, []byte(a.Content)))
+	if text != a.Content {
+		t.changed[a.ID] = text
+	}
+	return checkSearched("added_tokens, after the normalizer", len(text))
 }
 
 // MarshalJSON returns the tokenizer.json. Equal tokenizers are encoded identically.

@@ -72,6 +72,9 @@ func simple(expression string) (finder, error) {
 	if err != nil || special || re.Match(nil) {
 		return nil, fmt.Errorf("pattern: %q is not supported (expected the pattern of GPT-2, Llama 3 or Qwen, or one without character classes and anchors)", expression)
 	}
+	if err := checkLinear(expression); err != nil {
+		return nil, fmt.Errorf("pattern: %.100q is not supported: %w", expression, err)
+	}
 	return func(text []byte, from int) (int, int) {
 		at := re.FindIndex(text[from:])
 		if at == nil {

@@ -99,6 +99,9 @@ func (p *templateProcessing) check() error {
 			if !there {
 				return fmt.Errorf("single[%d]: %q is not in special_tokens", i, piece.SpecialToken.ID)
 			}
+			if len(p.before)+len(p.after)+len(t.IDs) > maxAffixes {
+				return errAffixes
+			}
 			if texts == 0 {
 				p.before = append(p.before, t.IDs...)
 			} else {

@@ -5,7 +5,8 @@
 //	        [MASK]          Café → cafe   words            ca ##fe  [CLS] … [SEP]
 //
 // Each component has its own source file, with the table of its supported types. Unknown types and fields in a tokenizer file are
-// rejected, since they could change the ids.
+// rejected, since they could change the ids. So are components whose time or memory could be out of proportion
+// to a text.
 package tokenizer
 
 import (

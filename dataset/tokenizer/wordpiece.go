@@ -43,7 +43,7 @@ func (m *wordPiece) encode(s *scratch, dst []int32, word []byte) []int32 {
 			s.token = append(s.token, m.Prefix...)
 		}
 		prefix := len(s.token)
-		s.token = append(s.token, rest...)
+		s.token = append(s.token, rest[:min(len(rest), m.longest+utf8.UTFMax)]...)
 		end := min(len(s.token), m.longest)
 		for end < len(s.token) && end > prefix && !utf8.RuneStart(s.token[end]) {
 			end--

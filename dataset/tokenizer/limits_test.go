@@ -1,0 +1,106 @@
+package tokenizer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// withSections returns a file with the tokens a and b, whose sections are replaced by others.
+func withSections(sections string) []byte {
+	const words = `"model": {"type": "WordLevel", "unk_token": "a", "vocab": {"a": 0, "b": 1}}`
+	return fmt.Appendf(nil, `{"version": "1.0", %s, %s}`, words, sections)
+}
+
+func sequence(section, list string, parts ...string) string {
+	return fmt.Sprintf(`%q: {"type": "Sequence", %q: [%s]}`, section, list, strings.Join(parts, ","))
+}
+
+func replacing(old, with string) string {
+	return fmt.Sprintf(`{"type": "Replace", "pattern": {"String": %q}, "content": %q}`, old, with)
+}
+
+func TestFilesWhoseWorkIsOutOfProportionAreRejected(t *testing.T) {
+	const grows = "a text could grow to more than 4096 times its size"
+	times := func(n int, parts ...string) []string { return slices.Repeat(parts, n) }
+	normalizer := func(parts ...string) string { return sequence("normalizer", "normalizers", parts...) }
+	long := strings.Repeat("a", 5000)
+	var digits []string
+	for _, d := range strings.Split("0123456789", "") {
+		digits = append(digits, replacing(d, "<"+d+">"))
+	}
+	added := func(content string) string {
+		return fmt.Sprintf(`"added_tokens": [{"id": 2, "content": %q, "normalized": true}]`, content)
+	}
+	for _, c := range []struct{ sections, want string }{
+		{normalizer(times(12, replacing("a", "aa"))...), ""},
+		{normalizer(digits...), ""}, // no replacement applies to the result of another
+		{normalizer(times(13, replacing("a", "aa"))...), grows},
+		{normalizer(times(7, replacing("a", "bb"), replacing("b", "aa"))...), grows},
+		{normalizer(times(4, replacing("\u0644", "\ufdfa"), `{"type": "NFKC"}`)...), grows},
+		{normalizer(`{"type": "Prepend", "prepend": "` + long + `"}`), grows},
+		{sequence("pre_tokenizer", "pretokenizers", times(20, `{"type": "ByteLevel"}`)...), grows},
+		{sequence("decoder", "decoders", times(13, replacing("a", "aa"))...), "decoder: " + grows},
+		{`"model": {"type": "BPE", "vocab": {}, "merges": [], "end_of_word_suffix": "` + long + `"}`, grows},
+		{normalizer(times(2000, `{"type": "Strip"}`)...), "2001 components, the limit is 1024"},
+		{added(long), "added_tokens: a token has 5000 bytes, the limit is 1024"},
+		{added("aa") + "," + normalizer(replacing("a", long[:600])), "after the normalizer: a token has 1200 bytes"},
+		{`"model": {"type": "Unigram", "unk_id": 0, "vocab": [["` + long + `", 0]]}`, "model: a token has 5000 bytes"},
+		{sequence("post_processor", "processors",
+			times(513, `{"type": "BertProcessing", "cls": ["a", 0], "sep": ["b", 1]}`)...), "more than 1024 special"},
+	} {
+		_, err := Parse(withSections(c.sections))
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%.150s: got %v, want %q", c.sections, err, c.want)
+		}
+	}
+}
+
+func TestOnlyPatternsWithLinearTimeAreAccepted(t *testing.T) {
+	for expression, linear := range map[string]bool{
+		" {2,}": true, "[0-9]{1,3}": true, "[a-z]+|[0-9]+": true, " ?[a-z]+[0-9]*": true, "(ab)+c?": true,
+		"a*b|a": false, "a(a*b)?": false, "(a+b|a)+": false, "a{1000}b|a": false,
+	} {
+		if _, err := simple(expression); (err == nil) != linear {
+			t.Errorf("%q: %v", expression, err)
+		}
+	}
+}
+
+// Each token once read all whitespace around it, which took minutes.
+func TestTokensThatStripWhitespaceReadItOnce(t *testing.T) {
+	tok, err := Parse(withSections(`"added_tokens": [{"id": 2, "content": " ", "lstrip": true, "rstrip": true}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const spaces = 1 << 19
+	want := slices.Concat([]int32{1}, slices.Repeat([]int32{2}, spaces), []int32{1})
+	if got := tok.Encode(nil, "b"+strings.Repeat(" ", spaces)+"b", false); !slices.Equal(got, want) {
+		t.Errorf("got %d ids, want %d", len(got), len(want))
+	}
+}
+
+func TestTheGrowthOfEveryComponentIsKnown(t *testing.T) {
+	var all []any
+	all = append(all, examples(normalizers)...)
+	all = append(all, examples(preTokenizers)...)
+	all = append(all, examples(decoders)...)
+	all = append(all, examples(models)...)
+	for _, stage := range all {
+		if p, ok := stage.(*precompiled); ok {
+			p.units = []uint32{0}
+		}
+		if err := checkStages("example", []any{stage}); err != nil { // it panics for an unknown type
+			t.Errorf("%T: %v", stage, err)
+		}
+	}
+}
+
+// examples returns a component of each type, except for sequences.
+func examples[T any](k kinds[T]) (all []any) {
+	for _, create := range k {
+		all = append(all, flatten(create())...)
+	}
+	return all
+}
