@@ -17,11 +17,24 @@ import (
 //
 // Each statement is preceded by the operation spend, which accounts for the literal text before it and checks the time.
 
+const (
+	commentStart = `\{#`
+	rawStart     = `\{%[-+]?\s*raw\s*[-+]?%\}`
+	rawEnd       = `\{%[-+]?\s*endraw\s*[-+]?%\}`
+)
+
+// maxTagTokens limits the depth of the parser, and how often it copies the text of a tag. The longest tags of published
+// templates have a tenth as many tokens.
+const maxTagTokens = 2000
+
 var (
-	tagStart = regexp.MustCompile(`(?s)\{#.*?#\}|\{%[-+]?\s*raw\s*[-+]?%\}.*?\{%[-+]?\s*endraw\s*[-+]?%\}|(\{[{%][-+]?)`)
-	lexeme   = regexp.MustCompile(`(?s)^\s*((?:\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))+|\d+(?:\.\d+)?[eE][-+]?\d+|\d+\.\d+|\.?\w+|[-+]?%\}|[-+]\}\}|\*\*|//|[=!<>]=|.|$)`)
-	atom     = regexp.MustCompile(`^(\w|["'][\s\S])`)
-	target   = regexp.MustCompile(`^(\.?\w+|[(),])$`)
+	// tagStart matches a whole comment or raw block, or the start of one that has no end (group 1), or that of a tag
+	// (group 2).
+	tagStart = regexp.MustCompile(`(?s)` + commentStart + `.*?#\}|` + rawStart + `.*?` + rawEnd +
+		`|(` + commentStart + `|` + rawStart + `)|(\{[{%][-+]?)`)
+	lexeme = regexp.MustCompile(`(?s)^\s*((?:\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))+|\d+(?:\.\d+)?[eE][-+]?\d+|\d+\.\d+|\.?\w+|[-+]?%\}|[-+]\}\}|\*\*|//|[=!<>]=|.|$)`)
+	atom   = regexp.MustCompile(`^(\w|["'][\s\S])`)
+	target = regexp.MustCompile(`^(\.?\w+|[(),])$`)
 
 	tagEnds    = []string{"%}", "-%}", "+%}", "}", "-}}", "+}}"}
 	connectors = []string{"and", "or", "not", "in", "if", "else", ",", ":", "=", "==", "!=", "<", "<=", ">", ">="}
@@ -33,6 +46,7 @@ type rewriter struct {
 	rest   string // the source after token
 	token  string // the next token; empty at the end and after an error
 	breaks int    // line breaks that were skipped in the current tag
+	tokens int    // that were read in the current tag
 	err    error
 }
 
@@ -48,12 +62,15 @@ func rewrite(source string) (string, error) {
 		out.WriteString(r.rest[:at[1]])
 		text := r.rest[:at[1]]
 		r.rest, literal = r.rest[at[1]:], literal+at[1]
-		if at[2] < 0 { // a comment or a raw block
+		if at[2] >= 0 {
+			r.err = fmt.Errorf("%.20q is never closed", text[at[2]:])
+		}
+		if at[4] < 0 { // a comment or a raw block
 			continue
 		}
-		r.breaks = 0
+		r.breaks, r.tokens = 0, 0
 		r.next()
-		if text[at[2]+1] == '%' {
+		if text[at[4]+1] == '%' {
 			fmt.Fprintf(&out, ` if %d|py("spend") %%}{%% endif %%}{%% %s `, literal, r.statement())
 			literal = 0
 		} else {
@@ -68,6 +85,9 @@ func rewrite(source string) (string, error) {
 // next consumes a token and returns it.
 func (r *rewriter) next() (token string) {
 	token, r.token = r.token, ""
+	if r.tokens++; r.tokens > maxTagTokens && r.err == nil {
+		r.err = fmt.Errorf("a tag has more than the limit of %d tokens", maxTagTokens)
+	}
 	if r.err == nil {
 		m := lexeme.FindStringSubmatch(r.rest)
 		r.rest, r.token, r.breaks = r.rest[len(m[0]):], m[1], r.breaks+strings.Count(m[0], "\n")-strings.Count(m[1], "\n")
