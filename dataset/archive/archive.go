@@ -18,12 +18,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
-const (
-	// maxMembers is the maximum number of files. Each needs about 200 bytes of memory.
-	maxMembers = 20_000_000
-	// maxSpool is the maximum decompressed size of a .gz file, in bytes.
-	maxSpool = 1 << 40
-)
+// maxMembers is the maximum number of files. Each needs about 200 bytes of memory.
+const maxMembers = 20_000_000
 
 // Source is an open directory or archive.
 type Source struct {

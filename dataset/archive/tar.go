@@ -2,7 +2,6 @@ package archive
 
 import (
 	"archive/tar"
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +9,10 @@ import (
 	"os"
 
 	"github.com/dlnode/dlnode/internal/data/compressed"
-	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func (s *Source) listGzip(ctx context.Context, tmp string) (*Files, error) {
-	temp, err := unpack(ctx, s.file, tmp)
+	temp, err := compressed.Unpack(ctx, s.file, tmp, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -28,45 +26,7 @@ func (s *Source) listGzip(ctx context.Context, tmp string) (*Files, error) {
 
 // Plain opens a file. It decompresses gzip, zstd and bzip2 into a temporary file in the directory tmp.
 func Plain(ctx context.Context, path, tmp string) (*os.File, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	var head [compressed.HeadBytes]byte
-	if n, _ := f.ReadAt(head[:], 0); !compressed.Is(head[:n]) {
-		return f, nil // read errors occur again when the caller reads
-	}
-	temp, err := unpack(ctx, f, tmp)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return temp, nil
-}
-
-// unpack decompresses f into a temporary file, which disappears when it is closed.
-func unpack(ctx context.Context, f *os.File, tmp string) (*os.File, error) {
-	z, err := compressed.NewReader(bufio.NewReader(Interruptible(ctx, io.NewSectionReader(f, 0, 1<<62))))
-	if err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(tmp, 0o777); err != nil {
-		return nil, err
-	}
-	temp, err := files.Scratch(tmp)
-	if err != nil {
-		return nil, err
-	}
-	n, err := io.Copy(temp, io.LimitReader(z, maxSpool+1))
-	if err == nil && n > maxSpool {
-		err = fmt.Errorf("more than %d bytes", int64(maxSpool))
-	}
-	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("the file is truncated")
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("offset %d (decompressed): %w", n, err), temp.Close())
-	}
-	return temp, nil
+	return compressed.Open(ctx, path, tmp, nil)
 }
 
 // listTar lists the members of a tar and their offsets. A tar.Reader reads no byte after a

@@ -9,8 +9,8 @@ import (
 	"math"
 	"os"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
@@ -24,7 +24,7 @@ func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 	if err := CheckFile(path, o); err != nil {
 		return nil, err
 	}
-	f, err := archive.Plain(ctx, path, tmp)
+	f, err := compressed.Open(ctx, path, tmp, limitLines)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/columnar"
-	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // streamBytes is the size of the blocks of a Stream.
@@ -170,13 +169,11 @@ func (f format) completeRows(b []byte) (end int) {
 func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 	in, size := io.ReaderAt(bytes.NewReader(s.rest)), int64(len(s.rest))
 	if !s.eof {
-		if s.spool, err = files.Scratch(s.tmp); err != nil {
+		whole := io.MultiReader(bytes.NewReader(s.rest), s.in)
+		if s.spool, size, err = buffer.Spool(ctx, whole, s.tmp); err != nil {
 			return nil, err
 		}
 		in = s.spool
-		if size, err = io.Copy(s.spool, io.MultiReader(bytes.NewReader(s.rest), s.in)); err != nil {
-			return nil, err
-		}
 	}
 	if s.parquet, err = openParquet(in, size, s.options); err != nil {
 		return nil, err

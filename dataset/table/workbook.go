@@ -15,9 +15,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
-// maxWorkbook is the maximum decompressed size of a workbook, in bytes. Ten megabytes can expand to gigabytes.
-const maxWorkbook = 1 << 30
-
 // workbook is an open Excel workbook.
 type workbook struct {
 	*excelize.File
@@ -30,7 +27,7 @@ type workbook struct {
 func (t *Table) workbook(ctx context.Context, b []byte, tmp string, o Options) (text []byte, err error) {
 	w := &workbook{verbatim: o.JSONFields}
 	if w.parts, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err == nil {
-		err = buffer.Check(libraryBytes(w.parts))
+		err = checkLibraryMemory(w.parts)
 	}
 	if err == nil {
 		limits := excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: maxLoadedXML, TmpDir: tmp}
@@ -134,7 +131,12 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 		var values []string
 		values, err = rows.Columns(excelize.Options{RawCellValue: true})
 		row = row[:0]
+		size := 0
 		for _, v := range values {
+			if size += len(v); size > maxRowXML { // many cells can refer to one long string
+				err = fmt.Errorf("row %d has more than %d MiB, and the limit is %d MiB", n, maxRowXML>>20, MaxRow>>20)
+				break
+			}
 			if w.verbatim {
 				v = strings.ReplaceAll(strings.ReplaceAll(v, "\r\n", "\n"), "\n", lineBreak)
 			}
@@ -142,6 +144,9 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 		}
 		err = errors.Join(err, convert(n, row), ctx.Err())
 		row = merged.fill(n, row)
+		if len(merged.open) > excelize.MaxColumns {
+			err = fmt.Errorf("row %d is in more merged cells than the limit of %d columns", n, excelize.MaxColumns)
+		}
 		width = max(width, len(row))
 		out.addRow(row)
 	}

@@ -2,61 +2,171 @@ package table
 
 import (
 	"archive/zip"
+	"bytes"
 	"encoding/xml"
+	"errors"
+	"fmt"
 	"io"
-	"strconv"
+	"path"
+	"slices"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
-// maxLoadedXML is the size in bytes above which the library keeps a sheet or the shared strings in a temporary file.
-const maxLoadedXML = 16 << 20
+// This file bounds what the library allocates, before the library sees a workbook or a sheet.
 
-// libraryBytes estimates the memory that the library needs for a workbook, whichever rows are read.
-func libraryBytes(parts *zip.Reader) (need int64) {
-	const (
-		perLoadedString = 320 // its elements, and its entry in a map
-		perStoredString = 72  // its offsets in the temporary file
-	)
+const (
+	// maxWorkbook is the maximum decompressed size of a workbook, in bytes. Ten megabytes can expand to gigabytes.
+	maxWorkbook = 1 << 30
+	// maxLoadedXML is the size in bytes above which the library keeps a sheet or the shared strings in a temporary file.
+	maxLoadedXML = 16 << 20
+	// maxRowXML and maxRowElements limit the XML of a row, in bytes and in elements. Excel has 16,384 columns.
+	maxRowXML, maxRowElements = 4 * MaxRow, 1 << 20
+	// maxXMLDepth is the limit of nested elements in a sheet. Those of Excel have about 10.
+	maxXMLDepth = 100
+)
+
+// checkLibraryMemory returns an error unless the library has the memory for a workbook, whichever rows are read.
+func checkLibraryMemory(parts *zip.Reader) error {
+	var total uint64
 	for _, part := range parts.File {
-		need += 2 * int64(min(part.CompressedSize64, maxWorkbook)) // the file is copied to a growing buffer
-		size := int64(min(part.UncompressedSize64, maxWorkbook))
-		name := strings.ToLower(part.Name)
-		isStrings := name == "xl/sharedstrings.xml"
-		isSheet := strings.HasPrefix(name, "xl/worksheets/sheet")
-		switch {
-		case isStrings && size > maxLoadedXML:
-			need += perStoredString * countStrings(part, size)
-		case isStrings:
-			need += 3*size + perLoadedString*countStrings(part, size)
-		case !isSheet || size <= maxLoadedXML:
-			need += 2 * size
+		if total += min(part.UncompressedSize64, maxWorkbook+1); total > maxWorkbook {
+			return fmt.Errorf("its parts have more than the limit of %d MiB (save the table as CSV)", maxWorkbook>>20)
 		}
 	}
-	return need
+	main, err := mainParts(parts)
+	if err != nil {
+		return err
+	}
+	var need int64
+	for _, part := range parts.File {
+		need += libraryBytes(part, main)
+		if err := buffer.Check(need); err != nil {
+			return fmt.Errorf("%.100q: %w", part.Name, err)
+		}
+	}
+	return nil
 }
 
-// countStrings returns the number of shared strings that their part declares, or else counts them.
-func countStrings(part *zip.File, size int64) int64 {
-	most := size / int64(len("<si><t>a</t></si>"))
+// partName returns the name of a part in one spelling.
+func partName(name string) string {
+	return path.Clean("/" + strings.ToLower(strings.ReplaceAll(name, `\`, "/")))[1:]
+}
+
+// libraryBytes estimates the memory that the library needs for a part. It is mostly that of the decoded elements.
+func libraryBytes(part *zip.File, main []string) int64 {
+	const (
+		loaded = 160 // an element of a string or of the order of calculations
+		stored = 48  // a string has two elements, and its offsets in the temporary file
+		other  = 400 // a style has a pointer for each of its attributes, in a slice that grows
+	)
+	decoded := []string{"[content_types].xml", "xl/_rels/workbook.xml.rels", "xl/styles.xml", "xl/theme/theme1.xml"}
+	name, size := partName(part.Name), int64(part.UncompressedSize64)
+	need := 2 * int64(min(part.CompressedSize64, maxWorkbook)) // the file is copied to a growing buffer
+	switch {
+	case slices.Contains(decoded, name), slices.Contains(main, name):
+		return need + 3*size + other*countElements(part)
+	case name == "xl/sharedstrings.xml" && size > maxLoadedXML:
+		return need + stored*countElements(part)
+	case name == "xl/sharedstrings.xml", name == "xl/calcchain.xml":
+		return need + 3*size + loaded*countElements(part)
+	case strings.HasPrefix(name, "xl/worksheets/sheet") && size > maxLoadedXML:
+		return need
+	}
+	return need + 2*size
+}
+
+// relationships is the content of a part that refers to others.
+type relationships struct {
+	Relationship []struct {
+		ID     string `xml:"Id,attr"`
+		Type   string `xml:",attr"`
+		Target string `xml:",attr"`
+	}
+}
+
+// mainParts returns the names that the package gives to the part with the list of sheets, and to its relationships.
+func mainParts(parts *zip.Reader) (names []string, err error) {
+	const mostBytes = 1 << 20 // Excel writes 600
+	for _, part := range parts.File {
+		if partName(part.Name) != "_rels/.rels" {
+			continue
+		}
+		in, err := part.Open()
+		if err != nil {
+			return nil, err
+		}
+		var links relationships
+		d := xml.NewDecoder(io.LimitReader(in, mostBytes))
+		d.CharsetReader = func(_ string, text io.Reader) (io.Reader, error) { return text, nil } // the names are ASCII
+		if err := errors.Join(d.Decode(&links), in.Close()); err != nil {
+			return nil, fmt.Errorf("%s: %w", part.Name, err)
+		}
+		if part.UncompressedSize64 > mostBytes {
+			return nil, fmt.Errorf("%s has %d bytes, the limit is %d", part.Name, part.UncompressedSize64, mostBytes)
+		}
+		for _, link := range links.Relationship {
+			if strings.HasSuffix(link.Type, "/officeDocument") {
+				dir, file := path.Split(partName(link.Target))
+				names = append(names, dir+file, dir+"_rels/"+file+".rels")
+			}
+		}
+	}
+	return names, nil
+}
+
+// countElements returns about the number of elements in a part. It does not believe a count that the part declares.
+func countElements(part *zip.File) (n int64) {
 	in, err := part.Open()
 	if err != nil {
-		return most // the library reports the error
+		return 0 // the library reports the error
 	}
 	defer in.Close() // only read from
-	var counted int64
-	for d := xml.NewDecoder(io.LimitReader(in, size)); ; {
+	for chunk := make([]byte, min(32<<10, part.UncompressedSize64+1)); err == nil; {
+		var size int
+		size, err = io.ReadFull(in, chunk) // the part ends, or the library reports the error
+		n += int64(bytes.Count(chunk[:size], []byte("<")) - bytes.Count(chunk[:size], []byte("</")))
+	}
+	return n
+}
+
+// sheetDecoder reads the XML of a sheet, and fails where the library would hold too much of it at once.
+type sheetDecoder struct {
+	*xml.Decoder
+	input    *io.LimitedReader // what the current row may still take
+	elements int               // of the current row
+	depth    int
+	ended    bool // the list of rows has ended
+}
+
+func newSheetDecoder(part io.Reader) *sheetDecoder {
+	input := &io.LimitedReader{R: part, N: maxRowXML}
+	return &sheetDecoder{Decoder: xml.NewDecoder(input), input: input}
+}
+
+// next returns the next element that starts, or io.EOF.
+func (d *sheetDecoder) next() (xml.StartElement, error) {
+	for {
 		token, err := d.RawToken()
-		if err != nil {
-			return counted // the part has ended, or the library reports the error
+		if d.input.N == 0 || d.elements > maxRowElements {
+			err = fmt.Errorf("a row exceeds the limit of %d MiB or %d elements of XML", maxRowXML>>20, maxRowElements)
 		}
-		element, _ := token.(xml.StartElement)
-		switch element.Name.Local {
-		case "sst":
-			if n, err := strconv.ParseUint(attribute(element, "uniqueCount"), 10, 32); err == nil {
-				return min(most, int64(n))
+		if err != nil {
+			return xml.StartElement{}, err
+		}
+		switch e := token.(type) {
+		case xml.EndElement:
+			d.depth = max(0, d.depth-1)
+			d.ended = d.ended || e.Name.Local == "sheetData"
+		case xml.StartElement:
+			if d.depth++; d.depth > maxXMLDepth {
+				return e, fmt.Errorf("the XML is nested more than the limit of %d levels deep", maxXMLDepth)
 			}
-		case "si":
-			counted++
+			if d.elements++; d.ended || e.Name.Local == "row" {
+				d.input.N, d.elements, d.ended = maxRowXML, 0, e.Name.Local != "row"
+			}
+			return e, nil
 		}
 	}
 }

@@ -93,13 +93,15 @@ func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell
 		return nil, nil, err
 	}
 	defer part.Close() // only read from
-	d := xml.NewDecoder(archive.Interruptible(ctx, part))
+	d := newSheetDecoder(archive.Interruptible(ctx, part))
 	d.CharsetReader, merged = w.CharsetReader, &mergedCells{}
 	styles := map[string]cellType{}
 	for row, column := 0, 0; err == nil; {
-		var token xml.Token
-		token, err = d.RawToken()
-		switch e, _ := token.(xml.StartElement); e.Name.Local {
+		var e xml.StartElement
+		if e, err = d.next(); err != nil {
+			break
+		}
+		switch e.Name.Local {
 		case "row":
 			row, column = row+1, 0
 			if attribute(e, "r") != "" {
@@ -153,12 +155,7 @@ func attribute(e xml.StartElement, name string) string {
 
 // openSheet opens the XML of a sheet.
 func (w *workbook) openSheet(name string) (fs.File, error) {
-	var links struct {
-		Relationship []struct {
-			ID     string `xml:"Id,attr"`
-			Target string `xml:",attr"`
-		}
-	}
+	var links relationships
 	text, err := fs.ReadFile(w.parts, "xl/_rels/workbook.xml.rels")
 	if err = errors.Join(err, xml.Unmarshal(text, &links)); err != nil {
 		return nil, err
@@ -198,7 +195,10 @@ func (m *mergedCells) add(from, to string) error {
 		return err
 	}
 	_, last, err := excelize.CellNameToCoordinates(to)
-	if last > first {
+	if err != nil || last <= first {
+		return err
+	}
+	if m.all, err = buffer.Grow(m.all, 1); err == nil {
 		m.all = append(m.all, mergedCell{column: column - 1, first: first, last: last})
 	}
 	return err

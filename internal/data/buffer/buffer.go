@@ -1,5 +1,6 @@
 // Package buffer allocates memory for data whose size is unknown until it has been read, such as a stream, or the text
 // of a compressed file. It returns a [*memlimit.Error] where the system would otherwise kill the process.
+// [Spool] does the same for the disk.
 package buffer
 
 import (

@@ -55,6 +55,7 @@ func isBzip2(head []byte) bool {
 func NewReader(b *bufio.Reader) (*bufio.Reader, error) {
 	head, _ := b.Peek(HeadBytes) // an error recurs when the content is read
 	var plain io.Reader
+	input := &counter{in: b}
 	switch {
 	case isGzip(head):
 		z, err := gzip.NewReader(b)
@@ -63,13 +64,13 @@ func NewReader(b *bufio.Reader) (*bufio.Reader, error) {
 		}
 		plain = z
 	case isZstd(head): // without concurrency, the decoder starts no goroutine
-		z, err := zstd.NewReader(b, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
+		z, err := zstd.NewReader(input, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return nil, fmt.Errorf("zstd: %w", err)
 		}
-		plain = zstdReader{z}
+		plain = &bounded{decoder: zstdReader{z}, input: input}
 	case isBzip2(head):
-		plain = bzip2.NewReader(b)
+		plain = &bounded{decoder: bzip2.NewReader(input), input: input}
 	default:
 		return b, nil
 	}

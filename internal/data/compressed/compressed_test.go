@@ -49,3 +49,18 @@ func TestATextThatBeginsLikeBzip2IsPlain(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
+
+func TestAStreamCannotExpandWithoutLimit(t *testing.T) {
+	encoder, err := zstd.NewWriter(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := bytes.Repeat(encoder.EncodeAll(make([]byte, 4<<20), nil), 256)
+	in, err := NewReader(bufio.NewReader(bytes.NewReader(file)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := io.Copy(io.Discard, in); err != errRatio || n < anyRatio {
+		t.Errorf("%d bytes became %d: %v", len(file), n, err)
+	}
+}

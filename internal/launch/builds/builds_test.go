@@ -269,3 +269,14 @@ func TestUnameNamesThePlatform(t *testing.T) {
 		}
 	}
 }
+
+func TestAHugeProgramInAnArchiveIsNotRead(t *testing.T) {
+	t.Parallel()
+	var b bytes.Buffer
+	compressed := gzip.NewWriter(&b)
+	err := tar.NewWriter(compressed).WriteHeader(&tar.Header{Name: programName, Size: 8 << 30})
+	check(t, errors.Join(err, compressed.Close()))
+	if _, err := programInTar(b.Bytes()); err == nil || !strings.Contains(err.Error(), "the limit is 536870912") {
+		t.Error(err)
+	}
+}

@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
 const (
@@ -110,6 +112,17 @@ func platformIn(info *debug.BuildInfo) Platform {
 
 var errNoProgram = errors.New("the archive has no file named " + programName)
 
+// maxProgram is the maximum size of the program in an archive, in bytes. A release has less than a fifth of it.
+const maxProgram = 512 << 20
+
+// readProgram reads the member of an archive, which fails if it has more than its declared size.
+func readProgram(member io.Reader, size uint64) ([]byte, error) {
+	if size > maxProgram {
+		return nil, fmt.Errorf("%s has %d bytes, the limit is %d", programName, size, maxProgram)
+	}
+	return buffer.AppendAll(nil, member)
+}
+
 func programInTar(archive []byte) ([]byte, error) {
 	plain, err := gzip.NewReader(bytes.NewReader(archive))
 	if err != nil {
@@ -123,7 +136,7 @@ func programInTar(archive []byte) ([]byte, error) {
 			return nil, err
 		}
 		if header.Typeflag == tar.TypeReg && path.Base(header.Name) == programName {
-			content, err := io.ReadAll(members)
+			content, err := readProgram(members, uint64(header.Size))
 			if err == nil {
 				_, err = io.Copy(io.Discard, plain) // the checksum is at the end
 			}
@@ -144,7 +157,7 @@ func programInZip(archive []byte) ([]byte, error) {
 				return nil, err
 			}
 			defer content.Close() // it is only read
-			return io.ReadAll(content)
+			return readProgram(content, member.UncompressedSize64)
 		}
 	}
 	return nil, errNoProgram
