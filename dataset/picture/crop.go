@@ -37,9 +37,14 @@ func (s Steps) margin(n int) int {
 
 // transform fills dst from an image that is stored with w × h pixels: it resizes the image, turns it upright and crops it.
 func transform[T any](s Steps, dst []T, w, h int, exif orientation, resize func(w, h int) []T) error {
+	fromW, fromH := w, h
 	w, h, err := s.resized(exif.size(w, h))
 	if err != nil {
 		return err
+	}
+	if toW, toH := exif.size(w, h); !s.canResize(fromW, fromH, toW, toH) {
+		return fmt.Errorf("an image of %d × %d pixels is too elongated to resize: the limits are %d pixels "+
+			"on a side, and %d after its rows are resized (crop it first)", fromW, fromH, maxSide, MaxPixels)
 	}
 	pix, ch := resize(exif.size(w, h)), s.Channels()
 	if exif != upright {

@@ -6,7 +6,10 @@ import (
 )
 
 // Memory estimates the bytes of memory needed to decode a file. It returns 0 if the header is invalid or unsupported.
-func Memory(file []byte) int64 {
+func Memory(file []byte) int64 { return Steps{}.Memory(file) }
+
+// Memory is like the function [Memory], but also covers the resizing, which needs more for a narrow image.
+func (s Steps) Memory(file []byte) int64 {
 	c, err := config(file)
 	if err != nil || c.Width < 1 || c.Height < 1 || c.Width > MaxPixels/c.Height {
 		return 0
@@ -18,7 +21,9 @@ func Memory(file []byte) int64 {
 	case c.ColorModel == color.RGBA64Model || c.ColorModel == color.NRGBA64Model:
 		perPixel = 8
 	}
-	return int64(perPixel * float64(c.Width*c.Height))
+	w, _, _ := s.resized(c.Width, c.Height) // Decode reports an error
+	widened := min(int64(c.Height)*int64(w), MaxPixels) * int64(s.Channels())
+	return max(widened, int64(perPixel*float64(c.Width*c.Height)))
 }
 
 // jpegMemory returns the bytes per pixel that the decoder needs: one per sample, plus four per sample in a progressive file,

@@ -2,9 +2,11 @@ package picture
 
 import (
 	"bytes"
+	"fmt"
 	"image"
 	"image/jpeg"
 	"image/png"
+	"strings"
 	"testing"
 )
 
@@ -32,6 +34,22 @@ func TestMemoryIsThatOfTheDecoder(t *testing.T) {
 	} {
 		if got := Memory(c.file); got != c.want {
 			t.Errorf("%s takes %d bytes, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestANarrowImageIsNotWidenedWithoutLimit(t *testing.T) {
+	s := Steps{Height: 224, Width: 224, Color: "rgb", Filter: "bilinear", Numerics: 1}
+	gray := func(w, h int) []byte { return asPNG(t, image.NewGray(image.Rect(0, 0, w, h))) }
+	if got := s.Memory(gray(1, 1000)); got != 1000*224*3 {
+		t.Errorf("the resizing needs %d bytes", got)
+	}
+	for _, size := range [][2]int{{1, MaxPixels/224 + 1}, {maxSide + 1, 1}} {
+		file := gray(size[0], size[1])
+		err := s.Decode(file, make([]byte, s.Len()))
+		deepErr := s.DecodeDeep(file, make([]uint16, s.Len()))
+		if strings.Count(fmt.Sprint(err, deepErr), "too elongated to resize") != 2 {
+			t.Errorf("%v pixels: got %v and %v", size, err, deepErr)
 		}
 	}
 }

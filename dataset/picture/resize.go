@@ -38,6 +38,14 @@ var filters = map[string]filter{
 	}},
 }
 
+// maxSide is the maximum width or height from or to which a filter resizes. Its weights take up to 130 bytes a pixel.
+const maxSide = 1 << 20
+
+// canResize reports whether the weights of the filter, and the image between its two passes, are within the limits.
+func (s Steps) canResize(fromW, fromH, w, h int) bool {
+	return s.Filter == "nearest" || max(fromW, fromH, w, h) <= maxSide && int64(fromH)*int64(w) <= MaxPixels
+}
+
 // resize returns the resized pixels [h, w, ch] of an image. It resizes horizontally, rounds to bytes, then resizes vertically.
 func (s Steps) resize(src rows, w, h int) []byte {
 	if s.Filter == "nearest" {

@@ -60,12 +60,11 @@ type Budget struct {
 
 // Decode is like the function [Decode], but waits until enough memory is free.
 func (r *Budget) Decode(ctx context.Context, s *picture.Steps, file []byte, x []float32) error {
-	return r.reserve(ctx, file, func() error { return Decode(s, file, x) })
+	return r.reserve(ctx, s.Memory(file), func() error { return Decode(s, file, x) })
 }
 
-// reserve calls do, which decodes file, as soon as enough memory is free.
-func (r *Budget) reserve(ctx context.Context, file []byte, do func() error) error {
-	need := picture.Memory(file)
+// reserve calls do, which needs some bytes, as soon as enough memory is free.
+func (r *Budget) reserve(ctx context.Context, need int64, do func() error) error {
 	if need <= unreservedBytes {
 		return do()
 	}
@@ -92,7 +91,7 @@ func (r *Budget) Levels(ctx context.Context, log *diag.Log, images int, read fun
 		if file == nil || err != nil {
 			return peak, err
 		}
-		err = r.reserve(ctx, file, func() error {
+		err = r.reserve(ctx, picture.Memory(file), func() error {
 			if v, deep := picture.Peak(file); deep {
 				peak = v
 			}
