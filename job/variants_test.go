@@ -3,6 +3,7 @@ package job
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -169,6 +170,20 @@ func TestNamesNeedNoQuotes(t *testing.T) {
 		}
 		if got := canonicalOf(t, shown.Bytes()); !bytes.Equal(got, want) {
 			t.Errorf("%s is shown as another job: %v", plain, Diff(got, want))
+		}
+	}
+}
+
+func TestAliasesCannotStandForAHugeTree(t *testing.T) {
+	doubling := "x-0: &a0 [a, a]\n"
+	for i := range 40 {
+		doubling += fmt.Sprintf("x-%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	long := "x-a: &a " + strings.Repeat("a", 1<<16) + "\nmetrics: [" + strings.Repeat("*a, ", 100) + "]\n"
+	for _, text := range []string{doubling, long, "x-a: &a [*a]\n"} {
+		_, err := Tree("job.yaml", []byte(text))
+		if err == nil || !strings.Contains(err.Error(), "the aliases stand for more than the limit of 4 MiB") {
+			t.Errorf("%.30q: %v", text, err)
 		}
 	}
 }

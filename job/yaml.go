@@ -64,6 +64,9 @@ func (d *decoder) root(data []byte) (*yaml.Node, Errors) {
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, d.syntax(err)
 	}
+	if failed := d.checkAliases(top); failed != nil {
+		return nil, failed
+	}
 	return top, nil
 }
 
