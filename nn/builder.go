@@ -37,6 +37,7 @@ type builder struct {
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
 	cached    int      // values of a timestep in that cache, for the layers so far
 	stateLen  int      // likewise, the number of values in the recurrent state of a Decoder's sequence
+	prepared  int      // values that the layers so far have computed in advance: see prepare
 
 	shape []int  // current shape of the sample
 	width int    // the number of its values
@@ -273,6 +274,20 @@ func (b *builder) memory(lo, hi position) int64 {
 		s.bindTo(&more, 32, first, end)
 	}
 	return int64(4*(more.used+more.outputs-few.used-few.outputs)+8*(more.wide-few.wide)) / 16
+}
+
+// maxPrepared limits the values that the layers of a model compute in advance, such as indices. Unlike parameters and
+// activations, these are allocated while the model is built, before anybody can compare it with the memory.
+const maxPrepared = 1 << 26
+
+// prepare must precede the allocation of n values whose number depends on the shape of the sample.
+func (b *builder) prepare(n int) error {
+	if n > maxPrepared-b.prepared {
+		return fmt.Errorf("input shape %s is too large: the model would exceed the limit of %d precomputed values",
+			shapeString(b.shape), maxPrepared)
+	}
+	b.prepared += n
+	return nil
 }
 
 // tensor appends a tensor of the layer to the parameter vector.

@@ -48,6 +48,9 @@ func (p *Permute) add(b *builder) error {
 	for i, d := range p.Dims {
 		shape[i], there[i], back[d-1] = b.shape[d-1], d-1, i
 	}
+	if err := b.prepare(b.width/shape[len(shape)-1] + b.width/b.shape[len(shape)-1]); err != nil { // order.rows
+		return err
+	}
 	m := sampleMap{in: b.width, out: b.width, scratch: b.width, apply: orderOf(b.shape, there).apply, adjoint: orderOf(shape, back).apply}
 	return b.push(b.mapping(m, shape...))
 }

@@ -53,6 +53,9 @@ func (l *RelativePositionBias) Buckets(steps int) []int {
 }
 
 func (l *RelativePositionBias) add(b *builder) (err error) {
+	if err := b.prepare(2 * b.shape[0]); err != nil {
+		return err
+	}
 	o := relativeBias{heads: l.NumHeads, buckets: l.Buckets(b.shape[0]), inner: b.inner(), frozen: b.frozen}
 	if o.table, err = b.tensor("embeddings", "uniform", l.NumBuckets, l.NumHeads); err != nil {
 		return err

@@ -101,6 +101,9 @@ func (n *Normalization) add(b *builder) error {
 
 // columns returns a number for each value of the last axis.
 func (b *builder) columns(name string, n Numbers) ([]float64, error) {
+	if err := b.prepare(2 * b.shape[len(b.shape)-1]); err != nil { // the layer has as many zeros
+		return nil, err
+	}
 	all := make([]float64, b.shape[len(b.shape)-1])
 	if len(n) != 1 && len(n) != len(all) {
 		return nil, fmt.Errorf("%s must have 1 or %d values for input shape %s, got %d", name, len(all), shapeString(b.shape), len(n))

@@ -51,6 +51,9 @@ func (u *UpSampling2D) over(b *builder, axes int) error {
 	g := upsampleShape{h: h, w: w, c: c, size: u.Size}
 	o := b.mapping(g.nearest(), axesOf(axes, h*u.Size[0], w*u.Size[1], c)...)
 	if u.Interpolation == "bilinear" {
+		if err := b.prepare(2 * (h*u.Size[0] + w*u.Size[1])); err != nil { // a blend has the size of two values
+			return err
+		}
 		o.plan = g.bilinear()
 		o.flops = 3 * int64(g.out()+h*w*u.Size[1]*c)
 	}
