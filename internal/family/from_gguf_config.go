@@ -245,6 +245,7 @@ func GGUFDoubts(path string, stored hub.Modelfile) (doubts []string, err error) 
 	if err != nil {
 		return nil, err
 	}
+	doubts = f.doubts
 	if f.Metadata[templateKey] == nil {
 		doubts = append(doubts, "the GGUF file has no Jinja chat template, and a TEMPLATE or SYSTEM of Ollama is not read, so the model continues plain text "+
 			"(for chats, use a newer file, or set data.chats.tokenizer to a directory with the model's tokenizer and template)")

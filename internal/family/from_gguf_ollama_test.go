@@ -2,6 +2,7 @@ package family
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"math"
 	"os"
@@ -167,6 +168,21 @@ func TestAGemmaThatOllamaHasConvertedTakesSystemPrompts(t *testing.T) {
 	}
 	if doubts, err := GGUFDoubts(path, hub.Modelfile{System: "Be brief."}); doubts != nil || err != nil {
 		t.Errorf("got the doubts %q (%v)", doubts, err)
+	}
+}
+
+func TestAConvertedGemmaWithItsOwnTemplateLosesOnlyTheSoftCapOfOllama(t *testing.T) {
+	t.Parallel()
+	for limit, want := range map[float64]string{30: softCapDoubt, 20: "use the original model"} {
+		f, path := ggufOf(t, filepath.Join("testdata", "gemma3")), filepath.Join(t.TempDir(), "a.gguf")
+		maps.Copy(f.Metadata, gguf.Metadata{templateKey: gemmaTemplate, "gemma3." + softCap: limit})
+		f.Metadata["gemma3.rope.freq_base_swa"] = 1e4
+		delete(f.Metadata, "gemma3.attention.sliding_window_pattern")
+		must(t, files.Write(path, f))
+		doubts, err := GGUFDoubts(path, hub.Modelfile{})
+		if !strings.Contains(fmt.Sprint(doubts, err), want) || (err == nil) != (limit == 30) {
+			t.Errorf("a soft cap of %v: got the doubts %q (%v)", limit, doubts, err)
+		}
 	}
 }
 

@@ -25,6 +25,7 @@ type ggufFile struct {
 
 	published []weights.Tensor
 	stored    map[string]gguf.Entry // by the published names
+	doubts    []string              // about settings that were ignored
 }
 
 // ggufLayout converts one GGUF tensor back to its published shape, values and order. The zero value changes nothing.

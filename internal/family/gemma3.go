@@ -138,7 +138,10 @@ func (c *ggufConfig) gemma3() {
 		}
 		return l
 	}
-	c.only("final_logit_softcapping", 0.0)
+	if limit := gguf.Get(c.Fields, softCap, 0.0); limit != 0 {
+		c.Reject(softCap, "%v is not supported (Google's Gemma 3 has no soft cap: "+
+			"use the original model, or a GGUF file that llama.cpp has converted from it)", limit)
+	}
 	c.only("attn_logit_softcapping", 0.0)
 	c.set(map[string]any{
 		"rope_theta":            gguf.Get(c.Fields, "rope.freq_base", 1e6),
@@ -181,11 +184,28 @@ func hasGemma2Template(m gguf.Metadata) bool {
 		strings.Contains(template, "System role not supported")
 }
 
+// softCap is the key of a limit of the logits. Ollama's first converter wrote that of Gemma 2, which Gemma 3 does not have.
+const softCap = "final_logit_softcapping"
+
+// softCapDoubt is the warning for a file that [ggufConfig.keptSoftCap] recognizes.
+const softCapDoubt = "the soft cap of 30 in the GGUF file is ignored, since Ollama wrote it by mistake and Google's " +
+	"Gemma 3 has none (if this model was trained with one, dlnode's results are wrong)"
+
+// keptSoftCap reports whether a header looks like one of Ollama's first converter after Ollama's later conversion. That
+// keeps the soft cap and an existing template, and renames the keys by which the converter is recognized.
+func (c *ggufConfig) keptSoftCap() bool {
+	return gguf.Get(c.Fields, softCap, 0.0) == 30 && c.Has("rope.freq_base_swa") &&
+		!c.Has("attention.sliding_window_pattern") && c.Metadata[c.Prefix+"rope.scaling.type"] != "yarn"
+}
+
 // gemma3OfOllama rewrites a header from Ollama's own converter as llama.cpp would have written it, with what Ollama has built in.
 func (c *ggufConfig) gemma3OfOllama() {
-	// The first converter wrote the soft cap of Gemma 2, which Gemma 3 does not have. A later conversion keeps it.
-	if c.Has("rope.global.freq_base") || hasGemma2Template(c.Metadata) {
-		delete(c.Metadata, c.Prefix+"final_logit_softcapping")
+	certain := c.Has("rope.global.freq_base") || hasGemma2Template(c.Metadata)
+	if !certain && c.keptSoftCap() {
+		c.file.doubts = append(c.file.doubts, softCapDoubt)
+	}
+	if certain || c.keptSoftCap() {
+		delete(c.Metadata, c.Prefix+softCap)
 	}
 	vision := c.Has("vision.block_count")
 	if !vision && !c.Has("rope.local.freq_base") {
