@@ -44,7 +44,7 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	if err != nil {
 		return nil, err
 	}
-	if err := withFile(path, m.match); err != nil {
+	if err := m.matchBackbone(path); err != nil {
 		return nil, err
 	}
 	if _, err := m.readEmbeddingHead(published.Dir); err != nil { // so that the run warns that it is dropped

@@ -99,9 +99,15 @@ func describeOutputs(n int, labels []string) string {
 // and all others become float32.
 func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpoint.Tensor, err error) {
 	err = withFile(weightsPath, func(f tensorFile) error {
+		if err := checkShapes(p.table, p.net); err != nil {
+			return err
+		}
 		types := map[string]floats.Type{}
 		for _, t := range p.table {
-			source, _ := f.Find(t.source()) // read reports a missing one
+			source, err := t.find(f)
+			if err != nil {
+				return err
+			}
 			stored := narrowTypes[source.Type]
 			if g, ok := f.(*ggufFile); ok {
 				stored = cmp.Or(g.quantizedType(t), stored)

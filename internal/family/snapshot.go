@@ -60,6 +60,24 @@ func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err e
 
 // matchAll returns the model's network for a short input, after checking that a weights file has all of its tensors.
 func (m *Model) matchAll(weightsPath string) (*nn.Model, error) {
+	return m.matchNetwork(weightsPath, func(net *nn.Model) error {
+		if i := slices.IndexFunc(m.Tensors, func(t Tensor) bool { return t.Shape == nil }); i >= 0 {
+			return fmt.Errorf("the tensor %s of the head is missing", m.Tensors[i].Name)
+		}
+		return checkShapes(m.Tensors, net)
+	})
+}
+
+// matchBackbone checks that a weights file has the tensors of the model, except for those of a head that may be new.
+func (m *Model) matchBackbone(weightsPath string) error {
+	_, err := m.matchNetwork(weightsPath, func(net *nn.Model) error {
+		return checkShapes(slices.DeleteFunc(slices.Clone(m.Tensors), func(t Tensor) bool { return t.Head }), net)
+	})
+	return err
+}
+
+// matchNetwork matches the table with a weights file, and checks it against the model's network for a short input.
+func (m *Model) matchNetwork(weightsPath string, check func(*nn.Model) error) (*nn.Model, error) {
 	net, err := Build(m.Layers, shortInput(m.Preprocessing))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ConfigFile, err)
@@ -68,10 +86,7 @@ func (m *Model) matchAll(weightsPath string) (*nn.Model, error) {
 		if err := m.match(f); err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(m.Tensors, func(t Tensor) bool { return t.Shape == nil }); i >= 0 {
-			return fmt.Errorf("the tensor %s of the head is missing", m.Tensors[i].Name)
-		}
-		return nil
+		return check(net)
 	})
 }
 

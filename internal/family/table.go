@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // Tensor is a row of the table that maps the tensors of a published model to dlnode's. The published tensor is transposed by Axes, cut
@@ -146,6 +147,25 @@ func (t Tensor) columns(parts []checkpoint.Tensor) (int, error) {
 		}
 	}
 	return *last, nil
+}
+
+// checkShapes returns an error unless the published tensors of a table fit a network. It allocates no weights, so
+// config.json cannot claim more memory than the file has tensors for.
+func checkShapes(table []Tensor, net *nn.Model) error {
+	var shapes []checkpoint.Tensor
+	for _, t := range net.Tensors() {
+		shapes = append(shapes, checkpoint.Tensor{Name: t.Name, Shape: t.Shape})
+	}
+	for _, t := range table {
+		parts, err := t.parts(shapes)
+		if len(parts) > 0 {
+			_, err = t.columns(parts)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // source returns the tensor's name in the published file.

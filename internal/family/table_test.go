@@ -1,7 +1,9 @@
 package family
 
 import (
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/format/ndarray"
@@ -14,5 +16,19 @@ func TestAMatrixOfSeveralTilesIsTransposed(t *testing.T) {
 	}
 	if !slices.Equal(transpose(nil, x, shape, linearAxes), ndarray.Permute(x, shape, linearAxes...)) {
 		t.Error("the result differs from the general permutation")
+	}
+}
+
+func TestAConfigThatIsLargerThanItsWeightsAllocatesNothing(t *testing.T) {
+	t.Parallel()
+	dir := changed(t, "llama", ConfigFile, `{"vocab_size": 16777216, "intermediate_size": 16777216}`)
+	m, err := Open(dir, Options{})
+	must(t, err)
+	path := filepath.Join(dir, weightsFile)
+	_, forInference := m.matchAll(path)
+	for _, err := range []error{forInference, m.matchBackbone(path)} {
+		if err == nil || !strings.Contains(err.Error(), "do the weights belong to this config.json?") {
+			t.Error(err)
+		}
 	}
 }
