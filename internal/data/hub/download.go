@@ -18,7 +18,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/download"
 )
 
-// download adds a file to the snapshot. It resumes an interrupted download, and retries for as long as each attempt gets further.
+// download adds a file to the snapshot. It resumes an interrupted download, and retries until several attempts in a row get
+// no further.
 func (r *repository) download(ctx context.Context, name string, f file) error {
 	link, blob := r.snapshot(name), filepath.Join(r.dir, "blobs", f.checksum())
 	t := &download.Transfer{Path: blob, Part: blob + ".incomplete", Size: f.Size, Check: f.verify, Patience: 10 * time.Minute}
@@ -27,6 +28,7 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 			r.env.Progress(dataset.Progress{Doing: "fetching", Source: r.id, File: name, Done: done, Total: f.Size})
 		}
 	}
+	var host string // that has sent the last response
 	t.Open = func(from int64) (io.ReadCloser, int64, error) {
 		resp, err := r.getFile(ctx, name, from)
 		if err != nil {
@@ -34,6 +36,7 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 		} else if resp.StatusCode != http.StatusPartialContent {
 			from = 0
 		}
+		host = resp.Request.URL.Host
 		return resp.Body, from, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(link), 0o777); err != nil {
@@ -47,16 +50,27 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 	if hasSize(link, f.Size) { // another process has downloaded it
 		return nil
 	}
-	for reached := int64(0); !hasSize(blob, f.Size); {
-		err := t.Run(ctx)
-		broken, ok := errors.AsType[download.InterruptedError](err)
-		if ok && broken.Done <= reached {
-			return TransientError{error: fmt.Errorf("interrupted %w; the same command resumes the download", err)}
-		}
-		if !ok && err != nil {
+	for reached, try := int64(0), 0; !hasSize(blob, f.Size); {
+		if err := checkSpace(t.Part, f.Size); err != nil {
 			return err
 		}
-		reached = broken.Done
+		err := t.Run(ctx)
+		broken, interrupted := errors.AsType[download.InterruptedError](err)
+		switch {
+		case !interrupted && err != nil:
+			return err
+		case !interrupted || broken.Done > reached:
+			reached, try = broken.Done, 0
+			continue
+		}
+		failure := TransientError{fmt.Errorf("%s stopped sending %w", r.server(host), err), true, -1}
+		if try == r.retries {
+			return fmt.Errorf("%w; the same command resumes the download", failure)
+		}
+		if err := r.pause(ctx, try, failure); err != nil {
+			return err
+		}
+		try++
 	}
 	return linkTo(blob, link)
 }

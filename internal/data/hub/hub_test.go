@@ -523,3 +523,84 @@ func TestAnExpiredLoginDoesNotBlockAPublicModel(t *testing.T) {
 	}
 	wantError(t, "acme/private", "login may have expired")
 }
+
+func TestABlockedStorageHostIsNamedWithoutItsSignature(t *testing.T) {
+	for _, status := range []int{http.StatusUnauthorized, http.StatusForbidden, 0} {
+		m := newMock(t)
+		t.Setenv("HF_TOKEN", "token")
+		m.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == "/blob" {
+				w.WriteHeader(status)
+			} else if isLarge(r.URL.Path) {
+				http.Redirect(w, r, m.cdn.URL+"/blob?signature=s3cr3t", http.StatusFound)
+			}
+			return r.URL.Path == "/blob" || isLarge(r.URL.Path)
+		}
+		if status == 0 {
+			m.cdn.Close()
+		}
+		_, err := load(t.Context(), name, dataset.Env{})
+		got := fmt.Sprint(err)
+		named := strings.Contains(got, "the storage host "+m.cdn.Listener.Addr().String())
+		misleads := strings.Contains(got, "check the name") || strings.Contains(got, "token")
+		if !named || misleads || strings.Contains(got, "s3cr3t") || !strings.Contains(got, storageAdvice) {
+			t.Errorf("status %d: %v", status, err)
+		}
+	}
+}
+
+func TestTheReasonOfTheHubIsShownAsText(t *testing.T) {
+	newMock(t).intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+		w.Header().Set("X-Error-Message", "Enable gated repositories\u009b for this token")
+		w.WriteHeader(http.StatusForbidden)
+		return true
+	}
+	wantError(t, name, `is denied (403 Forbidden: "Enable gated repositories\u009b for this token")`)
+}
+
+func TestADownloadThatBringsNothingIsRetried(t *testing.T) {
+	for failures, fails := range map[int32]bool{5: false, 6: true} {
+		m := newMock(t)
+		model, err := Open(t.Context(), name, dataset.Env{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		model.repo.firstPause = 0
+		var requests atomic.Int32
+		m.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+			empty := "http://"+r.Host == m.cdn.URL && requests.Add(1) <= failures
+			if empty {
+				w.Header().Set("Content-Length", "10")
+			}
+			return empty
+		}
+		_, err = model.Weights(t.Context())
+		if (err != nil) != fails || errors.As(err, new(TransientError)) != fails {
+			t.Errorf("after %d failures: %v", failures, err)
+		}
+	}
+}
+
+func TestAListedSizeIsCheckedBeforeTheDownload(t *testing.T) {
+	for large, want := range map[string]string{
+		"config.json":    "config.json has 4611686018427387904 bytes, the limit is 16777216",
+		"tokenizer.json": "tokenizer.json has 4611686018427387904 bytes, the limit is 268435456",
+		shard1:           "the disk of the cache has",
+	} {
+		m := newMock(t)
+		listed := tree{Version: 1, Files: map[string]file{}}
+		for path, text := range m.files {
+			listed.Files[path] = file{Size: int64(len(text)), GitID: m.gitID(path)}
+		}
+		listed.Files[large] = file{Size: 1 << 62, GitID: m.gitID(large)}
+		text, err := json.Marshal(listed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Join(m.cache, "trees", commit+".json"), string(text))
+		wantError(t, name, want)
+		if requests := m.take(commit + "/" + large); len(requests) > 0 {
+			t.Errorf("requests: %v", requests)
+		}
+	}
+}

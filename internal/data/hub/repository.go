@@ -181,6 +181,9 @@ func (r *repository) fetch(ctx context.Context, name string) error {
 		}
 		return errors.Join(fmt.Errorf("%s has the invalid checksum %q", name, f.checksum()), resp.Body.Close())
 	}
+	if err := checkSize(name, f.Size); err != nil {
+		return err
+	}
 	if err := r.download(ctx, name, f); err != nil {
 		return fmt.Errorf("downloading %s: %w", name, err)
 	}

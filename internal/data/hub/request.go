@@ -38,25 +38,54 @@ func (s settings) RoundTrip(req *http.Request) (*http.Response, error) {
 // get requests an address from byte offset from, and returns a successful response. The server may ignore the offset. Unless the cache
 // can serve instead, a transient failure is retried with the pauses of huggingface_hub.
 func (r *repository) get(ctx context.Context, address string, from int64, stall time.Duration) (*http.Response, error) {
-	const maxPause, maxWait = 8 * time.Second, 5 * time.Minute
 	for try := 0; ; try++ {
 		resp, err := r.getOnce(ctx, address, from, stall)
 		failure, _ := errors.AsType[TransientError](err)
 		if !failure.retry || try == r.retries || r.canDoWithout {
 			return resp, err
 		}
-		pause := min(time.Second<<try, maxPause)
-		if failure.wait >= 0 {
-			pause = min(failure.wait, maxWait)
-		}
-		r.env.Log.Warn("the request to the Hub will be retried", "model", r.id, "in", pause, "error", err)
-		select {
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		case <-time.After(pause):
+		if err := r.pause(ctx, try, failure); err != nil {
+			return nil, err
 		}
 	}
 }
+
+// pause announces a retry, and waits for its time. try counts the earlier retries.
+func (r *repository) pause(ctx context.Context, try int, failure TransientError) error {
+	const maxPause, maxWait = 8 * time.Second, 5 * time.Minute
+	pause := min(r.firstPause<<try, maxPause)
+	if failure.wait >= 0 {
+		pause = min(failure.wait, maxWait)
+	}
+	r.env.Log.Warn("the request to the Hub will be retried", "model", r.id, "in", pause, "error", failure)
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(pause):
+		return nil
+	}
+}
+
+// storageAdvice follows the errors of a host to which the Hub has redirected.
+const storageAdvice = "a firewall or proxy must also allow this host; " +
+	"the Hub's storage uses the subdomains of hf.co and huggingface.co"
+
+// server names a host in a message. An address of the storage is never shown, since it has a signature.
+func (r *repository) server(host string) string {
+	if host == r.endpoint.Host {
+		return r.endpoint.Redacted()
+	}
+	return fmt.Sprintf("the storage host %s, to which %s redirects,", host, r.endpoint.Redacted())
+}
+
+// fromStorage reports whether a response comes from the target of a redirect. A mirror may also redirect to the Hub,
+// which gives the reasons for its errors.
+func (r *repository) fromStorage(resp *http.Response) bool {
+	return resp.Request.URL.Host != r.endpoint.Host && resp.Header.Get(codeHeader)+resp.Header.Get(reasonHeader) == ""
+}
+
+// The headers in which the Hub explains an error.
+const codeHeader, reasonHeader = "X-Error-Code", "X-Error-Message"
 
 func (r *repository) getOnce(ctx context.Context, address string, from int64, stall time.Duration) (*http.Response, error) {
 	if r.offline {
@@ -64,7 +93,16 @@ func (r *repository) getOnce(ctx context.Context, address string, from int64, st
 	} else if r.env.Offline {
 		return nil, fmt.Errorf("not found locally or in the cache %s, and offline mode prevents downloads", r.cache)
 	}
-	client := httprange.Client{HTTP: &http.Client{Transport: r.settings}, Header: http.Header{"User-Agent": {"dlnode"}}, Stall: stall}
+	host := r.endpoint.Host // of the last request
+	follow := func(next *http.Request, earlier []*http.Request) error {
+		const maxRedirects = 10
+		if host = next.URL.Host; len(earlier) >= maxRedirects {
+			return fmt.Errorf("more than %d redirects", maxRedirects)
+		}
+		return nil
+	}
+	web := &http.Client{Transport: r.settings, CheckRedirect: follow}
+	client := httprange.Client{HTTP: web, Header: http.Header{"User-Agent": {"dlnode"}}, Stall: stall}
 	resp, err := client.Get(ctx, address, from, 0)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -74,9 +112,14 @@ func (r *repository) getOnce(ctx context.Context, address string, from int64, st
 			err = at.Err
 		}
 		op, _ := errors.AsType[*net.OpError](err) // a machine without a network should not wait
-		return nil, TransientError{fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.endpoint.Redacted(), err), op == nil || op.Op == "read", -1}
+		if host == r.endpoint.Host {
+			err = fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.server(host), err)
+		} else {
+			err = fmt.Errorf("%s is unreachable: %w (%s)", r.server(host), err, storageAdvice)
+		}
+		return nil, TransientError{err, op == nil || op.Op == "read", -1}
 	}
-	if resp.StatusCode == http.StatusUnauthorized && r.token != "" {
+	if resp.StatusCode == http.StatusUnauthorized && r.token != "" && !r.fromStorage(resp) {
 		return r.getWithoutToken(ctx, address, from, stall, resp)
 	}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
@@ -125,17 +168,26 @@ func (r *repository) explain(resp *http.Response) error {
 	if r.token != "" {
 		login = "check that your token (HF_TOKEN or `hf auth login`) is valid and has access"
 	}
-	switch code, status := resp.Header.Get("X-Error-Code"), resp.StatusCode; {
+	server, answer := r.server(resp.Request.URL.Host), resp.Status
+	if reason := resp.Header.Get(reasonHeader); reason != "" {
+		answer += fmt.Sprintf(": %.300q", reason)
+	}
+	switch code, status := resp.Header.Get(codeHeader), resp.StatusCode; {
+	case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError:
+		return TransientError{fmt.Errorf("%s returned %s; try again later", server, answer), true, requestedWait(resp)}
+	case r.fromStorage(resp):
+		return fmt.Errorf("%s returned %s (%s)", server, answer, storageAdvice)
 	case code == "GatedRepo":
-		return fmt.Errorf("the model is gated: request access at %s, and %s", page, login)
+		return fmt.Errorf("the model is gated: request access at %s, and %s (%s)", page, login, answer)
 	case code == "RevisionNotFound":
 		return fmt.Errorf("%s has no such branch, tag or commit", page)
-	case status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusNotFound:
-		return fmt.Errorf("not found locally or at %s (%s); check the name, and for a private model %s", page, resp.Status, login)
-	case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError:
-		return TransientError{fmt.Errorf("%s returned %s; try again later", r.endpoint.Redacted(), resp.Status), true, requestedWait(resp)}
+	case status == http.StatusForbidden: // the Hub hides a private model with the other two
+		return fmt.Errorf("access to %s is denied (%s); unless a firewall or proxy blocks it, %s", page, answer, login)
+	case status == http.StatusUnauthorized || status == http.StatusNotFound:
+		return fmt.Errorf("not found locally or at %s (%s); check the name, and for a private model %s",
+			page, answer, login)
 	}
-	return fmt.Errorf("%s returned %s", r.endpoint.Redacted(), resp.Status)
+	return fmt.Errorf("%s returned %s", server, answer)
 }
 
 var nextPage = regexp.MustCompile(`<([^>]+)>;\s*rel="next"`)

@@ -23,6 +23,8 @@ type settings struct {
 	timeout  time.Duration // a download fails after this long without data
 	apiWait  time.Duration // likewise, any other request
 	retries  int           // of a request with a transient failure
+
+	firstPause time.Duration // before the first retry; it doubles for each further one
 }
 
 // readSettings reads the environment and the token file. See
@@ -34,6 +36,7 @@ func readSettings() (settings, error) {
 		return settings{}, fmt.Errorf("cannot locate the Hugging Face cache; set HF_HOME: %w", err)
 	}
 	s := settings{cache: cache, timeout: timeout("HF_HUB_DOWNLOAD_TIMEOUT"), apiWait: timeout("HF_HUB_ETAG_TIMEOUT"), retries: 5}
+	s.firstPause = time.Second
 	s.offline = isTrue(cmp.Or(os.Getenv("HF_HUB_OFFLINE"), os.Getenv("TRANSFORMERS_OFFLINE")))
 	endpoint := cmp.Or(os.Getenv("HF_ENDPOINT"), "https://huggingface.co")
 	if s.endpoint, err = url.Parse(endpoint); err != nil || s.endpoint.Host == "" {
