@@ -23,7 +23,8 @@ spec:
   - name: gossip-udp
     port: 7946
     protocol: UDP
-  - name: grpc
+  - appProtocol: tcp
+    name: grpc
     port: 7947
     protocol: TCP
   publishNotReadyAddresses: true
@@ -72,6 +73,9 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: dlnode
+        app.kubernetes.io/part-of: dlnode
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
     spec:
       automountServiceAccountToken: false
       containers:

@@ -56,7 +56,7 @@ spec:
   tolerations: $(value .spec.template.spec.tolerations)
   imagePullSecrets: $(value .spec.template.spec.imagePullSecrets)
   automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+  securityContext: $(value .spec.template.spec.securityContext)
   containers:
     - name: dlnode
       image: $(value '.spec.template.spec.containers[0].image')

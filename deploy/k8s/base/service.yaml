@@ -10,4 +10,4 @@ spec:
   ports:
     - {name: gossip, port: 7946, protocol: TCP}
     - {name: gossip-udp, port: 7946, protocol: UDP}
-    - {name: grpc, port: 7947, protocol: TCP}
+    - {name: grpc, port: 7947, protocol: TCP, appProtocol: tcp} # TLS, which a mesh must not take for plain HTTP/2

@@ -25,7 +25,7 @@ import (
 type objects struct {
 	service corev1.Service
 	monitor *monitoringv1.PodMonitor   // nil without the component for Prometheus
-	watch   networkingv1.NetworkPolicy // likewise
+	added   networkingv1.NetworkPolicy // that of a component
 	files   corev1.ConfigMap
 	policy  networkingv1.NetworkPolicy
 	budget  policyv1.PodDisruptionBudget
@@ -49,7 +49,7 @@ func decode(stream []byte) (o objects, err error) {
 		case "networking.k8s.io/v1 NetworkPolicy":
 			to = &o.policy
 			if o.policy.Name != "" {
-				to = &o.watch
+				to = &o.added
 			}
 		case "monitoring.coreos.com/v1 PodMonitor":
 			o.monitor = new(monitoringv1.PodMonitor)
@@ -131,7 +131,7 @@ func TestTwoRunsFitIntoOneNamespace(t *testing.T) {
 func withSuffix(t *testing.T, dir, suffix, more string) filesys.FileSystem {
 	t.Helper()
 	fs := filesys.MakeFsInMemory()
-	for _, d := range []string{"base", "base/pod", "command", "job", "monitoring", "statefulset"} {
+	for _, d := range []string{"base", "base/pod", "command", "egress", "job", "monitoring", "openshift", "statefulset"} {
 		files, err := os.ReadDir("../" + d)
 		if err != nil {
 			t.Fatal(err)
@@ -220,12 +220,12 @@ func TestPrometheusFindsTheRun(t *testing.T) {
 		o := load(t, withSuffix(t, dir, "-mnist", "components: [../monitoring]\n"), "/k8s/mine")
 		checkNames(t, o, "dlnode-mnist")
 		pod := o.pod()
-		for what, selector := range map[string]metav1.LabelSelector{"PodMonitor": o.monitor.Spec.Selector, "policy": o.watch.Spec.PodSelector} {
-			if !maps.Equal(selector.MatchLabels, pod.Labels) {
+		for what, selector := range map[string]metav1.LabelSelector{"PodMonitor": o.monitor.Spec.Selector, "policy": o.added.Spec.PodSelector} {
+			if !maps.Equal(selector.MatchLabels, o.service.Spec.Selector) {
 				t.Errorf("%s: the %s selects %v, and the pods have %v", dir, what, selector.MatchLabels, pod.Labels)
 			}
 		}
-		open, scraped := o.watch.Spec.Ingress[0].Ports[0].Port.IntVal, *o.monitor.Spec.PodMetricsEndpoints[0].Port
+		open, scraped := o.added.Spec.Ingress[0].Ports[0].Port.IntVal, *o.monitor.Spec.PodMetricsEndpoints[0].Port
 		c := pod.Spec.Containers[0]
 		if !slices.Contains(c.Args, fmt.Sprintf("--http=:%d", open)) {
 			t.Errorf("%s: no node answers at port %d", dir, open)
@@ -269,5 +269,42 @@ func TestThePodsOfTheCommandHaveOnlyTheirVolume(t *testing.T) {
 	c := pod.Spec.Containers[0]
 	if len(pod.Spec.Volumes) > 0 || len(c.Env) != 1 || !strings.HasPrefix(c.Args[len(c.Args)-1], mount(c, "data")+"/") {
 		t.Errorf("the pod has the volumes %v, the variables %v and the arguments %q", pod.Spec.Volumes, c.Env, c.Args)
+	}
+}
+
+func TestThePodsStayOutOfIstio(t *testing.T) {
+	for _, dir := range append([]string{"../command"}, workloads...) {
+		labels := load(t, withSuffix(t, dir, "", ""), "/k8s/mine").pod().Labels
+		if labels["sidecar.istio.io/inject"] != "false" || labels["istio.io/dataplane-mode"] != "none" {
+			t.Errorf("%s: the labels are %v", dir, labels)
+		}
+	}
+}
+
+func TestOnlyTheComponentRestrictsEgress(t *testing.T) {
+	for _, dir := range workloads {
+		o := load(t, withSuffix(t, dir, "-mnist", "components: [../egress]\n"), "/k8s/mine")
+		own, egress := o.policy.Spec, o.added.Spec
+		if own.Egress != nil {
+			own, egress = egress, own
+		}
+		if slices.Contains(own.PolicyTypes, networkingv1.PolicyTypeEgress) {
+			t.Errorf("%s: the policy of the run has the types %v", dir, own.PolicyTypes)
+		}
+		const label = "app.kubernetes.io/part-of"
+		want := map[string]string{label: o.pod().Labels[label]}
+		callers, peers := egress.PodSelector.MatchLabels, egress.Egress[0].To[0].PodSelector.MatchLabels
+		if !maps.Equal(callers, want) || !maps.Equal(peers, want) {
+			t.Errorf("%s: %v may call %v, and the pods have %v", dir, callers, peers, want)
+		}
+	}
+}
+
+func TestOpenShiftMayChooseTheUser(t *testing.T) {
+	for _, dir := range workloads {
+		c := load(t, withSuffix(t, dir, "", "components: [../openshift]\n"), "/k8s/mine").pod().Spec.SecurityContext
+		if c.RunAsUser != nil || c.RunAsGroup != nil || c.FSGroup != nil || !*c.RunAsNonRoot {
+			t.Errorf("%s: the security context is %v", dir, c)
+		}
 	}
 }

@@ -4,7 +4,12 @@ metadata: {name: any}
 spec:
   template:
     metadata:
-      labels: {app.kubernetes.io/name: dlnode}
+      labels:
+        app.kubernetes.io/name: dlnode
+        app.kubernetes.io/part-of: dlnode # the same in all runs
+        # Nodes encrypt and authenticate their own traffic, so they stay out of Istio's mesh, in both of its modes.
+        sidecar.istio.io/inject: "false"
+        istio.io/dataplane-mode: none
     spec:
       # On SIGTERM a node saves its last completed step, which takes time if the state is large and the disk slow.
       terminationGracePeriodSeconds: 120
