@@ -176,6 +176,10 @@ modules: ## update the list of the modules that the program links
 arch: ## check import rules, pure packages, and that the compiler fuses no operations
 	DLNODE_LONG_TESTS=1 go test -count=1 ./internal/testutil/arch
 
+.PHONY: fuzz
+fuzz: ## each fuzz target for five minutes under a memory cap; FUZZTIME=30s, PACKAGES=./job; see scripts/fuzz.sh
+	scripts/fuzz.sh $(filter-out ./...,$(PACKAGES))
+
 .PHONY: bench
 bench: ## benchmarks
 	go test -run '^$$' -bench . -benchmem ./internal/... ./nn ./optim ./shard ./allreduce/... ./checkpoint/... ./train

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // The tests run a whole world in one goroutine: every link is a queue, and the order in which links deliver is drawn,
@@ -870,7 +871,7 @@ func FuzzParseFrame(f *testing.F) {
 	f.Add(make([]byte, FrameOverhead-1))
 	two := frameOf(Ring, Header, 2, 3, 3)
 	f.Add(append(append(two.Append(nil), make([]byte, two.Padding())...), two.Append(nil)...))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		if frame, err := ParseFrame(b); err == nil && !bytes.Equal(frame.Append(nil), b) {
 			t.Fatalf("%x parsed to %v", b, frame)
 		}
@@ -931,7 +932,7 @@ func FuzzParseClosingNote(f *testing.F) {
 	f.Add(ClosingNote{By: "node-3", Blame: "node-1", Reason: "lost node-1: stream reset"}.Append(nil))
 	f.Add([]byte{})
 	f.Add([]byte{255, 255, 0, 0, 0, 0})
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		if note, err := ParseClosingNote(b); err == nil && !bytes.Equal(note.Append(nil), b) {
 			t.Fatalf("%x parsed to %+v", b, note)
 		}

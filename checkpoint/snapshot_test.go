@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -207,7 +208,7 @@ func FuzzUnmarshal(f *testing.F) {
 	f.Add(checkpoint.Marshal(&checkpoint.Snapshot{}))
 	f.Add(checkpoint.Marshal(snapshot(9)))
 	f.Add(checkpoint.Marshal(snapshot(9))[:700])
-	f.Fuzz(func(t *testing.T, blob []byte) {
+	fuzz.Run(f, func(t *testing.T, blob []byte) {
 		s, err := checkpoint.Unmarshal(blob)
 		if err != nil {
 			return

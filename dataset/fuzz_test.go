@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // fuzzed opens a spec for the files by the rules of some numerics versions. If the files are accepted, each sample must be
@@ -38,7 +39,7 @@ func FuzzCSV(f *testing.F) {
 	f.Add([]byte("\ufeffa,b\r\n\"1\",x\r\nNaN,y\r\n,x\n"), uint8(1))
 	f.Add([]byte("1,2\n3,4\n5,6\n1e-200,1e38\n"), uint8(6))
 	f.Add([]byte("a\tb\nu\tx\nv\ty\n\n\rw\tx\n"), uint8(8))
-	f.Fuzz(func(t *testing.T, b []byte, how uint8) {
+	fuzz.Run(f, func(t *testing.T, b []byte, how uint8) {
 		spec := newCSV()
 		spec.Path = "x"
 		spec.Target, spec.Delimiter = "b", "comma"
@@ -66,7 +67,7 @@ func FuzzTextCSV(f *testing.F) {
 	f.Add([]byte(spamCSV), uint8(0))
 	f.Add([]byte("text,label\n\"a\r\nb\",x\nİ Σ,y\n\x00,x\n"), uint8(1))
 	f.Add([]byte("a b c\tx\nd\ty\n"), uint8(2))
-	f.Fuzz(func(t *testing.T, b []byte, how uint8) {
+	fuzz.Run(f, func(t *testing.T, b []byte, how uint8) {
 		spec := newTextCSV()
 		spec.Path = "x"
 		spec.Delimiter, spec.MaxLen = "comma", int(how>>4)
@@ -88,7 +89,7 @@ func FuzzTextFolder(f *testing.F) {
 	f.Add([]byte("A good film"), []byte("bad"), uint8(0))
 	f.Add([]byte("\ufeffone\r\ntwo"), []byte("caf\xe9"), uint8(1))
 	f.Add([]byte("\xff\xfew\x00o\x00"), []byte("a\x00b"), uint8(1))
-	f.Fuzz(func(t *testing.T, a, b []byte, how uint8) {
+	fuzz.Run(f, func(t *testing.T, a, b []byte, how uint8) {
 		spec := newTextFolder()
 		spec.Path, spec.MaxLen = ".", int(how>>4)
 		if how&1 != 0 {
@@ -104,7 +105,7 @@ func FuzzImageFolder(f *testing.F) {
 	f.Add(red, uint8(0))
 	f.Add(red[:40], uint8(1))
 	f.Add([]byte("\xff\xd8\xff\xe0"), uint8(3))
-	f.Fuzz(func(t *testing.T, file []byte, how uint8) {
+	fuzz.Large.Run(f, func(t *testing.T, file []byte, how uint8) {
 		spec := smallImages(".")
 		if how&1 != 0 {
 			spec.OnBroken = "skip"
@@ -123,7 +124,7 @@ func FuzzFolderArchive(f *testing.F) {
 	f.Add(whole[:1024])
 	f.Add(zipped(f, whole))
 	f.Add(asZip(f, reviews()))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		spec := newTextFolder()
 		spec.Path, spec.OnBroken = "x", "skip"
 		fuzzed(t, &spec, map[string][]byte{"x": b}, numerics.Newest)
@@ -140,7 +141,7 @@ func FuzzNPZ(f *testing.F) {
 	tiny := asZip(f, map[string][]byte{"u1.npy": append(npyHead("|u1", "2,1"), 7, 9), "y.npy": append(npyHead("|u1", "2,"), 0, 1)})
 	f.Add(tiny, uint8(1))
 	f.Add(tiny[:len(tiny)-9], uint8(0))
-	f.Fuzz(func(t *testing.T, b []byte, how uint8) {
+	fuzz.Run(f, func(t *testing.T, b []byte, how uint8) {
 		spec := &NPZ{Path: "x", X: "u1", Y: "y", Classes: 2 * int(how&1), Scale: 1}
 		if how&2 != 0 {
 			spec.Scale = 255
@@ -172,7 +173,7 @@ func FuzzSet(f *testing.F) {
 	f.Add(text, index)
 	f.Add([]byte(`{"version":1}`), bytes.ReplaceAll(index, []byte(`"maxlen":2`), []byte(`"maxlen":3`)))
 	f.Add(text, bytes.ReplaceAll(index, []byte(`"int32"`), []byte(`"float32"`)))
-	f.Fuzz(func(t *testing.T, text, index []byte) {
+	fuzz.Run(f, func(t *testing.T, text, index []byte) {
 		here := filepath.Join(t.TempDir(), "set")
 		if err := os.CopyFS(here, os.DirFS(dir)); err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // cifarFiles has n records in each file, with different pixels everywhere, in the
@@ -167,7 +168,7 @@ func FuzzCIFAR(f *testing.F) {
 	}
 	f.Add(bytes.Repeat([]byte{9}, 3*3073), false)
 	f.Add([]byte{}, true)
-	f.Fuzz(func(t *testing.T, b []byte, hundred bool) {
+	fuzz.Run(f, func(t *testing.T, b []byte, hundred bool) {
 		c := (&CIFAR10{}).format()
 		if hundred {
 			c = (&CIFAR100{}).format()
@@ -190,7 +191,7 @@ func FuzzCIFARArchive(f *testing.F) {
 	f.Add([]byte("a\nb\n"), []byte{1, 2, 3}, uint8(0))
 	f.Add([]byte(strings.Repeat("a ", 10)), bytes.Repeat([]byte{0}, 3073), uint8(0))
 	f.Add([]byte(strings.Repeat("a ", 10)), bytes.Repeat([]byte{200}, 3073), uint8(200))
-	f.Fuzz(func(t *testing.T, names, batch []byte, cut uint8) {
+	fuzz.Run(f, func(t *testing.T, names, batch []byte, cut uint8) {
 		c := (&CIFAR10{}).format()
 		files := map[string][]byte{c.names: names}
 		for _, name := range slices.Concat(c.train, c.test) {

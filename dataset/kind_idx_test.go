@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func hexOf(sum [32]byte) string { return hex.EncodeToString(sum[:]) }
@@ -116,7 +118,7 @@ func TestDecompressionStopsAtTheLimit(t *testing.T) {
 // FuzzDecodeIDX checks that the data stay below the limit, and that an accepted plain file can be
 // encoded again. Its seeds are in testdata.
 func FuzzDecodeIDX(f *testing.F) {
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Run(f, func(t *testing.T, file []byte) {
 		const limit = 1 << 20
 		x, err := DecodeIDX(bytes.NewReader(file), limit)
 		if err != nil {

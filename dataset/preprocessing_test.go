@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // stored returns the preprocessing of a dataset, encoded and decoded as in a checkpoint.
@@ -57,7 +59,7 @@ func FuzzDecodeMeaning(f *testing.F) {
 	f.Add([]byte(`{"input":[2,3,3],"class_names":["a","b"],"preprocess":{"image":{"height":2,"width":3,"color":"rgb","filter":"bicubic"}}}`))
 	f.Add([]byte(`{"input":[4],"preprocess":{"text":{"num_words":9,"lower":true,"filters":".","split":" ","oov_token":"?","maxlen":4,"padding":"post","truncating":"pre","words":["?","a"]}}}`))
 	f.Add([]byte(`{"input":[3],"preprocess":{"table":{"columns":[{"name":"a","names":["x","y"],"center":0,"scale":1},{"name":"b","center":1e308,"scale":-1e-300}]}}}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		m, err := DecodePreprocessing(b)
 		if err != nil || m == nil || m.InputLen() > 1<<16 {
 			return
@@ -89,7 +91,7 @@ func FuzzReadRows(f *testing.F) {
 		f.Add([]byte(text), false, true)
 		f.Add([]byte(text), true, false)
 	}
-	f.Fuzz(func(t *testing.T, b []byte, tab, named bool) {
+	fuzz.Run(f, func(t *testing.T, b []byte, tab, named bool) {
 		rows, err := ReadRows(bytes.NewReader(b), tab, named)
 		if err != nil {
 			return

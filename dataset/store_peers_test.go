@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // named is a spec for data of any kind: peers compare specs, and never open them.
@@ -163,7 +164,7 @@ func FuzzShare(f *testing.F) {
 	f.Add(s.text, index)
 	f.Add([]byte(`{"version":1,"kind":"synthetic","spec":{}}`), index)
 	f.Add(s.text, []byte(`{"version":1}`))
-	f.Fuzz(func(t *testing.T, text, index []byte) {
+	fuzz.Run(f, func(t *testing.T, text, index []byte) {
 		train, _, err := Open(t.Context(), named, Env{Peers: &liar{s, text, index}, KeepDir: t.TempDir(), KeepBytes: 1 << 16})
 		if err != nil {
 			return

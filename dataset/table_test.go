@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // csvOf returns the spec of a table with the target y.
@@ -66,7 +67,7 @@ func FuzzTable(f *testing.F) {
 	f.Add([]byte("a\tb\r\n1\t2\r\n\n3\t4"), true, false)
 	f.Add([]byte("a,b\n\"1\n\",2\n\"3"), false, true)
 	f.Add([]byte("\xef\xbb\xbfa,b\n\xff,2\n"), false, true)
-	f.Fuzz(func(t *testing.T, b []byte, tab, named bool) {
+	fuzz.Run(f, func(t *testing.T, b []byte, tab, named bool) {
 		spec := tableDefaults()
 		spec.Path = filepath.Join(writeTree(t, map[string][]byte{"x": b}), "x")
 		spec.Header, spec.OnBroken, spec.Delimiter = named, "skip", "comma"

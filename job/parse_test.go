@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/optim"
 )
 
@@ -389,7 +390,7 @@ func FuzzParseNeverPanics(f *testing.F) {
 	f.Add([]byte("a: &a [*a, {<<: *a}]\nmodel: *a\n"))
 	f.Add([]byte("model: [{dense: &a {<<: [*a, *a]}}]"))
 	f.Add([]byte("? [a]\n: b\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
+	fuzz.Run(f, func(t *testing.T, data []byte) {
 		j, err := testRegistry().Parse("job.yaml", data)
 		if err == nil && testRegistry().Validate(j) != nil {
 			t.Error("parsed, but not valid")

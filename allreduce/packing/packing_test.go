@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"pgregory.net/rapid"
 )
 
@@ -270,7 +271,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Add(AppendInts(nil, long), uint16(200))
 	f.Add(AppendInts(nil, long[:192]), uint16(191))
-	f.Fuzz(func(t *testing.T, src []byte, n uint16) {
+	fuzz.Run(f, func(t *testing.T, src []byte, n uint16) {
 		src = slices.Clip(src)
 		type outcome struct {
 			ints, sums, floats []uint64

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func encode(t testing.TB, tensors []Tensor) []byte {
@@ -253,7 +254,7 @@ func FuzzRead(f *testing.F) {
 		f.Add(h.bytes)
 	}
 	f.Add(encode(f, []Tensor{{Name: "a", Shape: []int{2}, Data: []float32{1, 2}}, {Name: "b", Shape: []int{}, Data: []float32{3}}}))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		first, err := decode(b)
 		if err != nil || Check(first) != nil {
 			return

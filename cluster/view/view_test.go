@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func drawFact(t *rapid.T) Fact {
@@ -50,7 +52,7 @@ func TestAFactSurvivesItsEncodingAndFitsIntoGossip(t *testing.T) {
 func FuzzParseFact(f *testing.F) {
 	f.Add(Fact{ID: "a", Addr: "127.0.0.1:1"}.Append(nil))
 	f.Add([]byte{factVersion, 0, 255})
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		if fact, err := ParseFact(b); err == nil {
 			if again, err := ParseFact(fact.Append(nil)); err != nil || again.ID != fact.ID {
 				t.Errorf("%q is read as %+v and then as %+v, %v", b, fact, again, err)
@@ -67,7 +69,7 @@ func FuzzDecodeMsg(f *testing.F) {
 	f.Add([]byte(`{"From":{"ID":"n1","Incarnation":2},"Start":{"Donors":[[0,99999]]}}`))
 	f.Add([]byte(`{"From":{"ID":"n1","Incarnation":2},"Start":{"Donors":[-1]}}`))
 	f.Add([]byte(`{"From":{"ID":"n1","Incarnation":2},"Propose":{"Members":[{}]}}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		m, err := DecodeMsg(b)
 		if err != nil {
 			return

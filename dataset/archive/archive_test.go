@@ -19,6 +19,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -256,7 +258,7 @@ func FuzzList(f *testing.F) {
 	f.Add(whole)
 	f.Add(asGzip(f, whole))
 	f.Add(asZip(f))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		files, err := list(t, file(t, b))
 		if err != nil {
 			return

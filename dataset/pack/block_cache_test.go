@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // counted is a source that counts what it is asked for.
@@ -297,7 +299,7 @@ func FuzzBlockCache(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(append([]byte{1, 0, 0, 0, 0, 0, 0, 0}, bytes.Repeat([]byte{7}, 63)...))
 	f.Add(bytes.Repeat([]byte{2, 0, 0, 0, 0, 0, 0, 0}, 40))
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Run(f, func(t *testing.T, file []byte) {
 		here := t.TempDir()
 		if err := os.WriteFile(filepath.Join(here, cacheName), file, 0o644); err != nil {
 			t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -485,7 +486,7 @@ func FuzzIndex(f *testing.F) {
 	f.Add(text)
 	f.Add([]byte(`{"version":1,"record":1073741824,"records":1099511627776,"records_per_block":1,"records_per_shard":1,"blocks":[]}`))
 	f.Add([]byte(`{"version":1,"record":9,"records":1,"records_per_block":1073741824,"records_per_shard":1073741824,"blocks":["` + strings.Repeat("0", 64) + `"]}`))
-	f.Fuzz(func(t *testing.T, text []byte) {
+	fuzz.Run(f, func(t *testing.T, text []byte) {
 		x, err := decodeIndex(text)
 		if err != nil {
 			return
@@ -512,7 +513,7 @@ func FuzzOpen(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(text, byte(70))
-	f.Fuzz(func(t *testing.T, text []byte, at byte) {
+	fuzz.Run(f, func(t *testing.T, text []byte, at byte) {
 		here := t.TempDir()
 		if err := os.CopyFS(here, os.DirFS(dir)); err != nil {
 			t.Fatal(err)

@@ -15,6 +15,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // golden.json was written by golden.py, beside it.
@@ -156,7 +158,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(asPNG(f, image.NewPaletted(image.Rect(0, 0, 3, 3), color.Palette{color.Black, color.White})))
 	f.Add(asPNG(f, image.NewGray16(image.Rect(0, 0, 3, 3))))
 	f.Add(asJPEG(f, image.NewGray(image.Rect(0, 0, 9, 9))))
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Large.Run(f, func(t *testing.T, file []byte) {
 		dst := make([]byte, small.Len())
 		first := small.Decode(file, dst)
 		again := make([]byte, small.Len())

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // referenceRows reads rows as the first release (commit d352bc2) did; its code is taken from there. It returns a line for
@@ -140,7 +142,7 @@ func FuzzTable(f *testing.F) {
 		f.Add([]byte(text), false)
 		f.Add([]byte(text), true)
 	}
-	f.Fuzz(func(t *testing.T, text []byte, noHeader bool) {
+	fuzz.Run(f, func(t *testing.T, text []byte, noHeader bool) {
 		tb, err := Read(t.Context(), bytes.NewReader(text), "", t.TempDir(), Options{NoHeader: noHeader})
 		if err != nil {
 			return

@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func fitted(t testing.TB, o Options, texts ...string) *Tokenizer {
@@ -130,7 +132,7 @@ func FuzzEncode(f *testing.F) {
 	f.Add("The cat sat on the mat.", "unseen", 3, true)
 	f.Add("ΟΔΥΣΣΕΥΣ İ", "σς", 0, true)
 	f.Add("\xff\xfe", "\x00", 2, false)
-	f.Fuzz(func(t *testing.T, counted, other string, numWords int, lowered bool) {
+	fuzz.Run(f, func(t *testing.T, counted, other string, numWords int, lowered bool) {
 		o := Default()
 		o.NumWords, o.Lower = numWords, lowered
 		if o.Validate() != nil || !utf8.ValidString(counted) {
@@ -172,7 +174,7 @@ func FuzzTokenizer(f *testing.F) {
 	f.Add([]byte(`{"num_words":9,"lower":true,"filters":".","split":" ","oov_token":"?","maxlen":4,"padding":"post","truncating":"pre","words":["?","a"]}`), "a b. A ?")
 	f.Add([]byte(`{"split":" ","padding":"pre","truncating":"pre","maxlen":1048576,"words":["",""]}`), "")
 	f.Add([]byte(`{"split":"..","filters":"...","padding":"pre","truncating":"post","maxlen":3,"words":["a","b","c"]}`), "a..b...c")
-	f.Fuzz(func(t *testing.T, text []byte, s string) {
+	fuzz.Run(f, func(t *testing.T, text []byte, s string) {
 		var tok Tokenizer
 		if json.Unmarshal(text, &tok) != nil || tok.Ready() != nil {
 			return
@@ -195,7 +197,7 @@ func FuzzClean(f *testing.F) {
 	f.Add([]byte("caf\xe9"))
 	f.Add([]byte("\xff\xfea\x00"))
 	f.Add([]byte("ab\x00"))
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Run(f, func(t *testing.T, file []byte) {
 		s, err := Clean(file)
 		if err == nil && (!utf8.ValidString(s) || strings.ContainsAny(s, "\x00\r")) {
 			t.Fatalf("%q becomes %q", file, s)

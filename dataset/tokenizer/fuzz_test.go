@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // seeds returns the tokenizers of golden.json.
@@ -35,7 +37,7 @@ func FuzzParse(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Add([]byte("[PAD]\n[UNK]\n[CLS]\n[SEP]\n[MASK]\na\n"))
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Run(f, func(t *testing.T, file []byte) {
 		tok, err := Parse(file)
 		if err != nil {
 			return
@@ -75,7 +77,7 @@ func FuzzEncode(f *testing.F) {
 		all = append(all, tok)
 	}
 	f.Add("It's 12 o'clock, [MASK] \r\n 中文 \xf0\x9f", 3)
-	f.Fuzz(func(t *testing.T, text string, cut int) {
+	fuzz.Run(f, func(t *testing.T, text string, cut int) {
 		for _, tok := range all {
 			tok.Decode(tok.Encode(nil, text, true))
 		}

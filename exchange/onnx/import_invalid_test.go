@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 )
@@ -198,7 +199,7 @@ func FuzzImport(f *testing.F) {
 	f.Add(encode(f, op("ConvTranspose", "a", "x w", integers("strides", 2, 2), integers("pads", 1, 0, 0, 1)), op("Slice", "b", "a index1 index2 index2"), pool))
 	f.Add(encode(f, op("Resize", "a", "x half half twice"), op("PRelu", "b", "a half"), pool))
 	f.Add(encode(f, op("Transpose", "a", "x", integers("perm", 0, 2, 3, 1)), op("LayerNormalization", "c", "a slopes"), op("Transpose", "b", "c", integers("perm", 0, 3, 1, 2)), pool))
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Large.Run(f, func(t *testing.T, file []byte) {
 		m, err := Import(file, nil, ImportOptions{})
 		if err == nil && len(m.Layers) == 0 {
 			t.Error("a model without layers")

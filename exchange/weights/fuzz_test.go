@@ -3,6 +3,8 @@ package weights
 import (
 	"bytes"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // Whatever bytes a file has, it is rejected, or each of its tensors can be read or is rejected. It has no more numbers than
@@ -11,7 +13,7 @@ func fuzzFiles(f *testing.F, growth int, files ...string) {
 	for _, file := range files {
 		f.Add(readSeed(f, file))
 	}
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		file, err := parse(bytes.NewReader(b), int64(len(b)))
 		if err != nil {
 			return
@@ -45,7 +47,7 @@ func FuzzONNX(f *testing.F) { fuzzFiles(f, 1, "model.onnx", "split.onnx") }
 func FuzzPickle(f *testing.F) {
 	f.Add([]byte(rebuilt("K\x02K\x02\x86", "K\x02K\x01\x86")))
 	f.Add([]byte("\x80\x02}q\x00(X\x01\x00\x00\x00aK\x01X\x01\x00\x00\x00b]q\x01(K\x02\x8a\x02\xff\xffG@\x00\x00\x00\x00\x00\x00\x00eu."))
-	f.Fuzz(func(t *testing.T, code []byte) {
+	fuzz.Run(f, func(t *testing.T, code []byte) {
 		object, err := newTorchPickle(code).run()
 		if err != nil {
 			return

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -239,7 +240,7 @@ func FuzzGGUFFile(f *testing.F) {
 		must(f, err)
 		f.Add(b.Bytes())
 	}
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		path := filepath.Join(t.TempDir(), "a.gguf")
 		must(t, os.WriteFile(path, b, 0o600))
 		file, err := openGGUFFile(path, 0)

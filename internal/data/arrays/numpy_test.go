@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // FuzzNPY holds the reader of arrays to: no panic, and no memory that the file
@@ -13,7 +15,7 @@ func FuzzNPY(f *testing.F) {
 	f.Add([]byte("\x93NUMPY\x02\x00\x3e\x00\x00\x00{'descr': '|u1', 'fortran_order': False, 'shape': (2,9999999),}\n1"))
 	f.Add([]byte("\x93NUMPY\x01\x00\x3e\x00{'descr': '>f2', 'fortran_order': True, 'shape': (2, 2), }    \n12345678"))
 	f.Add([]byte("\x93NUMPY\x03\x00\xff\xff\xff\xff"))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		a := &Reader{Name: "x", in: bufio.NewReader(bytes.NewReader(b))}
 		if a.header() != nil {
 			return

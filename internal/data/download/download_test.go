@@ -24,6 +24,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -555,7 +556,7 @@ func FuzzResume(f *testing.F) {
 	f.Add([]byte("rotten"), whole[6:], int64(6), true)
 	f.Add(whole, []byte("x"), int64(0), false)
 	f.Add([]byte{}, whole[:7], int64(0), false)
-	f.Fuzz(func(t *testing.T, left, comes []byte, at int64, kept bool) {
+	fuzz.Run(f, func(t *testing.T, left, comes []byte, at int64, kept bool) {
 		dir := t.TempDir()
 		sum := sha256.Sum256(whole)
 		file := File{"f", int64(len(whole)), hex.EncodeToString(sum[:])}

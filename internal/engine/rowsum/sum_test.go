@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func sequential(n int, do func(int)) {
@@ -184,7 +185,7 @@ func TestAQuantizedRowTakesFourBitsForEachValue(t *testing.T) {
 // FuzzMerge checks that no message makes Finish panic, or yields a row beyond the table.
 func FuzzMerge(f *testing.F) {
 	f.Add(smallSum().Append(nil, sequential))
-	f.Fuzz(func(t *testing.T, message []byte) {
+	fuzz.Run(f, func(t *testing.T, message []byte) {
 		s := smallSum()
 		mean, _ := s.Finish([][]byte{message}, 1, sequential)
 		for index := range byIndex(mean, s.width) {

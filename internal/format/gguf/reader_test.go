@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 func encoded(t testing.TB, m Metadata, tensors ...Tensor) []byte {
@@ -130,7 +131,7 @@ func FuzzReader(f *testing.F) {
 	f.Add(sample(f))
 	f.Add(encoded(f, bytePairs()))
 	f.Add(encoded(f, pieces()))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Run(f, func(t *testing.T, b []byte) {
 		m, entries, err := parse(bytes.NewReader(b), int64(len(b)))
 		if err != nil {
 			return

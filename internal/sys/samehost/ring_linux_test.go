@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // socketPair returns the ends of a unix connection.
@@ -230,7 +231,7 @@ func FuzzPlace(f *testing.F) {
 	f.Add([]byte{}, uint64(0))
 	f.Add(make([]byte, RefBytes), uint64(0))
 	f.Add(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, 1<<20), 1<<19), uint64(1<<20-64))
-	f.Fuzz(func(t *testing.T, place []byte, taken uint64) {
+	fuzz.Run(f, func(t *testing.T, place []byte, taken uint64) {
 		m := &Memory{Other: make([]byte, regionBytes), read: taken &^ (align - 1)}
 		if p, err := m.Get(place); err == nil && (len(p) == 0 || len(p) > MaxPayload || m.nextRead-m.read > 2*ringBytes) {
 			t.Fatalf("%x gives %d bytes up to %d, after %d", place, len(p), m.nextRead, m.read)

@@ -1,0 +1,82 @@
+package table
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
+)
+
+// readAny reads any bytes as a table. Each row of an accepted one must have a field for each column.
+func readAny(t *testing.T, file []byte) {
+	tb, err := Read(t.Context(), bytes.NewReader(file), "", t.TempDir(), Options{})
+	if err != nil {
+		return
+	}
+	defer tb.Close() // only read from
+	var row [][]byte
+	for i := range min(tb.Len(), 1000) {
+		if row, err = tb.Row(i, row); err != nil || len(row) != len(tb.Columns()) {
+			t.Fatalf("row %d has %q, of the columns %q (%v)", i, row, tb.Columns(), err)
+		}
+	}
+}
+
+func seed(f *testing.F, name string) []byte {
+	file, err := os.ReadFile(filepath.Join("testdata", name))
+	if err != nil {
+		f.Fatal(err)
+	}
+	return file
+}
+
+func FuzzJSON(f *testing.F) {
+	f.Add([]byte(`{"a": 1, "b": {"c": [NaN, "x"]}}` + "\n" + `{"b": null}`))
+	f.Add([]byte(`[{"a": "\u00e9"}, {"a": true}]`))
+	f.Add([]byte(`{"data": [{"a": 1}, {"a": 2}]}`))
+	fuzz.Run(f, readAny)
+}
+
+func FuzzParquet(f *testing.F) {
+	f.Add(seed(f, "typed.parquet"))
+	fuzz.Large.Run(f, readAny)
+}
+
+// FuzzWorkbook changes the XML of a sheet and of the styles, which the checksums of the zip file would otherwise hide.
+func FuzzWorkbook(f *testing.F) {
+	const sheetName, stylesName = "xl/worksheets/sheet1.xml", "xl/styles.xml"
+	file := seed(f, "typed.xlsx")
+	parts, err := zip.NewReader(bytes.NewReader(file), int64(len(file)))
+	if err != nil {
+		f.Fatal(err)
+	}
+	sheet, sheetErr := fs.ReadFile(parts, sheetName)
+	styles, stylesErr := fs.ReadFile(parts, stylesName)
+	if err := errors.Join(sheetErr, stylesErr); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(sheet, styles)
+	fuzz.Large.Run(f, func(t *testing.T, sheet, styles []byte) {
+		changed := map[string][]byte{sheetName: sheet, stylesName: styles}
+		var b bytes.Buffer
+		out := zip.NewWriter(&b)
+		for _, part := range parts.File {
+			content, isChanged := changed[part.Name]
+			if !isChanged {
+				check(t, out.Copy(part))
+				continue
+			}
+			w, err := out.CreateHeader(&zip.FileHeader{Name: part.Name})
+			check(t, err)
+			_, err = w.Write(content)
+			check(t, err)
+		}
+		check(t, out.Close())
+		readAny(t, b.Bytes())
+	})
+}
