@@ -293,7 +293,8 @@ func FuzzSpec(f *testing.F) {
 	f.Add(40.0, 0.2, 0.2, 0.2, 0.8, 1.2, "nearest", 0.0, 1.0, 1.0, 4, 8, uint64(1), 5, 7)
 	f.Add(360.0, 16384.0, 16384.0, 89.0, 64.0, 64.0, "reflect", 1e6, 64.0, 64.0, 16384, 16384, uint64(9), 1, 1)
 	f.Add(math.NaN(), -1.0, 2.0, 90.0, 0.0, math.Inf(1), "?", 2e6, -1.0, 65.0, -1, -1, uint64(0), 3, 3)
-	fuzz.Run(f, func(t *testing.T, rotation, width, height, shear, zoomLo, zoomHi float64, fill string, cval, lightLo, lightHi float64, crop, hole int, key uint64, h, w int) {
+	fuzz.Run(f, func(t *testing.T, rotation, width, height, shear, zoomLo, zoomHi float64, fill string,
+		cval, lightLo, lightHi float64, crop, hole int, key uint64, h, w int) {
 		s := Spec{
 			RotationRange: rotation, WidthShiftRange: width, HeightShiftRange: height, ShearRange: shear,
 			ZoomRange: Range{zoomLo, zoomHi}, BrightnessRange: Range{lightLo, lightHi},

@@ -12,9 +12,9 @@ import (
 // Encoding and decoding cannot fail, and should not pay for checks. A file is therefore rejected when it is read,
 // unless their time and memory are proportional to the length of every text.
 
-// The limits of a file. Each comment has the largest value that published tokenizers reach.
+// The limits of a file. Each comment ends with what is usual in published tokenizers.
 const (
-	maxGrowth       = 1 << 12 // bytes that one byte of a text may become; ALBERT's bound is 1,600, most are below 200
+	maxGrowth       = 1 << 12 // bytes that one byte of a text may become; the bound is 4 to 2,000
 	maxStages       = 1 << 10 // components that a text passes through; about 10
 	maxSearched     = 1 << 10 // bytes of a token that is searched for at each position of a text; about 100
 	maxAffixes      = 1 << 10 // special tokens around a text; 3
@@ -187,7 +187,7 @@ func (p *precompiled) growth() float64 {
 }
 
 // checkLinear returns an error unless all matches of a regular expression can be found in linear time. One search is
-// always linear. But it may read far beyond the match that it returns, as a*b|a does, and the next one reads that again.
+// always linear. But it may read far beyond the match that it returns, as a*b|a does, and the next reads that again.
 func checkLinear(expression string) error {
 	tree, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {

@@ -184,7 +184,7 @@ func hasGemma2Template(m gguf.Metadata) bool {
 		strings.Contains(template, "System role not supported")
 }
 
-// softCap is the key of a limit of the logits. Ollama's first converter wrote that of Gemma 2, which Gemma 3 does not have.
+// softCap is the key of a limit of the logits. Ollama's first converter wrote that of Gemma 2 for Gemma 3.
 const softCap = "final_logit_softcapping"
 
 // softCapDoubt is the warning for a file that [ggufConfig.keptSoftCap] recognizes.

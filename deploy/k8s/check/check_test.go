@@ -220,7 +220,10 @@ func TestPrometheusFindsTheRun(t *testing.T) {
 		o := load(t, withSuffix(t, dir, "-mnist", "components: [../monitoring]\n"), "/k8s/mine")
 		checkNames(t, o, "dlnode-mnist")
 		pod := o.pod()
-		for what, selector := range map[string]metav1.LabelSelector{"PodMonitor": o.monitor.Spec.Selector, "policy": o.added.Spec.PodSelector} {
+		selectors := map[string]metav1.LabelSelector{
+			"PodMonitor": o.monitor.Spec.Selector, "policy": o.added.Spec.PodSelector,
+		}
+		for what, selector := range selectors {
 			if !maps.Equal(selector.MatchLabels, o.service.Spec.Selector) {
 				t.Errorf("%s: the %s selects %v, and the pods have %v", dir, what, selector.MatchLabels, pod.Labels)
 			}

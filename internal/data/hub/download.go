@@ -18,8 +18,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/download"
 )
 
-// download adds a file to the snapshot. It resumes an interrupted download, and retries until several attempts in a row get
-// no further.
+// download adds a file to the snapshot. It resumes an interrupted download, and retries until several attempts in a row
+// get no further.
 func (r *repository) download(ctx context.Context, name string, f file) error {
 	link, blob := r.snapshot(name), filepath.Join(r.dir, "blobs", f.checksum())
 	t := &download.Transfer{Path: blob, Part: blob + ".incomplete", Size: f.Size, Check: f.verify, Patience: 10 * time.Minute}

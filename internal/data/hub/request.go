@@ -173,7 +173,7 @@ func (r *repository) explain(resp *http.Response) error {
 		answer += fmt.Sprintf(": %.300q", reason)
 	}
 	switch code, status := resp.Header.Get(codeHeader), resp.StatusCode; {
-	case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError:
+	case status == http.StatusRequestTimeout, status == http.StatusTooManyRequests, status >= 500:
 		return TransientError{fmt.Errorf("%s returned %s; try again later", server, answer), true, requestedWait(resp)}
 	case r.fromStorage(resp):
 		return fmt.Errorf("%s returned %s (%s)", server, answer, storageAdvice)
