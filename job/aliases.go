@@ -24,7 +24,8 @@ type expansion struct {
 // checkAliases returns an error if the aliases of a tree stand for too much, or for a value that contains them.
 func (d *decoder) checkAliases(root *yaml.Node) Errors {
 	e := expansion{sizes: map[*yaml.Node]int{}}
-	if e.size(root); e.excess == nil {
+	e.size(root)
+	if e.excess == nil {
 		return nil
 	}
 	const problem = "the aliases stand for more than the limit of %d MiB (is a YAML alias recursive?)"
@@ -44,8 +45,10 @@ func (e *expansion) size(n *yaml.Node) int {
 		return size
 	}
 	size := nodeBytes + len(n.Value)
-	for _, child := range n.Content {
-		size += e.size(child)
+	for i, child := range n.Content {
+		if mergesItself := child.Alias == n && i > 0 && n.Content[i-1].Tag == "!!merge"; !mergesItself {
+			size += e.size(child)
+		}
 	}
 	if n.Anchor != "" {
 		e.sizes[n] = size

@@ -163,7 +163,8 @@ func (d *sheetDecoder) next() (xml.StartElement, error) {
 			if d.depth++; d.depth > maxXMLDepth {
 				return e, fmt.Errorf("the XML is nested more than the limit of %d levels deep", maxXMLDepth)
 			}
-			if d.elements++; d.ended || e.Name.Local == "row" {
+			d.elements++
+			if d.ended || e.Name.Local == "row" {
 				d.input.N, d.elements, d.ended = maxRowXML, 0, e.Name.Local != "row"
 			}
 			return e, nil

@@ -96,7 +96,8 @@ func (r *repository) getOnce(ctx context.Context, address string, from int64, st
 	host := r.endpoint.Host // of the last request
 	follow := func(next *http.Request, earlier []*http.Request) error {
 		const maxRedirects = 10
-		if host = next.URL.Host; len(earlier) >= maxRedirects {
+		host = next.URL.Host
+		if len(earlier) >= maxRedirects {
 			return fmt.Errorf("more than %d redirects", maxRedirects)
 		}
 		return nil
