@@ -390,3 +390,23 @@ func TestANodeSaysWhyItWaitsForItsData(t *testing.T) {
 		t.Errorf("the node exits at step %d with %v", r.Step, err)
 	}
 }
+
+// The others report why a node is lost, although that announces its exit while it saves.
+func TestOthersContinueWithoutANodeThatCannotReadItsData(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, outageTask(t))
+	f.mayFail = []string{"b"}
+	a, b := f.config("a", "", 2), f.config("b", "", 2)
+	b.Task, a.Even, b.Even = outageTask(t), true, true
+	data := &unreadableData{Dataset: b.Task.Train, outage: &outage{}}
+	b.Task.Train = data
+	b.brake = func(_ context.Context, step uint64) { data.corrupt.Store(step >= 5) }
+	f.run(t.Context(), a, b)
+	f.checkFinished(fitted(t, f.task), "a")
+	if o := f.out["b"]; !errors.Is(o.err, errCorruptSample) || o.Checkpoint == "" {
+		t.Errorf("b exits with %v, and the checkpoint %q", o.err, o.Checkpoint)
+	}
+	if !f.reported("b lost at step") || !f.reported(errCorruptSample.Error()) || f.reported("no checkpoint") {
+		t.Errorf("the events are %q", f.events)
+	}
+}

@@ -61,6 +61,7 @@ type generation struct {
 
 	closing  bool // the group is being closed; no attempt begins
 	cause    view.Cause
+	failed   view.Node   // the member whose failure has closed the group; zero if there is none
 	leaving  []view.Node // members that announced their exit
 	ended    time.Time   // when the end was known
 	lastStep uint64      // the step at the end, before a rollback
@@ -474,7 +475,7 @@ func (n *Node) closeGroup(now time.Time, c view.Cause) {
 	if g == nil || g.closing {
 		return
 	}
-	g.closing, g.cause, g.ended = true, c, now
+	g.closing, g.cause, g.ended, g.failed = true, c, now, n.failedMember(c)
 	n.emit(CloseGroup{g.name, c})
 	n.cancelWork()
 }
@@ -513,7 +514,7 @@ func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
 			n.trySave()
 		}
 	} else if !g.closing {
-		g.closing, g.cause = true, c
+		g.closing, g.cause, g.failed = true, c, n.failedMember(c)
 		if orderly {
 			g.cause.Reason = "a member closed the group in the middle of a step"
 		}

@@ -74,6 +74,15 @@ type memberChanges struct{ lost, left, joined uint64 }
 // memberChange is the difference between two views.
 type memberChange struct{ lost, left, resting, joined []view.Node }
 
+// failedMember returns the member that the cause of a closing group blames, unless that was leaving anyway. A failed
+// member may announce its exit afterwards, while it saves its state.
+func (n *Node) failedMember(c view.Cause) view.Node {
+	if c.Blame != c.By && n.views.Leaves(c.Blame) {
+		return view.Node{}
+	}
+	return c.Blame
+}
+
 // membersTo returns the difference between this view and the next.
 func (g *generation) membersTo(next *view.View, standsBy, leaves func(view.Node) bool) (c memberChange) {
 	for _, m := range g.view.Members {
@@ -81,6 +90,8 @@ func (g *generation) membersTo(next *view.View, standsBy, leaves func(view.Node)
 		case next.Rank(m.Node()) >= 0:
 		case standsBy(m.Node()):
 			c.resting = append(c.resting, m.Node())
+		case m.Node() == g.failed:
+			c.lost = append(c.lost, m.Node())
 		case leaves(m.Node()), slices.Contains(g.leaving, m.Node()): // it may have abandoned a step, or been asked to leave since
 			c.left = append(c.left, m.Node())
 		default:
