@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -14,7 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// OS returns the operating system's file system.
+// OS returns the operating system's file system. It opens only regular files, and follows no symbolic link from a file's
+// directory to the outside.
 //
 // The hold of MkdirTemp is a lock on a file in the directory. The kernel releases it when the process exits, even after kill
 // -9, and other processes see that, over NFS also on other hosts. Where locks are unsupported, no directory is considered abandoned.
@@ -51,7 +51,7 @@ type fileLock struct {
 // lockNew creates a file and locks it. Between the two steps, Sweep in another process may consider the directory abandoned and lock
 // the file. lockNew then returns fs.ErrNotExist, since the directory is about to be removed.
 func lockNew(path string) (*fileLock, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := files.OpenStoredFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return nil, err
 	}
@@ -104,18 +104,15 @@ func (osFS) Abandoned(path string) (bool, error) {
 }
 
 func (osFS) Create(path string) (File, error) {
-	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	return files.OpenStoredFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 }
 
 func (osFS) Open(path string) (io.ReadCloser, int64, error) {
-	f, err := files.Open(path)
+	f, err := files.OpenStored(path)
 	if err != nil {
 		return nil, 0, err
 	}
 	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
-		err = &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("not a regular file (mode %s)", info.Mode())}
-	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/internal/format/pieces"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // ErrNone is wrapped by the error from Latest if a run has no valid checkpoint.
@@ -67,6 +69,9 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 		snap, err := s.loadOf(path, fingerprint)
 		if err == nil {
 			return snap, skipped, nil
+		}
+		if errors.As(err, new(*memlimit.Error)) { // the checkpoint may be intact
+			return nil, skipped, err
 		}
 		if there, lookErr := s.exists(path); !there {
 			return nil, skipped, errors.Join(errPruned, lookErr)
@@ -157,6 +162,9 @@ func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
 	if f.Name == trainedFile {
 		return s.loadIndexed(snap, path, f)
 	}
+	if err := checkSize(path, f); err != nil {
+		return err
+	}
 	r, err := s.openSized(path, f)
 	if err != nil {
 		return err
@@ -173,6 +181,20 @@ func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
 		return err
 	}
 	return s.readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, decoder, f.Name, r, f.Size) })
+}
+
+// checkSize returns an error if a manifest lists a JSON file that is too large to be read whole.
+func checkSize(path string, f FileSum) error {
+	if filepath.Ext(f.Name) != ".json" {
+		return nil
+	}
+	switch err := files.CheckSize(f.Size, files.MaxJSON); {
+	case files.IsRefusal(err):
+		return &Damage{Path: path, File: f.Name, Reason: "malformed: " + err.Error(), Err: err}
+	case err != nil:
+		return fmt.Errorf("%s: %w", join(path, f.Name), err)
+	}
+	return nil
 }
 
 // Verify compares the sizes and digests of a checkpoint's files with its manifest. The error wraps a *Damage if they differ.
@@ -407,6 +429,9 @@ func (s *Store) Meta(e Entry) ([]byte, error) {
 func (s *Store) readJob(e Entry) ([]byte, error) { return s.readListed(e, e.Manifest.Files[0]) }
 
 func (s *Store) readListed(e Entry, f FileSum) (content []byte, err error) {
+	if err := checkSize(e.Path, f); err != nil {
+		return nil, err
+	}
 	defer s.Hold(e.Path)()
 	err = s.readFile(e.Path, f, func(r io.Reader) error {
 		content, err = readAll(r, f.Size)

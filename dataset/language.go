@@ -90,7 +90,7 @@ func (s *LanguageSettings) readTokens(dir string) error {
 			s.Template, _ = t["template"].(string)
 		}
 	}
-	text, err := files.ReadFile(filepath.Join(dir, templateFile), tokenizer.MaxFile)
+	text, err := files.Root(dir).ReadFile(templateFile, tokenizer.MaxFile)
 	s.Template = cmp.Or(string(text), s.Template)
 	return files.IgnoreMissing(err)
 }
@@ -120,13 +120,12 @@ func (s *LanguageSettings) readGeneration(dir string) error {
 
 // readSettings adds the fields of a JSON file to settings, if the file exists.
 func readSettings(dir, name string, settings *map[string]any) error {
-	path := filepath.Join(dir, name)
-	text, err := files.ReadFile(path, tokenizer.MaxFile)
-	if err == nil {
-		err = json.Unmarshal(text, settings)
+	text, err := files.Root(dir).ReadFile(name, tokenizer.MaxFile)
+	if err != nil {
+		return files.IgnoreMissing(err)
 	}
-	if files.IgnoreMissing(err) != nil {
-		return fmt.Errorf("%s: %w", path, err)
+	if err := json.Unmarshal(text, settings); err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(dir, name), err)
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (m *manifest) readKeys(ctx context.Context) ([]byte, error) {
 		}
 		return nil
 	}
-	content, err := files.ReadFile(path, m.Keys.Bytes)
+	content, err := files.ReadRegular(path, m.Keys.Bytes)
 	if err == nil {
 		err = check(content)
 	}

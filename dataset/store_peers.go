@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -143,7 +142,7 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 	}
 	path := filepath.Join(env.KeepDir, manifestName)
 	ours := func(text []byte) error { return describes(text, spec) }
-	text, err := os.ReadFile(path)
+	text, err := files.ReadStored(path, maxManifestBytes)
 	if err != nil || ours(text) != nil {
 		if text, err = env.Peers.Whole(ctx, manifestName, maxManifestBytes, ours); err != nil {
 			return nil, nil, fmt.Errorf("%v: %s: %w", env.Peers, manifestName, err)
@@ -167,7 +166,7 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 // KeptFromPeers reports whether dir has a cached manifest for the spec, so that the dataset can be opened before any peer is
 // running.
 func KeptFromPeers(dir string, spec Spec) bool {
-	text, err := os.ReadFile(filepath.Join(dir, manifestName))
+	text, err := files.ReadStored(filepath.Join(dir, manifestName), maxManifestBytes)
 	return err == nil && describes(text, spec) == nil
 }
 

@@ -230,7 +230,7 @@ func packedBelow(d Dataset) *packed {
 // openSet opens a packed dataset in a directory.
 func openSet(dir string) (train, test Dataset, err error) {
 	path := filepath.Join(dir, manifestName)
-	text, err := files.ReadFile(path, maxManifestBytes)
+	text, err := files.ReadRegular(path, maxManifestBytes)
 	if errors.As(err, new(*fs.PathError)) {
 		return nil, nil, err
 	}

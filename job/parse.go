@@ -2,7 +2,6 @@ package job
 
 import (
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -11,11 +10,12 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Load reads and parses a job file.
 func Load(path string) (*Job, error) {
-	data, err := os.ReadFile(path)
+	data, err := files.ReadFile(path, files.MaxText)
 	if err != nil {
 		return nil, fmt.Errorf("job: %w", err)
 	}

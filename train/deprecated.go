@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Internal names that earlier releases exported. They remain so that programs that use them still compile.
@@ -92,7 +93,12 @@ func Returns(err error, before int) bool {
 func NewPast() *Past { return agent.NewPast() }
 
 // Deprecated: Read the history of a run with observe.Open.
-func ReadJournal(path string) (*Journal, error) { return journal.Read(path) }
+func ReadJournal(path string) (*Journal, error) {
+	if target, err := files.Resolve(path); err == nil && files.IsLink(path) { // the caller has named the link
+		path = target
+	}
+	return journal.Read(path)
+}
 
 // Deprecated: Read the history of a run with observe.Open.
 func NewLosses(path string) *Losses { return journal.NewLosses(path) }

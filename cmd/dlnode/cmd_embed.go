@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,8 @@ import (
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // embedCommand is dlnode embed.
@@ -150,10 +151,14 @@ func checkTextFiles(files []string) error {
 // encoding.
 func (cmd *embedCommand) eachLine(path string, use func(line int, text string) error) (err error) {
 	var b []byte
+	limit := memlimit.Bytes() / 3 // decoding makes two copies
 	if path == "-" {
-		b, err = io.ReadAll(cmd.stdin)
+		b, err = files.ReadAll(cmd.stdin, limit)
 	} else {
-		b, err = os.ReadFile(path)
+		b, err = files.ReadFile(path, limit)
+	}
+	if files.IsRefusal(err) {
+		err = fmt.Errorf("%w: a third of the memory (split the texts into several files)", err)
 	}
 	if err != nil {
 		return exit(codeData, err)

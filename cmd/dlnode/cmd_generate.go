@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // generateCommand is dlnode generate.
@@ -114,7 +114,7 @@ func readTools(path string) (tools string, err error) {
 	if path == "" {
 		return "", nil
 	}
-	file, err := os.ReadFile(path)
+	file, err := files.ReadFile(path, files.MaxText)
 	if err == nil {
 		tools, err = dataset.DecodeText(file, "")
 	}
@@ -150,9 +150,9 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	}
 	prompt := cmp.Or(cmd.chat, cmd.prompt)
 	if prompt == "-" {
-		text, err := io.ReadAll(cmd.stdin)
+		text, err := files.ReadAll(cmd.stdin, files.MaxText)
 		if err != nil {
-			return err
+			return fmt.Errorf("standard input: %w", err)
 		}
 		prompt = string(text)
 	}

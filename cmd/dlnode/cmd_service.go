@@ -137,7 +137,7 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	b, err := os.ReadFile(job)
+	b, err := files.ReadFile(job, files.MaxText)
 	if err != nil {
 		return err
 	}
@@ -171,14 +171,14 @@ func hasServiceSecret(dir, name string) bool { return files.Exists(filepath.Join
 func writeServiceFlags(dir, name string, c access.Credentials, flags *pflag.FlagSet, arguments ...string) (err error) {
 	secret := []byte(c.Secret)
 	if c.SecretFile != "" {
-		if secret, err = os.ReadFile(c.SecretFile); err != nil {
+		if secret, err = files.ReadFile(c.SecretFile, files.MaxText); err != nil {
 			return usage("--secret-file: %w", err)
 		}
 	}
 	args := serviceFlags(flags)
 	file := filepath.Join(dir, name+".secret")
 	if len(secret) == 0 && !flags.Changed("insecure") {
-		secret, err = os.ReadFile(file) // of an earlier call
+		secret, err = files.ReadFile(file, files.MaxText) // of an earlier call
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

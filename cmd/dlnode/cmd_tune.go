@@ -26,6 +26,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -105,7 +106,7 @@ func newTuneCommand(m *Main) *cobra.Command {
 }
 
 func (cmd *tuneCommand) run(ctx context.Context, path string) error {
-	text, err := os.ReadFile(path)
+	text, err := files.ReadFile(path, files.MaxText)
 	if err != nil {
 		return exit(codeUsage, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -57,7 +58,7 @@ func codeOf(err error) int {
 		return codeFailed
 	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[remote.DeniedError](err), is[locate.AmbiguousError](err):
 		return codeUsage
-	case is[run.DataError](err), is[run.StateError](err), is[task.SampleError](err):
+	case is[run.DataError](err), is[run.StateError](err), is[task.SampleError](err), files.IsRefusal(err):
 		return codeData
 	case is[*train.StrangerError](err), is[*train.OtherTrajectoryError](err), is[tuner.MismatchError](err),
 		errors.Is(err, cluster.ErrSecret), errors.Is(err, infer.ErrIncompatible):

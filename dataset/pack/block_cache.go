@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
@@ -52,7 +53,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 		return nil, fmt.Errorf("%s: a cache limit of %d bytes is smaller than one block (%d bytes)", path, limit, s.size)
 	}
 	s.owner, s.turn = make([]int, n), make([]uint32, n)
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := files.OpenStoredFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}

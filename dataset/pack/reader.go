@@ -51,7 +51,7 @@ type store interface {
 
 // Open opens the pack in a directory. It checks the sizes and headers of the shards; blocks are verified when they are read.
 func Open(dir string) (*Reader, error) {
-	text, err := readFile(filepath.Join(dir, IndexName), maxIndexBytes)
+	text, err := files.ReadRegular(filepath.Join(dir, IndexName), maxIndexBytes)
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
@@ -60,7 +60,7 @@ func Open(dir string) (*Reader, error) {
 		return nil, err
 	}
 	err = r.readColumns(func(name string, _ Sum, limit int64) ([]byte, error) {
-		return readFile(filepath.Join(dir, name), limit)
+		return files.ReadRegular(filepath.Join(dir, name), limit)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
@@ -364,13 +364,4 @@ func (l *locks) end(b int) {
 	defer l.mu.Unlock()
 	close(l.at[b])
 	delete(l.at, b)
-}
-
-// readFile reads a file of at most limit bytes.
-func readFile(path string, limit int64) ([]byte, error) {
-	text, err := files.ReadFile(path, limit)
-	if int64(len(text)) > limit {
-		return nil, fmt.Errorf("%s: more than %d bytes", path, limit)
-	}
-	return text, err
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // A Reader is a source of its local blocks. It verifies them before returning them, and downloads missing ones only
@@ -18,7 +20,7 @@ func (r *Reader) String() string { return r.dir }
 func (r *Reader) Whole(_ context.Context, name string, limit int64, check func([]byte) error) ([]byte, error) {
 	switch {
 	case name == IndexName, name == IDsName && r.ids != nil, name == WeightsName && r.weights != nil, name == LengthsName && r.index.Lengths != nil:
-		text, err := readFile(filepath.Join(r.dir, name), limit)
+		text, err := files.ReadRegular(filepath.Join(r.dir, name), limit)
 		if err == nil {
 			err = check(text)
 		}

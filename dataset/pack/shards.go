@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
@@ -29,7 +30,7 @@ func newShards(r *Reader) *shards {
 // open opens the files with the flags of [os.OpenFile], and calls prepare for each.
 func (s *shards) open(flag int, prepare func(x *Index, shard int, f *os.File) error) error {
 	for n := range s.index.shards() {
-		f, err := os.OpenFile(filepath.Join(s.r.dir, shardName(n)), flag, 0o666)
+		f, err := openShard(filepath.Join(s.r.dir, shardName(n)), flag)
 		if err != nil {
 			return err
 		}
@@ -40,6 +41,14 @@ func (s *shards) open(flag int, prepare func(x *Index, shard int, f *os.File) er
 		}
 	}
 	return nil
+}
+
+// openShard opens a file of packed data, which may be a link like any data, or of a cache, which is written.
+func openShard(path string, flag int) (*os.File, error) {
+	if flag == os.O_RDONLY {
+		return files.OpenRegular(path)
+	}
+	return files.OpenStoredFile(path, flag, 0o666)
 }
 
 // checkShard checks the length and the header of the file of shard s.

@@ -108,7 +108,7 @@ func (r *Reader) makeStore(keep Keep) error {
 // cachedFile returns a small file from dir, downloading it from src first if necessary.
 func cachedFile(ctx context.Context, src Source, dir, name string, want Sum, limit int64) ([]byte, error) {
 	path := filepath.Join(dir, name)
-	if text, err := readFile(path, limit); err == nil && want.check(text) == nil {
+	if text, err := files.ReadRegular(path, limit); err == nil && want.check(text) == nil {
 		return text, nil
 	}
 	text, err := src.Whole(ctx, name, limit, want.check)

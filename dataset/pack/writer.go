@@ -166,7 +166,7 @@ func (w *Writer) nextShard() error {
 	if err := w.endShard(); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(w.dir, shardName(w.index.Records/w.index.PerShard)), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := files.OpenStoredFile(filepath.Join(w.dir, shardName(w.index.Records/w.index.PerShard)), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
 	}

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // MaxFile is the maximum size of a tokenizer file, in bytes. Published files are up to 40 MB.
@@ -217,19 +217,13 @@ func Open(path string) (*Tokenizer, error) {
 	return t, nil
 }
 
-func read(path string) (content []byte, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // only read from
-	info, err := f.Stat()
+func read(path string) ([]byte, error) {
+	info, err := os.Stat(path)
 	switch {
-	case err != nil:
-		return nil, err
+	case err != nil: // reading reports it
 	case info.IsDir():
 		for _, name := range fileNames {
-			if content, err := read(filepath.Join(path, name)); !os.IsNotExist(err) {
+			if content, err := files.Root(path).ReadFile(name, MaxFile); !os.IsNotExist(err) {
 				return content, err
 			}
 		}
@@ -237,7 +231,7 @@ func read(path string) (content []byte, err error) {
 	case info.Size() > MaxFile:
 		return nil, fmt.Errorf("%s: %w", path, tooLong(info.Size()))
 	}
-	return io.ReadAll(io.LimitReader(f, MaxFile+1)) // a device or pipe may be longer than its reported size
+	return files.ReadFile(path, MaxFile)
 }
 
 func tooLong(size int64) error { return fmt.Errorf("size is %d bytes, the limit is %d", size, MaxFile) }

@@ -6,12 +6,12 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -316,7 +316,7 @@ func (r *importer) push(l nn.LayerSpec, name string, from ...*term) string {
 
 // ReadFile returns the content of an ONNX file. It rejects other files after reading only a few bytes.
 func ReadFile(path string) (content []byte, err error) {
-	f, err := os.Open(path)
+	f, err := files.OpenRegular(path)
 	if err != nil {
 		return nil, err
 	}
@@ -324,9 +324,6 @@ func ReadFile(path string) (content []byte, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	if err := onnxpb.Check(f, info.Size()); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

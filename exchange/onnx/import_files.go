@@ -3,32 +3,24 @@ package onnx
 import (
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // ExternalData returns the files from which the ONNX file at path may read tensors: those in its directory or below it. As in ONNX
 // Runtime, a symbolic link must lead to that directory, or to the directory that path itself links to. The cache of the Hugging Face
 // Hub consists of such links.
 func ExternalData(path string) (fs.FS, error) {
-	dir, err := resolved(filepath.Dir(path))
+	dir, err := files.Resolve(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
-	target, err := resolved(path)
+	target, err := files.Resolve(path)
 	if err != nil {
 		return nil, err
 	}
 	return modelDirectory{dir, filepath.Dir(target)}, nil
-}
-
-// resolved returns an absolute path without symbolic links.
-func resolved(path string) (string, error) {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return "", err
-	}
-	return filepath.EvalSymlinks(path)
 }
 
 // modelDirectory is the directory of a model file, and that of the file it links to.
@@ -36,13 +28,13 @@ type modelDirectory struct{ own, linked string }
 
 // Open implements [fs.FS].
 func (d modelDirectory) Open(name string) (fs.File, error) {
-	path, err := resolved(filepath.Join(d.own, filepath.FromSlash(name)))
+	path, err := files.Resolve(filepath.Join(d.own, filepath.FromSlash(name)))
 	if err != nil {
 		return nil, err
 	}
 	for _, dir := range []string{d.own, d.linked} {
 		if below, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(below) {
-			return os.OpenInRoot(dir, below)
+			return files.Root(dir).Open(below)
 		}
 	}
 	return nil, fmt.Errorf("external data file %q links to %s, outside of the model's directory: replace the link with a copy", name, path)

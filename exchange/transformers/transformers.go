@@ -8,11 +8,11 @@ package transformers
 import (
 	"fmt"
 	"math/bits"
-	"os"
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -67,7 +67,7 @@ func backboneForFit(layers []nn.LayerSpec) []nn.LayerSpec {
 // ReadFolder builds a model from the configuration in a directory.
 func ReadFolder(folder string) (*Model, error) {
 	path := filepath.Join(folder, ConfigFile)
-	content, err := os.ReadFile(path)
+	content, err := files.Root(folder).ReadFile(ConfigFile, files.MaxText)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,9 +41,10 @@ func openShards(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := &File{}
+	all, dir := &File{}, filepath.Dir(path)
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(shardOf))) {
-		shard, err := openFile(filepath.Join(filepath.Dir(path), name))
+		open := func(string) (*os.File, error) { return files.Root(dir).Open(name) }
+		shard, err := openFile(open, filepath.Join(dir, name))
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("a shard of %s: %w", path, err), all.Close())
 		}
@@ -74,7 +76,7 @@ func (f *File) addBase(path string) error {
 	if !safetensors.BasePath.MatchString(name) {
 		return fmt.Errorf("invalid path %q", name)
 	}
-	base, err := openFile(filepath.Join(filepath.Dir(path), name))
+	base, err := openFile(files.OpenStored, filepath.Join(filepath.Dir(path), name))
 	if err != nil {
 		return err
 	}

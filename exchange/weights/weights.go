@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // File is an open tensor file. Its methods, except Close, are safe for concurrent use.
@@ -46,7 +47,7 @@ func Open(path string) (*File, error) {
 	if strings.HasSuffix(path, indexSuffix) {
 		return openShards(path)
 	}
-	f, err := openFile(path)
+	f, err := openFile(files.OpenRegular, path)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +57,8 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
-func openFile(path string) (*File, error) {
-	file, err := os.Open(path)
+func openFile(open func(string) (*os.File, error), path string) (*File, error) {
+	file, err := open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -74,9 +75,6 @@ func read(file *os.File) (*File, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, errors.New("not a regular file")
 	}
 	return parse(file, info.Size())
 }

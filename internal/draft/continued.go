@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -52,7 +52,7 @@ func findEarlier(name string) (*earlierJob, error) {
 	if _, isTable := j.Data.(*dataset.CSV); !isTable || j.Pretrained != nil {
 		return nil, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := files.ReadFile(file, files.MaxText)
 	if err != nil {
 		return nil, err
 	}

@@ -119,7 +119,7 @@ func (c Command) path() string {
 		return c.JobFile
 	}
 	file, former := rundir.Name(c.Data)+".yaml", rundir.FormerName(c.Data)+".yaml"
-	if text, err := os.ReadFile(former); err == nil && comment(string(text), writtenBy) == c.author() && !files.Exists(file) {
+	if text, err := files.ReadFile(former, files.MaxText); err == nil && comment(string(text), writtenBy) == c.author() && !files.Exists(file) {
 		return former
 	}
 	return file
@@ -146,7 +146,7 @@ func (c Command) Open(ctx context.Context, write Writer, mayEdit func() bool) (f
 	if f.Job, err = f.Loader.LoadJob(f.JobFile); err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(f.JobFile)
+	text, err := files.ReadFile(f.JobFile, files.MaxText)
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func (f *File) writeJob(ctx context.Context, write Writer, mayEdit func() bool) 
 	}
 	name := rundir.Name(cmp.Or(f.JobFile, f.Data))
 	f.JobFile = f.path()
-	if existing, err := os.ReadFile(f.JobFile); err == nil {
+	if existing, err := files.ReadFile(f.JobFile, files.MaxText); err == nil {
 		return f.reuseJob(ctx, string(existing), mayEdit)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -192,7 +192,7 @@ func (f *File) writeJob(ctx context.Context, write Writer, mayEdit func() bool) 
 	}
 	text += "\n" + writtenWith + strings.Join(written, " ") + "\n" + writtenBy + f.author() + "\n"
 	err = files.Create(f.JobFile, []byte(text))
-	if existing, readErr := os.ReadFile(f.JobFile); errors.Is(err, fs.ErrExist) && readErr == nil { // another process was faster
+	if existing, readErr := files.ReadFile(f.JobFile, files.MaxText); errors.Is(err, fs.ErrExist) && readErr == nil { // another process was faster
 		return f.reuseJob(ctx, string(existing), mayEdit)
 	} else if err != nil {
 		return err
@@ -266,7 +266,7 @@ func rewriteJob(path, old, text string) error {
 	if err != nil {
 		return err
 	}
-	if now, err := os.ReadFile(target); err != nil || string(now) != old {
+	if now, err := files.ReadFile(target, files.MaxText); err != nil || string(now) != old {
 		return cmp.Or(err, fmt.Errorf("%s was edited meanwhile, and is left as it is", path))
 	}
 	return files.ReplaceAs(target, []byte(text), info.Mode().Perm(), -1)

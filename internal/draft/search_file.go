@@ -33,7 +33,7 @@ func IsSearchFile(path string) bool {
 	case !info.Mode().IsRegular():
 		return true
 	}
-	text, err := os.ReadFile(path)
+	text, err := files.ReadFile(path, files.MaxText)
 	if err != nil {
 		return false // reading it as data reports the error
 	}
@@ -61,7 +61,7 @@ func (c Command) SearchFile(write Writer) (string, error) {
 	file := cmp.Or(c.JobFile, name+"-tune.yaml")
 	command := advice.Dlnode("tune", c.portableData()).With(c.Flags...).With(c.fieldFlags()...)
 	author := command.For(shell.POSIX)
-	switch existing, err := os.ReadFile(file); {
+	switch existing, err := files.ReadFile(file, files.MaxText); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return "", err

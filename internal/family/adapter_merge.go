@@ -125,7 +125,7 @@ func (a *Adapter) Merge(dir, adapterWeights, baseDir, baseWeights string) error 
 		for _, pattern := range append([]string{"*config*.json", "[0-9]*_*/config.json", "*.jinja", modulesFile, tokenizerFile, EmbeddingHeadFiles}, Companions...) {
 			names, _ := fs.Glob(os.DirFS(from), pattern) // the patterns are valid
 			for _, name := range names {
-				content, err := files.ReadFile(filepath.Join(from, name), tokenizer.MaxFile)
+				content, err := files.Root(from).ReadFile(name, tokenizer.MaxFile)
 				d.fail(err)
 				all[name] = bytes.NewReader(content)
 			}

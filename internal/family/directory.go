@@ -6,12 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // ConfigFile is the name of a model's configuration in its directory.
@@ -69,16 +68,10 @@ func (d *directory) read(name string) []byte {
 	if d.path == "" {
 		return d.kept[name]
 	}
-	if !filepath.IsLocal(name) {
-		d.fail(fmt.Errorf("%s: the path leads out of the directory", name))
-		return nil
+	content, err := files.Root(d.path).ReadFile(name, maxSettings)
+	if files.IsRefusal(err) {
+		err = fmt.Errorf("%s: %w", name, files.WithoutPath(err)) // fail adds the directory
 	}
-	path := filepath.Join(d.path, name)
-	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxSettings) {
-		d.fail(fmt.Errorf("%s: expected a file of at most %d bytes", name, maxSettings))
-		return nil
-	}
-	content, err := os.ReadFile(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		d.fail(err)
 	} else if d.absent != nil {

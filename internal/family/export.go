@@ -248,8 +248,13 @@ func TokenizerOf(p *dataset.Preprocess) *tokenizer.Tokenizer {
 // writeDirectory writes files into a directory. It fails if that has other files, since a framework might load them instead.
 func writeDirectory(dir string, all contents) error {
 	names := slices.Sorted(maps.Keys(all))
-	if i := slices.IndexFunc(names, func(name string) bool { return !filepath.IsLocal(name) }); i >= 0 {
-		return fmt.Errorf("%s: the path leads out of the directory", names[i])
+	for _, name := range names {
+		if !filepath.IsLocal(name) {
+			return fmt.Errorf("%s: the path leads out of the directory", name)
+		}
+		if err := files.Root(dir).CheckNoLinks(filepath.Dir(name)); err != nil { // a linked file is only replaced
+			return err
+		}
 	}
 	present, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

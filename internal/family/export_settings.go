@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"path"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,6 +95,20 @@ func (r *Run) labels() map[string]any {
 	return map[string]any{"id2label": names, "label2id": ids, "problem_type": problem, "num_labels": nil, "_num_labels": nil}
 }
 
+// inputFiles are the names of the settings that an export may take from a run.
+var inputFiles = []string{
+	tokenizerFile, tokenizerConfigFile, specialTokensFile, addedTokensFile, templateFile, "generation_config.json",
+	processorFile, "processor_config.json", labelsFile, modulesFile, promptsFile, transformerFile,
+}
+
+// moduleConfig matches the configuration of a module of sentence-transformers, in a directory that is not hidden.
+var moduleConfig = regexp.MustCompile(`^([\pL\pN_][\pL\pN_. -]*/)+config\.json$`)
+
+// isInputFile reports whether an export may write a file whose name a run has chosen.
+func isInputFile(name string) bool {
+	return slices.Contains(inputFiles, name) || moduleConfig.MatchString(name)
+}
+
 // addInputFiles adds the files that a model and its adapter have in common: all but the weights and config.json.
 func (r *Run) addInputFiles(all contents) (err error) {
 	texts := maps.Clone(r.Files)
@@ -126,6 +142,9 @@ func (r *Run) addInputFiles(all contents) (err error) {
 		}
 	}
 	for name, text := range texts {
+		if !isInputFile(name) {
+			return fmt.Errorf("the run lists %q among the files of its model, but a model has no such file", name)
+		}
 		all[name] = strings.NewReader(text)
 		if path.Ext(name) == ".json" && name != tokenizerFile {
 			all[name] = indented(text)

@@ -15,8 +15,37 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/nn"
 )
+
+func TestAnExportWritesOnlyTheFilesOfAModel(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{".git/config", ".docker/config.json", "a/../.config.json", "../config.json", "model.py"} {
+		dir, r := t.TempDir(), adaptedRun(t, "testdata/llama", nn.Lora{Rank: 1})
+		r.Files[name] = "{}"
+		for _, export := range []func(string) ([]string, error){r.Export, r.ExportAdapter} {
+			if _, err := export(dir); err == nil || !strings.Contains(err.Error(), name) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if written, err := os.ReadDir(dir); len(written) > 0 || err != nil {
+			t.Errorf("%s: the export has written %v, %v", name, written, err)
+		}
+	}
+}
+
+func TestAnExportDoesNotFollowALinkInItsDestination(t *testing.T) {
+	t.Parallel()
+	dir, outside := t.TempDir(), t.TempDir()
+	if link := filepath.Join(dir, "1_Pooling"); os.Symlink(outside, link) != nil || !files.IsLink(link) {
+		t.Skip("no symbolic links")
+	}
+	err := writeDirectory(dir, contents{"1_Pooling/config.json": strings.NewReader("{}")})
+	if written, _ := os.ReadDir(outside); !files.IsRefusal(err) || len(written) > 0 {
+		t.Errorf("the export has written %v: %v", written, err)
+	}
+}
 
 func TestAnExportStatesTheSettingsThatReadersWouldAssume(t *testing.T) {
 	t.Parallel()

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
@@ -16,7 +15,7 @@ import (
 
 // writeModelfile writes a Modelfile. If the one at path differs, the user may have edited it, so it is kept under a new name.
 func writeModelfile(path, text string) (notes []string, err error) {
-	old, err := os.ReadFile(path)
+	old, err := files.ReadStored(path, files.MaxText)
 	if files.IgnoreMissing(err) != nil {
 		return nil, err
 	}

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // tokenizerDraft holds the components of a tokenizer.json while they are changed.
@@ -18,14 +17,12 @@ type tokenizerDraft map[string]any
 
 // openTokenizer reads tokenizer.json without parsing its vocabulary, or else converts vocab.txt.
 func openTokenizer(dir string) (tokenizerDraft, error) {
-	path := filepath.Join(dir, tokenizerFile)
-	var content []byte
-	info, err := os.Stat(path)
-	if err == nil && info.Mode().IsRegular() && info.Size() <= tokenizer.MaxFile {
-		content, err = os.ReadFile(path)
-	} else if t, openErr := tokenizer.Open(dir); openErr != nil {
-		return nil, openErr
-	} else {
+	content, err := files.Root(dir).ReadFile(tokenizerFile, tokenizer.MaxFile)
+	if err != nil {
+		t, openErr := tokenizer.Open(dir)
+		if openErr != nil {
+			return nil, openErr
+		}
 		content, err = t.MarshalJSON()
 	}
 	var parts map[string]json.RawMessage

@@ -45,7 +45,7 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 		case err != nil || skipped || !e.Type().IsRegular():
 			return err
 		}
-		f, err := files.Open(path)
+		f, err := files.OpenStored(path)
 		if err == nil {
 			opened = append(opened, f)
 		}

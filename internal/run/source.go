@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -54,8 +54,8 @@ func sourceOf(j *job.Job, from *checkpoint.Snapshot) (_ *source, err error) {
 // of a checkpoint has them in the same directory.
 func describeFile(path string) (job, preprocessing []byte, err error) {
 	dir, name := filepath.Split(path)
-	if job, err = os.ReadFile(dir + "job.json"); err == nil && (name == modelFile || name == trainedFile) {
-		if preprocessing, err = os.ReadFile(dir + "data.json"); !errors.Is(err, fs.ErrNotExist) {
+	if job, err = files.ReadStored(dir+"job.json", files.MaxJSON); err == nil && (name == modelFile || name == trainedFile) {
+		if preprocessing, err = files.ReadStored(dir+"data.json", files.MaxJSON); !errors.Is(err, fs.ErrNotExist) {
 			return job, preprocessing, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -63,16 +64,24 @@ func WeightsFile(path string) (string, error) {
 		if _, base, err := found.Store.Stored(e); err != nil {
 			return "", err
 		} else if base.Path != "" {
-			return filepath.Join(e.Path, trainedFile), nil
+			return storedFile(e.Path, trainedFile)
 		}
 		if _, err := os.Stat(filepath.Join(e.Path, trainedFile)); err == nil {
 			return "", fmt.Errorf("the checkpoint %s shares its frozen tensors with the start of its run; use a complete copy, "+
 				"which this command makes in the current directory:\n  %s",
 				e.Path, advice.Dlnode("checkpoint tar", e.Path).PipedTo(advice.Program("tar", "xf", "-")))
 		}
-		return filepath.Join(e.Path, modelFile), nil
+		return storedFile(e.Path, modelFile)
 	}
 	return "", fmt.Errorf("no intact checkpoint in %s", path)
+}
+
+// storedFile returns the path of a file in a checkpoint, for code that opens it as if the user had named it.
+func storedFile(dir, name string) (string, error) {
+	if err := files.Root(dir).CheckFile(name); err != nil {
+		return "", err
+	}
+	return filepath.Join(dir, name), nil
 }
 
 // LacksWeightsFile reports whether a job starts from weights that are not on this machine, and that it can't download.

@@ -33,9 +33,12 @@ func (e *InUseError) Error() string {
 
 // Acquire creates the directory if necessary and locks it. what describes this process, such
 // as "node a". It does not wait: the error is an *InUseError if another process has the lock. On a file
-// system without locks, it locks nothing.
+// system without locks, it locks nothing. It rejects a directory that fails [Dir.CheckLinks].
 func Acquire(dir, what string) (*Lock, error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return nil, fmt.Errorf("run directory: %w", err)
+	}
+	if err := Dir(dir).CheckLinks(); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	path := filepath.Join(dir, LockName)
@@ -46,6 +49,8 @@ func Acquire(dir, what string) (*Lock, error) {
 		return l, nil
 	case errors.Is(err, files.ErrLocked):
 		return nil, &InUseError{dir, readHolder(path)}
+	case files.IsRefusal(err):
+		return nil, fmt.Errorf("run directory: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("run directory: lock %s: %w", path, err)
 	}
@@ -58,8 +63,11 @@ func Acquire(dir, what string) (*Lock, error) {
 
 // Share locks an existing directory for processes that use it together. Where locks work, they and a caller of Acquire exclude each other.
 func Share(dir, what string) (*Lock, error) {
+	if err := Dir(dir).CheckLinks(); err != nil {
+		return nil, fmt.Errorf("run directory: %w", err)
+	}
 	path := filepath.Join(dir, LockName)
-	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o666)
+	f, err := files.OpenStoredFile(path, os.O_RDONLY|os.O_CREATE, 0o666)
 	if err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
@@ -83,7 +91,7 @@ const (
 )
 
 func writeHolder(path, what string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	f, err := files.OpenStoredFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -94,7 +102,7 @@ func writeHolder(path, what string) error {
 }
 
 func readHolder(path string) string {
-	f, err := os.Open(path)
+	f, err := files.OpenStored(path)
 	if err != nil {
 		return "" // only for the message
 	}

@@ -48,6 +48,7 @@ const (
 	JobPointerName       = "job-file"
 	CheckpointsName      = "checkpoints"
 	CurvesName           = "curves"
+	LedgerName           = "ledger.bin" // in the directory of the checkpoints
 	JournalName          = "journal.jsonl"
 	SamplesName          = "samples.json"
 	TrainEventsName      = "train" // as in Keras' TensorBoard callback
@@ -72,6 +73,7 @@ const (
 	cacheName        = "cached-blocks" // unlike "data", it is unlikely to be a file of the user, as with "--dir ."
 	formerEventsName = "tensorboard"
 	searchName       = "search.yaml"
+	inputsName       = "inputs"
 )
 
 // Names returns what dlnode writes directly into a run directory, except for plots and the directories of nodes and of TensorBoard.
@@ -174,7 +176,7 @@ func (s Search) Growth() string { return Dir(s).path("growth.json") }
 func (s Search) Comparison() string { return Dir(s).path("comparison.json") }
 
 // Inputs returns the run directory from which the initial state of the trials is sent to other machines.
-func (s Search) Inputs() Dir { return Dir(s).Node("inputs") }
+func (s Search) Inputs() Dir { return Dir(s).Node(inputsName) }
 
 // InputsFile returns the file that locates a machine's copy of the data and the initial state.
 func (s Search) InputsFile() string { return Dir(s).path("inputs.json") }

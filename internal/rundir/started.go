@@ -32,7 +32,7 @@ func (d Dir) RememberJob(file string) error {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 		return err
 	}
-	text, err := os.ReadFile(file)
+	text, err := files.ReadFile(file, files.MaxText)
 	if err != nil {
 		return err
 	}
@@ -42,9 +42,12 @@ func (d Dir) RememberJob(file string) error {
 		files.Replace(d.path(workDirName), []byte(filepath.ToSlash(relative)+"\n"+work+"\n")))
 }
 
+// maxPaths is the size of the largest file that holds a path or two, in bytes.
+const maxPaths = 256 << 10
+
 // lines returns the lines of a file in d, or nil if it can't be read or d is "".
 func (d Dir) lines(name string) []string {
-	text, err := os.ReadFile(d.path(name))
+	text, err := files.ReadStored(d.path(name), maxPaths)
 	if err != nil || d == "" {
 		return nil
 	}
@@ -55,23 +58,33 @@ func (d Dir) lines(name string) []string {
 func (d Dir) StartedBy() string { return strings.TrimSpace(cmp.Or(d.lines(JobPointerName)...)) }
 
 // JobFiles returns the files that may hold the job of the run: its own copy, which runs of earlier releases lack, and
-// then the original, which may have been edited, or moved with its project. d may be "".
+// then the original, which may have been edited, or moved with its project. d may be "". The run has chosen these
+// paths, so none of them is a pipe, a device, or a link that leads out of the run.
 func (d Dir) JobFiles() []string {
 	if d == "" {
 		return nil
 	}
 	original := d.StartedBy()
 	if original == "" {
-		return []string{d.TrialJob()}
+		return slices.DeleteFunc([]string{d.TrialJob()}, d.isRefused)
 	}
 	all := []string{d.path(jobCopyName), original}
 	for _, work := range d.WorkDirs() {
 		all = append(all, filepath.Join(work, filepath.Base(original)))
 	}
-	if all = existing(all); all != nil {
+	if all = existing(slices.DeleteFunc(all, d.isRefused)); all != nil {
 		return all
 	}
-	return []string{original} // for the error
+	return slices.DeleteFunc([]string{original}, d.isRefused) // for the error
+}
+
+// isRefused reports whether one of the JobFiles must not be opened. The original is the user's, and may be a link.
+func (d Dir) isRefused(file string) bool {
+	if file == d.TrialJob() || file == d.path(jobCopyName) {
+		return files.CheckStored(file) != nil
+	}
+	info, err := os.Stat(file)
+	return err == nil && !info.Mode().IsRegular()
 }
 
 // JobFile returns the first of the JobFiles, or "" if there are none.

@@ -170,7 +170,7 @@ func (l *log) create(path string) (err error) {
 	if err := os.MkdirAll(l.dir, 0o777); err != nil {
 		return err
 	}
-	if l.file, err = os.Create(path); err != nil {
+	if l.file, err = files.OpenStoredFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666); err != nil {
 		return err
 	}
 	at := float64(time.Now().UnixMilli()) / 1000
@@ -210,7 +210,7 @@ var errStop = errors.New("enough events were read")
 // readEvents calls f for each event of a file after the first, which is its version. f may end that with errStop. message is valid
 // until f returns.
 func readEvents(path string, f func(e event, message []byte) error) error {
-	file, err := os.Open(path)
+	file, err := files.OpenStored(path)
 	if err != nil {
 		return err
 	}

@@ -42,13 +42,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -80,7 +80,7 @@ type Result struct {
 // When ctx is canceled, the running trials save a checkpoint, and Run returns the results so far; canceling before the dataset is open
 // is an error. A trial that fails, for example because its loss is not finite, is a result and not an error.
 func Run(ctx context.Context, file string, cfg Config) (Result, error) {
-	text, err := os.ReadFile(file)
+	text, err := files.ReadFile(file, files.MaxText)
 	if err != nil {
 		return Result{}, err
 	}

@@ -59,6 +59,9 @@ func (m *Model) definingPaths(ctx context.Context) (paths []string, err error) {
 		}
 	}
 	for _, name := range append(names, definingFiles...) {
+		if err := files.Root(m.Dir).CheckFile(name); err != nil {
+			return nil, fmt.Errorf("model %s: %w", m.Name, err)
+		}
 		paths = append(paths, filepath.Join(m.Dir, name))
 	}
 	return paths, nil
@@ -94,7 +97,7 @@ func fileSum(ctx context.Context, path, cache string) (string, error) {
 	}
 	key := sha256.Sum256(fmt.Appendln(nil, path, info.Size(), info.ModTime().UnixNano()))
 	memo := filepath.Join(cache, "digests", hex.EncodeToString(key[:16]))
-	if sum, err := os.ReadFile(memo); err == nil && len(sum) == digits {
+	if sum, err := files.ReadStored(memo, digits); err == nil && len(sum) == digits {
 		return string(sum), nil
 	}
 	sum, err := readSum(ctx, path)
@@ -105,7 +108,7 @@ func fileSum(ctx context.Context, path, cache string) (string, error) {
 }
 
 func readSum(ctx context.Context, path string) (string, error) {
-	f, err := os.Open(path)
+	f, err := files.OpenRegular(path)
 	if err != nil {
 		return "", err
 	}

@@ -174,6 +174,9 @@ func (m *Model) Weights(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("model %s: %w", m.Name, err)
 		}
 	}
+	if err := files.Root(m.Dir).CheckFile(weightsFiles[at]); err != nil {
+		return "", fmt.Errorf("model %s: %w", m.Name, err)
+	}
 	return filepath.Join(m.Dir, weightsFiles[at]), nil
 }
 

@@ -45,7 +45,7 @@ func Read(dir string, field []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := files.ReadFile(path, MaxBytes)
+	file, err := files.ReadRegular(path, MaxBytes)
 	return file, files.WithoutPath(err)
 }
 

@@ -11,12 +11,16 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Name is the file of the ledger in a directory of checkpoints. It has a header as one line of JSON, then the keys of Train, HeldOut,
 // Inherited and Traces, and then the SHA-256 of all that.
-const Name = "ledger.bin"
+const Name = rundir.LedgerName
+
+// MaxBytes is the size of the largest ledger that is read.
+const MaxBytes = 64 << 30
 
 type header struct {
 	Version int `json:"version"`
@@ -46,7 +50,7 @@ func Read(dir string) (*Ledger, error) {
 	if !files.Exists(path) {
 		return nil, nil
 	}
-	content, err := os.ReadFile(path)
+	content, err := files.ReadStored(path, MaxBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -71,6 +71,9 @@ func find(path string) (*Checkpoints, error) {
 		path = abs
 	}
 	path = filepath.Clean(path)
+	if err := rundir.Dir(path).CheckCheckpoints(); err != nil {
+		return nil, err
+	}
 	for _, dir := range []string{path, rundir.Dir(path).Checkpoints(), filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
 		if found, err := listWithin(dir, path); err != nil || len(found.Entries) > 0 {
 			return found, err

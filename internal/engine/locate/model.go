@@ -52,12 +52,16 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(s.env.Dir, path)
 	}
-	if run, err := FindRun(path); err == nil && run.IsRun() {
+	run, errRun := FindRun(path)
+	if errRun == nil && run.IsRun() {
 		return s.openRun(ctx, name, run)
-	} else if errors.As(err, new(AmbiguousError)) {
-		return nil, err
+	} else if errors.As(errRun, new(AmbiguousError)) {
+		return nil, errRun
 	}
 	m, err := hub.Open(ctx, name, s.env)
+	if err != nil && files.IsRefusal(errRun) { // it is a run, and no published model
+		return nil, errRun
+	}
 	if err == nil && m.GGUF != "" {
 		return s.openGGUF(ctx, m)
 	}
@@ -236,7 +240,7 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 	if err := write(temp); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"), 0o666), files.Publish(temp, m.Dir)); !files.Exists(m.Dir) {
+	if err := cmp.Or(files.Replace(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n")), files.Publish(temp, m.Dir)); !files.Exists(m.Dir) {
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil

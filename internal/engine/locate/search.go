@@ -10,13 +10,14 @@ import (
 
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
 
 // LoadSearch reads the search file and the results in a directory. The error is fs.ErrNotExist if there is no search; otherwise it
 // lists the results that are corrupt.
 func LoadSearch(dir string) (*tune.Search, []tune.Result, error) {
-	text, err := os.ReadFile(rundir.Search(dir).File())
+	text, err := files.ReadStored(rundir.Search(dir).File(), files.MaxText)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -26,6 +27,15 @@ func LoadSearch(dir string) (*tune.Search, []tune.Result, error) {
 	}
 	results, corrupt, err := TrialResults(dir)
 	return s, results, errors.Join(append(corrupt, err)...)
+}
+
+// TrialJob reads the job of a trial.
+func TrialJob(trial rundir.Dir) (*job.Job, error) {
+	text, err := files.ReadStored(trial.TrialJob(), files.MaxText)
+	if err != nil {
+		return nil, fmt.Errorf("job: %w", err)
+	}
+	return job.Parse(trial.TrialJob(), text)
 }
 
 // TrialResults reads the results of a search, sorted by trial. Those that can't be read are returned as corrupt.
@@ -89,6 +99,9 @@ func bestTrial(dir string) (*Checkpoints, error) {
 		return nil, fmt.Errorf("tune: no trial in %s has a score yet", dir)
 	}
 	trial := rundir.Search(dir).Trial(ranking[0].Trial)
+	if err := rundir.Dir(dir).CheckLinks(); err != nil {
+		return nil, err
+	}
 	if _, err := os.Stat(trial.Checkpoints()); errors.Is(err, fs.ErrNotExist) {
 		if best := ranking[0]; best.State != tune.Finished {
 			return nil, fmt.Errorf("no trial in %s has finished: the best, trial %d, was %v after epoch %d", dir, best.Trial, best.State, best.Epochs)

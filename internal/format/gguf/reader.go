@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"strconv"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Reader is an open GGUF file, or all parts of a split file. Its tensors may be read concurrently.
@@ -36,14 +37,15 @@ func IsFile(path string) bool {
 }
 
 func openRegular(path string) (_ Source, size int64, _ error) {
-	info, err := os.Stat(path)
+	f, err := files.OpenRegular(path)
 	if err != nil {
 		return nil, 0, err
-	} else if !info.Mode().IsRegular() {
-		return nil, 0, fmt.Errorf("%s is not a regular file", path)
 	}
-	f, err := os.Open(path)
-	return f, info.Size(), err
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, info.Size(), nil
 }
 
 // partName matches the names that llama-gguf-split gives to the parts of a file.

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // A Card holds the scores of a model on some records.
@@ -126,7 +126,7 @@ const (
 // Read returns the card in a run directory, or nil if there is none.
 func Read(dir string) (*Card, error) {
 	path := rundir.Dir(dir).Scores()
-	text, err := os.ReadFile(path)
+	text, err := files.ReadStored(path, files.MaxJSON)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -140,7 +140,7 @@ func exitMessage(e supervise.Exit, log string) (string, error) {
 	if e.Signal != "" && !e.Crashed() {
 		return "", nil
 	}
-	b, err := os.ReadFile(log)
+	b, err := files.ReadStored(log, files.MaxJSON)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}

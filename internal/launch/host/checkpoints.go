@@ -115,7 +115,7 @@ func (c *openCheckpoint) answer(store, name string, r pipe.Request) ([]byte, err
 	c.closeFiles()
 	if isCheckpoint := strings.Count(name, "/") == 2; isCheckpoint {
 		for entry := range strings.FieldsSeq(string(text)) {
-			f, err := os.Open(filepath.Join(store, name, entry))
+			f, err := files.OpenStored(filepath.Join(store, name, entry))
 			if err != nil {
 				return nil, err
 			}

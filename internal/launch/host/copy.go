@@ -157,7 +157,7 @@ func CopyIfLonger(ctx context.Context, from Peer, name, path string, show func(T
 
 // isPrefix reports whether a peer's file begins with the content of a local file.
 func isPrefix(ctx context.Context, from Peer, name, path string) (bool, error) {
-	f, err := os.Open(path)
+	f, err := files.OpenStored(path)
 	if err != nil {
 		return false, err
 	}
@@ -217,7 +217,7 @@ func extend(ctx context.Context, from Peer, name, path string, show func(Transfe
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
+	f, err := files.OpenStoredFile(path, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
@@ -55,7 +56,7 @@ func (k *keeper) giveUp(ctx context.Context, why string) error {
 
 // startChild starts Config.Child, which outlives this process, with the directory's log as its standard error.
 func (cfg Config) startChild() (*exec.Cmd, error) {
-	log, err := os.OpenFile(cfg.Dir.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	log, err := files.OpenStoredFile(cfg.Dir.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}

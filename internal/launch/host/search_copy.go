@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/node/pull"
@@ -221,7 +222,7 @@ func (c TrialCopy) checkpoints(trial int, run checkpoint.Hash) (CheckpointCopy, 
 	dir := c.To.Trial(trial)
 	store, err := checkpoint.Open(checkpoint.OS(), dir.Checkpoints())
 	checkpoints := CheckpointCopy{From: c.peer(trial), To: store, Run: run, Show: c.Show, Log: c.Log}
-	if j, err := job.Load(dir.TrialJob()); err == nil { // otherwise none is removed
+	if j, err := locate.TrialJob(dir); err == nil { // otherwise none is removed
 		checkpoints.Keep = j.Checkpoint.Keep
 	}
 	return checkpoints, err

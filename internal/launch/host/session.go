@@ -396,7 +396,7 @@ func readContinued(path string, unwritten []byte, offset int64, length int) (par
 
 // lastLine returns the last line of a log.
 func lastLine(path string) string {
-	text, err := os.ReadFile(path)
+	text, err := files.ReadStored(path, files.MaxJSON)
 	if err != nil {
 		return err.Error()
 	}

@@ -189,6 +189,9 @@ func (n *node) lockDefaultDir(ctx context.Context, parent rundir.Dir) (release f
 	}
 	for i := 1; ; i++ {
 		name := rundir.Numbered(n.Name, i)
+		if err := files.Root(parent).CheckLinks(name); err != nil {
+			return nil, fmt.Errorf("run directory: %w", err)
+		}
 		lock, err := rundir.Acquire(string(parent.Node(name)), "node "+name)
 		if err == nil {
 			n.cfg.Gossip.Name, n.cfg.Locked = name, true

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"os"
 
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
@@ -92,7 +91,7 @@ func sameJob(a, b string) bool {
 	if a == b {
 		return true
 	}
-	textA, errA := os.ReadFile(a)
-	textB, errB := os.ReadFile(b)
+	textA, errA := files.ReadRegular(a, files.MaxText)
+	textB, errB := files.ReadRegular(b, files.MaxText)
 	return errA == nil && errB == nil && bytes.Equal(textA, textB)
 }

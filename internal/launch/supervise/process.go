@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
@@ -29,7 +30,7 @@ func launch(id string, c Command, logDir string, line func(id string, line []byt
 	if len(c.Argv) == 0 {
 		return nil, errors.New("the command line is empty")
 	}
-	log, err := os.OpenFile(filepath.Join(logDir, id+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o666)
+	log, err := files.OpenStoredFile(filepath.Join(logDir, id+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o666)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func (d Dir) save(r tune.Result) error {
 // saveJob writes the job file of a trial. Files of a different job in its directory are removed.
 func (d Dir) saveJob(trial int, text []byte) error {
 	path := d.Job(trial)
-	old, err := os.ReadFile(path)
+	old, err := files.ReadStored(path, files.MaxText)
 	if err == nil && bytes.Equal(old, text) {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (d Dir) saveSearch(s *tune.Search, text []byte) error {
 	if begun := files.Exists(rundir.Search(d).Trials()) || files.Exists(rundir.Dir(d).Machines()); !begun && files.Exists(origin) {
 		return errors.Join(files.Remove(origin), write(d.Search(), text)) // the earlier search was rejected, or only printed its manifests
 	}
-	old, err := os.ReadFile(d.Search())
+	old, err := files.ReadStored(d.Search(), files.MaxText)
 	if errors.Is(err, fs.ErrNotExist) {
 		return write(d.Search(), text)
 	}

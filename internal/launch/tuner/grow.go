@@ -86,7 +86,7 @@ func (d Dir) valuesOf(trial int, s *tune.Search, known *tune.Facts) tune.Values 
 	// The search has not seen its data yet, so it may suggest values that it had skipped because their model does
 	// not fit.
 	suggested, errSuggested := s.Job(v)
-	stored, errStored := job.Load(d.Job(trial))
+	stored, errStored := locate.TrialJob(d.Trial(trial))
 	if errSuggested != nil || errStored != nil || !slices.Equal(suggested.Canonical(), stored.Canonical()) {
 		return nil
 	}

@@ -57,7 +57,7 @@ func (d Dir) Describe(ctx context.Context, s *tune.Search, l run.Loader) (spec S
 			return spec, nil, err
 		}
 	}
-	spec.Text, err = os.ReadFile(d.Search())
+	spec.Text, err = files.ReadStored(d.Search(), files.MaxText)
 	return spec, data.first, err
 }
 
@@ -100,7 +100,7 @@ func (d Dir) Inherit(trial int, inputs rundir.Dir) error {
 		case files.Exists(target):
 		case e.Name() == ledger.Name:
 			var text []byte
-			if text, err = os.ReadFile(source); err == nil {
+			if text, err = files.ReadStored(source, ledger.MaxBytes); err == nil {
 				err = write(target, text)
 			}
 		case strings.HasPrefix(e.Name(), "base-"):

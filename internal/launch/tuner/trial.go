@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -309,7 +310,7 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 // inProcess is like fleet.Run for one node in this process. It writes the same run directory, except for the logs.
 func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
 	cfg, id := r.t.cfg, rundir.NodeName(1)
-	j, err := job.Load(cfg.Dir.Job(r.number))
+	j, err := locate.TrialJob(cfg.Dir.Trial(r.number))
 	if err != nil {
 		return fleet.Outcome{}, err
 	}

@@ -121,7 +121,7 @@ func (v *View) running(s *tune.Search, results []tune.Result) (all []observe.Tri
 // trial returns a trial without a result. The error is fs.ErrNotExist if it has not started.
 func (v *View) trial(s *tune.Search, trial int) (t observe.Trial, err error) {
 	if v.values[trial] == nil {
-		j, err := job.Load(v.dir.Job(trial))
+		j, err := locate.TrialJob(v.dir.Trial(trial))
 		if err != nil {
 			return t, err
 		}

@@ -4,7 +4,8 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"os"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // File is the content of a journal. Corrupt lines are listed; the other records remain usable.
@@ -27,7 +28,7 @@ func (f Flaw) String() string { return fmt.Sprintf("%s:%d: %s", f.Path, f.Line, 
 
 // Read reads a journal and verifies its checksums. It fails if the file can't be read or is not a journal.
 func Read(path string) (*File, error) {
-	f, err := os.Open(path)
+	f, err := files.OpenStored(path)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Tail reads a journal incrementally, like tail -f from the start of the file. It keeps no records.
@@ -40,7 +42,7 @@ func (t *Tail) next(final bool, each func(*Record)) error {
 	if size == 0 {
 		return nil
 	}
-	f, err := os.Open(t.path)
+	f, err := files.OpenStored(t.path)
 	if err != nil {
 		return err
 	}

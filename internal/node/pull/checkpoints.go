@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, its files, a shared base, and the ledger.
@@ -42,7 +43,7 @@ func list(dir string) (blob []byte, err error) {
 
 // ReadPart returns at most length bytes of a file or, if length is 0, its size as a decimal number.
 func ReadPart(name string, offset int64, length int) ([]byte, error) {
-	f, err := os.Open(name)
+	f, err := files.OpenStored(name)
 	if err != nil {
 		return nil, err
 	}

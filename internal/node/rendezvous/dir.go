@@ -116,7 +116,7 @@ const maxSeeds = 8
 func (d Dir) Seeds() (addrs []string) {
 	numbers, _ := d.entries()
 	for _, number := range numbers {
-		text, _ := os.ReadFile(d.entry(number))
+		text, _ := files.ReadStored(d.entry(number), files.MaxText)
 		if fields := strings.Fields(string(text)); len(fields) == 2 {
 			addrs = append(addrs, fields[1])
 		}

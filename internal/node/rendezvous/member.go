@@ -99,7 +99,7 @@ func (m *Member) NodeDir() string { return string(rundir.Dir(m.Path).Node(rundir
 
 // write overwrites the entry in place, which costs a file server least. A torn read is a sign of life like any other.
 func (m *Member) write(flag int) error {
-	f, err := os.OpenFile(m.entry(m.Number), os.O_WRONLY|os.O_CREATE|flag, 0o600)
+	f, err := files.OpenStoredFile(m.entry(m.Number), os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (m *Member) isFirst(numbers []int) bool {
 	first := true
 	earlier, _ := slices.BinarySearch(numbers, m.Number)
 	for _, number := range numbers[:earlier] {
-		text, _ := os.ReadFile(m.entry(number)) // an unreadable entry is no sign of life
+		text, _ := files.ReadStored(m.entry(number), files.MaxText) // an unreadable entry is no sign of life
 		switch last, known := m.earlier[number]; {
 		case !known || last.text != string(text):
 			m.earlier[number] = sighting{string(text), m.beats}

@@ -1,10 +1,15 @@
 // Package files provides atomic file writes, bounded reads, temporary files that don't outlive a killed process for long, and file locks.
+//
+// How a file is opened depends on who has chosen its path:
+//
+//	the user, as for a job file       Open, ReadFile: follow links, and accept pipes
+//	the user or the data              OpenRegular, ReadRegular: follow links, and reject pipes
+//	the layout of a run or a model    Root, OpenStored, ReadStored, ReadJSON: stay in the directory, and reject pipes
 package files
 
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -89,25 +94,6 @@ func WithoutPath(err error) error {
 		return at.Err
 	}
 	return err
-}
-
-// ReadFile reads a file of at most limit bytes. Every error is an [*fs.PathError], except for a file that is too large.
-func ReadFile(path string, limit int64) ([]byte, error) {
-	f, err := Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // only read from
-	var content bytes.Buffer
-	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() <= limit {
-		content.Grow(int(info.Size()) + bytes.MinRead)
-	}
-	_, err = content.ReadFrom(io.LimitReader(f, limit+1))
-	b := content.Bytes()
-	if err == nil && int64(len(b)) > limit {
-		err = fmt.Errorf("the file has more than %d bytes", limit)
-	}
-	return b, err
 }
 
 // SyncDir makes a rename in dir durable, where possible. Some file systems cannot sync directories, so a renamed entry may be lost

@@ -8,9 +8,6 @@ import (
 	"io/fs"
 )
 
-// maxJSONBytes is the size of the largest JSON file that is read.
-const maxJSONBytes = 1 << 30
-
 // WriteJSON replaces a file atomically by one line of JSON.
 func WriteJSON(path string, v any) error { return WriteIndentedJSON(path, v, "") }
 
@@ -25,9 +22,10 @@ func WriteIndentedJSON(path string, v any, indent string) error {
 	return Replace(path, text.Bytes())
 }
 
-// ReadJSON returns the value in a file, or the zero value and an error that names the file.
+// ReadJSON returns the value in a file, or the zero value and an error that names the file. It opens the file
+// as [OpenStored] does.
 func ReadJSON[T any](path string) (v T, err error) {
-	text, err := ReadFile(path, maxJSONBytes)
+	text, err := ReadStored(path, MaxJSON)
 	if err != nil {
 		return v, err
 	}

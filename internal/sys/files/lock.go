@@ -23,6 +23,9 @@ const advisoryLocks = runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && 
 // The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks. On a network
 // file system, a lock may exclude only the processes of the same host.
 func Lock(path string, flag int) (io.Closer, error) {
+	if err := checkLockFile(path); err != nil {
+		return io.NopCloser(nil), err
+	}
 	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o666))
 	return l, lockError(l.TryLock())
 }
@@ -32,8 +35,18 @@ func LockShared(path string) (io.Closer, error) {
 	if !advisoryLocks {
 		return io.NopCloser(nil), errors.ErrUnsupported
 	}
+	if err := checkLockFile(path); err != nil {
+		return io.NopCloser(nil), err
+	}
 	l := flock.New(path, flock.SetFlag(os.O_RDONLY))
 	return l, lockError(l.TryRLock())
+}
+
+// checkLockFile rejects a link, through which a lock would create or lock another file, and a pipe.
+func checkLockFile(path string) error {
+	root, name := rootOf(path)
+	_, _, err := root.locateRegular(name, true)
+	return root.refused(name, err)
 }
 
 // lockError translates the result of an attempt to lock a file.

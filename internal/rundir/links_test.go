@@ -1,0 +1,61 @@
+package rundir
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+func TestOnlyTheCheckpointsMayLieOutsideARun(t *testing.T) {
+	t.Parallel()
+	const run = "0123456789abcdef"
+	for _, c := range []struct{ link, target, refusal string }{
+		{"checkpoints", "moved", ""},
+		{"checkpoints", "empty", ""},
+		{"checkpoints", "unmounted", ""},
+		{"node-1/checkpoints", "run/checkpoints", ""},
+		{"logs", "run/own", ""},
+		{"photos", "home", ""}, // the user's, as with --dir .
+		{"checkpoints/best", "home", ""},
+		{"checkpoints", "home", "has other files and no checkpoints"},
+		{"checkpoints", "other/checkpoints", "belongs to another run"},
+		{"checkpoints/" + run, "moved/" + run, "leads out"},
+		{"checkpoints/" + run + "/000000000001", "home", "leads out"},
+		{"logs", "home", "leads out"},
+		{"train", "empty", "leads out"},
+		{".nodes", "home", "leads out"},
+		{"node-2", "other", "leads out"},
+		{"node-1/cached-blocks/rows", "home", "leads out"},
+		{"trials/007", "other", "leads out"},
+		{"trials/007/node-1/validation", "home", "leads out"},
+	} {
+		dir := t.TempDir()
+		made := strings.Fields("empty/lost+found home/letters run/own other/.lock other/checkpoints/" + run)
+		made = append(made, "moved/"+run, filepath.Dir("run/"+c.link))
+		if strings.HasPrefix(c.target, "run/") {
+			made = append(made, c.target)
+		}
+		for _, name := range made {
+			if err := os.MkdirAll(filepath.Join(dir, name), 0o777); err != nil {
+				t.Fatal(err)
+			}
+		}
+		link := filepath.Join(dir, "run", c.link)
+		if err := os.Symlink(filepath.Join(dir, c.target), link); err != nil || !files.IsLink(link) {
+			t.Skip("no symbolic links: ", err)
+		}
+		for range 2 { // the second time, the run has a lock file
+			lock, err := Acquire(filepath.Join(dir, "run"), "a test")
+			if err == nil {
+				err = lock.Release()
+			}
+			refused := files.IsRefusal(err) && strings.Contains(err.Error(), c.refusal)
+			if c.refusal == "" && err != nil || c.refusal != "" && !refused {
+				t.Errorf("%s -> %s: got %v, want %q", c.link, c.target, err, c.refusal)
+			}
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package files
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+)
+
+// The limits of files that are read whole, in bytes.
+const (
+	MaxText = 16 << 20 // of a text that people write, such as a job, a search or a prompt
+	MaxJSON = 1 << 30  // of what dlnode records, such as the preprocessing or the history of a run
+)
+
+// checkedBytes is the size from which an allocation is compared with the memory, which reads several system files.
+const checkedBytes = 64 << 20
+
+// ReadFile reads a file of at most limit bytes, whose path the user has named. It may be a link or a pipe. Every error
+// is an [*fs.PathError].
+func ReadFile(path string, limit int64) ([]byte, error) {
+	f, err := Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return readAndClose(f, path, limit)
+}
+
+// OpenRegular is like [Open], but rejects a pipe or a device before it can block.
+func OpenRegular(path string) (*os.File, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, &fs.PathError{Op: "open", Path: path, Err: checkRegular(info)}
+	}
+	return Open(path)
+}
+
+// ReadRegular is like [ReadFile] for a file that [OpenRegular] accepts.
+func ReadRegular(path string, limit int64) ([]byte, error) {
+	f, err := OpenRegular(path)
+	if err != nil {
+		return nil, err
+	}
+	return readAndClose(f, path, limit)
+}
+
+func readAndClose(f *os.File, path string, limit int64) ([]byte, error) {
+	defer f.Close() // only read from
+	size := int64(0)
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+		size = info.Size()
+	}
+	content, err := readAll(f, size, limit)
+	if err != nil {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: WithoutPath(err)}
+	}
+	return content, nil
+}
+
+// ReadAll is like [io.ReadAll] for a stream of at most limit bytes.
+func ReadAll(r io.Reader, limit int64) ([]byte, error) { return readAll(r, 0, limit) }
+
+// readAll reads a stream that is expected to have size bytes.
+func readAll(r io.Reader, size, limit int64) (content []byte, _ error) {
+	const extra = 512 // the first buffer of a stream, and the room in which the end of a file is noticed
+	for {
+		if len(content) == cap(content) {
+			size = max(size, min(2*int64(len(content)), limit))
+			if err := CheckSize(size, limit); err != nil {
+				return nil, err
+			}
+			content = append(make([]byte, 0, size+extra), content...)
+		}
+		n, err := r.Read(content[len(content):cap(content)])
+		content = content[:len(content)+n]
+		switch {
+		case int64(len(content)) > limit:
+			return nil, tooLarge(limit)
+		case err == io.EOF:
+			return content, nil
+		case err != nil:
+			return nil, err
+		}
+	}
+}
+
+// CheckSize returns an error unless a file of size bytes may be read whole: a [Refusal] if it exceeds its limit, and a
+// [*memlimit.Error] if it exceeds the memory.
+func CheckSize(size, limit int64) error {
+	if size > limit {
+		return tooLarge(limit)
+	}
+	if size < checkedBytes {
+		return nil
+	}
+	if err := memlimit.CheckMore(size); err != nil {
+		err.What, err.Remedy = "reading the file", "check that the file is intact, or use a machine with more memory"
+		return err
+	}
+	return nil
+}
+
+func tooLarge(limit int64) error {
+	return Refusal(fmt.Sprintf("the file has more than %d bytes, which is the limit", limit))
+}
