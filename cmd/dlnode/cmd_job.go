@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
@@ -50,7 +51,9 @@ func showJob(ctx context.Context, m *Main, j *job.Job) error {
 		return err
 	}
 	for _, c := range comments {
-		m.stdout.printf("# %s\n", strings.ReplaceAll(c, "\n", "\n# "))
+		for line := range strings.SplitSeq(c, "\n") {
+			m.stdout.printf("# %s\n", escape.Line(line))
+		}
 	}
 	return j.Show(m.stdout)
 }

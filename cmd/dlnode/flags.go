@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"encoding/csv"
 	"errors"
 	"fmt"
 	"math"
@@ -161,6 +162,36 @@ func givenFlags(c *cobra.Command, but ...string) (args []string) {
 		}
 	})
 	return args
+}
+
+// acceptLines lets a flag with a comma-separated list also take one item on each line, as in --hosts "$(cat hosts)".
+// pflag would drop all lines but the first.
+func acceptLines(f *pflag.Flag) {
+	if list, ok := f.Value.(listValue); ok && list.Type() == "stringSlice" {
+		f.Value = lineList{list}
+	}
+}
+
+type listValue interface {
+	pflag.Value
+	pflag.SliceValue
+}
+
+// A lineList joins the lines of its value, each of which is a record of CSV.
+type lineList struct{ listValue }
+
+func (l lineList) Set(text string) error {
+	r := csv.NewReader(strings.NewReader(text))
+	r.FieldsPerRecord = -1
+	lines, err := r.ReadAll()
+	if err != nil || len(lines) < 2 {
+		return cmp.Or(err, l.listValue.Set(text))
+	}
+	var joined strings.Builder
+	if err := csv.NewWriter(&joined).WriteAll([][]string{slices.Concat(lines...)}); err != nil {
+		return err
+	}
+	return l.listValue.Set(joined.String())
 }
 
 // flagText returns the value of a flag as it can be given again.

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/internal/sys/spool"
@@ -28,6 +29,9 @@ type printer struct {
 	look     ui.Config // of a terminal
 	meter    *progressMeter
 
+	escaping sync.Mutex     // guards escaper
+	escaper  *escape.Stream // nil unless w is a terminal, of any kind
+
 	mu      sync.Mutex                                     // orders the calls of w
 	onError func(error) error                              // see detach; guarded by mu, as are the next two
 	spool   *spool.Writer                                  // takes the place of w after detach
@@ -39,7 +43,11 @@ type printer struct {
 // newPrinter returns a printer for w. See https://no-color.org for NO_COLOR.
 func (m *Main) newPrinter(w io.Writer) *printer {
 	p := &printer{w: w, meter: m.meter}
-	if f := asTerminal(w); f != nil && m.getenv("TERM") != "dumb" && shell.EnableEscapeCodes(f) {
+	f := asTerminal(w)
+	if f != nil {
+		p.escaper = &escape.Stream{}
+	}
+	if f != nil && m.getenv("TERM") != "dumb" && shell.EnableEscapeCodes(f) {
 		locale := strings.ToLower(cmp.Or(m.getenv("LC_ALL"), m.getenv("LC_CTYPE"), m.getenv("LANG")))
 		utf8 := strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8")
 		p.terminal, p.look = f, ui.Config{Live: true, ASCII: !utf8, Color: m.getenv("NO_COLOR") == ""}
@@ -59,10 +67,40 @@ func asTerminal(stream any) *os.File {
 // which programs may parse.
 func (p *printer) interactive() bool { return p.terminal != nil }
 
-// Write implements io.Writer. It first ends a line of progress.
+// Write implements io.Writer. It first ends a line of progress. A terminal gets control characters as escapes, while a
+// file or a pipe gets the exact bytes.
 func (p *printer) Write(b []byte) (int, error) {
 	p.meter.end()
-	return p.write(b)
+	if p.escaper == nil {
+		return p.write(b)
+	}
+	p.escaping.Lock()
+	defer p.escaping.Unlock()
+	if _, err := p.write([]byte(p.escaper.Next(b))); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// styled is a printer for text with dlnode's own control sequences, in which the names are already escaped.
+type styled struct{ p *printer }
+
+func (s styled) Write(b []byte) (int, error) {
+	s.p.meter.end()
+	s.p.writeHeld()
+	return s.p.write(b)
+}
+
+// writeHeld writes the incomplete character at which the last Write may have ended.
+func (p *printer) writeHeld() {
+	if p.escaper == nil {
+		return
+	}
+	p.escaping.Lock()
+	defer p.escaping.Unlock()
+	if rest := p.escaper.Rest(); rest != "" {
+		_, _ = p.write([]byte(rest)) // it records an error
+	}
 }
 
 func (p *printer) write(b []byte) (int, error) {
@@ -111,6 +149,7 @@ const flushAfterStop = 2 * time.Second
 
 // flush waits until a detached stream has written all queued output, which includes the command's result.
 func (p *printer) flush() {
+	p.writeHeld()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.spool == nil {
@@ -138,7 +177,7 @@ func (p *printer) failure() error { return *cmp.Or(p.err.Load(), new(error)) }
 func (p *printer) printf(format string, args ...any) { p.print(ui.Style{}, format, args...) }
 
 func (p *printer) print(style ui.Style, format string, args ...any) {
-	fmt.Fprint(p, style.Format(ui.Escape(fmt.Sprintf(format, args...))))
+	fmt.Fprint(styled{p}, style.Format(escape.Text(fmt.Sprintf(format, args...))))
 }
 
 // lines prints each text on a line.
@@ -213,7 +252,7 @@ func cellText(cell any) string {
 func (p *printer) display() *ui.Display {
 	p.meter.end()
 	if p.interactive() {
-		return ui.Start(p, p.look, func() int { return ui.TerminalWidth(p.terminal) })
+		return ui.Start(styled{p}, p.look, func() int { return ui.TerminalWidth(p.terminal) })
 	}
 	return plainDisplay(p)
 }

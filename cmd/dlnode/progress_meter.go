@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
@@ -155,7 +156,7 @@ func (m *progressMeter) showElapsed(work string, began time.Time, silence time.D
 }
 
 func (m *progressMeter) printf(format string, args ...any) {
-	_, _ = m.out.write(fmt.Appendf(nil, format, args...)) // the printer records an error
+	_, _ = m.out.write([]byte(escape.Sprintf(format, args...))) // the printer records an error
 }
 
 // progressLine says how much of a file is done: "decoding text_folder: 1200 of 5000".

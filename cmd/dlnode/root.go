@@ -81,6 +81,8 @@ func newRootCommand(m *Main) *cobra.Command {
 	root.Example = indented(examplesOf(root))
 	eachCommand(root, func(c *cobra.Command) {
 		c.Example = indented(examplesOf(c))
+		c.Flags().VisitAll(acceptLines)
+		c.PersistentFlags().VisitAll(acceptLines)
 		if c.Args == nil { // it takes what its usage line names
 			c.Args = takes(strings.Fields(c.Use)[1:]...)
 		}

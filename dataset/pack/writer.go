@@ -166,7 +166,8 @@ func (w *Writer) nextShard() error {
 	if err := w.endShard(); err != nil {
 		return err
 	}
-	f, err := files.OpenStoredFile(filepath.Join(w.dir, shardName(w.index.Records/w.index.PerShard)), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	name := shardName(w.index.Records / w.index.PerShard)
+	f, err := files.Root(w.dir).OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
 	}

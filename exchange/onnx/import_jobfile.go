@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/exchange/internal/jobtext"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -14,7 +15,7 @@ import (
 // show in the first comment.
 func (m *Imported) Job(name, file, command string) string {
 	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line := func(format string, args ...any) { b.WriteString(escape.Sprintf(format+"\n", args...)) }
 	line("# To train:  %s", command)
 	for _, note := range m.Notes {
 		line("# Note: %s.", note)
@@ -37,7 +38,7 @@ func (m *Imported) Job(name, file, command string) string {
 		line("# trainable_from: %s # train only the last layer: faster, and enough for a small dataset; try a learning rate of 0.003", jobtext.Text(last))
 	}
 	if len(m.Outputs) == 0 {
-		line("loss: %s%s", m.Loss, metricsFor(m.Loss, "\n"))
+		line("loss: %s%s", m.Loss, escape.Lines(metricsFor(m.Loss, "\n")))
 	} else {
 		line("outputs:")
 	}

@@ -1,10 +1,10 @@
 package transformers
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/dlnode/dlnode/exchange/internal/jobtext"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -18,7 +18,7 @@ const defaultLength = 128
 // Deprecated: Name the model in the field pretrained of a job, which also keeps its head and can be exported.
 func (m *Model) Job(name, folder, weights, command string) string {
 	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line := func(format string, args ...any) { b.WriteString(escape.Sprintf(format+"\n", args...)) }
 	line("# To train:  %s", command)
 	line("name: %s\n", name)
 	length := min(defaultLength, m.Length)

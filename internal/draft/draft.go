@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
@@ -258,15 +259,21 @@ type writer struct {
 	published bool // a published model provides the preprocessing
 }
 
-func (b *writer) line(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
+// line writes a line. No name among the arguments can end it: see [escape.Sprintf].
+func (b *writer) line(format string, args ...any) {
+	b.WriteString(escape.Sprintf(format+"\n", args...))
+}
 
-// header writes the opening comments and the name. use is the command that uses the trained model.
-func (b *writer) header(d subject, summary, use string) {
+// header writes the opening comments and the name. uses are the commands that use the trained model.
+func (b *writer) header(d subject, summary string, uses ...string) {
 	b.line("# %s: %s\n# To train:    %s", d.Name, summary, advice.Dlnode("train", d.File))
 	if d.Takes != "" {
 		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)
 	}
-	b.line("# %s\n#              after training with --dir, name that directory instead of runs/%s", use, d.Name)
+	for _, use := range uses {
+		b.line("# %s", use)
+	}
+	b.line("#              after training with --dir, name that directory instead of runs/%s", d.Name)
 	b.line("# All fields:  %s\nname: %s\n", advice.Dlnode("job show", d.File), d.Name)
 }
 

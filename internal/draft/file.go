@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -42,7 +43,7 @@ const (
 func comment(text, prefix string) string {
 	_, rest, _ := strings.Cut("\n"+text, "\n"+prefix)
 	rest, _, _ = strings.Cut(rest, "\n")
-	return strings.TrimSuffix(rest, "\r")
+	return escape.Line(strings.TrimSuffix(rest, "\r")) // earlier releases escaped nothing
 }
 
 // A Command holds the parts of a dlnode train command line that determine its job.
@@ -94,6 +95,9 @@ func (c Command) author() string {
 	return advice.Dlnode("train", c.portableData()).With(c.Flags...).For(shell.POSIX)
 }
 
+// signature returns the author as the job's last comment has it.
+func (c Command) signature() string { return escape.Line(c.author()) }
+
 // fieldFlags returns the flags that only set a field of the job, and that a later command may omit.
 func (c Command) fieldFlags() []string {
 	if c.Prompt == "" {
@@ -119,7 +123,8 @@ func (c Command) path() string {
 		return c.JobFile
 	}
 	file, former := rundir.Name(c.Data)+".yaml", rundir.FormerName(c.Data)+".yaml"
-	if text, err := files.ReadFile(former, files.MaxText); err == nil && comment(string(text), writtenBy) == c.author() && !files.Exists(file) {
+	text, err := files.ReadFile(former, files.MaxText)
+	if err == nil && comment(string(text), writtenBy) == c.signature() && !files.Exists(file) {
 		return former
 	}
 	return file
@@ -190,9 +195,10 @@ func (f *File) writeJob(ctx context.Context, write Writer, mayEdit func() bool) 
 			written = append(written, name+"="+value)
 		}
 	}
-	text += "\n" + writtenWith + strings.Join(written, " ") + "\n" + writtenBy + f.author() + "\n"
+	text += "\n" + writtenWith + strings.Join(written, " ") + "\n" + writtenBy + f.signature() + "\n"
 	err = files.Create(f.JobFile, []byte(text))
-	if existing, readErr := files.ReadFile(f.JobFile, files.MaxText); errors.Is(err, fs.ErrExist) && readErr == nil { // another process was faster
+	existing, readErr := files.ReadFile(f.JobFile, files.MaxText)
+	if errors.Is(err, fs.ErrExist) && readErr == nil { // another process was faster
 		return f.reuseJob(ctx, string(existing), mayEdit)
 	} else if err != nil {
 		return err
@@ -207,7 +213,7 @@ var fromFlag = regexp.MustCompile(` --from ('[^']*'|\\'|[^ '])+`)
 // reuseJob checks that an existing job is the one for this command, and writes the settings into it that the command changes.
 func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) error {
 	by := comment(text, writtenBy)
-	if fromFlag.ReplaceAllString(by, "") != fromFlag.ReplaceAllString(f.author(), "") {
+	if fromFlag.ReplaceAllString(by, "") != fromFlag.ReplaceAllString(f.signature(), "") {
 		return f.otherJob("already exists, and was not written for this data with these flags")
 	}
 	j, err := f.Loader.LoadJob(f.JobFile)
@@ -221,12 +227,12 @@ func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) e
 	if err != nil {
 		return err
 	}
-	if by != f.author() {
+	if by != f.signature() {
 		if f.matchBase(ctx, j, f.From) != locate.Same {
 			return f.otherJob("was written for a different base: " + cmp.Or(Setting(text, Base), "none"))
 		}
 		changed[Base] = filepath.ToSlash(f.From)
-		updated = strings.Replace(updated, writtenBy+by, writtenBy+f.author(), 1)
+		updated = strings.Replace(updated, writtenBy+by, writtenBy+f.signature(), 1)
 	}
 	if updated, err = changed.Apply(updated); err != nil {
 		return &run.ConfigError{Err: err}

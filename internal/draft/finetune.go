@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
@@ -32,14 +33,14 @@ func (b *writer) tuningJob(f firstJob) {
 		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Total())
 	}
 	export := advice.Dlnode("export", d.runDir(), d.Name+ExportSuffix(from))
-	b.header(d, summary, fmt.Sprintf("To use:      %s\n# To export:   %s", m.Command(d.runDir()), export))
+	b.header(d, summary, "To use:      "+m.Command(d.runDir()).String(), "To export:   "+export.String())
 	if m.Pretrained == "" {
 		b.line("pretrained: %s", quote(from))
 	} else {
-		b.line("pretrained:\n  from: %s%s", quote(from), m.Pretrained)
+		b.line("pretrained:\n  from: %s%s", quote(from), escape.Lines(m.Pretrained))
 	}
 	b.data(d)
-	b.line("%s", m.Fields)
+	b.line("%s", escape.Lines(m.Fields))
 	if m.Frozen {
 		b.line("checkpoint: {shared_base: true} # the run directory holds the frozen weights once, as they were published")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	table "github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -30,7 +31,7 @@ func hasTable(d subject, k kind) bool {
 // network is a list of layers, each in the notation of a job and possibly followed by a comment.
 type network []string
 
-func (n *network) add(format string, args ...any) { *n = append(*n, fmt.Sprintf(format, args...)) }
+func (n *network) add(format string, args ...any) { *n = append(*n, escape.Sprintf(format, args...)) }
 
 // set adds a field to layer i, which must have its fields in braces.
 func (n network) set(i int, field, value string) {
@@ -132,7 +133,7 @@ func (b *writer) model(d subject, k kind) {
 			rest.line("  - {layer: %s, target: %s, loss: %s, metrics: %s}", quote(n.name(layerName(l.Name, i))), quote(l.Name), p.Loss, list(p.Metrics))
 		}
 	}
-	b.line("model:\n  - %s", strings.Join(n, "\n  - "))
+	b.line("model:\n  - %s", escape.Lines(strings.Join(n, "\n  - ")))
 	b.WriteString(rest.String())
 }
 

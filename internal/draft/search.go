@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
@@ -48,7 +49,7 @@ func searchAround(text, file string) (string, error) {
 	b.line("# A hyperparameter search. Its first trial has the default of each range, which is the value that dlnode train chooses.")
 	b.line("# To search:       %s", advice.Dlnode("tune", file))
 	b.line("# To list trials:  %s\n", advice.Dlnode("tune show", path.Join(rundir.Parent, j.Name+"-tune")))
-	b.line("%s\ntune:\n  %s", s.text, strings.Join(s.settings, "\n  "))
+	b.line("%s\ntune:\n  %s", escape.Lines(s.text), escape.Lines(strings.Join(s.settings, "\n  ")))
 	return b.String(), nil
 }
 

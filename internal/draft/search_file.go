@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -60,7 +61,7 @@ func (c Command) SearchFile(write Writer) (string, error) {
 	}
 	file := cmp.Or(c.JobFile, name+"-tune.yaml")
 	command := advice.Dlnode("tune", c.portableData()).With(c.Flags...).With(c.fieldFlags()...)
-	author := command.For(shell.POSIX)
+	author := escape.Line(command.For(shell.POSIX))
 	switch existing, err := files.ReadFile(file, files.MaxText); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:

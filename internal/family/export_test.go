@@ -21,7 +21,7 @@ import (
 
 func TestAnExportWritesOnlyTheFilesOfAModel(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{".git/config", ".docker/config.json", "a/../.config.json", "../config.json", "model.py"} {
+	for _, name := range strings.Fields(".git/config .docker/config.json a/../.config.json ../config.json model.py") {
 		dir, r := t.TempDir(), adaptedRun(t, "testdata/llama", nn.Lora{Rank: 1})
 		r.Files[name] = "{}"
 		for _, export := range []func(string) ([]string, error){r.Export, r.ExportAdapter} {

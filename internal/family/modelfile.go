@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -36,8 +37,12 @@ func writeModelfile(path, text string) (notes []string, err error) {
 // path of the model. The warnings say where it falls short of that.
 func modelfile(from string, w *dataset.Windows, context int) (text string, warnings []string) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Usage: ollama create NAME -f THIS_FILE\nFROM %s\n", from)
+	fmt.Fprintf(&b, "# Usage: ollama create NAME -f THIS_FILE\nFROM %s\n", escape.Line(from))
 	warnings = templateWarnings(w.Model.Template)
+	if strings.ContainsFunc(from, escape.IsControl) {
+		const text = "warning: a Modelfile cannot name the file %q (export to a name without control characters)"
+		warnings = append(warnings, fmt.Sprintf(text, from))
+	}
 	if w.Model.Template == "" {
 		b.WriteString("TEMPLATE {{ .Prompt }}\n")
 	} else if template, caveats, err := ollamaTemplate(w); err != nil {

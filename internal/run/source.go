@@ -54,7 +54,8 @@ func sourceOf(j *job.Job, from *checkpoint.Snapshot) (_ *source, err error) {
 // of a checkpoint has them in the same directory.
 func describeFile(path string) (job, preprocessing []byte, err error) {
 	dir, name := filepath.Split(path)
-	if job, err = files.ReadStored(dir+"job.json", files.MaxJSON); err == nil && (name == modelFile || name == trainedFile) {
+	job, err = files.ReadStored(dir+"job.json", files.MaxJSON)
+	if err == nil && (name == modelFile || name == trainedFile) {
 		if preprocessing, err = files.ReadStored(dir+"data.json", files.MaxJSON); !errors.Is(err, fs.ErrNotExist) {
 			return job, preprocessing, err
 		}

@@ -20,8 +20,8 @@ var ownDirs = []string{
 }
 
 // CheckLinks returns an error if a directory that dlnode writes to in d is a symbolic link that leads out of d. It
-// ignores all other names, since d may also hold the user's files. The directory of the checkpoints may have been moved:
-// see [Dir.CheckCheckpoints].
+// ignores all other names, since d may also hold the user's files. The directory of the checkpoints may have been
+// moved: see [Dir.CheckCheckpoints].
 func (d Dir) CheckLinks() error {
 	root := files.Root(d)
 	for _, e := range entriesOf(string(d)) {
@@ -126,7 +126,7 @@ func checkLinksBelow(root files.Root, name string, depth int) error {
 	return nil
 }
 
-// entriesOf returns the entries of a directory, or nil if it can't be listed. Whatever needs the directory reports that.
+// entriesOf returns the entries of a directory, or nil if it can't be listed. Its user reports that error.
 func entriesOf(dir string) []fs.DirEntry {
 	entries, _ := os.ReadDir(dir)
 	return entries

@@ -240,7 +240,8 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 	if err := write(temp); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(files.Replace(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n")), files.Publish(temp, m.Dir)); !files.Exists(m.Dir) {
+	errMark := files.Replace(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"))
+	if err := cmp.Or(errMark, files.Publish(temp, m.Dir)); !files.Exists(m.Dir) {
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil

@@ -28,6 +28,7 @@ import (
 	"gonum.org/v1/plot/vg/vgsvg"
 
 	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -70,7 +71,7 @@ func (p *Figure) render(ext string) ([]byte, error) {
 	switch ext {
 	case ".svg":
 		c := vgsvg.New(p.width, p.height)
-		p.paint(draw.New(c))
+		p.paint(draw.New(svgCanvas{c}))
 		_, err := c.WriteTo(&file)
 		const ours = "font-family:Liberation Sans" // followed by common fonts of the same widths, for machines without it
 		return bytes.ReplaceAll(file.Bytes(), []byte(ours+";"), []byte(ours+",Arial,Helvetica,sans-serif;")), err
@@ -82,6 +83,13 @@ func (p *Figure) render(ext string) ([]byte, error) {
 		return artifact.MarkPNG(file.Bytes()), nil
 	}
 	return nil, fmt.Errorf("the extension %q is not supported (want .svg or .png)", ext)
+}
+
+// svgCanvas escapes control characters, with which a file would not be XML. vgsvg escapes only the markup.
+type svgCanvas struct{ *vgsvg.Canvas }
+
+func (c svgCanvas) FillString(f font.Face, at vg.Point, line string) {
+	c.Canvas.FillString(f, at, escape.Line(line))
 }
 
 func (p *Figure) paint(c draw.Canvas) {

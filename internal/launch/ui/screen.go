@@ -2,11 +2,10 @@ package ui
 
 import (
 	"cmp"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
+	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -206,29 +205,9 @@ func Clean(line string) string {
 		switch {
 		case r == '\t':
 			return ' '
-		case isControl(r):
+		case escape.IsControl(r):
 			return '\uFFFD'
 		}
 		return r
 	}, line)
-}
-
-// isControl reports whether a character commands a terminal, or changes the direction of writing.
-func isControl(r rune) bool {
-	return unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069
-}
-
-// Escape replaces the control characters of a message by Go's escapes, such as \x1b, since a message may quote any
-// file. It keeps tabs and line ends.
-func Escape(text string) string {
-	var b strings.Builder
-	for i, r := range text {
-		endsLine := r == '\n' || strings.HasPrefix(text[i:], "\r\n")
-		if isControl(r) && r != '\t' && !endsLine {
-			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
 }

@@ -179,7 +179,7 @@ func drop(parts []part) []part {
 func join(parts []part, gap int) string {
 	texts := make([]string, len(parts))
 	for i, p := range parts {
-		texts[i] = p.text
+		texts[i] = Clean(p.text)
 	}
 	return strings.Join(texts, strings.Repeat(" ", gap))
 }

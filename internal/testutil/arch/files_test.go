@@ -10,7 +10,8 @@ import (
 // unconfined lists, by package, the functions that open a file through any symbolic link. Those of package os also have
 // no limit, and block on a named pipe.
 var unconfined = map[string][]string{
-	"os":                           {"Create", "Open", "OpenFile", "OpenInRoot", "OpenRoot", "ReadFile", "Truncate", "WriteFile"},
+	"os": strings.Fields("Create Open OpenFile OpenInRoot OpenRoot ReadFile Truncate WriteFile"),
+
 	"io/ioutil":                    {"ReadFile", "WriteFile"},
 	module + "/internal/sys/files": {"Open", "OpenRegular", "ReadFile", "ReadRegular"},
 }
