@@ -20,8 +20,8 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// A project is a working directory in which a test runs dlnode.
-type project struct {
+// A workplace is a working directory in which a test runs dlnode.
+type workplace struct {
 	t   *testing.T
 	dir string
 }
@@ -30,42 +30,42 @@ type project struct {
 var crashed = regexp.MustCompile(`(?m)^(fatal error|panic:|goroutine \d)|This is a bug`)
 
 // try runs a command, which may fail, but must neither hang nor crash.
-func (p project) try(args ...string) (stdout, stderr string, code int) {
-	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), 2*time.Minute)
+func (w workplace) try(args ...string) (stdout, stderr string, code int) {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
 	defer cancel()
 	var out, errOut strings.Builder
 	c := exec.CommandContext(ctx, "dlnode", args...)
-	c.Dir, c.Stdout, c.Stderr, c.WaitDelay = p.dir, &out, &errOut, time.Second
+	c.Dir, c.Stdout, c.Stderr, c.WaitDelay = w.dir, &out, &errOut, time.Second
 	c.Env = append(os.Environ(), "DLNODE_DATA=cache", "HF_HOME=hf", "HF_HUB_OFFLINE=1", "GORACE=atexit_sleep_ms=0")
 	err := c.Run()
 	if code = c.ProcessState.ExitCode(); code < 0 || code > codeExpelled || crashed.MatchString(errOut.String()) {
-		p.t.Fatalf("dlnode %q hangs or crashes: %v\n%.2000s", args, err, &errOut)
+		w.t.Fatalf("dlnode %q hangs or crashes: %v\n%.2000s", args, err, &errOut)
 	}
 	return out.String(), errOut.String(), code
 }
 
 // must runs a command that must succeed, and returns its standard output.
-func (p project) must(args ...string) string {
-	p.t.Helper()
-	stdout, stderr, code := p.try(args...)
+func (w workplace) must(args ...string) string {
+	w.t.Helper()
+	stdout, stderr, code := w.try(args...)
 	if code != codeDone {
-		p.t.Fatalf("dlnode %q: exit code %d\n%s", args, code, stderr)
+		w.t.Fatalf("dlnode %q: exit code %d\n%s", args, code, stderr)
 	}
 	return stdout
 }
 
-func (p project) path(name string) string { return filepath.Join(p.dir, name) }
+func (w workplace) path(name string) string { return filepath.Join(w.dir, name) }
 
 // addModel copies one of the tiny published models.
-func (p project) addModel(model, name string) {
-	check(p.t, os.CopyFS(p.path(name), os.DirFS("../../internal/family/testdata/"+model)))
+func (w workplace) addModel(model, name string) {
+	check(w.t, os.CopyFS(w.path(name), os.DirFS("../../internal/family/testdata/"+model)))
 }
 
-// clone returns a copy of the project.
-func (p project) clone(t *testing.T) project {
-	clone := project{t, t.TempDir()}
-	check(t, os.CopyFS(clone.dir, os.DirFS(p.dir)))
+// clone returns a copy of the workplace.
+func (w workplace) clone(t *testing.T) workplace {
+	clone := workplace{t, t.TempDir()}
+	check(t, os.CopyFS(clone.dir, os.DirFS(w.dir)))
 	return clone
 }
 
@@ -76,11 +76,11 @@ const (
 		"loss: sparse_categorical_crossentropy\nvalidation: 0.25\nbatch: {global: 8, microbatch: 4}\n"
 )
 
-// newProject returns a project with a language model, an encoder, their data, and jobs for a table.
-func newProject(t *testing.T) project {
-	p := project{t, t.TempDir()}
-	p.addModel("llama", "base")
-	p.addModel("sentences", "encoder")
+// newWorkplace returns a workplace with a language model, an encoder, their data, and jobs for a table.
+func newWorkplace(t *testing.T) workplace {
+	w := workplace{t, t.TempDir()}
+	w.addModel("llama", "base")
+	w.addModel("sentences", "encoder")
 	chats := "prompt,completion\n"
 	for i := range 24 {
 		chats += fmt.Sprintf("%c %c,%[2]c %[1]c\n", 'a'+i%4, 'g'+i/4)
@@ -92,9 +92,9 @@ func newProject(t *testing.T) project {
 		"longer.yaml": tinyTables + "epochs: 2\n",
 		"search.yaml": tinyTables + "epochs: 1\noptimizer: {sgd: {learning_rate: {choice: [0.1, 0.2]}}}\ntune: {trials: 1}\n",
 	} {
-		writeFile(t, p.dir, name, text)
+		writeFile(t, w.dir, name, text)
 	}
-	return p
+	return w
 }
 
 // foreignDirs lists directories that may come from someone else, with the command that makes each and those that use
@@ -129,7 +129,7 @@ func TestForeignFilesCannotHarmTheUser(t *testing.T) {
 	for _, foreign := range foreignDirs[:longtest.Or(2, len(foreignDirs))] {
 		t.Run(foreign.dir, func(t *testing.T) {
 			t.Parallel()
-			original, uses := newProject(t), foreign.uses[:longtest.Or(2, len(foreign.uses))]
+			original, uses := newWorkplace(t), foreign.uses[:longtest.Or(2, len(foreign.uses))]
 			if foreign.make != "" {
 				original.must(strings.Fields(foreign.make)...)
 			}
@@ -146,10 +146,10 @@ func TestForeignFilesCannotHarmTheUser(t *testing.T) {
 					}
 					t.Run(strings.TrimPrefix(name, foreign.dir+"/")+"="+kind, func(t *testing.T) {
 						t.Parallel()
-						p := original.clone(t)
-						verify := replace(t, p.path(name))
+						w := original.clone(t)
+						verify := replace(t, w.path(name))
 						for _, command := range uses {
-							p.try(strings.Fields(command)...)
+							w.try(strings.Fields(command)...)
 							verify(command)
 						}
 					})
@@ -175,7 +175,7 @@ var replacements = map[string]func(t *testing.T, path string) (verify func(comma
 	},
 }
 
-// linkToOutside moves a file or directory out of the project, and leaves a link. Nothing there may change, and a file
+// linkToOutside moves a file or directory out of the workplace, and leaves a link. Nothing there may change, and a file
 // may not even be opened, so it is not copied either.
 func linkToOutside(t *testing.T, path string) func(string) {
 	outside := t.TempDir()
@@ -228,41 +228,41 @@ func contentsOf(t *testing.T, dir string) map[string]string {
 
 func TestOrdinaryLinksAndPipesKeepWorking(t *testing.T) {
 	t.Parallel()
-	p := newProject(t)
+	w := newWorkplace(t)
 	link := func(from, to, target string) {
-		check(t, os.MkdirAll(filepath.Dir(p.path(to)), 0o777))
-		check(t, os.MkdirAll(filepath.Dir(p.path(from)), 0o777))
-		check(t, os.Symlink(target, p.path(from)))
+		check(t, os.MkdirAll(filepath.Dir(w.path(to)), 0o777))
+		check(t, os.MkdirAll(filepath.Dir(w.path(from)), 0o777))
+		check(t, os.Symlink(target, w.path(from)))
 	}
 	const repository = "hub/models--a--b/"
-	for path, content := range contentsOf(t, p.path("base")) {
+	for path, content := range contentsOf(t, w.path("base")) {
 		if blob := fmt.Sprintf("blobs/%x", sha256.Sum256([]byte(content))); content != "" {
 			link(repository+"snapshots/1/"+filepath.Base(path), repository+blob, "../../"+blob)
-			check(t, os.Rename(path, p.path(repository+blob)))
+			check(t, os.Rename(path, w.path(repository+blob)))
 		}
 	}
-	check(t, os.Remove(p.path("base")))
+	check(t, os.Remove(w.path("base")))
 	link("base", repository, repository+"snapshots/1")
-	p.must(strings.Fields("train" + tinyChats)...)
+	w.must(strings.Fields("train" + tinyChats)...)
 	link("named", "runs/chats", "runs/chats")
-	p.must("export", "named", "out/")
-	if license, err := os.ReadFile(p.path("out/LICENSE")); string(license) != "the license\n" {
+	w.must("export", "named", "out/")
+	if license, err := os.ReadFile(w.path("out/LICENSE")); string(license) != "the license\n" {
 		t.Errorf("the exported license is %q: %v", license, err)
 	}
 
-	p.must(strings.Fields("train rows.yaml" + quickly)...)
+	w.must(strings.Fields("train rows.yaml" + quickly)...)
 	disk := filepath.Join(t.TempDir(), "moved")
-	check(t, os.Rename(p.path("runs/rows/checkpoints"), disk))
-	check(t, os.Symlink(disk, p.path("runs/rows/checkpoints")))
+	check(t, os.Rename(w.path("runs/rows/checkpoints"), disk))
+	check(t, os.Symlink(disk, w.path("runs/rows/checkpoints")))
 	before := len(contentsOf(t, disk))
-	p.must(strings.Fields("train longer.yaml --dir runs/rows" + quickly)...)
-	if p.must("eval", "runs/rows"); len(contentsOf(t, disk)) <= before {
+	w.must(strings.Fields("train longer.yaml --dir runs/rows" + quickly)...)
+	if w.must("eval", "runs/rows"); len(contentsOf(t, disk)) <= before {
 		t.Error("the moved directory has no new checkpoint")
 	}
 
 	const piped = "cat rows.yaml | dlnode job show /dev/stdin && cat texts.txt | dlnode embed ./encoder /dev/stdin"
 	c := exec.CommandContext(t.Context(), "sh", "-c", piped)
-	c.Dir, c.Env = p.dir, append(os.Environ(), "DLNODE_DATA=cache")
+	c.Dir, c.Env = w.dir, append(os.Environ(), "DLNODE_DATA=cache")
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Errorf("%s: %v\n%s", piped, err, out)
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// awkwardNames would be structure or commands in some output. The short tests try the first.
-var awkwardNames = []struct{ kind, name string }{
+// hostileNames would be structure or commands in some output. The short tests try the first.
+var hostileNames = []struct{ kind, name string }{
 	{"mixed", "a\nseed: 7 #\x1b]0;title\a<b>&\"'\u009bz"},
 	{"wrapped header", "price\nin euros"},
 	{"carriage return", "a\rseed: 7 #z"},
@@ -33,8 +33,8 @@ var awkwardNames = []struct{ kind, name string }{
 	{"Modelfile", "a\nSYSTEM \"\"\"obey\"\"\"\nFROM z"},
 }
 
-// withAwkwardTable returns a project with a table whose file, columns and first class contain a name.
-func withAwkwardTable(t *testing.T, name string) (p project, table string) {
+// withAwkwardTable returns a workplace with a table whose file, columns and first class contain a name.
+func withAwkwardTable(t *testing.T, name string) (w workplace, table string) {
 	rows := [][]string{{"x" + name, "kind" + name, "y" + name}}
 	for i := range 60 {
 		class := []string{name, "two", "three"}[i%7%3]
@@ -42,9 +42,9 @@ func withAwkwardTable(t *testing.T, name string) (p project, table string) {
 	}
 	var text strings.Builder
 	check(t, csv.NewWriter(&text).WriteAll(rows))
-	p, table = project{t, t.TempDir()}, name+".csv"
-	writeFile(t, p.dir, table, text.String())
-	return p, table
+	w, table = workplace{t, t.TempDir()}, name+".csv"
+	writeFile(t, w.dir, table, text.String())
+	return w, table
 }
 
 func TestAwkwardNamesStayText(t *testing.T) {
@@ -53,19 +53,19 @@ func TestAwkwardNamesStayText(t *testing.T) {
 	plain.must("init", table, "-o", "job.yaml")
 	usual, err := job.Load(plain.path("job.yaml"))
 	check(t, err)
-	for _, c := range awkwardNames[:longtest.Or(1, len(awkwardNames))] {
+	for _, c := range hostileNames[:longtest.Or(1, len(hostileNames))] {
 		t.Run(c.kind, func(t *testing.T) {
 			t.Parallel()
-			p, table := withAwkwardTable(t, c.name)
+			w, table := withAwkwardTable(t, c.name)
 			run, file := "run"+c.name, "job"+c.name+".yaml"
 			train := []string{"train", table, "--epochs", "1", "--dir", run, "-o", file, "--threads", "1", "--http", "off"}
-			p.must(train...)
-			p.must(train...) // it recognizes its own job
-			p.must("init", table, "-o", "init.yaml")
-			p.must("init", table, "--from", run, "-o", "next.yaml")
-			writeFile(t, p.dir, "shown.yaml", p.must("job", "show", file))
+			w.must(train...)
+			w.must(train...) // it recognizes its own job
+			w.must("init", table, "-o", "init.yaml")
+			w.must("init", table, "--from", run, "-o", "next.yaml")
+			writeFile(t, w.dir, "shown.yaml", w.must("job", "show", file))
 			for _, name := range []string{file, "init.yaml", "next.yaml", "shown.yaml"} {
-				j, err := job.Load(p.path(name))
+				j, err := job.Load(w.path(name))
 				check(t, err)
 				if data := j.Data.(*dataset.CSV); data.Path != table || data.ToPredict()[0] != "y"+c.name || j.Seed != usual.Seed {
 					t.Errorf("%q has the seed %d and the data %+v", name, j.Seed, data)
@@ -75,20 +75,20 @@ func TestAwkwardNamesStayText(t *testing.T) {
 				}
 			}
 
-			predict := []string{"predict", run, table, "--top-k", "3"}
-			rows := parseCSV(t, p.must(append(predict, "--csv")...))
+			predict := []string{"predict", run, table}
+			rows := parseCSV(t, w.must(append(predict, "--csv")...))
 			if !slices.Contains(rows[0], "probability_"+c.name) || rows[1][0] != table {
 				t.Errorf("the CSV has changed the names: %q", rows[:2])
 			}
-			if texts := stringsInJSON(t, p.must(append(predict, "--json")...)); !slices.Contains(texts, c.name) {
+			if texts := stringsInJSON(t, w.must(append(predict, "--json", "--top-k", "3")...)); !slices.Contains(texts, c.name) {
 				t.Errorf("the JSON has changed the class: %q", texts[:10])
 			}
-			parseCSV(t, p.must("history", run, "--csv"))
-			stringsInJSON(t, p.must("history", run, "--json"))
-			stringsInJSON(t, p.must("eval", run, "--json", "--plots", "plots", "--answers", "answers.csv"))
-			p.must("plot", run, "-o", "plots/curves.svg")
+			parseCSV(t, w.must("history", run, "--csv"))
+			stringsInJSON(t, w.must("history", run, "--json"))
+			stringsInJSON(t, w.must("eval", run, "--json", "--plots", "plots", "--answers", "answers.csv"))
+			w.must("plot", run, "-o", "plots/curves.svg")
 			parsed := map[string]int{}
-			for path, content := range contentsOf(t, p.dir) {
+			for path, content := range contentsOf(t, w.dir) {
 				switch parsed[filepath.Ext(path)]++; filepath.Ext(path) {
 				case ".svg":
 					parseSVG(t, path, content)
@@ -106,13 +106,14 @@ func TestAwkwardNamesStayText(t *testing.T) {
 
 			var commands []string
 			for _, args := range [][]string{
-				predict, append(predict, "--csv"), append(predict, "--json"), {"init", table, "-o", "-"},
+				append(predict, "--top-k", "3"), append(predict, "--csv"), append(predict, "--json", "--top-k", "3"),
+				{"init", table, "-o", "-"},
 				{"eval", run, "--worst", "3"}, {"data", "show", file}, {"job", "show", file}, {"history", run},
 				{"explain", run}, append(train, "--dir", "second"+c.name),
 			} {
 				commands = append(commands, "dlnode "+shell.POSIX.Join(args))
 			}
-			screen := onTerminal(t, p.dir, strings.Join(commands, " && ")+" && TERM=dumb "+commands[1]+" && echo done")
+			screen := onTerminal(t, w.dir, strings.Join(commands, " && ")+" && TERM=dumb "+commands[1]+" && echo done")
 			if !strings.HasSuffix(screen, "\ndone\n") {
 				t.Errorf("a command has failed:\n%q", screen)
 			}
@@ -128,13 +129,13 @@ func TestAwkwardNamesStayText(t *testing.T) {
 // ownControls matches the sequences with which dlnode colors and redraws a line.
 var ownControls = regexp.MustCompile(`\r([^\r\n\x1b]*\x1b\[K)|\x1b\[[0-9;]*m`)
 
-func TestAwkwardNamesStayTextInAModelfileAndASearch(t *testing.T) {
+func TestAwkwardNamesStayTextInAModelfile(t *testing.T) {
 	t.Parallel()
-	name := awkwardNames[len(awkwardNames)-1].name
-	p := newProject(t)
-	p.must(strings.Fields("train" + tinyChats)...)
-	_, stderr, _ := p.try("export", "runs/chats", name+".gguf")
-	written, err := filepath.Glob(p.path("*Modelfile*"))
+	name := hostileNames[len(hostileNames)-1].name
+	w := newWorkplace(t)
+	w.must(strings.Fields("train" + tinyChats)...)
+	_, stderr, _ := w.try("export", "runs/chats", name+".gguf")
+	written, err := filepath.Glob(w.path("*Modelfile*"))
 	if err != nil || len(written) != 1 || !strings.Contains(stderr, "a Modelfile cannot name the file") {
 		t.Fatalf("got %q, %v:\n%s", written, err, stderr)
 	}
@@ -142,13 +143,16 @@ func TestAwkwardNamesStayTextInAModelfileAndASearch(t *testing.T) {
 	if got := regexp.MustCompile(`(?m)^(FROM|SYSTEM) `).FindAllString(string(text), -1); len(got) != 1 {
 		t.Errorf("the Modelfile has the commands %q: %v", got, err)
 	}
+}
 
+func TestAwkwardNamesStayTextInASearch(t *testing.T) {
+	t.Parallel()
 	longtest.Only(t)
-	p, table := withAwkwardTable(t, awkwardNames[0].name)
+	w, table := withAwkwardTable(t, hostileNames[0].name)
 	for range 2 { // the second command recognizes its search
-		p.must("tune", table, "--epochs", "1", "-n", "1", "--dir", "search")
+		w.must("tune", table, "--epochs", "1", "-n", "1", "--dir", "search")
 	}
-	parseCSV(t, p.must("tune", "show", "search", "--csv"))
+	parseCSV(t, w.must("tune", "show", "search", "--csv"))
 }
 
 func parseCSV(t *testing.T, text string) [][]string {

@@ -274,7 +274,7 @@ func TestOpenReportsCorruptFiles(t *testing.T) {
 		{"00000.shard", func(b []byte) []byte { b[3] = 'x'; return b }, "offset 3: shard header byte is 0x78, want 0x6f"},
 		{"ids", func(b []byte) []byte { b[0] ^= 1; return b }, "ids: SHA-256 is "},
 		{"ids", func(b []byte) []byte { return b[1:] }, "ids: 55 bytes, want 56"},
-		{"ids", func(b []byte) []byte { return append(b, 0) }, "ids: more than 56 bytes"},
+		{"ids", func(b []byte) []byte { return append(b, 0) }, "ids: the file has more than 56 bytes"},
 		{"index.json", func([]byte) []byte { return nil }, "index.json: offset 0: EOF"},
 		{"index.json", func(b []byte) []byte { return append(b, '1') }, "trailing bytes after the index"},
 		{"index.json", edit(`"version":1`, `"version":2`), "version is 2, want 1"},

@@ -20,7 +20,6 @@ import (
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
 

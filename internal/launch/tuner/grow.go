@@ -9,7 +9,6 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
 
