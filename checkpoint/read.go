@@ -174,6 +174,8 @@ func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
 		if isIndexed(a.base) {
 			snap.BaseIndex = pieces.Index{}
 		}
+	} else if err := files.CheckSize(f.Size/4, f.Size); err != nil { // less than its tensors take, even in 16 bits
+		return errors.Join(fmt.Errorf("%s: %w", join(path, f.Name), err), r.Close())
 	}
 	decoder, _, err := s.decoderFor(r)
 	if err != nil {

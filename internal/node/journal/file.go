@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // file is a journal that is open for appending.
@@ -34,32 +34,9 @@ func (f osFile) size() (int64, error) {
 	return info.Size(), nil
 }
 
-var errNotRegular = errors.New("not a regular file, but a link or a special file; remove it")
-
-// openFile opens or creates a journal. A run directory may come from someone else, so it must be a regular file.
+// openFile opens or creates a journal, which must be a regular file and no link.
 func openFile(path string) (*os.File, error) {
-	const flags = os.O_RDWR | os.O_APPEND
-	found, err := os.Lstat(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return os.OpenFile(path, flags|os.O_CREATE|os.O_EXCL, 0o666) // which follows no link
-	case err != nil:
-		return nil, err
-	case !found.Mode().IsRegular():
-		return nil, &fs.PathError{Op: "open", Path: path, Err: errNotRegular}
-	}
-	f, err := os.OpenFile(path, flags, 0)
-	if err != nil {
-		return nil, err
-	}
-	opened, err := f.Stat()
-	if err == nil && !os.SameFile(found, opened) {
-		err = fmt.Errorf("%s was replaced while it was opened", path)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return files.OpenStoredFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o666)
 }
 
 // AppendLines appends text to a journal, and returns the part that the disk has rejected.

@@ -34,10 +34,7 @@ var outsideRuns = strings.Fields(`
 	internal/launch/host/keep_report.go internal/node/swarm/cache.go ` +
 
 	// Generators.
-	`internal/compute/kernel/gen/ deploy/k8s/check/ ` +
-
-	// Not yet converted.
-	`internal/node/journal/writer.go`)
+	`internal/compute/kernel/gen/ deploy/k8s/check/`)
 
 // namedByTheUser lists the files that may use the functions of package files, because they also open a path that the
 // user or the data has named.
