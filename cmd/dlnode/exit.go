@@ -58,7 +58,7 @@ func codeOf(err error) int {
 		return codeFailed
 	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[remote.DeniedError](err), is[locate.AmbiguousError](err):
 		return codeUsage
-	case is[run.DataError](err), is[run.StateError](err), is[task.SampleError](err), files.IsRefusal(err):
+	case is[run.DataError](err), is[run.StateError](err), is[task.SampleError](err):
 		return codeData
 	case is[*train.StrangerError](err), is[*train.OtherTrajectoryError](err), is[tuner.MismatchError](err),
 		errors.Is(err, cluster.ErrSecret), errors.Is(err, infer.ErrIncompatible):
@@ -121,6 +121,9 @@ func (m *Main) fail(err error) int {
 	}
 	if !errors.Is(err, runner.ErrLeft) {
 		m.stderr.messagef("%s%v\n", prefix, err)
+	}
+	if files.IsRefusal(err) { // a restart would find the same file
+		return cmp.Or(codeOf(err), codeData)
 	}
 	return cmp.Or(codeOf(err), codeFailed)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Readers of a model directory differ in their defaults, and in the spellings that they know. An export therefore states each setting
@@ -143,7 +144,7 @@ func (r *Run) addInputFiles(all contents) (err error) {
 	}
 	for name, text := range texts {
 		if !isInputFile(name) {
-			return fmt.Errorf("the run lists %q among the files of its model, but a model has no such file", name)
+			return fmt.Errorf("the run lists %q for the export: %w", name, files.Refusal("a model has no such file"))
 		}
 		all[name] = strings.NewReader(text)
 		if path.Ext(name) == ".json" && name != tokenizerFile {
