@@ -24,7 +24,7 @@ var outsideRuns = strings.Fields(`
 	// Data, whose links are the user's, and its cache.
 	`dataset/archive/ dataset/table/ dataset/store_cache.go internal/engine/samples/reader.go
 	internal/data/arrays/ internal/data/digits/ internal/data/download/ internal/data/guess/ internal/data/parts/
-	internal/data/source/ ` +
+	internal/data/compressed/ internal/data/source/ ` +
 
 	// Outputs that the user names, the user's configuration, and directories that only dlnode creates.
 	`cmd/dlnode/output_files.go cmd/dlnode/cmd_bench.go cmd/dlnode/cmd_demo.go cmd/dlnode/cmd_manual.go
