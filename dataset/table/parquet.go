@@ -60,6 +60,7 @@ func parquetSize(in io.ReaderAt, size int64) Size {
 // parquetFile reads the row groups of a file in order. A row group depends on no other.
 type parquetFile struct {
 	file     *parquet.File
+	memory   pageMemory
 	names    []string
 	columns  []*parquetColumn
 	builders []*columnar.Builder // those of the columns
@@ -88,6 +89,9 @@ func openParquetFile(in io.ReaderAt, size int64, options ...parquet.FileOption) 
 			err = fmt.Errorf("the Parquet file is corrupt: %v", r)
 		}
 	}()
+	if err := checkFooter(in, size); err != nil {
+		return nil, err
+	}
 	options = append(options, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 	f, err := parquet.OpenFile(in, size, options...)
 	if err != nil {
@@ -181,15 +185,15 @@ func (p *parquetFile) nextGroup() error {
 	}
 	group := p.file.RowGroups()[p.group]
 	p.group, p.left = p.group+1, group.NumRows()
-	chunks := group.ColumnChunks()
+	next := 0 // the index of a leaf among all
 	for _, c := range p.columns {
-		if len(chunks) < len(c.leaves) {
+		if next+len(c.leaves) > len(group.ColumnChunks()) {
 			return fmt.Errorf("the Parquet file is corrupt: row group %d lacks column %s", p.group, c.root.Name())
 		}
-		for i, leaf := range c.leaves {
-			leaf.pages = chunks[i].Pages()
+		for _, leaf := range c.leaves {
+			leaf.pages = p.pagesOf(p.group-1, next, p.file)
+			next++
 		}
-		chunks = chunks[len(c.leaves):]
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ type parquetColumn struct {
 
 	odd, blank bool // whether mayBeMalformed and mayBeSkipped are true of some value of the block
 	entry      [1]parquet.Value
+	excess     int // bytes that have been cut off the current field
 }
 
 // columnBuffers is the memory of a column, whose content is valid for one block.
@@ -177,6 +178,7 @@ func (p *parquetColumn) addEntry(leaf *parquetLeaf, d parquet.Dictionary, entry 
 
 // addValue converts the values of the next row to a value of the block, and returns its number.
 func (p *parquetColumn) addValue(width int) (uint16, error) {
+	p.excess = 0
 	p.cell = p.appendCell(p.cell[:0], p.root)
 	if isWord(p.cell, width) { // fast path
 		return p.AddValue(p.cell)
@@ -245,9 +247,21 @@ func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
 	b = p.appendElement(append(b, '['), c)
 	for c.peek().RepetitionLevel() == c.MaxRepetitionLevel() {
 		b = p.appendElement(append(b, ','), c)
-		b = b[:min(len(b), MaxRow+1)] // such a row is malformed
+		if len(b) > MaxRow+1 {
+			b = p.truncate(b)
+		}
 	}
 	return append(b, ']')
+}
+
+// truncate shortens a field whose row is malformed, since it is too long. Far beyond that, it ends the file.
+func (p *parquetColumn) truncate(b []byte) []byte {
+	if p.excess += len(b) - (MaxRow + 1); p.excess > MaxRow {
+		for _, leaf := range p.leaves {
+			leaf.values, leaf.err = nil, errLongList
+		}
+	}
+	return b[:MaxRow+1]
 }
 
 // appendElement appends one occurrence of a column as JSON.

@@ -138,14 +138,13 @@ func (f *Footer) Read(
 	}
 	p := &parquetFile{file: f.file, features: all.features, categorical: map[int]bool{}, group: group + 1, wanted: wanted}
 	defer func() { err = errors.Join(err, p.close()) }()
-	chunks := f.file.RowGroups()[group].ColumnChunks()
 	for i, c := range columns {
 		column := &parquetColumn{constant: []byte(c.Constant)}
 		if c.Index >= 0 {
 			column, p.categorical[i] = all.columns[c.Index], all.categorical[c.Index]
 			off, _ := f.Extent(group, c.Index)
 			for k, leaf := range column.leaves {
-				leaf.pages = chunks[f.leaves[c.Index]+k].(*parquet.FileColumnChunk).PagesFrom(shifted{c.Content, off})
+				leaf.pages = p.pagesOf(group, f.leaves[c.Index]+k, shifted{c.Content, off})
 			}
 		}
 		p.names, p.columns = append(p.names, c.Name), append(p.columns, column)
