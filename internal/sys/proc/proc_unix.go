@@ -72,3 +72,6 @@ func Prompting(child *exec.Cmd) {
 	child.Path = "/bin/sh"
 	child.Cancel = func() error { return child.Process.Signal(syscall.SIGTERM) }
 }
+
+// IsGone reports whether it is certain that no process has this ID.
+func IsGone(pid int) bool { return pid > 0 && syscall.Kill(pid, 0) == syscall.ESRCH }

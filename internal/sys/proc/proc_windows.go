@@ -101,3 +101,14 @@ func CanPrompt() bool {
 
 // Prompting prepares a child that shares the console to ask questions. A new process group ignores Ctrl-C.
 func Prompting(child *exec.Cmd) { Detach(child) }
+
+// IsGone reports whether it is certain that no process has this ID.
+func IsGone(pid int) bool {
+	process, err := windows.OpenProcess(windows.SYNCHRONIZE, false, uint32(pid))
+	if err != nil {
+		return pid > 0 && err == windows.ERROR_INVALID_PARAMETER
+	}
+	defer windows.CloseHandle(process)
+	event, err := windows.WaitForSingleObject(process, 0) // a handle of its parent keeps the ID of an ended process
+	return err == nil && event == windows.WAIT_OBJECT_0
+}
