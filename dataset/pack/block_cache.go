@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/paging"
 )
@@ -23,7 +24,7 @@ import (
 // consecutively. After Reader.Localize, all entries may rotate.
 type blockCache struct {
 	index *Index
-	file  *os.File
+	file  atomic.Pointer[os.File]
 	size  int64           // length of an entry
 	where []atomic.Uint64 // by block: entry number plus one, verified bit and the entry's turn; 0 if not cached
 
@@ -35,6 +36,7 @@ type blockCache struct {
 	put   []byte     // write buffer for one entry
 
 	allRotate bool // no entry is resident
+	closed    bool
 }
 
 const (
@@ -57,7 +59,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.file = f
+	s.file.Store(f)
 	paging.ReadsAtRandom(f)
 	if err = f.Truncate(int64(n) * s.size); err == nil {
 		err = s.restore()
@@ -72,7 +74,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 func (s *blockCache) restore() error {
 	head := make([]byte, entryHead)
 	for place := len(s.owner) - 1; place >= 0; place-- {
-		if _, err := s.file.ReadAt(head, int64(place)*s.size); err != nil && !errors.Is(err, io.EOF) {
+		if _, err := s.file.Load().ReadAt(head, int64(place)*s.size); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
 		b := binary.LittleEndian.Uint64(head)
@@ -121,28 +123,26 @@ func (s *blockCache) offset(entry uint64, i int) int64 {
 
 func (s *blockCache) prefetch(i int) {
 	if at := s.where[i/s.index.PerBlock].Load(); at&verified != 0 {
-		paging.WillNeed(s.file, s.offset(at, i), s.index.span(i, 1))
+		paging.WillNeed(s.file.Load(), s.offset(at, i), s.index.span(i, 1))
 	}
 }
 
-func (s *blockCache) record(i int, rec []byte) (here bool, err error) {
+func (s *blockCache) record(i int, rec []byte) (here bool) {
 	b := i / s.index.PerBlock
 	at := s.where[b].Load()
 	if at&verified == 0 {
-		return false, nil
+		return false
 	}
-	if _, err := s.file.ReadAt(rec, s.offset(at, i)); err != nil {
-		return false, fmt.Errorf("%s: record %d: %w", s.file.Name(), i, err)
-	}
-	return s.where[b].Load() == at, nil // false if the block was evicted meanwhile
+	_, err := s.file.Load().ReadAt(rec, s.offset(at, i))
+	return err == nil && s.where[b].Load() == at // false if the block was evicted meanwhile
 }
 
 func (s *blockCache) block(b int, dst []byte) error {
 	at := s.where[b].Load()
 	if at == 0 {
-		return fmt.Errorf("%s: block %d: %w", s.file.Name(), b, fs.ErrNotExist)
+		return fmt.Errorf("%s: block %d: %w", s.file.Load().Name(), b, fs.ErrNotExist)
 	}
-	_, err := s.file.ReadAt(dst, placeOf(at)*s.size+entryHead)
+	_, err := s.file.Load().ReadAt(dst, placeOf(at)*s.size+entryHead)
 	if err == nil {
 		err = s.index.check(b, dst)
 	}
@@ -151,7 +151,7 @@ func (s *blockCache) block(b int, dst []byte) error {
 		return nil
 	}
 	s.drop(b, at)
-	return fmt.Errorf("%s: %w", s.file.Name(), err)
+	return fmt.Errorf("%s: %w", s.file.Load().Name(), err)
 }
 
 // drop evicts a corrupt block.
@@ -183,13 +183,30 @@ func (s *blockCache) keep(b int, block []byte) error {
 	place := s.makeRoom()
 	s.turn[place]++
 	s.put = append(binary.LittleEndian.AppendUint64(s.put[:0], uint64(b)+1), block...)
-	if _, err := s.file.WriteAt(s.put, int64(place)*s.size); err != nil {
+	if _, err := s.file.Load().WriteAt(s.put, int64(place)*s.size); err != nil {
 		s.free = append(s.free, place)
+		if !disk.IsFull(err) && !s.closed {
+			s.reopen()
+		}
 		return err
 	}
 	s.owner[place] = b
 	s.where[b].Store(s.entry(place) | verified)
 	return nil
+}
+
+// reopen replaces a descriptor that may not have outlived the restart of its server. The garbage collector closes the
+// old one, which other goroutines may still use.
+func (s *blockCache) reopen() {
+	f, err := files.OpenStoredFile(s.file.Load().Name(), os.O_RDWR, 0)
+	if err != nil { // the next write fails too, and tries again
+		return
+	}
+	paging.ReadsAtRandom(f)
+	s.file.Store(f)
+	for b := range s.where {
+		s.where[b].And(^uint64(verified))
+	}
 }
 
 // makeRoom returns a vacant entry.
@@ -208,4 +225,9 @@ func (s *blockCache) makeRoom() int {
 	return place
 }
 
-func (s *blockCache) close() error { return s.file.Close() }
+func (s *blockCache) close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	return s.file.Load().Close()
+}

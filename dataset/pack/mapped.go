@@ -31,8 +31,8 @@ func (s *shards) mapSmallRecords() {
 		return
 	}
 	var all [][]byte
-	for n, f := range s.files {
-		b, unmap, err := paging.Map(f, int(x.shardBytes(n)))
+	for n := range s.files {
+		b, unmap, err := paging.Map(s.files[n].Load().File, int(x.shardBytes(n)))
 		if err != nil {
 			return
 		}

@@ -2,7 +2,9 @@ package pack
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -46,7 +48,7 @@ func readTruncated(t *testing.T, record int, lost int64) {
 	}
 	r.Prefetch(record)
 	_, err = r.Read(record, make([]byte, r.RecordLen()))
-	if err == nil || !strings.Contains(err.Error(), fmt.Sprint("record ", record)) {
+	if !errors.Is(err, io.EOF) || !strings.Contains(err.Error(), shardName(0)) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -36,8 +36,8 @@ type Reader struct {
 
 // store holds the local blocks of a pack.
 type store interface {
-	// record fills rec with record i, if its block is local and verified.
-	record(i int, rec []byte) (here bool, err error)
+	// record fills rec with record i, if its block is local, verified and readable. Otherwise block reports why not.
+	record(i int, rec []byte) (here bool)
 	// block fills dst with block b and verifies it. It fails if the block is missing or corrupt.
 	block(b int, dst []byte) error
 	// wants reports whether block b appears to be missing and could be stored without evicting another.
@@ -183,12 +183,10 @@ func (r *Reader) ReadContext(ctx context.Context, i int, rec []byte) (payload []
 		panic(fmt.Sprintf("pack: record %d of %d into %d bytes, want %d", i, r.index.Records, len(rec), r.index.Record))
 	}
 	rec = rec[:r.index.span(i, 1)]
-	here, err := r.store.record(i, rec)
-	if !here && err == nil {
-		err = r.readUnverified(ctx, i, rec)
-	}
-	if err != nil {
-		return nil, err
+	if !r.store.record(i, rec) {
+		if err := r.readUnverified(ctx, i, rec); err != nil {
+			return nil, err
+		}
 	}
 	return rec[idSize:], r.checkID(i, rec)
 }
@@ -208,8 +206,8 @@ func (r *Reader) readUnverified(ctx context.Context, i int, rec []byte) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if here, err := r.store.record(i, rec); here || err != nil {
-			return err
+		if r.store.record(i, rec) {
+			return nil
 		}
 	}
 }

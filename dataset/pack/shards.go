@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -16,31 +17,72 @@ import (
 type shards struct {
 	r     *Reader
 	index *Index
-	files []*os.File
-	seen  []atomic.Uint32 // one bit per verified block
+	files []atomic.Pointer[shardFile]
+
+	flag    int                                         // of os.OpenFile
+	prepare func(x *Index, shard int, f *os.File) error // is called for each file that is opened
 
 	mapped  mapping
 	trusted bool // see Reader.Trust
+
+	mu     sync.Mutex // guards closed, and the replacement of files
+	closed bool
 }
 
-func newShards(r *Reader) *shards {
-	return &shards{r: r, index: r.index, seen: make([]atomic.Uint32, len(r.index.Blocks)/32+1)}
+// shardFile is an open file of a shard, with what is known about its content.
+type shardFile struct {
+	*os.File
+	seen     []atomic.Uint32 // one bit per verified block
+	reopened bool            // it follows a failed read, and is neither trusted nor mapped
 }
+
+func newShards(r *Reader) *shards { return &shards{r: r, index: r.index} }
 
 // open opens the files with the flags of [os.OpenFile], and calls prepare for each.
 func (s *shards) open(flag int, prepare func(x *Index, shard int, f *os.File) error) error {
+	s.flag, s.prepare = flag, prepare
 	for n := range s.index.shards() {
-		f, err := openShard(filepath.Join(s.r.dir, shardName(n)), flag)
+		f, err := s.openFile(n)
 		if err != nil {
 			return err
 		}
-		s.files = append(s.files, f)
-		paging.ReadsAtRandom(f)
-		if err := prepare(s.index, n, f); err != nil {
-			return err
-		}
+		s.files = append(s.files, atomic.Pointer[shardFile]{})
+		s.files[n].Store(s.newFile(n, f, false))
 	}
 	return nil
+}
+
+func (s *shards) openFile(n int) (*os.File, error) {
+	f, err := openShard(filepath.Join(s.r.dir, shardName(n)), s.flag)
+	if err != nil {
+		return nil, err
+	}
+	paging.ReadsAtRandom(f)
+	if err := s.prepare(s.index, n, f); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func (s *shards) newFile(n int, f *os.File, reopened bool) *shardFile {
+	blocks := s.index.shardRecords(n)/s.index.PerBlock + 1
+	return &shardFile{f, make([]atomic.Uint32, blocks/32+1), reopened}
+}
+
+// reopen replaces the file of shard n after an error, since its server may have restarted, or the file may have been
+// copied again. All its blocks must then be verified again. The garbage collector closes the old descriptor, which
+// other goroutines may still use.
+func (s *shards) reopen(n int, failed *shardFile) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.files[n].Load() != failed {
+		return
+	}
+	f, err := s.openFile(n)
+	if err != nil { // the next read reports the outage
+		f = failed.File
+	}
+	s.files[n].Store(s.newFile(n, f, true))
 }
 
 // openShard opens a file of packed data, which may be a link like any data, or of a cache, which is written.
@@ -80,78 +122,91 @@ func formatShard(x *Index, s int, f *os.File) error {
 	return f.Truncate(x.shardBytes(s))
 }
 
-func (s *shards) checked(b int) bool { return s.seen[b/32].Load()&(1<<(b%32)) != 0 }
+// fileOf returns the file that has block b, and the number of the block within it.
+func (s *shards) fileOf(b int) (f *shardFile, within int) {
+	perShard := s.index.PerShard / s.index.PerBlock
+	return s.files[b/perShard].Load(), b % perShard
+}
 
-func (s *shards) mark(b int) { s.seen[b/32].Or(1 << (b % 32)) }
+func (f *shardFile) checked(b int) bool { return f.seen[b/32].Load()&(1<<(b%32)) != 0 }
 
-// readAt fills dst with the bytes starting at record i.
-func (s *shards) readAt(i int, dst []byte) error {
+func (f *shardFile) mark(b int) { f.seen[b/32].Or(1 << (b % 32)) }
+
+// readAt fills dst with the bytes of f starting at record i. After an error, the shard has another shardFile.
+func (s *shards) readAt(f *shardFile, i int, dst []byte) error {
 	n, off := s.index.place(i)
-	got, err := s.files[n].ReadAt(dst, off)
+	got, err := f.ReadAt(dst, off)
 	if got == len(dst) {
 		return nil // io.EOF may come with the last byte
 	}
-	return fmt.Errorf("%s: offset %d: record %d: %w", s.files[n].Name(), off, i, err)
+	s.reopen(n, f)
+	return fmt.Errorf("%s: offset %d: record %d: %w", f.Name(), off, i, err)
 }
 
-func (s *shards) record(i int, rec []byte) (here bool, err error) {
-	if !s.checked(i / s.index.PerBlock) {
-		return false, nil
-	}
-	if s.mapped.read(s.index, i, rec) {
-		return true, nil
-	}
-	return true, s.readAt(i, rec)
+func (s *shards) record(i int, rec []byte) (here bool) {
+	f, within := s.fileOf(i / s.index.PerBlock)
+	return f.checked(within) && (!f.reopened && s.mapped.read(s.index, i, rec) || s.readAt(f, i, rec) == nil)
 }
 
 func (s *shards) block(b int, dst []byte) error {
 	first := b * s.index.PerBlock
-	if err := s.readAt(first, dst); err != nil {
-		return err
+	f, within := s.fileOf(b)
+	if s.readAt(f, first, dst) != nil {
+		f, _ = s.fileOf(b)
+		if err := s.readAt(f, first, dst); err != nil {
+			return err
+		}
 	}
-	if !s.trusted && s.index.check(b, dst) != nil {
-		n, off := s.index.place(first)
+	if trusted := s.trusted && !f.reopened; !trusted && s.index.check(b, dst) != nil {
+		_, off := s.index.place(first)
 		return fmt.Errorf("%s: offset %d: block %d (records %d to %d) is corrupt: its SHA-256 does not match the index",
-			s.files[n].Name(), off, b, first, first+s.index.blockRecords(b)-1)
+			f.Name(), off, b, first, first+s.index.blockRecords(b)-1)
 	}
-	s.mark(b)
+	f.mark(within)
 	return nil
 }
 
 // wants checks the first id of the block, which does not match in a hole.
 func (s *shards) wants(b int) bool {
-	if s.checked(b) {
+	f, within := s.fileOf(b)
+	if f.checked(within) {
 		return false
 	}
 	var id [idSize]byte
 	first := b * s.index.PerBlock
-	return s.readAt(first, id[:]) != nil || binary.LittleEndian.Uint64(id[:]) != s.r.ID(first)
+	return s.readAt(f, first, id[:]) != nil || binary.LittleEndian.Uint64(id[:]) != s.r.ID(first)
 }
 
 func (s *shards) keep(b int, block []byte) error {
-	n, off := s.index.place(b * s.index.PerBlock)
-	if _, err := s.files[n].WriteAt(block, off); err != nil {
+	f, within := s.fileOf(b)
+	_, off := s.index.place(b * s.index.PerBlock)
+	if _, err := f.WriteAt(block, off); err != nil {
 		return err
 	}
-	s.mark(b)
+	f.mark(within)
 	return nil
 }
 
 func (s *shards) prefetch(i int) {
+	b := i / s.index.PerBlock
+	f, within := s.fileOf(b)
 	first, length := i, s.index.span(i, 1)
-	if b := i / s.index.PerBlock; !s.checked(b) { // the whole block will be read
+	if !f.checked(within) { // the whole block will be read
 		first, length = b*s.index.PerBlock, int64(s.index.blockBytes(b))
-	} else if s.mapped.prefetch(s.index, i) {
+	} else if !f.reopened && s.mapped.prefetch(s.index, i) {
 		return
 	}
-	n, off := s.index.place(first)
-	paging.WillNeed(s.files[n], off, length)
+	_, off := s.index.place(first)
+	paging.WillNeed(f.File, off, length)
 }
 
 func (s *shards) close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
 	errs := []error{s.mapped.close()}
-	for _, f := range s.files {
-		errs = append(errs, f.Close())
+	for n := range s.files {
+		errs = append(errs, s.files[n].Load().Close())
 	}
 	return errors.Join(errs...)
 }
