@@ -15,7 +15,10 @@ import (
 // Lock is held by the process that uses a run directory, since two processes would both write its journal. The system
 // releases it when the process ends, even after kill -9. The file stays, because a process that removed it could remove
 // the lock file of the next process.
-type Lock struct{ file io.Closer }
+type Lock struct {
+	file          io.Closer
+	stopHeartbeat func()
+}
 
 // InUseError is the error of Acquire for a directory that another process uses.
 type InUseError struct {
@@ -32,8 +35,8 @@ func (e *InUseError) Error() string {
 }
 
 // Acquire creates the directory if necessary and locks it. what describes this process, such
-// as "node a". It does not wait: the error is an *InUseError if another process has the lock. On a file
-// system without locks, it locks nothing. It rejects a directory that fails [Dir.CheckLinks].
+// as "node a". The error is an *InUseError if another process has the lock, or shows by its heartbeat that it has
+// only lost it. Acquire rejects a directory that fails [Dir.CheckLinks].
 func Acquire(dir, what string) (*Lock, error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
@@ -43,10 +46,9 @@ func Acquire(dir, what string) (*Lock, error) {
 	}
 	path := filepath.Join(dir, LockName)
 	file, err := files.Lock(path, os.O_CREATE)
-	l := &Lock{file}
+	l := &Lock{file, func() {}}
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		return l, nil
+	case errors.Is(err, errors.ErrUnsupported): // the heartbeat is the only evidence
 	case errors.Is(err, files.ErrLocked):
 		return nil, &InUseError{dir, readHolder(path)}
 	case files.IsRefusal(err):
@@ -54,9 +56,14 @@ func Acquire(dir, what string) (*Lock, error) {
 	case err != nil:
 		return nil, fmt.Errorf("run directory: lock %s: %w", path, err)
 	}
+	if isBeating(path) {
+		_ = l.Release() // nothing was written
+		return nil, &InUseError{dir, readHolder(path)}
+	}
 	if err := writeHolder(path, what); err != nil {
 		return nil, fmt.Errorf("run directory: %w", errors.Join(err, l.Release()))
 	}
+	l.stopHeartbeat = startHeartbeat(path)
 	_ = files.SweepDir(dir) // leftovers of killed processes only cost space
 	return l, nil
 }
@@ -77,11 +84,14 @@ func Share(dir, what string) (*Lock, error) {
 		return nil, &InUseError{dir, readHolder(path)}
 	}
 	_ = writeHolder(path, what) // only for messages; SMB rejects writes to a locked file
-	return &Lock{file}, nil
+	return &Lock{file, func() {}}, nil
 }
 
 // Release releases the lock. A second call does nothing.
-func (l *Lock) Release() error { return l.file.Close() }
+func (l *Lock) Release() error {
+	l.stopHeartbeat()
+	return l.file.Close()
+}
 
 // Windows locks the first byte of the file against reading, so the holder is stored after it, in a fixed-length field: no
 // process has to truncate the file.
@@ -101,13 +111,16 @@ func writeHolder(path, what string) error {
 	return errors.Join(err, f.Close())
 }
 
-func readHolder(path string) string {
+func readHolder(path string) string { return readField(path, holderAt, holderLen) }
+
+// readField returns a part of a lock file, or "" if it cannot be read.
+func readField(path string, at int64, length int) string {
 	f, err := files.OpenStored(path)
 	if err != nil {
-		return "" // only for the message
+		return ""
 	}
 	defer f.Close()
-	b := make([]byte, holderLen)
-	n, _ := f.ReadAt(b, holderAt)
+	b := make([]byte, length)
+	n, _ := f.ReadAt(b, at)
 	return strings.TrimSpace(string(b[:n]))
 }

@@ -48,11 +48,17 @@ func TestALockDiesWithItsProcess(t *testing.T) {
 	if want := fmt.Sprintf("process %d on ", holder.Process.Pid); !errors.As(err, &used) || !strings.HasPrefix(used.Holder, want) || !strings.Contains(used.Holder, "(node a, since ") {
 		t.Fatalf("%v, want one that names %s", err, want)
 	}
+	if hasDied(used.Holder) {
+		t.Error("a live process counts as dead")
+	}
 	if err := holder.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	_ = holder.Wait() // the error says that it was killed
-	for range 2 {     // one after the other
+	if !hasDied(used.Holder) {
+		t.Error("a restart would have to watch the heartbeat")
+	}
+	for range 2 { // one after the other
 		l, err := Acquire(dir, "node b")
 		if err != nil {
 			t.Fatal(err)
