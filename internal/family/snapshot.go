@@ -60,7 +60,14 @@ func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err e
 
 // matchAll returns the model's network for a short input, after checking that a weights file has all of its tensors.
 func (m *Model) matchAll(weightsPath string) (*nn.Model, error) {
-	return m.matchNetwork(weightsPath, func(net *nn.Model) error {
+	net, err := Build(m.Layers, shortInput(m.Preprocessing))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", ConfigFile, err)
+	}
+	return net, withFile(weightsPath, func(f tensorFile) error {
+		if err := m.match(f); err != nil {
+			return err
+		}
 		if i := slices.IndexFunc(m.Tensors, func(t Tensor) bool { return t.Shape == nil }); i >= 0 {
 			return fmt.Errorf("the tensor %s of the head is missing", m.Tensors[i].Name)
 		}
@@ -70,23 +77,18 @@ func (m *Model) matchAll(weightsPath string) (*nn.Model, error) {
 
 // matchBackbone checks that a weights file has the tensors of the model, except for those of a head that may be new.
 func (m *Model) matchBackbone(weightsPath string) error {
-	_, err := m.matchNetwork(weightsPath, func(net *nn.Model) error {
-		return checkShapes(slices.DeleteFunc(slices.Clone(m.Tensors), func(t Tensor) bool { return t.Head }), net)
-	})
-	return err
-}
-
-// matchNetwork matches the table with a weights file, and checks it against the model's network for a short input.
-func (m *Model) matchNetwork(weightsPath string, check func(*nn.Model) error) (*nn.Model, error) {
-	net, err := Build(m.Layers, shortInput(m.Preprocessing))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", ConfigFile, err)
+	layers := slices.Clone(m.Layers)
+	if top, ok := layers[len(layers)-1].(*nn.Dense); ok && top.Name == OutputLayer {
+		placeholder := *top
+		placeholder.Units = 2 // the data will decide
+		layers[len(layers)-1] = &placeholder
 	}
-	return net, withFile(weightsPath, func(f tensorFile) error {
-		if err := m.match(f); err != nil {
+	net, invalid := Build(layers, shortInput(m.Preprocessing))
+	return withFile(weightsPath, func(f tensorFile) error {
+		if err := m.match(f); err != nil || invalid != nil { // invalid layers are reported with the job
 			return err
 		}
-		return check(net)
+		return checkShapes(slices.DeleteFunc(slices.Clone(m.Tensors), func(t Tensor) bool { return t.Head }), net)
 	})
 }
 

@@ -32,3 +32,30 @@ func TestAConfigThatIsLargerThanItsWeightsAllocatesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryBackboneFitsItsWeightsWhateverItsHead(t *testing.T) {
+	t.Parallel()
+	paths, err := filepath.Glob(filepath.Join("testdata", "*", weightsFile))
+	must(t, err)
+	for _, path := range paths {
+		for _, head := range []Head{Classifier, Embedding, Tagger} {
+			m, err := Open(filepath.Dir(path), Options{Head: head})
+			if err != nil { // not every model can have every head
+				continue
+			}
+			if err := m.matchBackbone(path); err != nil {
+				t.Errorf("as %s: %v", head, err)
+			}
+		}
+	}
+}
+
+func TestABackboneWithoutLabelsIsComparedWithItsWeights(t *testing.T) {
+	t.Parallel()
+	dir := changed(t, "dinov2-backbone", ConfigFile, `{"mlp_ratio": 64}`)
+	m, err := Open(dir, Options{Head: Classifier})
+	must(t, err)
+	if err := m.matchBackbone(filepath.Join(dir, weightsFile)); err == nil || !strings.Contains(err.Error(), "not fit") {
+		t.Error(err)
+	}
+}
