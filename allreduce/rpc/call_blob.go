@@ -21,7 +21,7 @@ const blobChunk = 512 << 10
 // blobCall is a call whose response is a blob.
 type blobCall struct {
 	op, addr string
-	silence  time.Duration // maximum wait for each chunk
+	silence  time.Duration // maximum time in which the connection receives no byte
 	maxBytes int64
 	minRate  int64 // in bytes per second, with a grace period of ChunkTimeout; 0 means no limit
 	open     func(ctx context.Context, p *pooledConn) (grpc.ClientStream, error)
@@ -42,11 +42,10 @@ func (c *Client) copyBlob(ctx context.Context, b blobCall) (blob []byte, took ti
 func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob []byte, took time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	abortAfter := func(after time.Duration, why string) *time.Timer {
-		return time.AfterFunc(after, func() { cancel(&Error{Op: b.op, Addr: b.addr, Kind: Timeout, Message: why}) })
+	abort := func(why string) func() {
+		return func() { cancel(&Error{Op: b.op, Addr: b.addr, Kind: Timeout, Message: why}) }
 	}
-	silence := abortAfter(b.silence, "no data for "+formatDuration(b.silence))
-	defer silence.Stop()
+	defer afterStall(&p.read, b.silence, abort("no data for "+formatDuration(b.silence)))()
 	stream, err := b.open(ctx, p)
 	if err != nil {
 		return nil, 0, blobError(ctx, b, err, p.dialErr(), nil)
@@ -59,9 +58,9 @@ func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob [
 		}
 		if whole == nil && b.minRate > 0 {
 			limit := c.cfg.ChunkTimeout + time.Duration(float64(size)/float64(b.minRate)*float64(time.Second))
-			whole = abortAfter(limit, fmt.Sprintf("%d bytes were not received within %s", size, formatDuration(limit)))
+			why := fmt.Sprintf("%d bytes were not received within %s", size, formatDuration(limit))
+			whole = time.AfterFunc(limit, abort(why))
 		}
-		silence.Reset(b.silence)
 		c.received.Add(uint64(chunk))
 	})
 	if whole != nil {
@@ -75,6 +74,10 @@ func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob [
 
 // Received returns the number of bytes of blobs received so far.
 func (c *Client) Received() uint64 { return c.received.Load() }
+
+// BulkBytes returns the number of bytes read from the connections for blobs so far. Unlike Received, it grows while a
+// chunk is still incomplete.
+func (c *Client) BulkBytes() uint64 { return c.bulkBytes.Load() }
 
 // receiveBlob reads a stream to its end. progress is called with the announced size and the length of each chunk. It fails if
 // the blob does not have the announced size.

@@ -33,7 +33,7 @@ const (
 	MaxPart      = 8 << 20
 	partCalls    = 16
 	partDeadline = 5 * time.Minute
-	partGrace    = blobChunk / minBlobRate * time.Second
+	partGrace    = 4 * time.Second // a chunk at 1 Mbit/s
 	maxPartName  = 256
 )
 

@@ -21,8 +21,8 @@ import (
 type ClientConfig struct {
 	CallTimeout  time.Duration // per control call; an earlier context deadline applies, and for Ping and Deliver also a later one; 0 means 2 s
 	DialTimeout  time.Duration // per connection attempt, which also ends with its calls; 0 means 30 s
-	ChunkTimeout time.Duration // maximum wait for each chunk of a blob; 0 means 10 s
-	SlowestBlob  int64         // minimum transfer rate of a blob, in bytes per second; 0 means 128 KiB
+	ChunkTimeout time.Duration // maximum wait for the next bytes of a blob; 0 means 10 s
+	SlowestBlob  int64         // minimum transfer rate of a blob, in bytes per second; 0 means 1 KiB
 	MaxBlobBytes int64         // larger blobs are rejected; 0 means 16 GiB
 	TLS          *tls.Config   // nil means plain TCP
 
@@ -33,8 +33,8 @@ type ClientConfig struct {
 	Log *slog.Logger // receives authentication failures; nil disables logging
 }
 
-// minBlobRate is the minimum transfer rate of a blob in bytes per second (1 Mbit/s). It bounds the transfer time by the size.
-const minBlobRate = 128 << 10
+// minBlobRate is the minimum transfer rate of a blob in bytes per second. It bounds the transfer time by the size.
+const minBlobRate = 1 << 10
 
 // FetchRequest identifies a state by its version and view.
 type FetchRequest struct {
@@ -48,7 +48,8 @@ type Client struct {
 	cfg      ClientConfig
 	rejected *gate.Log
 
-	received atomic.Uint64 // blob bytes
+	received  atomic.Uint64 // blob bytes
+	bulkBytes atomic.Uint64 // see BulkBytes
 
 	mu      sync.Mutex
 	closed  bool
@@ -189,6 +190,9 @@ func (c *Client) acquire(key connKey) *pooledConn {
 func (c *Client) connConfig(key connKey) connConfig {
 	l := connConfig{
 		addr: key.addr, timeout: c.cfg.DialTimeout, tls: c.cfg.TLS, bulk: key.bulk, local: TCP, trustUser: c.cfg.TrustUser, log: c.rejected,
+	}
+	if key.bulk {
+		l.allRead = &c.bulkBytes
 	}
 	if key.bulk || c.cfg.TrustUser {
 		l.local = UnixSocket

@@ -23,6 +23,7 @@ type connInfo struct {
 	memory    *samehost.Memory // shared by both ends, or nil
 	memoryErr error            // why memory is nil
 	trusted   bool             // the other end belongs to a trusted user, and needs no TLS
+	written   *writeMeter      // on a server: the connection that gRPC writes to
 }
 
 // transport returns how the connection's frames travel.
@@ -167,11 +168,15 @@ func (a acceptCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.
 		if counted {
 			caller.Fail()
 		}
-	} else if counted {
-		caller.Pass()
-		i := info.(connInfo)
-		i.conn = caller.Conn.Conn // the raw socket, whose delivery rate is queried
-		info = i
 	}
-	return conn, info, err
+	if err != nil {
+		return nil, nil, err
+	}
+	i := info.(connInfo)
+	if counted {
+		caller.Pass()
+		i.conn = caller.Conn.Conn // the raw socket, whose delivery rate is queried
+	}
+	i.written = &writeMeter{Conn: conn}
+	return i.written, i, nil
 }

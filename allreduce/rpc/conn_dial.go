@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -38,12 +39,15 @@ type connConfig struct {
 
 	trustUser bool      // see ClientConfig
 	log       *gate.Log // receives authentication failures; may be nil
+
+	allRead *atomic.Uint64 // if not nil, the bytes that are read are added to it and to clientConn.read
 }
 
 // clientConn is a client connection that records why connecting failed, and can be closed immediately.
 type clientConn struct {
 	cc *grpc.ClientConn
 	connConfig
+	read atomic.Uint64 // see allRead
 
 	mu      sync.Mutex
 	closed  bool
@@ -54,9 +58,13 @@ type clientConn struct {
 // newClientConn returns a connection. It connects on first use.
 func newClientConn(c connConfig) *clientConn {
 	conn := &clientConn{connConfig: c}
+	creds := newCredentials(c.tls, c.local, c.trustUser, conn.failed)
+	if c.allRead != nil {
+		creds = meteredCredentials{creds, readMeter{bytes: &conn.read, total: c.allRead}}
+	}
 	options := []grpc.DialOption{
 		grpc.WithContextDialer(conn.dial),
-		grpc.WithTransportCredentials(newCredentials(c.tls, c.local, c.trustUser, conn.failed)),
+		grpc.WithTransportCredentials(creds),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec()), grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: c.timeout}),
 		grpc.WithIdleTimeout(0),

@@ -43,7 +43,7 @@ type ServerConfig struct {
 	Stretch func(time.Duration) time.Duration
 
 	ConnectTimeout time.Duration // from connecting to the first call; 0 means 5 s
-	AnswerTimeout  time.Duration // for receiving a request, for handling it, and for the caller to read each chunk; 0 means 10 s
+	AnswerTimeout  time.Duration // for receiving a request, for handling it, and for the caller to read more; 0 means 10 s
 	PingIdle       time.Duration // keepalive interval of idle connections, at least 1 s; 0 means 1 minute
 
 	TLS       *tls.Config  // nil means plain TCP

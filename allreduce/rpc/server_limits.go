@@ -19,7 +19,7 @@ import (
 //	idle            PingIdle, and a third of it to answer an HTTP/2 ping
 //	requesting      AnswerTimeout to send the request, and maxMessage for its size
 //	answering       AnswerTimeout, whatever the caller's deadline is; more for data, see Part
-//	reading         AnswerTimeout for each chunk, or the connection is closed
+//	reading         AnswerTimeout for the next 32 KiB, or the connection is closed
 //	a group's link  ends with the group, within GroupConfig.Linger after Close
 //
 // Unary calls have one AnswerTimeout in all. maxStreams bounds the calls of a connection whose responses have not been read yet.
@@ -50,6 +50,7 @@ func (s *service) limits() []grpc.ServerOption {
 			}
 			ctx, cancel := context.WithTimeout(stream.Context(), limit)
 			defer cancel()
+			infoOf(ctx).written.blobs.Store(true)
 			return handle(srv, &limitedStream{stream, ctx, c.AnswerTimeout})
 		}),
 	}
@@ -66,21 +67,21 @@ func isUnary(method string) bool {
 type limitedStream struct {
 	grpc.ServerStream
 	ctx   context.Context
-	limit time.Duration // for a message to be received, or to be read by the caller
+	limit time.Duration // for a message to be received, or for the caller to read more of one
 }
 
 func (b *limitedStream) Context() context.Context { return b.ctx }
 
 // RecvMsg implements grpc.ServerStream.
 func (b *limitedStream) RecvMsg(m any) error {
-	defer b.closeAfterLimit()()
+	defer time.AfterFunc(b.limit, b.disconnect).Stop()
 	return b.ServerStream.RecvMsg(m)
 }
 
 // SendMsg implements grpc.ServerStream. It returns when gRPC has room for the next message, or for a tracked message when
 // gRPC has released it.
 func (b *limitedStream) SendMsg(m any) error {
-	defer b.closeAfterLimit()()
+	defer afterStall(&infoOf(b.ctx).written.bytes, b.limit, b.disconnect)()
 	if err := b.ServerStream.SendMsg(m); err != nil {
 		return err
 	}
@@ -94,8 +95,4 @@ func (b *limitedStream) SendMsg(m any) error {
 	return nil
 }
 
-// closeAfterLimit closes the connection, unless the returned function is called in time.
-func (b *limitedStream) closeAfterLimit() (stop func() bool) {
-	conn := infoOf(b.ctx).conn
-	return time.AfterFunc(b.limit, func() { conn.Close() }).Stop
-}
+func (b *limitedStream) disconnect() { infoOf(b.ctx).conn.Close() }
