@@ -253,13 +253,22 @@ func (g *Gossip) Status() Status {
 }
 
 // Others returns the gossip addresses, "ip:port", of the other live nodes. The next process of this node can use them as
-// seeds.
+// seeds. Once this node has trained, they include no node of another run.
 func (g *Gossip) Others() (addrs []string) {
-	for _, addr := range g.peers.all() {
-		addrs = append(addrs, addr.String())
+	for n, addr := range g.peers.all() {
+		if !g.isForeign(g.mail.factOf(n)) {
+			addrs = append(addrs, addr.String())
+		}
 	}
 	slices.Sort(addrs)
 	return addrs
+}
+
+// isForeign reports whether a node belongs to another run, which this node will never join since it has trained.
+func (g *Gossip) isForeign(f view.Fact) bool {
+	g.fact.Lock()
+	defer g.fact.Unlock()
+	return g.said.Transition > 0 && f.Trajectory != g.said.Trajectory && f.Trajectory != [32]byte{}
 }
 
 // Update replaces the announced fact. It returns at once; the newest fact is announced at most every UpdateEvery.

@@ -51,7 +51,10 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	case !ok:
 	case fact.Leaving:
 		d.left(fact)
-	case d.g.mail.put(Failed, fact):
+	case !d.g.mail.put(Failed, fact):
+	case d.g.isForeign(fact): // its address is not tried again
+		d.g.peers.left(fact.Node())
+	default:
 		d.g.peers.failed(time.Now(), fact.Node())
 	}
 }

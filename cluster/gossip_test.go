@@ -612,3 +612,24 @@ func TestDiscoveredSeedsMayBeStaleOrLate(t *testing.T) {
 		t.Errorf("a has not joined b: %v", err)
 	}
 }
+
+// The address of such a node would be searched for a day, and be a seed after a restart.
+func TestANodeThatHasTrainedForgetsANodeOfAnotherRun(t *testing.T) {
+	t.Parallel()
+	a := start(t, quick("a"))
+	b := start(t, quick("b", a.Addr()))
+	a.fact.Trajectory, a.fact.Transition, b.fact.Trajectory = [32]byte{1}, 5, [32]byte{2}
+	a.Update(a.fact)
+	b.Update(b.fact)
+	eventually(t, "both know the runs", func() bool {
+		return a.last(b.fact.Node()).Fact == b.fact && b.last(a.fact.Node()).Fact == a.fact
+	})
+	if len(a.Others()) != 0 || len(b.Others()) != 1 { // the new node may still adopt the other run
+		t.Errorf("a lists %v, and b lists %v", a.Others(), b.Others())
+	}
+	b.Close()
+	eventually(t, "b has failed", func() bool { return a.Status().Live == 0 })
+	if s := a.Status(); s.Lost != 0 {
+		t.Errorf("status %+v, want no lost node", s)
+	}
+}

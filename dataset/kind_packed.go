@@ -272,6 +272,17 @@ func Remote(d Dataset) bool {
 	return p != nil && p.remote || inPlaceBelow(d) != nil
 }
 
+// RemoteBytes returns the size of what [Fetch] downloads into an empty cache.
+func RemoteBytes(d Dataset) int64 {
+	if t := inPlaceBelow(d); t != nil {
+		return t.rows.Set.Bytes()
+	}
+	if !Remote(d) {
+		return 0
+	}
+	return packedBelow(d).r.Bytes()
+}
+
 // Fetch downloads all samples of a [Remote] dataset into its cache, so that it no longer needs its source. Samples can be read
 // meanwhile. Fetch fails at once if the cache is too small, and does nothing for other datasets.
 func Fetch(ctx context.Context, d Dataset) error {

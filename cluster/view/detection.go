@@ -185,7 +185,7 @@ func (ps *peers) knockAtLost() {
 		return
 	}
 	ps.knocked = ps.now
-	for _, f := range ps.facts(func(p *peer) bool { return p.gone && !p.unlisted }) {
+	for _, f := range ps.facts(func(p *peer) bool { return p.gone && !p.unlisted && !ps.isIgnored(p) }) {
 		ps.send(f.Node(), f.Addr, Msg{Knock: &Knock{}})
 	}
 }

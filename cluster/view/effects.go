@@ -33,7 +33,7 @@ type (
 	// Announce replaces this node's fact in gossip.
 	Announce struct{ Fact Fact }
 	// Stranger reports a live node that is training a different run, once per process. If Senior is set, it is this node
-	// that is in the wrong cluster.
+	// that may be in the wrong cluster, and it proposes no view before Machine.Ignore.
 	Stranger struct {
 		Fact   Fact
 		Senior bool

@@ -30,7 +30,7 @@ func (m *Machine) End(now time.Time, s StateVersion) {
 func (m *Machine) PeersAtEnd() []Fact {
 	return m.peers.facts(func(p *peer) bool {
 		wasMember := m.last != nil && m.last.Rank(p.fact.Node()) >= 0
-		return wasMember || !p.gone
+		return wasMember || !p.gone && !m.peers.isIgnored(p)
 	})
 }
 

@@ -35,6 +35,7 @@ type Fact struct {
 	Zone        string   // nodes of one zone are neighbours in the ring
 	Leaving     bool     // it is about to exit
 	Finished    bool     // it has the final state, and serves it to other nodes
+	Founder     bool     `json:",omitempty"` // it was not told to join any node, so it starts a run
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
 	MayStandBy  bool     `json:",omitempty"` // it allows standby, for itself and for the other members of its views
 	Standby     bool     `json:",omitempty"` // it is in no view, since the members are faster without it
@@ -84,7 +85,9 @@ const factVersion = 3
 
 // Append appends the encoded fact to dst.
 func (f Fact) Append(dst []byte) []byte {
-	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2|bit(f.MayStandBy)<<3|bit(f.Standby)<<4|bit(f.Stopped)<<5|bit(f.Scores)<<6)
+	flags := bit(f.Leaving) | bit(f.Finished)<<1 | bit(f.Following)<<2 | bit(f.MayStandBy)<<3
+	flags |= bit(f.Standby)<<4 | bit(f.Stopped)<<5 | bit(f.Scores)<<6 | bit(f.Founder)<<7
+	dst = append(dst, factVersion, flags)
 	dst = appendString(dst, f.ID)
 	dst = appendString(dst, f.Addr)
 	dst = appendString(dst, f.Zone)
@@ -113,6 +116,7 @@ func ParseFact(b []byte) (Fact, error) {
 	}
 	r := reader{b: b[2:]}
 	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0, Stopped: b[1]&32 != 0, Scores: b[1]&64 != 0}
+	f.Founder = b[1]&128 != 0
 	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
 	f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step = r.fixed(), r.fixed(), r.fixed(), r.fixed(), r.fixed()
 	f.Speed = r.float()

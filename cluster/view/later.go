@@ -87,7 +87,7 @@ func (m *member) laterState() (ahead Fact, missing uint64) {
 	}
 	running := map[string]bool{m.self.ID: true}
 	for _, p := range ps.byNode {
-		running[p.fact.ID] = running[p.fact.ID] || !p.gone
+		running[p.fact.ID] = running[p.fact.ID] || !p.gone && p.fact.Trajectory == m.self.Trajectory
 		if p.marks&available != 0 {
 			have = max(have, p.furthest.Transition)
 		}

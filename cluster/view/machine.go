@@ -92,7 +92,7 @@ import (
 
 // Config identifies a node and sets the timeouts of its machine, which the package comment explains.
 type Config struct {
-	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone, MayStandBy, Scores and Data
+	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone, MayStandBy, Founder, Scores and Data
 	MinNodes  int           // with fewer living nodes, those on standby included, training waits; the coordinator's value counts
 	Expect    int           // number of nodes to wait for before the very first view
 	ExpectFor time.Duration // how long to wait for them
@@ -176,7 +176,7 @@ func (m *Machine) Peers() []Fact { return m.PeersThat(func(*Fact) bool { return 
 
 // PeersThat returns those of the Peers that fulfil a condition, which must not change the fact.
 func (m *Machine) PeersThat(condition func(*Fact) bool) (facts []Fact) {
-	return m.peers.facts(func(p *peer) bool { return !p.gone && condition(&p.fact) })
+	return m.peers.facts(func(p *peer) bool { return !p.gone && !m.peers.isIgnored(p) && condition(&p.fact) })
 }
 
 // Leaves reports whether another node has announced its exit, even if it is gone by now.
@@ -306,6 +306,14 @@ func (m *Machine) Caught(now time.Time) {
 	}
 }
 
+// Withdraw ends the running group at once, and makes this node a learner again. The members continue without it.
+func (m *Machine) Withdraw(now time.Time, reason string) {
+	m.advance(now)
+	if m.phase != idle {
+		m.member.withdraw(reason)
+	}
+}
+
 // manyNodes is the number of nodes above which a machine sends fewer messages. Every node passes on every changed fact several times, so
 // if more than this announced their progress each second, news of joins and deaths would wait.
 const manyNodes = 16
@@ -416,6 +424,8 @@ func (m *Machine) react() {
 		case m.member.accepted != nil:
 			again = m.member.awaitStart()
 		case m.self.Leaving:
+		case m.member.withdrawn:
+			again = m.member.leaveWithdrawnView()
 		case m.peers.count(source) > 0:
 			m.coordinator.resetGathering()
 			m.member.awaitFinalState()

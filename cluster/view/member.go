@@ -19,6 +19,8 @@ type member struct {
 	ackSent  time.Time // when accepted was last acknowledged
 	abandon  string    // why the running group does not finish a long step before accepted starts; "" if it does
 
+	withdrawn bool // it has ended its group to become a learner, and has not left that view yet
+
 	installed    time.Time     // when the last view started
 	startVersion uint64        // the state version that it started from
 	versionTime  time.Duration // see Memory
@@ -66,6 +68,28 @@ func (m *member) stopFollowing() {
 	if n := m.peers.coordinator(); m.phase == idle && m.accepted == nil {
 		m.peers.tell(n, Msg{Hello: &Hello{}})
 	}
+}
+
+// withdraw is Machine.Withdraw.
+func (m *member) withdraw(reason string) {
+	m.withdrawn, m.self.Following = true, true
+	m.peers.recordMembers()
+	m.announce()
+	for w := range m.peers.of(m.last) { // sooner than gossip
+		m.send(w.Node(), w.Addr, Msg{Hello: &Hello{}})
+	}
+	m.halt(Cause{By: m.me, Reason: reason})
+}
+
+// leaveWithdrawnView makes this node an outsider once its group has ended, and reports whether it did.
+func (m *member) leaveWithdrawnView() bool {
+	if m.phase != idle {
+		return false
+	}
+	m.withdrawn = false
+	m.peers.leaveView()
+	m.announce()
+	return true
 }
 
 // awaitProposal sends the coordinator a Hello and pings it while it proposes nothing.
@@ -353,7 +377,7 @@ func (m *member) install(s Start) {
 	m.forgoLaterState(v, s)
 	m.peers.enterView(v)
 	m.installed, m.startVersion = m.now, s.Transition
-	m.phase, m.accepted = running, nil
+	m.phase, m.accepted, m.withdrawn = running, nil, false
 	m.self.Generation, m.self.Entry, m.self.Following = v.Generation, v.Members[rank].Entry, false
 	m.waitingFor, m.lost, m.reportLoss = "", Node{}, false
 	if entered {

@@ -63,6 +63,7 @@ type peer struct {
 	forgone       bool      // a view has started without its later state; cleared when it is a member again
 	called        bool      // available though it is a learner: see callLearners
 	reported      bool      // as a node that trains another run
+	ignored       bool      // see Machine.Ignore
 
 	trial // see admission
 
@@ -77,7 +78,7 @@ const (
 	available   marks = 1 << iota // could be in the next view
 	joining                       // available, and no member of the last view
 	pinged                        // available, and being pinged
-	foreign                       // alive, and trains another run
+	foreign                       // alive, trains another run, and is not ignored
 	source                        // has the final state of this run, and gives it to others
 	learner                       // could be available, but copies the state while others train
 	reserve                       // is on standby
@@ -134,7 +135,7 @@ func (ps *peers) updateAll() {
 
 func (ps *peers) marksOf(p *peer) (k marks) {
 	if p.fact.Trajectory != ps.self.Trajectory {
-		if !p.gone {
+		if !p.gone && !p.ignored {
 			k = foreign
 		}
 		return k
@@ -152,6 +153,7 @@ func (ps *peers) marksOf(p *peer) (k marks) {
 	if p.fact.Standby && (outside || p.fact.Generation >= ps.last.Generation) { // else it has returned since
 		return reserve
 	}
+	outside = outside || p.fact.Following && p.fact.Generation >= ps.last.Generation // see Machine.Withdraw
 	learns := p.fact.Following && !p.called && ps.last != nil && outside
 	if !learns {
 		k = electable
@@ -255,6 +257,9 @@ func (ps *peers) learn(f Fact) {
 
 // hear records the generation and the state version that a fact of p announces.
 func (ps *peers) hear(p *peer, f Fact) {
+	if f.Trajectory != ps.self.Trajectory {
+		return
+	}
 	ps.hearGeneration(f.Generation)
 	ps.newest = max(ps.newest, f.Transition)
 	if cmp.Or(cmp.Compare(f.Generation, p.furthest.Generation), cmp.Compare(f.Transition, p.furthest.Transition)) >= 0 {
@@ -269,15 +274,6 @@ func (p *peer) newest(f Fact) Fact {
 		return p.fact
 	}
 	return f
-}
-
-// givesWayTo decides which of two nodes that train different runs is in the wrong cluster: the one that has not trained
-// yet, or else the later by name. It reports whether that is this node.
-func (ps *peers) givesWayTo(f Fact) bool {
-	if (f.Entry != 0) != (ps.self.Entry != 0) {
-		return f.Entry != 0
-	}
-	return f.ID < ps.self.ID
 }
 
 // onMessage records the sender of a message, and returns it.

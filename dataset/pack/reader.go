@@ -156,6 +156,9 @@ func (r *Reader) ID(i int) uint64 {
 // Weights returns the record weights, or nil if there are none. The caller must not modify them.
 func (r *Reader) Weights() []float32 { return r.weights }
 
+// Bytes returns the size of all records.
+func (r *Reader) Bytes() int64 { return r.index.span(0, r.index.Records) }
+
 // RecordLen returns the length of a record with its id, in bytes, or the maximum if the lengths vary.
 func (r *Reader) RecordLen() int { return r.index.Record }
 

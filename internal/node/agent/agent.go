@@ -136,6 +136,7 @@ type agent struct {
 
 	fetching atomic.Bool                 // Fetch is copying a checkpoint
 	memory   atomic.Pointer[view.Memory] // for Config.Met
+	dataCopy atomic.Pointer[dataCopy]    // nil unless the node is copying the data
 	scorers  []view.Fact                 // see noteScorers
 
 	named    atomic.Bool   // see checkName

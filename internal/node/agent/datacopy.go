@@ -36,6 +36,33 @@ func (a *agent) copiesAllData() bool {
 	return !a.task.Sharded() || a.isDispatched()
 }
 
+// dataCopy is a running copy of the data that the node's steps would read.
+type dataCopy struct {
+	began time.Time
+	until int64 // the value of peerData.copied at which it is complete, if nothing was cached
+	from  int64 // that value at the beginning
+}
+
+// beginDataCopy starts the estimate of dataLeft. A step with shards reads only a small part of the data.
+func (a *agent) beginDataCopy() {
+	if a.firstDataCopy() == view.CopyingData && !a.task.Sharded() {
+		from := a.peers.copied.Load()
+		a.dataCopy.Store(&dataCopy{time.Now(), from + dataset.RemoteBytes(a.task.AllData), from})
+	}
+}
+
+// dataLeft returns replica.Signs.DataLeft.
+func (a *agent) dataLeft() time.Duration {
+	const longest = 24 * time.Hour
+	c := a.dataCopy.Load()
+	if c == nil {
+		return 0
+	}
+	copied := a.peers.copied.Load()
+	left := float64(time.Since(c.began)) * float64(max(c.until-copied, 0)) / float64(max(copied-c.from, 1))
+	return time.Duration(min(left, float64(longest)))
+}
+
 // isDispatched reports whether the client of --hosts or --kubernetes has started the node.
 func (a *agent) isDispatched() bool { return a.cfg.Joined != nil && a.cfg.Gossip.Discover != nil }
 
@@ -48,6 +75,7 @@ func (a *agent) replicateData(ctx context.Context) {
 		return
 	}
 	err := dataset.Fetch(ctx, a.task.AllData)
+	a.dataCopy.Store(nil)
 	if err == nil && a.task.Test != nil {
 		err = dataset.Fetch(ctx, a.task.Test)
 	}

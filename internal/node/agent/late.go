@@ -1,14 +1,14 @@
 package agent
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // ErrTooLate ends a node that has joined by invitation, and would otherwise wait forever for nodes that will not return.
-var ErrTooLate = errors.New("the run finished while this machine was still joining it; the model is on the other machines")
+var ErrTooLate = replica.ErrTooLate
 
 // endIfTooLate follows the exit of another node. It ends this one if that was the last node of the finished run, and this one has no step
 // of it. It runs on goroutines of gossip. The fact of the last node may be outdated, so any node can show that the run is finished.

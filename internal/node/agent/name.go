@@ -24,10 +24,11 @@ func (e *NameTakenError) Error() string {
 const nameTimeout = 2 * time.Second
 
 // checkName claims the name of this node, or returns an error if another node has it. If two nodes check at the same time, the one with the
-// smaller incarnation wins.
-func (a *agent) checkName() error {
+// smaller incarnation wins. Nodes of other runs count only for a new node that was told to join others.
+func (a *agent) checkName(isNew bool) error {
+	joins := isNew && !a.isFounder()
 	for _, other := range a.peers.training() {
-		if other.ID != a.cfg.Gossip.Name {
+		if other.ID != a.cfg.Gossip.Name || other.Trajectory != a.task.Trajectory && !joins {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(a.ctx, nameTimeout)

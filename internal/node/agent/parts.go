@@ -36,7 +36,7 @@ func (a *agent) copyParts(ended error) {
 // lendRows implements parts.Lender.
 func (p *peerData) lendRows(ctx context.Context, name string, off int64, dst []byte, check func(int) error) error {
 	var n int
-	return p.round(ctx, name, partTimeout, p.partOf(name, off, dst, check, &n))
+	return p.round(ctx, name, p.partOf(name, off, dst, check, &n))
 }
 
 // copyTestRows copies the test rows from the other nodes, after each signal of a.epochEnded. The final scores need all

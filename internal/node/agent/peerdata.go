@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
@@ -27,6 +28,7 @@ type peerData struct {
 	client  *rpc.Client
 	log     *slog.Logger
 	changed notify.Broadcast // a node has appeared, changed or gone
+	copied  atomic.Int64     // bytes of parts of files, decompressed
 
 	mu     sync.Mutex
 	nodes  map[view.Node]*dataNode
@@ -50,8 +52,7 @@ type dataNode struct {
 }
 
 const (
-	partTimeout  = 30 * time.Second // for a part of a file
-	wholeTimeout = 4 * time.Minute  // for a whole file
+	wholeSilence = 4 * time.Minute // before a whole file, which the other node may have to prepare
 	minBackoff   = 250 * time.Millisecond
 	maxBackoff   = 5 * time.Second
 	minPause     = 50 * time.Millisecond // between two rounds in which no node had the data
@@ -123,7 +124,7 @@ func (p *peerData) lost() bool {
 func (p *peerData) waiting() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if received := p.client.Received(); received != p.received {
+	if received := p.client.BulkBytes(); received != p.received {
 		p.received, p.movedAt = received, time.Now()
 	}
 	switch {
@@ -199,8 +200,8 @@ func (p *peerData) String() string { return "peers" }
 
 // Whole implements dataset.Source.
 func (p *peerData) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) (text []byte, err error) {
-	err = p.read(ctx, name, wholeTimeout, func(ctx context.Context, addr string) error {
-		got, err := pull.Payload{Name: name, Limit: limit, Silence: wholeTimeout}.Get(ctx, p.client, addr, 0, 0)
+	err = p.read(ctx, name, func(ctx context.Context, addr string) error {
+		got, err := pull.Payload{Name: name, Limit: limit, Silence: wholeSilence}.Get(ctx, p.client, addr, 0, 0)
 		if err != nil {
 			return err
 		}
@@ -215,7 +216,7 @@ func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte,
 	if len(dst) > rpc.MaxPart { // no node would ever answer
 		return 0, fmt.Errorf("a read of %d bytes from %s exceeds the limit of %d for peer transfers", len(dst), name, rpc.MaxPart)
 	}
-	err = p.read(ctx, name, partTimeout, p.partOf(name, off, dst, check, &n))
+	err = p.read(ctx, name, p.partOf(name, off, dst, check, &n))
 	return n, err
 }
 
@@ -232,6 +233,7 @@ func (p *peerData) partOf(
 		if *n, err = pull.Decompress(dst, got); err != nil {
 			return corrupt(err)
 		}
+		p.copied.Add(int64(*n))
 		return corrupt(check(*n))
 	}
 }
@@ -246,8 +248,8 @@ func corrupt(err error) error {
 	return fmt.Errorf("%w: %w", errCorrupt, err)
 }
 
-// read calls get with the address of one node after another until it succeeds or ctx ends. limit is the timeout of each call.
-func (p *peerData) read(ctx context.Context, file string, limit time.Duration, get func(ctx context.Context, addr string) error) error {
+// read calls get with the address of one node after another until it succeeds or ctx ends.
+func (p *peerData) read(ctx context.Context, file string, get func(ctx context.Context, addr string) error) error {
 	var since time.Time // end of the first round without success
 	warned := false
 	defer func() {
@@ -260,7 +262,7 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 	}()
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		changed := p.changed.Next()
-		err := p.round(ctx, file, limit, get)
+		err := p.round(ctx, file, get)
 		if err == nil {
 			return nil
 		}
@@ -281,17 +283,15 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 }
 
 // round asks each candidate once. The error is that of the last one.
-func (p *peerData) round(ctx context.Context, file string, limit time.Duration, get func(ctx context.Context, addr string) error) error {
+func (p *peerData) round(ctx context.Context, file string, get func(ctx context.Context, addr string) error) error {
 	if file == startIndex.Name {
 		file = "the model"
 	}
 	last := fmt.Errorf("cannot find a node that has %s", file)
 	for _, f := range p.candidates(time.Now()) {
-		call, cancel := context.WithTimeout(ctx, limit)
 		done := p.request()
-		err := get(call, f.Addr)
+		err := get(ctx, f.Addr)
 		done()
-		cancel()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

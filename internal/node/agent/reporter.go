@@ -43,7 +43,8 @@ func (r *reporter) event(e report.Event) {
 	switch e.EventKind() {
 	case report.EventPace, report.EventStandbySync:
 		level = slog.LevelDebug
-	case report.EventCorrupt, report.EventUnreachable, report.EventRecompute, report.EventNeeded, report.EventCheckpointFailed:
+	case report.EventCorrupt, report.EventUnreachable, report.EventRecompute, report.EventNeeded,
+		report.EventCheckpointFailed, report.EventLeftOut:
 		level = slog.LevelWarn
 	}
 	r.write(e, level)

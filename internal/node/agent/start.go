@@ -159,6 +159,8 @@ func (a *agent) start(s *step.State) error {
 	a.self = a.newFact()
 	a.self.Trajectory, a.self.Transition, a.self.Step = a.task.Trajectory, s.Transition, s.Step
 	a.self.Scores, a.self.Data = a.cfg.Scoring != nil, a.firstDataCopy()
+	a.self.Founder = a.isFounder()
+	a.beginDataCopy()
 	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
@@ -173,7 +175,8 @@ func (a *agent) start(s *step.State) error {
 	}
 	a.updateStatus(time.Now())
 	a.cfg.Past.node.Store(a)
-	a.calls.Go(a.awaitJoined)
+	isNew := s.Transition == 0
+	a.calls.Go(func() { a.awaitJoined(isNew) })
 	if a.cfg.AllLosses {
 		a.calls.Go(func() { a.keepBackfilling(a.ctx) })
 	}
@@ -192,6 +195,9 @@ func (a *agent) start(s *step.State) error {
 	a.sendReady()
 	return nil
 }
+
+// isFounder returns view.Fact.Founder.
+func (a *agent) isFounder() bool { return len(a.cfg.Gossip.Join) == 0 && a.cfg.Gossip.Discover == nil }
 
 // waitsForOthers reports whether the first step waits indefinitely for another node. Otherwise a mistyped address would make a node train a
 // new run alone. An explicit --min-nodes 1 allows that.
@@ -323,8 +329,8 @@ func (a *agent) onGossip(e cluster.Event) {
 }
 
 // awaitJoined waits until gossip has found another node or there is none to find, and then lets the Host begin. From time to
-// time it reports which addresses were tried.
-func (a *agent) awaitJoined() {
+// time it reports which addresses were tried. isNew means that the node has no step yet.
+func (a *agent) awaitJoined(isNew bool) {
 	for wait := time.Second; ; wait = min(3*wait, time.Minute) {
 		ctx, cancel := context.WithTimeout(a.ctx, wait)
 		err := a.gossip.Joined(ctx)
@@ -333,7 +339,7 @@ func (a *agent) awaitJoined() {
 		case a.ctx.Err() != nil:
 			return
 		case err == nil:
-			if err := a.checkName(); err != nil {
+			if err := a.checkName(isNew); err != nil {
 				a.queue.post(func() { a.host.Abort(err) })
 				return
 			}

@@ -17,6 +17,7 @@ var remedies = []struct{ wait, remedy string }{
 	{"gRPC port is unreachable", "open that port, or stop that node"},
 	{"to be reachable", "open the ports of those nodes, or stop one of them"},
 	{"admission: ", "let the other nodes connect to that address, or set --advertise to one that they can reach"},
+	{"a faster link", "give this machine a faster link, or stop this node: the others train without it"},
 	{"belongs to another run", "stop that node, or open its gRPC port"},
 	{" (samples ", "restore that node's access to the data, or stop it if the other nodes have access"},
 	{"data: ", "start a node that has the data"},

@@ -27,7 +27,8 @@ func (a *agent) Now() time.Time { return time.Now() }
 // Signs implements World. After start, any goroutine may call it.
 func (a *agent) Signs() replica.Signs {
 	s := replica.Signs{
-		Work: a.engine.WorkDone() + a.client.Received(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()), Disk: a.saver.disk.Load(),
+		Work: a.engine.WorkDone() + a.client.BulkBytes(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()),
+		Disk: a.saver.disk.Load(), DataLeft: a.dataLeft(),
 	}
 	if a.task.ReadsRemoteShards() || a.task.InPlace != nil {
 		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.InPlace.Unserved()
@@ -39,7 +40,7 @@ func (a *agent) Signs() replica.Signs {
 		s.Doing = "it is waiting for " + s.Shard
 	}
 	if a.fetching.Load() {
-		s.Disk += a.client.Received()
+		s.Disk += a.client.BulkBytes()
 	}
 	return s
 }
@@ -73,6 +74,16 @@ func (a *agent) Deliver(addr string, e wire.Envelope, failed func(error)) {
 			a.log.Debug("a message was not delivered", "to", addr, "error", err)
 			a.queue.post(func() { failed(err) })
 		}
+	})
+}
+
+// Upload implements World.
+func (a *agent) Upload(addr string, e wire.Envelope, timeout time.Duration, done func(error)) {
+	a.calls.Go(func() {
+		ctx, cancel := context.WithTimeout(a.ctx, timeout)
+		defer cancel()
+		_, err := a.client.Deliver(ctx, addr, e)
+		a.queue.post(func() { done(err) })
 	})
 }
 

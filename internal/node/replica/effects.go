@@ -58,6 +58,12 @@ type (
 	}
 	// CancelFollow cancels a Follow.
 	CancelFollow struct{ Number uint64 }
+	// Upload sends some bytes to a member, to measure this node's link. Uploaded answers it.
+	Upload struct {
+		Addr    string
+		Bytes   int
+		Timeout time.Duration
+	}
 	// Save writes a snapshot. Saved answers it.
 	Save struct{ Snapshot *checkpoint.Snapshot }
 	// Fetch copies the newest checkpoint of another node to the disk, unless From is zero. Fetched answers it.

@@ -25,9 +25,10 @@ type ended struct {
 
 // How long a node waits for others that are missing the final state, unless HostConfig.Stay is set.
 const (
-	searchAtEnd = time.Second      // until gossip has found other nodes, if this one has never been in a view
-	awaitAsking = 5 * time.Second  // from one request to the next
-	serveAtMost = 10 * time.Minute // for all of them
+	searchAtEnd  = time.Second      // until gossip has found other nodes, if this one has never been in a view
+	awaitAsking  = 5 * time.Second  // from one request to the next
+	serveAtLeast = 10 * time.Second // for all of them: see serveLimit
+	serveAtMost  = 10 * time.Minute
 )
 
 // checkFinal is how long a node serves its final state before it verifies the checksum again. A node that received a flipped bit rejects
@@ -36,7 +37,7 @@ const checkFinal = time.Second
 
 // end is called once, when the node has the confirmed final state.
 func (n *Node) end(now time.Time) {
-	n.ended = &ended{began: now, asked: now}
+	n.ended, n.learning.kept = &ended{began: now, asked: now}, nil
 	n.views.End(now, n.stateVersion())
 	n.exitOnceSaved(Exit{Finished: true, Reason: "finished"})
 	n.drain(now)
@@ -65,7 +66,17 @@ func (n *Node) isNeeded(now time.Time) bool {
 	case n.views.Searching():
 		return now.Sub(e.began) < searchAtEnd
 	}
-	return n.views.OthersLack() && now.Sub(e.asked) < awaitAsking && now.Sub(e.began) < serveAtMost
+	return n.views.OthersLack() && now.Sub(e.asked) < awaitAsking && now.Sub(e.began) < n.serveLimit()
+}
+
+// serveLimit returns how long a finished node waits for others. Nodes that have not joined the run may only add a small
+// share to the time that this one has trained.
+func (n *Node) serveLimit() time.Duration {
+	trained := n.phases.Update + n.phases.Compute + n.phases.Reduce
+	if trained == 0 || n.views.Standbys() != nil {
+		return serveAtMost
+	}
+	return min(max(serveAtLeast, trained/runShare), serveAtMost)
 }
 
 // serveFinal answers a node that copies the final state.

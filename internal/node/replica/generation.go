@@ -54,6 +54,7 @@ type generation struct {
 	audit         bool         // the headers of this attempt compare the whole state
 	spotCheckedAt uint64       // step at which spot checks last found all gradients correct; noVersion before
 	failedDonors  int          // how many of start.Donors failed to serve the state
+	withdrew      bool         // this node has ended the view to wait outside: see entrance.go
 	stop          bool         // this node wants the view to end after the step
 	fatal         error        // ends the run once all ranks know of it
 	faults        []step.Fault // members to expel when the generation has ended
@@ -84,7 +85,7 @@ func (n *Node) install(now time.Time, in view.Install) {
 			n.health.falseAlarms++
 		}
 	}
-	n.gen = g
+	n.gen, n.entrance.leftOut = g, ""
 	n.ownShards()
 	n.emit(OpenGroup{in.View, in.Rank})
 	n.describeView()
@@ -127,7 +128,7 @@ func (n *Node) enter(now time.Time) {
 			return
 		}
 	}
-	n.proof.rollback = g.start.Recall
+	n.proof.rollback, n.learning.kept = g.start.Recall, nil
 	n.reportView(now)
 	g.alone = g.view.World() == 1 && n.proof.proved == n.state.Transition
 	n.begin(now, n.firstAttempt())
@@ -323,6 +324,9 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 
 // confirm is called after a complete all-reduce, which proves that all members have this node's state.
 func (n *Node) confirm(now time.Time) {
+	if !n.gen.reduced {
+		n.entrance.pass()
+	}
 	n.gen.reduced, n.gen.confirmed = true, n.state.Transition
 	n.reportView(now)
 	if n.safety.unsure {

@@ -156,6 +156,9 @@ type Signs struct {
 	Disk  uint64 // file operations of checkpoints, and bytes that a Fetch has received
 
 	Unreadable error // why the read of Shard is being retried
+
+	DataLeft time.Duration // estimated time until it has copied the data that its steps read; 0 if it copies none
+
 	BrokenData error // why the node cannot read data that another node needs from it
 }
 
@@ -202,6 +205,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	if s.BrokenData != nil && n.gen != nil && n.exiting == nil {
 		n.Abort(now, s.BrokenData)
 	}
+	n.entrance.dataLeft = s.DataLeft
 	o, g, doing := &n.health.work, n.gen, cmp.Or(s.Doing, computing)
 	passed := min(max(now.Sub(o.checkedAt), 0), maxTick)
 	o.checkedAt = now

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
@@ -94,10 +93,10 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
 	vc.StateWait, vc.Earlier = max(cmp.Or(cfg.StateWait, vc.StateWait), 0), cfg.Earlier
-	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView && !large
+	vc.Await, vc.Follow = cfg.Await, true
 	n := NewNode(cfg.Task, s, large, vc, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
-	n.base = cfg.Base
+	n.base, n.entrance.inView = cfg.Base, cfg.CopyInView || large
 	if cfg.Each != nil {
 		n.parallel = cfg.Each
 	}
@@ -282,6 +281,8 @@ func (h *Host) do(e Effect) {
 		}
 	case Follow:
 		h.follow(e)
+	case Upload:
+		h.upload(e)
 	case CancelFollow:
 		h.cancelPiece(e.Number)
 	case Save:
@@ -337,6 +338,16 @@ func (h *Host) send(e view.Send) {
 	})
 }
 
+// upload sends a Hello, which has no effect, with the given number of spaces.
+func (h *Host) upload(e Upload) {
+	hello := view.Msg{From: h.node.views.Fact(), Hello: &view.Hello{}}
+	payload := append(hello.Encode(), bytes.Repeat([]byte(" "), e.Bytes)...)
+	envelope := wire.Envelope{Trajectory: h.task.Trajectory, From: h.self.String(), Payload: payload}
+	h.world.Upload(e.Addr, envelope, e.Timeout, func(err error) {
+		h.event(func(now time.Time) { h.node.Uploaded(now, err) })
+	})
+}
+
 func (h *Host) ping(e view.Ping) {
 	h.world.Ping(e.Addr, e.To.Incarnation, e.Timeout, func(answer []byte, err error) {
 		var p view.Pong
@@ -363,129 +374,6 @@ func pingReason(err error, timeout time.Duration) string {
 		return "another process now has its address"
 	}
 	return err.Error()
-}
-
-// IncompatibleError reports a node whose job, dataset or program differs from this node's.
-type IncompatibleError struct {
-	Node, Addr  string
-	Differences []string // between the two runs
-	Numerics    int      // numerics version of the other run; 0 if unknown
-	Fork        bool     // the other run is a fork, and this one has not started and differs in nothing else
-}
-
-func (e *IncompatibleError) Error() string {
-	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
-}
-
-// OtherPartsError is an IncompatibleError of a node that has not started, and whose job is that of the run. It has
-// found other parts of a table than the run began with.
-type OtherPartsError struct {
-	*IncompatibleError
-	Parts []byte // those of the run, as in dataset.Env; set by the caller that has copied them
-}
-
-// Unwrap returns the IncompatibleError.
-func (e *OtherPartsError) Unwrap() error { return e.IncompatibleError }
-
-// unanswered is a node of another run that has not described its run yet.
-type unanswered struct {
-	view.Stranger
-	since, next time.Time // times of the first and the next request
-	wasNew      bool      // this node had not trained at the first request; it may begin alone before the answer arrives
-}
-
-// A node of another run is asked again, since it may be starting or restarting, as nodes do that join a fork.
-const (
-	askAgain   = 200 * time.Millisecond
-	askTimeout = 10 * time.Second
-)
-
-// compareRuns finds out how the run of another node differs. The junior of the two nodes can't join: this node exits, or reports the other
-// one. If a fork meets a run that has not started and could be the same fork, the latter is the junior.
-func (h *Host) compareRuns(s unanswered) {
-	ofThirdRun := func(f *view.Fact) bool { return f.Trajectory != h.task.Trajectory && f.Trajectory != s.Fact.Trajectory }
-	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
-		e, adopted := h.incompatibility(s.Fact, answer, err)
-		h.event(func(now time.Time) {
-			mayAskAgain := now.Sub(s.since) < askTimeout
-			neitherStarted := s.Fact.Entry == 0 && h.node.State().Transition == 0
-			isSenior := h.givesWayTo(s, answer)
-			switch {
-			case err != nil && mayAskAgain:
-				s.next = now.Add(askAgain)
-				h.unanswered = append(h.unanswered, s)
-			case e == nil: // a process of this run has that address now
-			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
-			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
-				s.next = now.Add(askAgain)
-				h.unanswered = append(h.unanswered, s)
-			case isSenior && s.wasNew && h.hasOtherParts(answer):
-				h.node.Abort(now, &OtherPartsError{IncompatibleError: e})
-			case isSenior || e.Fork:
-				h.node.Abort(now, e)
-			default:
-				h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: s.Fact.ID, Text: e.Error() + "; it can't join"})
-			}
-		})
-	})
-}
-
-// askUnanswered repeats the request to live nodes that have not answered.
-func (h *Host) askUnanswered(now time.Time) {
-	if len(h.unanswered) == 0 {
-		return
-	}
-	living := h.node.Views().Peers()
-	h.unanswered = slices.DeleteFunc(h.unanswered, func(s unanswered) bool {
-		lives := slices.ContainsFunc(living, func(f view.Fact) bool { return f.Node() == s.Fact.Node() })
-		if lives && now.Before(s.next) {
-			return false
-		}
-		if lives {
-			h.compareRuns(s)
-		}
-		return true
-	})
-}
-
-// incompatibility compares this run with that of another node, given its answer to Describe. adopted reports whether the other run could be
-// this one, which is a fork. e is nil if the answer describes this run.
-func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *IncompatibleError, adopted bool) {
-	var other step.Identity
-	if err == nil {
-		err = json.Unmarshal(answer, &other)
-	}
-	if err == nil && other.Fingerprint() == h.task.Trajectory {
-		return nil, false
-	}
-	e = &IncompatibleError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not report the differences"}}
-	if err == nil {
-		here := h.task.Identity()
-		e.Numerics, e.Differences = other.Numerics, here.Differences("this node", f.ID, other)
-		e.Fork = here.MayAdopt(other) && h.node.State().Transition == 0
-		adopted = other.MayAdopt(here)
-	}
-	return e, adopted
-}
-
-// givesWayTo reports whether this node is the junior of a node of another run, given its answer to Describe. If neither
-// is a member yet, their names decide only as a last resort.
-func (h *Host) givesWayTo(s unanswered, answer []byte) bool {
-	isMember := func(f *view.Fact) bool { return f.Trajectory == h.task.Trajectory && f.Entry != 0 }
-	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
-	switch {
-	case isNew != otherIsNew && h.hasOtherParts(answer): // a run resumes, and a new node has found later parts
-		return isNew
-	case s.Fact.Entry == 0 && h.node.Views().PeersThat(isMember) != nil: // both are joining this run
-		return false
-	}
-	return s.Senior
-}
-
-// hasOtherParts reports whether an answer to Describe describes this node's job, on other parts of a table.
-func (h *Host) hasOtherParts(answer []byte) bool {
-	var other step.Identity
-	return json.Unmarshal(answer, &other) == nil && h.task.Identity().HasOtherParts(other)
 }
 
 func (h *Host) compute(e Compute) {

@@ -132,6 +132,10 @@ func (w *stageWorld) Deliver(addr string, e wire.Envelope, failed func(error)) {
 	})
 }
 
+func (w *stageWorld) Upload(_ string, _ wire.Envelope, _ time.Duration, done func(error)) {
+	w.later(func() { done(nil) })
+}
+
 func (w *stageWorld) Ping(addr string, incarnation uint64, _ time.Duration, done func([]byte, error)) {
 	w.pinged = append(w.pinged, addr)
 	w.later(func() { done(AnswerPing(w.at(addr).Pong(), incarnation, Signs{}, wire.GroupProgress{})) })
@@ -409,4 +413,46 @@ func TestANodeThatHasRestartedInThisRunIsNotRejected(t *testing.T) {
 
 func (w *stageWorld) Fetch(string, func(version, step uint64, err error)) {
 	panic("no run is stopped here")
+}
+
+// The other node is a member of its run and has the earlier name, as at a reused address.
+func TestOnlyANewNodeThatWasToldToJoinGivesWayToAnotherRun(t *testing.T) {
+	task := simTask(t)
+	other := task.Identity()
+	other.Data[0]++
+	for name, c := range map[string]struct {
+		steps          uint64
+		founder, exits bool
+		peer           view.Fact // of its own run
+	}{
+		"new":                    {exits: true},
+		"new, with a new peer":   {exits: true, peer: view.Fact{ID: "b"}},
+		"new, joins a member":    {peer: view.Fact{ID: "b", Entry: 1}},
+		"new, joins the founder": {peer: view.Fact{ID: "b", Founder: true}},
+		"founder":                {founder: true},
+		"resumed":                {steps: 2},
+	} {
+		f := newFitter(t, task, 1)
+		f.advance(c.steps)
+		s := &stage{t: t, task: task, now: time.Unix(1_700_000_000, 0)}
+		w := &stageWorld{stage: s, describe: func() ([]byte, error) { return json.Marshal(other) }}
+		w.fact = view.Fact{ID: "a", Incarnation: 1, Addr: "addr-a", Trajectory: task.Trajectory, Founder: c.founder}
+		h := NewHost(HostConfig{Task: task, Self: w.fact}, f.node.state, w)
+		s.on, s.hosts = []*stageWorld{w}, []*Host{h}
+		h.Begin()
+		h.Up(view.Fact{ID: "A", Addr: "addr-A", Trajectory: [32]byte{1}, Entry: 1, Generation: 70, Transition: 5})
+		if c.peer.ID != "" {
+			c.peer.Addr, c.peer.Trajectory = w.fact.Addr, task.Trajectory // where its messages have no effect
+			h.Up(c.peer)
+		}
+		s.settle()
+		if e := h.Exit(); (e != nil) != c.exits || c.exits && !errors.As(e.Err, new(*IncompatibleError)) {
+			t.Errorf("%s: exit %+v", name, e)
+		}
+		views := h.Node().Views()
+		listed := views.PeersThat(func(f *view.Fact) bool { return f.ID == "A" }) != nil
+		if !c.exits && (listed || views.Generation() >= 70) {
+			t.Errorf("%s: it has the peers %+v and generation %d", name, views.Peers(), views.Generation())
+		}
+	}
 }

@@ -27,6 +27,7 @@ import (
 // A donor that fails too often, or is silent while others answer, is dropped. If the state can't be copied that way, the learner restarts
 // with another donor. After maxTries, or if it can't keep up with the members, it asks to be admitted as it is. It then copies the state
 // inside the view (inView), while the other members wait. So does a member that is behind, and every node with a large state.
+// entrance.go limits that wait. An attempt keeps the pieces of the one before, if it copies the same state.
 //
 // A node on standby copies only the state, from time to time (recent): see standby.go.
 type learner struct {
@@ -70,6 +71,7 @@ type request struct {
 	donor    int
 	transfer *transfer // nil: only asks the donor to keep log entries from now on, and to report its version
 	span     span
+	sent     time.Time // zero if the donor may have to wait for the item, so that the time says nothing about the link
 }
 
 const (
@@ -92,11 +94,9 @@ const (
 
 // --- copying ---
 
-// mayLearn reports whether the node is in no view, and may copy while the members train or after the end of the run.
-func (n *Node) mayLearn(now time.Time) bool {
-	joins := n.views.Fact().Following && n.views.Admitted()
-	needsState := joins || n.views.Sources() != nil || n.standby.copyDue(now) && !n.views.IsBusy()
-	return n.gen == nil && needsState && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
+// isOutside reports whether the node is in no view, and may copy while the members train or after the end of the run.
+func (n *Node) isOutside() bool {
+	return n.gen == nil && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
 }
 
 // mayAdvance reports whether a learner may change the state. It may not once the node has acknowledged a view with it.
@@ -109,21 +109,30 @@ func (n *Node) mayAdvance() bool {
 
 // Learn performs the learner's next action, and reports whether there may be more.
 func (n *Node) Learn(now time.Time) (more bool) {
-	if n.mayLearn(now) {
-		if l := n.learner; l != nil && !l.final() && n.views.Sources() != nil { // the run has ended meanwhile
+	if n.isOutside() {
+		finished := n.views.Sources() != nil
+		if l := n.learner; l != nil && !l.final() && finished { // the run has ended meanwhile
 			n.stopLearning()
 		}
-		if n.learner == nil {
+		switch {
+		case n.learner != nil:
+		case finished, n.standby.copyDue(now) && !n.views.IsBusy():
 			n.startLearning(now)
+		case n.views.Fact().Following && n.views.Admitted() && n.approach(now):
+			n.drain(now)
+			return true
 		}
 	}
 	l := n.learner
-	switch {
-	case l == nil || n.over:
+	if l == nil || n.over {
 		return false
-	case n.gen == nil && l.fallsBehind(now):
+	}
+	l.watchPending(now)
+	switch {
+	case n.givesUpCopy(now):
+	case n.gen == nil && l.fallsBehind(now) && n.entrance.down.isSettled(n.task):
 		n.joinAsIs(now, "cannot catch up: the cluster trains faster than its updates can be copied")
-	case l.sendRequests():
+	case l.sendRequests(now):
 	case l.stalled():
 		n.learningFailed(now, errors.New("the missing data is no longer available from any peer"))
 	case len(l.transfers) > 0 && l.transfers[0].complete() && n.mayAdvance():
@@ -134,7 +143,7 @@ func (n *Node) Learn(now time.Time) (more bool) {
 	case l.caughtUp():
 		l.caughtUpOnce, n.learning.tries = true, 0
 		n.report(now, report.EventCaughtUp, l.donors[l.stateDonor].ID, fmt.Sprintf("caught up at step %d (%d log entries from %s)", n.state.Step, l.entries, l.donorNames()), now.Sub(l.began))
-		n.views.Caught(now)
+		n.askToJoin(now, 0)
 	default:
 		return false
 	}
@@ -215,7 +224,7 @@ func (l *learner) updateAddresses() {
 
 // Copied returns the fraction of another node's state that has arrived, and whether this node is copying one.
 func (n *Node) Copied() (part float64, copying bool) {
-	if n.learner == nil || len(n.learner.transfers) == 0 || !n.learner.transfers[0].isState {
+	if n.learner == nil || n.learner.stateTransfer() == nil {
 		return 0, false
 	}
 	return n.learner.transfers[0].part(), true
@@ -405,8 +414,8 @@ func (n *Node) learningFailed(now time.Time, err error) {
 	}
 }
 
-// joinAsIs ends copying in the background. The node asks to be admitted with the state that it has; if it is a member
-// already, it copies the state while the others wait.
+// joinAsIs ends copying in the background. The node asks to be admitted with the state that it has, unless that
+// would hold up the members. If it is a member already, it copies the state while the others wait.
 func (n *Node) joinAsIs(now time.Time, why string) {
 	n.stopLearning()
 	if why != "" {
@@ -415,15 +424,31 @@ func (n *Node) joinAsIs(now time.Time, why string) {
 	if g := n.gen; n.standby.on {
 		n.views.Resume(now, "no newer state is available")
 	} else if g == nil {
-		n.views.Caught(now)
+		n.askToJoin(now, n.task.StateBytes())
 	} else if !g.closing {
 		n.copyInView(now)
 	}
 }
 
 func (n *Node) stopLearning() {
-	if n.learner != nil {
-		n.learner.cancel(func(request) bool { return true })
+	if l := n.learner; l != nil {
+		l.cancel(func(request) bool { return true })
+		l.keepPieces()
 		n.learner = nil
 	}
+}
+
+// keepPieces keeps an incomplete copy of the state for the next attempt.
+func (l *learner) keepPieces() {
+	if t := l.stateTransfer(); t != nil && t.head != nil && !t.complete() {
+		l.node.learning.kept = t
+	}
+}
+
+// stateTransfer returns the transfer of the state, or nil if the learner has the state.
+func (l *learner) stateTransfer() *transfer {
+	if len(l.transfers) == 0 || !l.transfers[0].isState {
+		return nil
+	}
+	return l.transfers[0]
 }

@@ -17,14 +17,14 @@ import (
 )
 
 // sendRequests sends requests to the donors in turn, up to the limit of each. It reports whether it sent any.
-func (l *learner) sendRequests() (sent bool) {
+func (l *learner) sendRequests(now time.Time) (sent bool) {
 	for range requestsPerDonor {
 		for i := range l.donors {
 			if d := &l.donors[i]; d.gone() || d.pending >= requestsPerDonor {
 				continue
 			}
 			if r, ok := l.nextRequest(i); ok {
-				l.send(r)
+				l.send(now, r)
 				sent = true
 			}
 		}
@@ -41,8 +41,8 @@ func (l *learner) nextRequest(i int) (request, bool) {
 		if !l.mayHave(i, t) {
 			continue
 		}
-		if s, ok := t.claim(n.donor.limits.PieceElements, d.first, t.isState || l.newest > t.version); ok {
-			return request{i, t, s}, true
+		if s, ok := t.claim(n.pieceElements(), d.first, t.isState || l.newest > t.version); ok {
+			return request{donor: i, transfer: t, span: s}, true
 		}
 	}
 	return request{donor: i}, d.pending == 0 && n.gen == nil && !l.final() && !l.recent
@@ -78,7 +78,7 @@ func (l *learner) expectEntry() bool {
 	return true
 }
 
-func (l *learner) send(r request) {
+func (l *learner) send(now time.Time, r request) {
 	n := l.node
 	q := wire.FollowRequest{
 		Trajectory: n.task.Trajectory, From: n.views.Self().String(), At: n.state.Transition,
@@ -90,6 +90,9 @@ func (l *learner) send(r request) {
 		if q.State {
 			q.At = t.version
 		}
+		if t.isState || l.newest > t.version {
+			r.sent = now
+		}
 	}
 	if l.recent {
 		q.At = noVersion
@@ -100,8 +103,11 @@ func (l *learner) send(r request) {
 	n.learning.requests++
 	l.requests[n.learning.requests] = r
 	l.donors[r.donor].pending++
-	n.emit(Follow{l.donors[r.donor].Fact, n.learning.requests, q, min(minSilence<<l.timeouts, maxSilence)})
+	n.emit(Follow{l.donors[r.donor].Fact, n.learning.requests, q, l.silence()})
 }
+
+// silence returns the time limit between two packets of an answer.
+func (l *learner) silence() time.Duration { return min(minSilence<<l.timeouts, maxSilence) }
 
 // stalled reports whether no remaining donor can have the next item.
 func (l *learner) stalled() bool {
@@ -160,6 +166,9 @@ func (n *Node) Followed(now time.Time, number uint64, p wire.Piece, err error) {
 		d.heard = now
 		l.newest, d.entriesFrom, d.first = max(l.newest, p.Newest), max(d.entriesFrom, p.First), span{int(p.Lo), int(p.Hi)}
 		l.bytes += int64(len(p.Bytes))
+		if elements := r.span.hi - r.span.lo; elements > 0 && len(p.Bytes) > 0 && !r.sent.IsZero() {
+			n.entrance.down.observe(r.sent, now, elements, n.pieceElements())
+		}
 		err = l.use(now, r, p)
 	}
 	if n.learner != l {
@@ -206,6 +215,7 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 	if silent == l.stateDonor {
 		l.stateDonor = last
 		if !l.hasState() {
+			l.keepPieces()
 			l.transfers = []*transfer{{isState: true}}
 		}
 	}
@@ -275,9 +285,13 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 			n.drain(now)
 			return nil
 		}
-		t.version, t.state, t.rawHead, l.headAt = p.Transition, h.State.NewState(n.task), p.Bytes, now
-		l.atHead = l.newest
-		t.expect(step.Vectors(t.state))
+		t.version, t.rawHead, l.headAt, l.atHead = p.Transition, p.Bytes, now, l.newest
+		kept := n.learning.kept
+		n.learning.kept = nil
+		if !t.resume(kept, h.State) {
+			t.state = h.State.NewState(n.task)
+			t.expect(step.Vectors(t.state))
+		}
 	case isEntry && h.Entry.Elements == 0 && h.Entry.RowElements == 0:
 		t.expect(nil)
 	case isEntry && h.Entry.Elements == catchup.Elements(t.body) && h.Entry.RowElements <= catchup.MaxRowElements(n.task):

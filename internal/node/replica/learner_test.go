@@ -30,7 +30,7 @@ func TestASilentDonorIsReplaced(t *testing.T) {
 			asked := map[string][]Follow{}
 			ask := func() {
 				clear(asked)
-				for l.sendRequests() {
+				for l.sendRequests(now) {
 				}
 				for _, e := range n.Take() {
 					if e, is := e.(Follow); is {

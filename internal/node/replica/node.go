@@ -25,9 +25,11 @@ type Node struct {
 	donor     donation  // what this node keeps for joining nodes
 	learner   *learner  // copies the state from other nodes; nil if this node does not
 	learning  struct {
-		tries    int    // failed attempts to join as a learner, in a row
-		requests uint64 // sent so far
+		tries    int       // failed attempts to join as a learner, in a row
+		requests uint64    // sent so far
+		kept     *transfer // the incomplete state of the last attempt; nil if there is none
 	}
+	entrance entrance // whether this node may ask to join
 
 	standby  standby                 // this node's part while it is on standby
 	handover handover                // passes the state or the data to other nodes before this node leaves
@@ -92,6 +94,7 @@ func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, now time.
 			step.CopyState(n.snapshots.spare, s, step.Sequential)
 		}
 	}
+	n.entrance = entrance{dataLeft: unknownDataLeft, withdrewAt: noVersion}
 	n.donor.limits = DonorLimits{}.withDefaults(s)
 	if s.Next == step.Done {
 		n.endWith(now, sums)
@@ -208,7 +211,11 @@ func (n *Node) Measured(now time.Time, speed float32) { n.views.Measured(speed);
 func (n *Node) Overloaded(now time.Time, overload uint8) { n.views.Overloaded(overload); n.drain(now) }
 
 // HasData reports how much of the training data this node has.
-func (n *Node) HasData(now time.Time, d view.DataCopy) { n.views.HasData(d); n.drain(now) }
+func (n *Node) HasData(now time.Time, d view.DataCopy) {
+	n.views.HasData(d)
+	n.entrance.dataLeft = unknownDataLeft
+	n.drain(now)
+}
 
 // Ready reports that gossip has found the other nodes, or that there are none.
 func (n *Node) Ready(now time.Time) { n.views.Ready(now); n.drain(now) }
@@ -318,7 +325,7 @@ func (n *Node) replaceState(s *step.State) {
 		n.snapshots.version = noVersion
 	}
 	n.state, n.snapshots.due, n.donor.current, n.donor.serving = s, false, nil, nil
-	n.donor.recent = recentCopy{}
+	n.donor.recent, n.learning.kept = recentCopy{}, nil
 	n.proof.compared, n.proof.sound, n.proof.auditStep, n.proof.proved = noVersion, noVersion, s.Step, 0
 	n.views.Finished(s.Next == step.Done)
 }

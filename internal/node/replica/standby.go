@@ -87,6 +87,7 @@ func (n *Node) followStandby(now time.Time) {
 	s.on, n.learning.tries = !s.on, 0
 	if !s.on {
 		s.returned, n.measured.windows = true, 0
+		n.entrance.returns = n.entrance.passed
 		n.cancelRehearsal()
 		if l := n.learner; l != nil && l.recent {
 			n.stopLearning()
@@ -94,6 +95,7 @@ func (n *Node) followStandby(now time.Time) {
 		return
 	}
 	n.planFirstCopy(now)
+	n.entrance.leftOut = ""
 	n.previous, n.donor.serving, n.donor.recent = nil, nil, recentCopy{}
 	s.stateAt, s.readyAt, s.last, s.before = now, now, n.measured.own, n.measured.own
 	if !s.returned || n.measured.windows > trialWindows {

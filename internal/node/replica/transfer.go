@@ -50,6 +50,16 @@ func (t *transfer) expect(body [][]float32) {
 	}
 }
 
+// resume takes over the pieces of an earlier transfer, which may be nil, if that has copied the state with this head.
+func (t *transfer) resume(earlier *transfer, h *catchup.StateHead) bool {
+	if earlier == nil || earlier.version != t.version || sumsOf(earlier.head.State) != sumsOf(h) {
+		return false
+	}
+	t.state, t.body, t.missing, t.remaining = earlier.state, earlier.body, earlier.missing, earlier.remaining
+	t.state.Meta = h.Meta.Clone()
+	return true
+}
+
 func (t *transfer) complete() bool { return t.head != nil && t.remaining == 0 }
 
 // claim returns what to request from a donor next: the head, then a limited number of the elements that the donor has first, then any

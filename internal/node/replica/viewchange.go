@@ -22,10 +22,14 @@ type viewNews struct {
 func (n *Node) describeView() {
 	g, old := n.gen, n.previous
 	n.previous, g.news = nil, &viewNews{kind: report.EventView}
-	if old == nil {
+	if old == nil || old.withdrew {
 		return
 	}
 	c := old.membersTo(g.view, n.views.StandsBy, n.views.Leaves)
+	withdrew := func(f *view.Fact) bool { return f.Following && f.Generation >= old.view.Generation }
+	if !old.reduced {
+		c.separateWithdrawn(n.views.PeersThat(withdrew))
+	}
 	if c.resting != nil {
 		g.meter.before, g.meter.rested = old.meter.all.price(), c.resting
 	}
@@ -72,7 +76,16 @@ func (n *Node) reportShortView(now time.Time) {
 type memberChanges struct{ lost, left, joined uint64 }
 
 // memberChange is the difference between two views.
-type memberChange struct{ lost, left, resting, joined []view.Node }
+type memberChange struct{ lost, left, resting, withdrawn, joined []view.Node }
+
+// separateWithdrawn moves the nodes that have become learners again from the lost to the withdrawn ones.
+func (c *memberChange) separateWithdrawn(learners []view.Fact) {
+	for _, f := range learners {
+		if i := slices.Index(c.lost, f.Node()); i >= 0 {
+			c.lost, c.withdrawn = slices.Delete(c.lost, i, i+1), append(c.withdrawn, f.Node())
+		}
+	}
+}
 
 // failedMember returns the member that the cause of a closing group blames, unless that was leaving anyway. A failed
 // member may announce its exit afterwards, while it saves its state.
@@ -121,6 +134,10 @@ func (g *generation) changeTo(next *view.View, change memberChange) (kind report
 	}
 	if about, named := namesOf(g.view, change.left); about != "" {
 		return report.EventLeft, about, fmt.Sprintf("%s left at step %d", named, g.lastStep)
+	}
+	if about, named := namesOf(g.view, change.withdrawn); about != "" {
+		why := cmp.Or(g.cause.Reason, "its link is too slow")
+		return report.EventView, about, fmt.Sprintf("%s left out at step %d: %s", named, g.lastStep, why)
 	}
 	if about, named := namesOf(g.view, change.resting); about != "" {
 		return report.EventView, about, fmt.Sprintf("%s on standby since step %d", named, g.lastStep)

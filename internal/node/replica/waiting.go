@@ -24,6 +24,8 @@ func (n *Node) Waiting(now time.Time) string {
 		return "this computer to be idle, on standby"
 	case n.standby.on:
 		return "work, on standby"
+	case g == nil && n.waitsOutside() != "":
+		return n.waitsOutside()
 	case g == nil && forView == "" && n.joinsAfterStep():
 		return "the end of the running step, since nodes join between two steps"
 	case g == nil:

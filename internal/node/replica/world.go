@@ -28,6 +28,8 @@ type World interface {
 
 	// Deliver sends a message. failed is called if the message was lost, or may have been.
 	Deliver(addr string, e wire.Envelope, failed func(error))
+	// Upload is like Deliver, but done is also called when the message has arrived.
+	Upload(addr string, e wire.Envelope, timeout time.Duration, done func(error))
 	// Ping asks the process with this incarnation for its Pong.
 	Ping(addr string, incarnation uint64, timeout time.Duration, done func(answer []byte, err error))
 	// Describe asks a node for its step.Identity.
