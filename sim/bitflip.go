@@ -84,6 +84,9 @@ func (p *process) flipGradient(a *step.Attempt, microbatch, lo int, grads []floa
 // fits reports whether a gradient element fits its fixed-point range. A single incorrect gradient that fits is detected by a
 // spot check only.
 func (p *process) fits(a *step.Attempt, element int, g float32) bool {
+	if s := p.task.Job.Sync; s != nil && s.LocalSteps > 1 { // the range is that of a round's update, not of a gradient
+		return true
+	}
 	for i, t := range p.task.Model.Tensors() {
 		if element >= t.Off && element < t.Off+t.Len {
 			field := math.Float32bits(g) >> 23 & 0xff

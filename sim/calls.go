@@ -52,20 +52,41 @@ func (c *Cluster) healCut(k *cut) {
 	}
 }
 
-// slowLink limits the bandwidth of a node's link for frames and pieces, in bytes per second; 0 removes the limit.
-func (c *Cluster) slowLink(id string, rate float64) {
-	c.trace.logf(c.now, "network", "the link of %s is limited to %.0f bytes per second", id, rate)
-	c.linkRates[id] = rate
+// linkRate is the bandwidth of a node's link for frames, pieces and uploads, in bytes per second; 0 means unlimited.
+type linkRate struct{ up, down float64 }
+
+// slowLink limits both directions of a node's link, and limitLink each of them.
+func (c *Cluster) slowLink(id string, rate float64) { c.limitLink(id, linkRate{rate, rate}) }
+
+func (c *Cluster) limitLink(id string, r linkRate) {
+	c.trace.logf(c.now, "network", "the link of %s is limited to %.0f bytes per second up, %.0f down", id, r.up, r.down)
+	c.linkRates[id] = r
 }
 
 // sendingTime returns the transfer time of some bytes over the slower of two nodes' links.
 func (c *Cluster) sendingTime(from, to string, bytes int) (d time.Duration) {
-	for _, id := range [...]string{from, to} {
-		if rate := c.linkRates[id]; rate > 0 {
+	for _, rate := range [...]float64{c.linkRates[from].up, c.linkRates[to].down} {
+		if rate > 0 {
 			d = max(d, time.Duration(float64(bytes)/rate*float64(time.Second)))
 		}
 	}
 	return d
+}
+
+// afterTransit schedules the arrival of something that is being sent. A long transfer ends with the faults.
+func (c *Cluster) afterTransit(d time.Duration, arrive func()) {
+	const look = 5 * time.Second
+	if d <= look || len(c.linkRates) == 0 {
+		c.after(d, arrive)
+		return
+	}
+	c.after(look, func() {
+		if len(c.linkRates) == 0 {
+			arrive()
+		} else {
+			c.afterTransit(d-look, arrive)
+		}
+	})
 }
 
 // reachable reports whether packets from one node reach another.
@@ -81,8 +102,11 @@ func (c *Cluster) reachable(from, to string) bool {
 // connected reports whether packets pass in both directions, as a new connection needs.
 func (c *Cluster) connected(a, b string) bool { return c.reachable(a, b) && c.reachable(b, a) }
 
-// call is a unary RPC over a persistent connection. serve runs on the called node; done is called once.
-func (p *process) call(op, addr string, timeout time.Duration, serve func(to *process, answer func([]byte, error)), done func([]byte, error)) {
+// call is a unary RPC over a persistent connection. serve runs on the called node; done is called once. extend
+// postpones the timeout, for as long as the bytes of an answer keep arriving.
+func (p *process) call(
+	op, addr string, timeout time.Duration, serve func(to *process, answer func([]byte, error)), done func([]byte, error),
+) (extend func(time.Duration)) {
 	c := p.c
 	over := false
 	finish := func(b []byte, err error) {
@@ -94,20 +118,30 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 	fail := func(kind wire.Kind, why string) func() {
 		return func() { finish(nil, &wire.Error{Op: op, Addr: addr, Kind: kind, Message: why}) }
 	}
-	c.after(timeout, fail(wire.Timeout, "no answer"))
+	var extension time.Duration
+	extend = func(d time.Duration) { extension += d }
+	c.after(timeout, func() {
+		if timeOut := fail(wire.Timeout, "no answer"); extension > 0 {
+			c.after(extension, timeOut)
+		} else {
+			timeOut()
+		}
+	})
 	lost, halfDone := !c.healed && c.chance(c.opt.Faults.Drop), !c.healed && c.chance(c.opt.Faults.HalfDone)
 	if lost {
 		c.after(c.between(0, timeout), fail(wire.Unreachable, "connection reset"))
-		return
+		return extend
 	}
 	fresh := c.chance(0.2) // a new connection needs both directions
 	var arrive func()
 	arrive = func() {
-		home := c.lastAt(addr)
+		home, to := c.lastAt(addr), c.listenerAt(addr)
+		if heir := c.foreignListenerAt(addr); to == nil && heir != nil {
+			home, to = heir, heir
+		}
 		if over || home == nil {
 			return
 		}
-		to := c.listenerAt(addr)
 		blocked, told := c.blocks(p.id, home.id)
 		cutOff := !c.reachable(p.id, home.id) || fresh && !c.reachable(home.id, p.id)
 		silent := to == nil && !home.refusesCalls()
@@ -147,6 +181,7 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 			}
 		})
 	}
+	return extend
 }
 
 // reply delivers a response as soon as the network allows it.

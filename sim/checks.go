@@ -37,7 +37,8 @@ import (
 //	log         a donor offers only the log entries of versions that it has committed
 //	peace       without faults, no group breaks before the final state
 //	admission   a joining node that a member cannot call ends no group
-//	left-out    a node that was not asked to leave exits with the final state
+//	left-out    a node that was not asked to leave exits with the final state; no node is left out without a cause
+//	pause       nodes that have not joined the run delay no step, and no exit of a member, beyond Options.MaxPause
 //	safe        turning off a node that was declared safe loses no step that it had by then, while the node that it named lives
 //	silent      a node that has heard of a later state recomputes steps only after a warning
 //	stop        nodes that leave or stop exit in time; those that stop together have the same checkpoint
@@ -56,8 +57,9 @@ type checks struct {
 	kinds         map[uint64]step.Kind
 	ended         []*process
 	flipped       *bitFlip // the bit that has flipped in memory, if any
-	allEnded      bool     // all nodes have the final state: see joinFinishedRun
-	expectedError string   // part of the error that a directed schedule provokes
+	progress      progress
+	allEnded      bool   // all nodes have the final state: see joinFinishedRun
+	expectedError string // part of the error that a directed schedule provokes
 
 	abandoned []allreduce.Fence // groups whose step a slow link has made too long for a node that leaves
 }
@@ -227,6 +229,7 @@ func (k *checks) committed(p *process, c replica.Committed) {
 		k.fail("regress", "%s commits version %d after %d", p.name(), c.Version, p.version)
 	}
 	k.recomputes(p, c.Version)
+	k.progress.advance(k.c.now, c.Version)
 	p.commits = append(p.commits, c.Version)
 	p.recovered = p.recovered || p.openedAfterRollback
 	if c.Kind != step.Update && c.Kind != step.Evaluate {
@@ -291,6 +294,8 @@ func (k *checks) reported(p *process, e report.Event) {
 		p.shards.assignment.moves++
 	}
 	switch {
+	case e.EventKind() == report.EventLeftOut:
+		k.leftOut(p, e.Text)
 	case e.EventKind() == report.EventSafe:
 		k.declaredSafe(p, e.Node, e.Step)
 	case e.EventKind() == report.EventCaughtUp && p.state().Transition < p.donorVersion:
@@ -359,7 +364,7 @@ func (k *checks) explain(p *process, e *replica.Exit) {
 		return
 	}
 	provoked := k.expectedError != "" && strings.Contains(e.Err.Error(), k.expectedError)
-	if k.flipped != nil && k.flipped.explains(p, e.Err) || provoked {
+	if k.flipped != nil && k.flipped.explains(p, e.Err) || provoked || k.explainsOutsider(p, e.Err) {
 		return
 	}
 	k.fail("error", "%s exits with an unexpected error: %v", p.name(), e.Err)

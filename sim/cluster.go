@@ -24,9 +24,16 @@ type Cluster struct {
 	disks     map[string]*disk
 	cuts      []*cut
 	firewalls map[string]*firewall // by node
-	linkRates map[string]float64   // bytes per second by node; 0 means unlimited
+	linkRates map[string]linkRate  // by node
 	shards    shardStore
 	healed    bool // the safety phase is over: no more faults are injected
+
+	// With a second run: see outsiders.go.
+	other        *Cluster          // the run on the same network; nil if there is none
+	second       bool              // this is the second run
+	inherited    map[string]string // the addresses of some nodes
+	founder      string            // the node that was not told to join any other
+	incarnations uint64            // those of this run are greater
 
 	checks          checks
 	trace           trace
@@ -53,7 +60,7 @@ var epoch = time.Unix(1_700_000_000, 0)
 
 func newCluster(opt Options) *Cluster {
 	c := &Cluster{opt: opt, rnd: newRand(opt.Seed, 0x5eed), workload: opt.Workload, disks: map[string]*disk{}, history: fnv.New64a()}
-	c.linkRates, c.flippedVersions = map[string]float64{}, map[uint64]bool{}
+	c.linkRates, c.flippedVersions = map[string]linkRate{}, map[uint64]bool{}
 	c.firewalls = map[string]*firewall{}
 	c.shards = shardStore{missingUntil: map[int]time.Duration{}, readers: map[shardKey]*process{}}
 	c.trace.on = opt.Trace
@@ -267,13 +274,14 @@ func (c *Cluster) startNodes() {
 	c.run(300 * time.Millisecond)
 }
 
-// inOneView reports whether one view consists of exactly the running nodes that are not on standby, or all nodes have finished.
+// inOneView reports whether one view consists of exactly the running nodes that don't stay outside, or all
+// nodes have finished.
 func (c *Cluster) inOneView() bool {
 	living := c.running()
 	if c.hasEnded() || len(living) == 0 {
 		return c.ended()
 	}
-	if living = slices.DeleteFunc(living, (*process).onStandby); len(living) == 0 {
+	if living = slices.DeleteFunc(living, (*process).staysOutside); len(living) == 0 {
 		return false
 	}
 	first := living[0].view()

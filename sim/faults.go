@@ -14,6 +14,7 @@ import (
 type Options struct {
 	Seed            uint64
 	Workload        *Workload
+	OtherWorkload   *Workload     // of a second run on the same network; nil if there can be none
 	Zones           int           // number of zones that the nodes are spread over; 0 means one
 	Nodes           int           // initial number of nodes
 	MinNodes        int           // 0 means 1
@@ -34,6 +35,7 @@ type Options struct {
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
 	StateWait time.Duration // how long nodes wait for a later state; 0 means stateWait
+	MaxPause  time.Duration // time limit between two steps in the first phase; 0 means none
 	FormBound time.Duration // time limit from the last fault to a view of all nodes
 	EndBound  time.Duration // time limit from that view to the exit of the last node
 	Trace     bool          // record Result.Trace
@@ -115,6 +117,12 @@ func incidents() []incident {
 		{"stop", 0, (*Cluster).stopRun},                                                           // dlnode stop, while the disk of one node may hang
 		{"lose-shard", 0, (*Cluster).loseShard},                                                   // no node can read a shard
 		{"new-address", 3, (*Cluster).readdressOne},                                               // the address of a node changes
+
+		// See outsiders.go.
+		{"slow-joiner", 0, (*Cluster).joinSlowly},
+		{"slow-data", 0, (*Cluster).joinWithoutData},
+		{"second-run", 0, (*Cluster).startSecondRun},
+		{"wrong-job", 0, (*Cluster).joinWithWrongJob},
 	}
 }
 
@@ -196,6 +204,8 @@ func Draw(seed uint64, loads []*Workload) Options {
 		}
 	case 3:
 		o.onlyUnreachable()
+	case 4, 5, 6:
+		o.onlyOutsiders()
 	}
 	if !o.Flip && !o.OnlyUnreachable && newRand(seed, 0x57b1).IntN(3) == 0 { // a flip in a node that trains alone may escape its spot checks
 		o.withStandby()
@@ -210,6 +220,12 @@ func Draw(seed uint64, loads []*Workload) Options {
 	if o.Faults.Weights["kill-all"] > 0 && o.Workload.Task.Sharded() {
 		o.Faults.Weights["lose-shard"] = 8
 	}
+	if len(loads) > 1 {
+		o.OtherWorkload = loads[(seed+1)%uint64(len(loads))]
+	}
+	if o.Faults.Weights["kill-all"] > 0 && newRand(seed, 0x0751).IntN(4) == 0 {
+		o.Faults.addOutsiders()
+	}
 	return o
 }
 
@@ -217,7 +233,9 @@ func Draw(seed uint64, loads []*Workload) Options {
 func (o *Options) withStandby() {
 	o.Standby = true
 	o.Faults.Last *= 3
-	o.Faults.Weights["slow-link"] = 1 + o.Faults.Weights["join"]
+	if o.MaxPause == 0 { // a member's link may make a step arbitrarily long
+		o.Faults.Weights["slow-link"] = 1 + o.Faults.Weights["join"]
+	}
 }
 
 // joinsAndLeavesOnly makes nodes join and leave, without faults.
@@ -268,7 +286,7 @@ func (c *Cluster) drawFaults() {
 		c.trace.fault("flip")
 		c.planFlip()
 	}
-	if c.opt.Standby {
+	if c.opt.Standby && c.opt.MaxPause == 0 {
 		c.trace.fault("slow-link")
 		c.slowLinkOfOne()
 	}
@@ -538,6 +556,9 @@ func (c *Cluster) heal() {
 	for _, p := range c.processes {
 		p.disk.recover()
 		p.slowdown, p.flipNextSum = 1, false
+		if p.alive && p.dataStalls && p.copiesData {
+			p.copyData(0)
+		}
 		if p.alive {
 			p.thaw()
 		}

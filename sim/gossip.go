@@ -39,7 +39,9 @@ func (p *process) learn(o *process, f view.Fact, seq uint64) {
 	}
 	belief.up, belief.seq, belief.unreachableSince = true, seq, 0
 	p.handle(func() {
-		p.heard = max(p.heard, f.Transition)
+		if o.c == p.c {
+			p.heard = max(p.heard, f.Transition)
+		}
 		p.host.Up(f)
 	})
 }
@@ -105,6 +107,7 @@ func (c *Cluster) gossipRound() {
 			}
 			p.checkJoined()
 		}
+		c.checks.pauses()
 		c.gossipRound()
 	})
 }

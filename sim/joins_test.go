@@ -63,9 +63,9 @@ func TestAJoinCostsTheOthersAtMostOneStep(t *testing.T) {
 		}
 	})
 	o := joinOptions(t, 99)
-	o.Faults.CopyInView, o.Faults.Transfer = true, 50*stepTime
+	o.Faults.CopyInView, o.Faults.StatePiece = true, stepTime
 	if _, pause := joinPause(t, o); pause < 5*stepTime {
-		t.Errorf("a copy in a view takes as long as dozens of steps, but the others wait only %s", pause)
+		t.Errorf("a copy in a view takes as long as a dozen steps, but the others wait only %s", pause)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestAJoinSurvivesTheDeathOfItsDonor(t *testing.T) {
 						o := joinOptions(t, seed)
 						if o.Nodes = nodes; what == "state in view" {
 							o = quietOptions(seed, workloads(t)[seed%3], nodes)
-							o.Faults.Transfer, o.Faults.CopyInView = 4*time.Second, true
+							o.Faults.Transfer, o.Faults.StatePiece, o.Faults.CopyInView = 4*time.Second, stepTime, true
 						}
 						mustRun(t, o, func(c *Cluster) { c.killDonor(sends, how) })
 					})
@@ -169,7 +169,7 @@ func (c *Cluster) killDonor(sends func(e any) bool, how killMode) {
 // A learner sees early that it can't catch up, and doesn't try again. The others admit it anyway, and wait for its copy.
 func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
 	for name, limit := range map[string]func(f *Faults){
-		"donors drop log entries": func(f *Faults) { f.StatePiece, f.Donors.EntryBytes = stepTime, 100_000 },
+		"donors drop log entries": func(f *Faults) { f.StatePiece, f.Donors.EntryBytes = stepTime/2, 50_000 },
 		"log entries are slow":    func(f *Faults) { f.StatePiece, f.Transfer = stepTime/20, 40*stepTime },
 	} {
 		t.Run(name, func(t *testing.T) {

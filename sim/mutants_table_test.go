@@ -252,6 +252,33 @@ var mutants = []mutant{
 		`n.snapshots.version = n.state.Transition
 `,
 	}}},
+	// A joining node is admitted whatever its link. The members wait for its copy, however long that takes.
+	{"slow-joiner-admitted", "internal/node/replica/entrance.go", []edit{{
+		`	if rate == 0 {
+		return ""`,
+		`	if rate >= 0 {
+		return ""`,
+	}}},
+	// A joining node does not measure its uplink. Every step waits for its sums.
+	{"uplink-ignored", "internal/node/replica/entrance.go", []edit{{
+		`rate, verb, copying := e.up.rate, "sends", 0.0`,
+		`rate, verb, copying := 0.0, "sends", 0.0`,
+	}}},
+	// A node joins long before it has the data. The members wait for its samples.
+	{"joins-without-data", "internal/node/replica/entrance.go", []edit{{
+		`n.entrance.dataLeft > shortHoldUp`,
+		`n.entrance.dataLeft < 0`,
+	}}},
+	// Names decide between two runs that train. A node at a reused address ends a healthy run.
+	{"trained-node-gives-way", "internal/node/replica/foreign.go", []edit{{
+		`	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
+`,
+		`	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
+	if self.Entry != 0 && s.Fact.Entry != 0 {
+		return s.Fact.ID < self.ID
+	}
+`,
+	}}},
 	// A learner mixes pieces of two attempts. The background copy fails.
 	{"piece-of-a-repeated-attempt", "internal/node/replica/transfer.go", []edit{{
 		`		if p.attempt != e.ID {`,

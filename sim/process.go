@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -35,8 +37,10 @@ type process struct {
 	poweredOff   bool          // its machine is down: calls time out instead of being refused
 	lingersUntil time.Duration // after a graceful exit, connections are not refused before this time
 	leaving      bool
-	stoodBy      bool // it has been on standby
-	expulsions   int  // earlier processes of this node that were expelled
+	stoodBy      bool          // it has been on standby
+	wasLeftOut   bool          // it has reported that its link is too slow
+	endedAt      time.Duration // when it was first seen with the final state; 0 before
+	expulsions   int           // earlier processes of this node that were expelled
 	ticks        int
 
 	clock clock
@@ -55,6 +59,7 @@ type process struct {
 	rehearsing     bool // the computation runs on standby, so an exit need not wait for it
 	computingSince time.Duration
 	slowdown       float64       // multiplies its compute time
+	speed          float32       // samples per second in its last update; 0 before the first of a view
 	readIDs        []uint64      // samples read in the current computation
 	pastWork       uint64        // progress counter of earlier computations
 	hangNext       bool          // the next computation never ends, even if it is canceled
@@ -67,9 +72,11 @@ type process struct {
 	nextSaveHangs  time.Duration // is added to the time of the next checkpoint
 	shards         shardCache
 
-	diskHangsIn int  // the disk operation, counted from now, that hangs; 0 means none
-	copiesData  bool // it does not have all data yet
-	doomsDonor  bool // the first node that serves it a state fails or leaves
+	diskHangsIn int           // the disk operation, counted from now, that hangs; 0 means none
+	copiesData  bool          // it does not have all data yet
+	dataAt      time.Duration // when it will have
+	dataStalls  bool          // its computations wait for that
+	doomsDonor  bool          // the first node that serves it a state fails or leaves
 
 	// Groups.
 	groups       []*group  // open ones, in the order of their opening
@@ -116,6 +123,9 @@ func (p *process) node() view.Node { return view.Node{ID: p.id, Incarnation: p.i
 
 func (p *process) onStandby() bool { return p.host.Node().OnStandby() }
 
+// staysOutside reports whether the members train without the process, by design.
+func (p *process) staysOutside() bool { return p.onStandby() || p.host.Node().LeftOut() }
+
 func (p *process) name() string { return fmt.Sprintf("%s#%d", p.id, p.incarnation) }
 
 func (p *process) logf(format string, args ...any) {
@@ -125,11 +135,13 @@ func (p *process) logf(format string, args ...any) {
 // start starts a process of a node, with the state that its disk holds. Before it trains, it waits up to three seconds until
 // it has found as many nodes as expected.
 func (c *Cluster) start(id string, expect int) *process {
-	p := &process{c: c, id: id, incarnation: uint64(len(c.processes) + 1), alive: true, slowdown: 1, beliefs: map[*process]*peerBelief{}}
+	p := &process{c: c, id: id, alive: true, slowdown: 1, beliefs: map[*process]*peerBelief{}}
+	p.incarnation = c.incarnations + uint64(len(c.processes)+1)
 	p.addr = id + ":7000"
 	if !c.opt.Faults.FixedPorts {
 		p.addr = fmt.Sprintf("%s:%d", id, 7000+p.incarnation)
 	}
+	p.addr = cmp.Or(c.inherited[id], p.addr)
 	p.clock = c.newClock()
 	p.task = c.workload.taskFor(p)
 	p.engine = step.NewEngine(p.task, 1)
@@ -146,6 +158,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	p.logf("starts at version %d", state.Transition)
 	p.version = state.Transition
 	p.fact = view.Fact{ID: id, Incarnation: p.incarnation, Addr: p.addr, Trajectory: p.task.Trajectory, Transition: state.Transition}
+	p.fact.Founder = id == c.founder
 	if z := c.opt.Zones; z > 0 {
 		p.fact.Zone = fmt.Sprint("zone-", len(c.processes)%z)
 	}
@@ -200,7 +213,7 @@ func (p *process) tick() {
 		}
 		p.handle(p.host.Tick)
 		if p.ticks++; p.ticks%measureEvery == 0 {
-			p.handle(func() { p.host.Measured(1) })
+			p.handle(func() { p.host.Measured(p.speed) })
 		}
 		p.tick()
 	})
@@ -323,7 +336,7 @@ func (p *process) Now() time.Time { return p.now() }
 
 func (p *process) Signs() replica.Signs {
 	work := p.engine.WorkDone() + p.pastWork + p.currentWork()
-	return replica.Signs{Work: work, Doing: p.blockedBy, Shard: p.shards.awaited}
+	return replica.Signs{Work: work, Doing: p.blockedBy, Shard: p.shards.awaited, DataLeft: max(p.dataAt-p.c.now, 0)}
 }
 
 // currentWork returns the progress counter of the current computation, which increases once a second.
@@ -389,7 +402,21 @@ func (p *process) Ping(addr string, incarnation uint64, timeout time.Duration, d
 }
 
 func (p *process) Describe(addr string, done func([]byte, error)) {
-	p.c.checks.fail("protocol", "%s requests the job of %s, although all nodes have the same job", p.name(), addr)
+	if p.c.other == nil {
+		p.c.checks.fail("protocol", "%s requests the job of %s, although all nodes have the same job", p.name(), addr)
+	}
+	describe := func(to *process, answer func([]byte, error)) { answer(json.Marshal(to.task.Identity())) }
+	p.call("describe", addr, callTimeout, describe, done)
+}
+
+func (p *process) Upload(addr string, e wire.Envelope, timeout time.Duration, done func(error)) {
+	p.call("upload", addr, timeout, func(to *process, answer func([]byte, error)) {
+		padding := len(e.Payload) - len(bytes.TrimRight(e.Payload, " ")) // the message is negligible in real models
+		p.c.after(p.c.sendingTime(p.id, to.id, padding), func() {
+			_, err := replica.Admit(to.task, e)
+			answer(nil, err)
+		})
+	}, func(_ []byte, err error) { done(err) })
 }
 
 // Follow requests a piece of a state or log entries from a donor.
@@ -409,12 +436,15 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 	cancel = func() {
 		if !over {
 			over = true
-			p.pieceRequests--
+			if p.pieceRequests--; p.pieceRequests == 0 { // canceled pieces no longer occupy the link
+				p.piecesUntil = 0
+			}
 		}
 	}
 	var piece wire.Piece
-	p.call("follow", addr, silence, func(to *process, answer func([]byte, error)) {
-		if r.State && !over {
+	var extend func(time.Duration)
+	extend = p.call("follow", addr, silence, func(to *process, answer func([]byte, error)) {
+		if r.State && !over && to.c == p.c {
 			p.c.checks.servesState(p, to, r)
 			if p.doomsDonor {
 				p.doomsDonor = false
@@ -442,8 +472,9 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 			if d := p.c.sendingTime(to.id, p.id, len(got.Bytes)); d > 0 && r.Hi > r.Lo { // headers are negligible in real models
 				p.piecesUntil = max(p.piecesUntil, p.c.now) + d
 				takes += p.piecesUntil - p.c.now
+				extend(p.piecesUntil - p.c.now)
 			}
-			p.c.after(takes, func() {
+			p.c.afterTransit(takes, func() {
 				if to.alive { // otherwise resetOnDeath resets the call
 					piece = got
 					answer(nil, nil)
@@ -484,6 +515,7 @@ func (p *process) Announce(f view.Fact) {
 
 func (p *process) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.GroupHandlers) replica.Link {
 	p.emit(cfg)
+	p.speed = 0
 	return p.openGroup(cfg, addrs, h)
 }
 
@@ -538,6 +570,9 @@ func (p *process) computeTime(r shard.Range) time.Duration {
 	if r.Len() == 0 {
 		return p.c.between(0, time.Millisecond)
 	}
+	if p.dataStalls && p.c.now < p.dataAt {
+		return p.dataAt - p.c.now
+	}
 	if p.c.unitTime != nil {
 		return time.Duration(r.Len()) * p.c.unitTime(p)
 	}
@@ -580,6 +615,10 @@ func (p *process) Committed(c replica.Committed) {
 	p.logf("commits version %d (%s, step %d)", c.Version, c.Kind, c.Step)
 	p.c.addToHistory(c.Version)
 	p.c.addToHistory(c.Digest)
+	if c.Kind == step.Update {
+		share := float64(c.Range.Len()) / float64(step.UpdateUnits(p.task, c.Step-c.Steps))
+		p.speed = float32(share * float64(c.Samples) / max(c.Took, time.Millisecond).Seconds())
+	}
 	p.c.checks.committed(p, c)
 	p.emit(c)
 }

@@ -15,7 +15,7 @@ func slowCopyOptions(t testing.TB, seed uint64) Options {
 	o.Nodes, o.StateWait, o.Faults.StatePiece, o.Faults.CopyInView = 1, time.Minute, 3*stepTime, seed%2 == 1
 	o.Faults.Transfer = 8 * stepTime / 20
 	if o.Faults.CopyInView {
-		o.Faults.Transfer = 2 * time.Second
+		o.Faults.Transfer, o.Faults.StatePiece = 2*time.Second, stepTime // or else the node would be left out
 	}
 	return o
 }

@@ -226,7 +226,7 @@ func TestReturnsThatFailBecomeRare(t *testing.T) {
 			if f, is := e.(view.Fact); is && p.stoodBy {
 				clear(c.linkRates)
 				if !f.Standby {
-					c.linkRates[p.id] = slowRate
+					c.linkRates[p.id] = linkRate{slowRate, slowRate}
 				}
 			}
 		})

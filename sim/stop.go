@@ -108,7 +108,7 @@ func (c *Cluster) loseDonor() {
 
 // copyData makes a process announce that it is copying the data, for some time.
 func (p *process) copyData(takes time.Duration) {
-	p.copiesData = true
+	p.copiesData, p.dataAt = true, p.c.now+takes
 	p.handle(func() { p.host.HasData(view.CopyingData) })
 	p.after(takes, func() {
 		p.copiesData = false

@@ -475,12 +475,13 @@ func (out *pipe) pump() {
 	}
 	at += c.sendingTime(out.from.p.id, out.stream.otherEnd(out.from).p.id, len(out.queue[0].raw))
 	out.free = at
-	c.after(at-c.now, out.deliver)
+	c.afterTransit(at-c.now, out.deliver)
 }
 
 // deliver delivers the packet as soon as the peer is reachable.
 func (out *pipe) deliver() {
 	c := out.from.p.c
+	out.free = min(out.free, c.now)
 	if out.stream.dead || out.stream.broken() {
 		return
 	}

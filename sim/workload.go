@@ -172,7 +172,7 @@ func rounds(j *job.Job) {
 // sometimesSlow gives one schedule in sixteen steps of minutes, as a language model has. Packets are not lost at random then: at these
 // rates no such step would ever end.
 func (o *Options) sometimesSlow() {
-	if o.Flip || o.Standby || newRand(o.Seed, 0x5107).IntN(10) > 0 {
+	if o.Flip || o.Standby || o.MaxPause > 0 || newRand(o.Seed, 0x5107).IntN(10) > 0 {
 		return
 	}
 	f := &o.Faults
