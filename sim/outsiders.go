@@ -62,6 +62,9 @@ func (c *Cluster) joinWithoutData() {
 
 // leftOut checks a node's report that its link is too slow.
 func (k *checks) leftOut(p *process, text string) {
+	if !p.wasLeftOut && p.generation > 0 { // the pause of another node may follow without a step in between
+		k.progress.at = k.c.now
+	}
 	p.wasLeftOut, p.donorVersion = true, 0
 	if o := &k.c.opt; (o.NoFailures || o.MaxPause > 0) && len(k.c.linkRates) == 0 && !k.c.healed {
 		k.fail("left-out", "%s, although no link is slow: %s", p.name(), text)
