@@ -88,7 +88,7 @@ func joinPause(t *testing.T, o Options) (usual, pause time.Duration) {
 		})
 		end := at + 3
 		c.await(time.Minute, "three more steps", func() bool { watch(); return at >= end })
-		if o.Faults.StatePiece > 0 && at-start < 15 {
+		if !o.Faults.CopyInView && at-start < 15 {
 			c.failf("%d steps during a copy that takes dozens", at-start)
 		}
 		_, after := c.measureProgress(10 * stepTime)
