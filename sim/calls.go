@@ -121,7 +121,8 @@ func (p *process) call(
 	var extension time.Duration
 	extend = func(d time.Duration) { extension += d }
 	c.after(timeout, func() {
-		if timeOut := fail(wire.Timeout, "no answer"); extension > 0 {
+		timeOut := fail(wire.Timeout, "no answer")
+		if extension > 0 {
 			c.after(extension, timeOut)
 		} else {
 			timeOut()

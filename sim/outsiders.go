@@ -128,7 +128,8 @@ func (c *Cluster) secondRun() *Cluster {
 	c.other.other, c.other.second, c.other.incarnations, c.other.inherited = c, true, 1000, map[string]string{}
 	var advance func()
 	advance = func() {
-		if c.other.run(lockstep); !c.healed && len(c.other.running()) > 0 {
+		c.other.run(lockstep)
+		if !c.healed && len(c.other.running()) > 0 {
 			c.after(lockstep, advance)
 		}
 	}
