@@ -37,6 +37,9 @@ func (p *process) hasTrained() bool { return len(p.commits) > 0 }
 
 // --- joining nodes ---
 
+// everyNode makes a new node wait until it has found the members, and not only another new node.
+const everyNode = 100
+
 // joinSlowly starts a node over whose link the state takes between a third of a second and five minutes.
 func (c *Cluster) joinSlowly() {
 	if c.opt.MaxPause > 0 && c.checks.progress.version == 0 { // no node has trained yet
@@ -46,7 +49,7 @@ func (c *Cluster) joinSlowly() {
 	rate := float64(c.workload.Task.StateBytes()) / seconds
 	id := fmt.Sprintf("late-%d", len(c.processes)+1)
 	c.limitLink(id, []linkRate{{rate, rate}, {up: rate}, {down: rate}}[c.rnd.IntN(3)])
-	c.start(id, 2)
+	c.start(id, everyNode)
 }
 
 // joinWithoutData starts a node that computes nothing before it has copied the data.
@@ -54,7 +57,7 @@ func (c *Cluster) joinWithoutData() {
 	if c.opt.MaxPause == 0 || c.checks.progress.version == 0 { // with other faults, the members may need it
 		return
 	}
-	if p := c.start(fmt.Sprintf("late-%d", len(c.processes)+1), 2); p.alive {
+	if p := c.start(fmt.Sprintf("late-%d", len(c.processes)+1), everyNode); p.alive {
 		p.dataStalls = true
 		p.copyData(c.between(time.Second, time.Minute))
 	}

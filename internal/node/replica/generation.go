@@ -108,6 +108,7 @@ func (n *Node) getStartState(now time.Time) {
 	case n.catchUpInView():
 	default:
 		n.stopLearning()
+		n.observeMembers() // they announce no speed while they wait
 		n.copyInView(now)
 	}
 }

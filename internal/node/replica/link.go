@@ -116,6 +116,13 @@ func (n *Node) Uploaded(now time.Time, err error) {
 	switch {
 	case err != nil && (u.bytes == 0 || wire.KindOf(err) != wire.Timeout): // it says nothing about the link
 		u.done = true
+	case u.rate > 0: // the upload after a timeout
+		u.done = true
+		if took >= slowUpload {
+			u.rate = min(u.rate, float64(u.bytes)/took.Seconds())
+		}
+	case err != nil: // a timeout only bounds the rate, so a smaller upload follows
+		u.rate, u.bytes = float64(u.bytes)/uploadTimeout.Seconds(), max(u.bytes/8, 1)
 	case took >= slowUpload && u.slow > 0:
 		u.done, u.rate = true, float64(u.bytes)/min(took, u.slow).Seconds()
 	case took >= slowUpload:
