@@ -45,7 +45,7 @@ const (
 	// two updates, or 1/runShare of the remaining run up to longHoldUp.
 	shortHoldUp   = 5 * time.Second
 	longHoldUp    = 5 * time.Minute
-	unknownHoldUp = 20 * time.Second // if their speed is unknown, as after a restart
+	unknownHoldUp = 10 * time.Second // if their speed is unknown, as after a restart
 	runShare      = 20
 
 	trialUpdates = 3 * windowUpdates // before a slow member goes on standby
@@ -148,16 +148,21 @@ func (n *Node) holdUp(bytes int64) string {
 	forCopy := fmt.Sprintf("%s, so the other nodes would wait %s for its copy of the state (%.1f MB)",
 		link, roughly(copying), float64(n.task.StateBytes())/1e6)
 	stretched := func(d time.Duration) float64 { return n.views.Fact().Stretch(d).Seconds() }
-	if e.speed == 0 {
-		if copying > stretched(unknownHoldUp) {
-			return forCopy
-		}
+	members := float64(max(e.members, 1))
+	exchange := jobCosts(n.task).LinkTime(rate) * members / (members + 1) // see speedup.LinkOf
+	forUpdates := fmt.Sprintf("%s, so it would need %s to exchange an update", link, roughly(exchange))
+	switch limit := stretched(unknownHoldUp); {
+	case e.speed > 0:
+	case copying > limit:
+		return forCopy
+	case exchange > limit:
+		return forUpdates
+	default:
 		return ""
 	}
 	total := n.task.TotalSteps()
 	perStep := float64(n.task.Plan.Global) / e.speed
 	update := perStep * float64(step.UpdateSteps(n.task, min(e.step, total-1)))
-	exchange := jobCosts(n.task).LinkTime(rate) * float64(e.members) / float64(e.members+1) // see speedup.LinkOf
 	limit := stretched(shortHoldUp)
 	if exchange <= 2*update {
 		remaining := perStep * float64(total-min(e.step, total))
@@ -167,8 +172,7 @@ func (n *Node) holdUp(bytes int64) string {
 	case copying > limit:
 		return forCopy
 	case copying+float64(trialUpdates*max(exchange-update, 0)) > limit:
-		const text = "%s, so it would need %s to exchange an update, which takes the other nodes %s"
-		return fmt.Sprintf(text, link, roughly(exchange), roughly(update))
+		return fmt.Sprintf("%s, which takes the other nodes %s", forUpdates, roughly(update))
 	}
 	return ""
 }
