@@ -379,6 +379,7 @@ func (m *member) install(s Start) {
 	m.installed, m.startVersion = m.now, s.Transition
 	m.phase, m.accepted, m.withdrawn = running, nil, false
 	m.self.Generation, m.self.Entry, m.self.Following = v.Generation, v.Members[rank].Entry, false
+	m.self.Speed = 0 // that of its share in the last view
 	m.waitingFor, m.lost, m.reportLoss = "", Node{}, false
 	if entered {
 		m.announce()

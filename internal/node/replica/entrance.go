@@ -26,7 +26,7 @@ type entrance struct {
 	up       uplink
 	down     downlink
 
-	speed   float64 // of the members in samples per second, when they last announced one; 0 if unknown
+	speed   float64 // of the members in samples per second, the highest in this attempt; 0 if unknown
 	members int     // their number at that time
 	step    uint64  // of the members
 	version uint64  // of their state
@@ -49,6 +49,7 @@ const (
 	runShare      = 20
 
 	trialUpdates = 3 * windowUpdates // before a slow member goes on standby
+	finishWithin = time.Second       // a copy in a view is completed if no more than this is left
 	minRetry     = 15 * time.Second
 
 	unknownDataLeft time.Duration = math.MaxInt64 // until the next Tick
@@ -100,7 +101,14 @@ func (n *Node) observeMembers() []view.Fact {
 		speed += float64(f.Speed)
 		e.step, e.version = max(e.step, f.Step), max(e.version, f.Transition)
 	}
-	if speed > 0 {
+	if members != nil {
+		for _, f := range n.views.Standbys() { // their shares have not passed to the members yet
+			if f.Generation == members[0].Generation {
+				speed += float64(f.Speed)
+			}
+		}
+	}
+	if speed > e.speed { // a lower one may only show that they have waited for another node
 		e.speed, e.members = speed, len(members)
 	}
 	return members
@@ -194,10 +202,11 @@ func (n *Node) givesUpCopy(now time.Time) bool {
 		}
 		return tooLate
 	}
-	if !l.inView || !n.mayWithdraw() {
+	nearlyDone := float64(bytes) < e.down.rate()*finishWithin.Seconds() && e.down.atMost == 0
+	if !l.inView || !n.mayWithdraw() || nearlyDone {
 		return false
 	}
-	why := n.holdUp(bytes)
+	why := n.holdUp(n.task.StateBytes())
 	if n.awaitsData() {
 		why = "it is still copying the data"
 	}
@@ -234,6 +243,7 @@ func (n *Node) leaveOut(now time.Time, why string, waited time.Duration) {
 	pause := min(max(minRetry, restFactor*waited)<<min(e.times, 10), maxHold)
 	pause += pause / 16 * time.Duration(n.views.Self().Incarnation%16) // nodes that copy together share a donor's link
 	e.leftOut, e.times, e.retryAt, e.down = why, e.times+1, now.Add(pause), downlink{}
+	e.speed = 0
 	e.up.forget()
 	n.learning.tries, n.learning.kept = 0, nil
 	text := fmt.Sprintf("this node is left out: %s. It measures again in %s", why, pause.Round(time.Second))
