@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
@@ -35,6 +36,23 @@ func (f *Faults) addOutsiders() {
 
 func (p *process) hasTrained() bool { return len(p.commits) > 0 }
 
+// trains reports whether the run has begun, and is not finished.
+func (c *Cluster) trains() bool {
+	return c.anyRunning(func(p *process) bool { return p.hasTrained() && p.state().Next != step.Done })
+}
+
+// weightOf returns the bytes of a frame that take time on a slow link. With a bound on the pause, these are only its
+// elements: the rest is negligible in real models, but exceeds the gradient of these workloads.
+func (c *Cluster) weightOf(pkt packet) int {
+	if c.opt.MaxPause == 0 {
+		return len(pkt.raw)
+	}
+	if f := parse(c, pkt.raw); f.Kind == allreduce.Reduce || f.Kind == allreduce.Gather || f.Kind == allreduce.Share {
+		return len(f.Payload)
+	}
+	return 0
+}
+
 // --- joining nodes ---
 
 // everyNode makes a new node wait until it has found the members, and not only another new node.
@@ -42,7 +60,7 @@ const everyNode = 100
 
 // joinSlowly starts a node over whose link the state takes between a third of a second and five minutes.
 func (c *Cluster) joinSlowly() {
-	if c.opt.MaxPause > 0 && c.checks.progress.version == 0 { // no node has trained yet
+	if c.opt.MaxPause > 0 && !c.trains() {
 		return
 	}
 	seconds := math.Pow(1000, c.rnd.Float64()) / 3
@@ -54,7 +72,7 @@ func (c *Cluster) joinSlowly() {
 
 // joinWithoutData starts a node that computes nothing before it has copied the data.
 func (c *Cluster) joinWithoutData() {
-	if c.opt.MaxPause == 0 || c.checks.progress.version == 0 { // with other faults, the members may need it
+	if c.opt.MaxPause == 0 || !c.trains() { // with other faults, the members may need it
 		return
 	}
 	if p := c.start(fmt.Sprintf("late-%d", len(c.processes)+1), everyNode); p.alive {
@@ -107,7 +125,7 @@ func (c *Cluster) startSecondRun() {
 
 // joinWithWrongJob starts a new node of another run that is told to join this one. It must exit.
 func (c *Cluster) joinWithWrongJob() {
-	if c.opt.MaxPause == 0 || c.checks.progress.version == 0 || c.secondRun() == nil {
+	if c.opt.MaxPause == 0 || !c.trains() || c.secondRun() == nil {
 		return
 	}
 	p := c.other.start([]string{"a", "z"}[c.rnd.IntN(2)], 2)

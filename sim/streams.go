@@ -473,7 +473,7 @@ func (out *pipe) pump() {
 	if c.now >= out.free {
 		at = c.now + c.latency()
 	}
-	at += c.sendingTime(out.from.p.id, out.stream.otherEnd(out.from).p.id, len(out.queue[0].raw))
+	at += c.sendingTime(out.from.p.id, out.stream.otherEnd(out.from).p.id, c.weightOf(out.queue[0]))
 	out.free = at
 	c.afterTransit(at-c.now, out.deliver)
 }
