@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
@@ -71,7 +70,10 @@ func (n *Node) LeftOut() bool { return n.entrance.leftOut != "" && n.ended == ni
 // approach takes the next step of an admitted node that does not copy the state yet, and reports whether there was one.
 func (n *Node) approach(now time.Time) bool {
 	e, members := &n.entrance, n.observeMembers()
-	if members != nil && !n.isWelcome(members) {
+	if members == nil {
+		return false
+	}
+	if !n.isWelcome() {
 		switch {
 		case n.LeftOut() && now.Before(e.retryAt), n.awaitsData(), !e.up.sent.IsZero():
 			return false
@@ -116,9 +118,12 @@ func (n *Node) observeMembers() []view.Fact {
 
 // isWelcome reports whether the members need this node, whatever its link: it has a later state or the only complete
 // data, or they have called it from standby.
-func (n *Node) isWelcome(members []view.Fact) bool {
-	hasData := func(f view.Fact) bool { return f.Data.Complete() }
-	onlyData := hasData(n.views.Fact()) && !slices.ContainsFunc(members, hasData)
+func (n *Node) isWelcome() bool {
+	servesData := func(f *view.Fact) bool {
+		isMember := f.Entry != 0 || n.gen != nil && n.gen.view.Rank(f.Node()) >= 0
+		return isMember && f.Trajectory == n.task.Trajectory && f.Data.Complete()
+	}
+	onlyData := n.views.Fact().Data.Complete() && n.views.PeersThat(servesData) == nil
 	return n.entrance.returns || onlyData || n.gen == nil && n.state.Transition > n.entrance.version
 }
 
@@ -129,7 +134,7 @@ func (n *Node) awaitsData() bool {
 
 // askToJoin asks for a view with this node, unless it would hold up the members. It has yet to copy some bytes.
 func (n *Node) askToJoin(now time.Time, bytes int64) {
-	if members := n.observeMembers(); members != nil && !n.isWelcome(members) && n.views.Fact().Following {
+	if members := n.observeMembers(); members != nil && !n.isWelcome() && n.views.Fact().Following {
 		if why := n.holdUp(bytes); why != "" {
 			n.leaveOut(now, why, 0)
 			return
@@ -210,11 +215,7 @@ func (n *Node) givesUpCopy(now time.Time) bool {
 	if n.awaitsData() {
 		why = "it is still copying the data"
 	}
-	if why == "" {
-		return false
-	}
-	isMember := func(f *view.Fact) bool { return g.view.Rank(f.Node()) >= 0 }
-	if n.isWelcome(n.views.PeersThat(isMember)) {
+	if why == "" || n.isWelcome() {
 		return false
 	}
 	e.withdrewAt, g.withdrew = g.start.Transition, true
