@@ -106,9 +106,10 @@ func (c *Cluster) startSecondRun() {
 	if other == nil {
 		return
 	}
-	members := c.runningThat(func(p *process) bool { return p.hasTrained() && c.linkRates[p.id] == linkRate{} })
-	if len(members) > 1 && !members[0].dataStalls {
-		members[1+c.rnd.IntN(len(members)-1)].kill(killed)
+	members := c.runningThat((*process).hasTrained)
+	isSlow := func(p *process) bool { return p.inView() && (p.copiesData || c.linkRates[p.id] != linkRate{}) }
+	if len(members) > 1 && !c.anyRunning(isSlow) { // or else the others may have to copy the state from a slow member
+		members[c.rnd.IntN(len(members))].kill(killed)
 	}
 	prefix := []string{"a", "node", "z"}[c.rnd.IntN(3)]
 	other.founder = prefix + "-1"

@@ -244,7 +244,7 @@ func (g *group) Send(to []int, f allreduce.Frame) {
 	if g.orphaned || g.p.c.hook != nil && !g.p.emit(f) {
 		return
 	}
-	if g.p.c.chance(0.3) {
+	if g.p.c.chance(0.3) || g.p.c.opt.MaxPause > 0 { // real nodes pack the frames of slow links
 		var err error
 		if f.Encoding == allreduce.Short {
 			f = f.Lengthen(make([]byte, f.RawSize()))

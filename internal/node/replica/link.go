@@ -22,7 +22,7 @@ type downlink struct {
 
 const (
 	firstPiece    = 4 << 10 // elements
-	smallestPiece = 1 << 10
+	smallestPiece = 16
 	quickPiece    = 500 * time.Millisecond // the next pieces are twice as large
 	slowPiece     = 2 * time.Second        // the next pieces are half as large
 
