@@ -69,3 +69,21 @@ func TestAFormerMemberReturnsSoonAfterItsFirewallIsGone(t *testing.T) {
 		c.await(15*time.Second, "a view of all nodes", c.inOneView)
 	})
 }
+
+// Two members die, and gossip reports neither. The third blames only one for its broken group, and waits for min_nodes.
+func TestADeadMemberDoesNotKeepNewNodesOut(t *testing.T) {
+	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+		o := quietOptions(seed, mediumWorkload(t), 3)
+		o.MinNodes = 3
+		mustRun(t, o, func(c *Cluster) {
+			c.begin(3)
+			last := c.process("node-1")
+			c.killAll(last)
+			clear(last.beliefs)
+			c.run(time.Second)
+			c.startLate("late-1")
+			c.startLate("late-2")
+			c.awaitView(3)
+		})
+	})
+}

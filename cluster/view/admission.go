@@ -121,7 +121,7 @@ func (a *admission) onReached(p *peer, r Reached) {
 		if other == p || slices.Contains(r.Nodes, w.Node()) || optional {
 			continue
 		}
-		if !isMember {
+		if !isMember || a.phase == idle { // a running group finds its dead members by itself
 			a.peers.suspect(w.Node()) // a dead one must not keep others out
 		}
 		p.lacks = w
