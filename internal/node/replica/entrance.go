@@ -116,15 +116,20 @@ func (n *Node) observeMembers() []view.Fact {
 	return members
 }
 
-// isWelcome reports whether the members need this node, whatever its link: it has a later state or the only complete
-// data, or they have called it from standby.
+// isWelcome reports whether the node joins whatever it measures. It has a later state or the only complete data, or the
+// members have called it from standby. Or they all run on its machine, where a slow copy only shows a high load.
 func (n *Node) isWelcome() bool {
-	servesData := func(f *view.Fact) bool {
-		isMember := f.Entry != 0 || n.gen != nil && n.gen.view.Rank(f.Node()) >= 0
-		return isMember && f.Trajectory == n.task.Trajectory && f.Data.Complete()
+	self := n.views.Fact()
+	members := n.views.PeersThat(func(f *view.Fact) bool {
+		return f.Trajectory == self.Trajectory && (f.Entry != 0 || n.gen != nil && n.gen.view.Rank(f.Node()) >= 0)
+	})
+	onlyData, sameMachine := self.Data.Complete(), true
+	for _, f := range members {
+		onlyData = onlyData && !f.Data.Complete()
+		sameMachine = sameMachine && hostOf(f.Addr) == hostOf(self.Addr)
 	}
-	onlyData := n.views.Fact().Data.Complete() && n.views.PeersThat(servesData) == nil
-	return n.entrance.returns || onlyData || n.gen == nil && n.state.Transition > n.entrance.version
+	isAhead := n.gen == nil && n.state.Transition > n.entrance.version
+	return isAhead || onlyData || n.entrance.returns || sameMachine
 }
 
 // awaitsData reports whether the node's first steps would wait long for its copy of the data.

@@ -21,9 +21,9 @@ type holding struct {
 }
 
 // machine returns the host of the node's address. Nodes on the same host are turned off together.
-func (h *holding) machine() string {
-	return h.fact.Addr[:max(strings.LastIndexByte(h.fact.Addr, ':'), 0)]
-}
+func (h *holding) machine() string { return hostOf(h.fact.Addr) }
+
+func hostOf(addr string) string { return addr[:max(strings.LastIndexByte(addr, ':'), 0)] }
 
 // holdings returns the holding of this node, followed by the holdings of the other nodes that are not leaving. Each
 // says whether the node's machine may be turned off.
