@@ -107,7 +107,7 @@ func (c *Cluster) startSecondRun() {
 		return
 	}
 	members := c.runningThat((*process).hasTrained)
-	isSlow := func(p *process) bool { return p.inView() && (p.copiesData || c.linkRates[p.id] != linkRate{}) }
+	isSlow := func(p *process) bool { return p.view() != nil && (p.copiesData || c.linkRates[p.id] != linkRate{}) }
 	if len(members) > 1 && !c.anyRunning(isSlow) { // or else the others may have to copy the state from a slow member
 		members[c.rnd.IntN(len(members))].kill(killed)
 	}
