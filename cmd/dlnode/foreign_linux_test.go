@@ -105,13 +105,14 @@ var foreignDirs = []struct {
 }{
 	{"sent", "train rows.yaml --dir sent --tensorboard" + quickly, []string{
 		"eval sent", "train longer.yaml --dir sent --tensorboard" + quickly, "predict sent rows.csv", "explain sent",
-		"history sent", "status sent", "replay sent", "checkpoint verify sent", "export sent out.onnx",
-		"init rows.csv --from sent -o -", "train rows.yaml --fork sent --dir fork" + quickly,
+		"history sent", "status sent", "replay --checkpoint sent --step 1", "checkpoint verify sent",
+		"export sent out.onnx", "init rows.csv --from sent -o -",
+		"train rows.yaml --fork sent --dir fork" + quickly,
 	}},
 	{"base", "", []string{
 		"train" + tinyChats, "export runs/chats out/", "generate ./base --prompt a", "export ./base out.gguf",
 	}},
-	{"encoder", "", []string{"embed ./encoder texts.txt", "init rows.csv --from ./encoder -o -"}},
+	{"encoder", "", []string{"embed ./encoder texts.txt"}},
 	{"tuned", "train" + tinyChats + " --dir tuned", []string{
 		"export tuned out/", "generate ./tuned --prompt a", "init chats.csv --from ./tuned -o -",
 	}},

@@ -9,6 +9,19 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
+func TestARunUsesItsCopyOfTheJobIfThePathOfTheOriginalIsTooLong(t *testing.T) {
+	t.Parallel()
+	d := Dir(t.TempDir())
+	for name, size := range map[string]int{JobPointerName: maxPaths + 1, jobCopyName: 1} {
+		if err := os.WriteFile(d.path(name), []byte(strings.Repeat("x", size)), 0o666); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if d.StartedBy() != "" || d.JobFile() != d.path(jobCopyName) {
+		t.Errorf("started by %.20q, with the job %.80q", d.StartedBy(), d.JobFile())
+	}
+}
+
 func TestOnlyTheCheckpointsMayLieOutsideARun(t *testing.T) {
 	t.Parallel()
 	const run = "0123456789abcdef"

@@ -65,8 +65,12 @@ func (d Dir) JobFiles() []string {
 		return nil
 	}
 	original := d.StartedBy()
-	if original == "" {
-		return slices.DeleteFunc([]string{d.TrialJob()}, d.isRefused)
+	if original == "" { // a trial has no such record, and that of a run may be unreadable
+		own := d.TrialJob()
+		if !d.IsTrial() && files.Exists(d.path(jobCopyName)) {
+			own = d.path(jobCopyName)
+		}
+		return slices.DeleteFunc([]string{own}, d.isRefused)
 	}
 	all := []string{d.path(jobCopyName), original}
 	for _, work := range d.WorkDirs() {

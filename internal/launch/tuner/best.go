@@ -48,6 +48,9 @@ func (d Dir) Warnings(trial int) (all []string, err error) {
 // OpenTrial describes a trial for which [Dir.HasModel] is true as the result of a run, which can be scored.
 func (d Dir) OpenTrial(ctx context.Context, l run.Loader, r tune.Result) (result runner.Result, err error) {
 	dir := d.Trial(r.Trial)
+	if err := files.CheckStored(dir.TrialJob()); err != nil { // the calls below take it for a file of the user
+		return result, err
+	}
 	if err := dir.RememberJob(dir.TrialJob()); err != nil { // so that its data is found from any directory
 		return result, err
 	}
