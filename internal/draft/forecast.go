@@ -38,8 +38,8 @@ const (
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
 	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
-	rowRate = 105e6         // parameters per second
-	rowLink = 3.5 * Gigabit // the most at which a machine takes them in
+	rowRate = 160e6         // parameters per second
+	rowLink = 2.2 * Gigabit // the most at which a machine takes them in
 
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
 )

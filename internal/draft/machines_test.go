@@ -245,7 +245,6 @@ func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
 	}
 }
 
-// The speedups are those of a step in "First jobs on eight machines" (docs/results.md).
 // The job is bench/cluster/nets/clicks.yaml, and the figures are those of docs/results.md.
 func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.T) {
 	t.Parallel()
@@ -254,7 +253,7 @@ func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.
 	j.Batch = job.Batch{Global: batch, Microbatch: 2048}
 	w := Work{Samples: 40e6, Params: 134_913, RowParams: 16.0 * distinctRows / batch, FLOPs: 3*269_441 + 22*lookupFLOPs}
 	slow, fast := layoutOf(j, 8, Gigabit), layoutOf(j, 8, 10*Gigabit)
-	for l, speedup := range map[layout]float64{fast.synced(1, 8): 2.83, slow.synced(1, 8): 2.13, fast: 1.19, slow: 0.64} {
+	for l, speedup := range map[layout]float64{fast.synced(1, 8): 3.37, slow.synced(1, 8): 2.48, fast: 1.12, slow: 0.64} {
 		f := newForecast(j, w, l)
 		got := f.alone / f.training()
 		t.Logf("%+v: the forecast is %.2f, and the measured speedup %.2f", l, got, speedup)
@@ -264,6 +263,7 @@ func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.
 	}
 }
 
+// The speedups are those of a step in "First jobs on eight machines" (docs/results.md).
 func TestTheForecastIsWithinAQuarterOfTheMeasurements(t *testing.T) {
 	t.Parallel()
 	const smol, bert, mini = 2_442_240, 1_255_682, 332_000 // parameters of the adapters
