@@ -42,6 +42,8 @@ func (c *Client) copyBlob(ctx context.Context, b blobCall) (blob []byte, took ti
 func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob []byte, took time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	c.bulkBytes.calls.Add(1)
+	defer c.bulkBytes.calls.Add(-1)
 	abort := func(why string) func() {
 		return func() { cancel(&Error{Op: b.op, Addr: b.addr, Kind: Timeout, Message: why}) }
 	}
@@ -77,7 +79,7 @@ func (c *Client) Received() uint64 { return c.received.Load() }
 
 // BulkBytes returns the number of bytes read from the connections for blobs so far. Unlike Received, it grows while a
 // chunk is still incomplete.
-func (c *Client) BulkBytes() uint64 { return c.bulkBytes.Load() }
+func (c *Client) BulkBytes() uint64 { return c.bulkBytes.bytes.Load() }
 
 // receiveBlob reads a stream to its end. progress is called with the announced size and the length of each chunk. It fails if
 // the blob does not have the announced size.

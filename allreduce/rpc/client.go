@@ -49,7 +49,7 @@ type Client struct {
 	rejected *gate.Log
 
 	received  atomic.Uint64 // blob bytes
-	bulkBytes atomic.Uint64 // see BulkBytes
+	bulkBytes blobMeter     // see BulkBytes
 
 	mu      sync.Mutex
 	closed  bool

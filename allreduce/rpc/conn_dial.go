@@ -40,7 +40,7 @@ type connConfig struct {
 	trustUser bool      // see ClientConfig
 	log       *gate.Log // receives authentication failures; may be nil
 
-	allRead *atomic.Uint64 // if not nil, the bytes that are read are added to it and to clientConn.read
+	allRead *blobMeter // if not nil, the bytes that are read are added to it and to clientConn.read
 }
 
 // clientConn is a client connection that records why connecting failed, and can be closed immediately.

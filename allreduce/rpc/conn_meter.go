@@ -17,14 +17,23 @@ import (
 // readMeter is a connection that counts the bytes that it reads.
 type readMeter struct {
 	net.Conn
-	bytes, total *atomic.Uint64 // of this connection, and of all those of a client
+	bytes *atomic.Uint64 // of this connection
+	total *blobMeter     // of all connections of a client
+}
+
+// blobMeter counts bytes only while a blob is awaited, since the keepalive pings of idle connections are no progress.
+type blobMeter struct {
+	calls atomic.Int32
+	bytes atomic.Uint64
 }
 
 // Read implements net.Conn.
 func (c readMeter) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.bytes.Add(uint64(n))
-	c.total.Add(uint64(n))
+	if c.total.calls.Load() > 0 {
+		c.total.bytes.Add(uint64(n))
+	}
 	return n, err
 }
 
