@@ -83,7 +83,9 @@ func Share(dir, what string) (*Lock, error) {
 	if errors.Is(err, files.ErrLocked) {
 		return nil, &InUseError{dir, readHolder(path)}
 	}
-	_ = writeHolder(path, what) // only for messages; SMB rejects writes to a locked file
+	if readBeat(path) == "" || hasDied(readHolder(path)) { // else a holder that has lost its lock may still count
+		_ = writeHolder(path, what) // only for messages; SMB rejects writes to a locked file
+	}
 	return &Lock{file, func() {}}, nil
 }
 
