@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -124,5 +125,25 @@ func TestANodeThatIsLeftOutDoesNotDelayTheEnd(t *testing.T) {
 	})
 	if !errors.Is(late.exit.Err, replica.ErrTooLate) {
 		t.Errorf("the node exits with %+v", late.exit)
+	}
+}
+
+func TestANodeThatIsLeftOutDoesNotDelayAStop(t *testing.T) {
+	t.Parallel()
+	o := joinOptions(t, 1)
+	o.Nodes = 1
+	var late *process
+	mustStop(t, o, func(c *Cluster) {
+		c.begin(6)
+		c.slowLink("late", c.rateFor(10*time.Minute))
+		late = c.startLate("late")
+		c.await(time.Minute, "the node is left out", func() bool { return late.wasLeftOut })
+		for _, p := range c.running() {
+			p.stopWithRun()
+		}
+		c.await(15*time.Second, "the stop", c.allExited)
+	})
+	if stopped := late.host.Node().Stopping(); stopped == nil || !strings.Contains(stopped.Failure, "left out") {
+		t.Errorf("the node stops with %+v", stopped)
 	}
 }

@@ -31,6 +31,13 @@ const (
 	serveAtMost  = 10 * time.Minute
 )
 
+// usualCopy returns the time of a copy of the state over a slow local network. The limits at the end of a run add it,
+// so that they exclude slow links, and not large states.
+func (n *Node) usualCopy() time.Duration {
+	const bytesPerSecond = 10e6
+	return time.Duration(float64(n.task.StateBytes()) / bytesPerSecond * float64(time.Second))
+}
+
 // checkFinal is how long a node serves its final state before it verifies the checksum again. A node that received a flipped bit rejects
 // its copy and soon asks again.
 const checkFinal = time.Second
@@ -76,7 +83,7 @@ func (n *Node) serveLimit() time.Duration {
 	if trained == 0 || n.views.Standbys() != nil {
 		return serveAtMost
 	}
-	return min(max(serveAtLeast, trained/runShare), serveAtMost)
+	return min(max(serveAtLeast+n.usualCopy(), trained/runShare), serveAtMost)
 }
 
 // serveFinal answers a node that copies the final state.

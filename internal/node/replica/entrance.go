@@ -153,7 +153,7 @@ func (n *Node) askToJoin(now time.Time, bytes int64) {
 func (n *Node) holdUp(bytes int64) string {
 	e := &n.entrance
 	rate, verb, copying := e.up.rate, "sends", 0.0
-	if down := e.down.rate(); bytes > 0 && down > 0 {
+	if down := e.down.rate() * n.copiersPerDonor(); bytes > 0 && down > 0 {
 		copying = float64(bytes) / down
 		if rate == 0 || down < rate {
 			rate, verb = down, "receives"
@@ -195,6 +195,16 @@ func (n *Node) holdUp(bytes int64) string {
 	return ""
 }
 
+// copiersPerDonor returns the number of nodes that share the link of a donor, as after a restart. Each of them measures
+// only its share.
+func (n *Node) copiersPerDonor() float64 {
+	if n.gen == nil {
+		return 1
+	}
+	donors := len(n.gen.start.Donors)
+	return max(1, float64(n.gen.view.World()-donors)/float64(donors))
+}
+
 // givesUpCopy ends a copy of the state that other nodes would wait for too long, and reports whether it did.
 func (n *Node) givesUpCopy(now time.Time) bool {
 	e, l, g := &n.entrance, n.learner, n.gen
@@ -205,7 +215,7 @@ func (n *Node) givesUpCopy(now time.Time) bool {
 	bytes := 4 * int64(t.remaining)
 	if l.final() && g == nil {
 		down := e.down.rate()
-		tooLate := e.times > 0 && !n.stays && down > 0 && float64(bytes) > down*shortHoldUp.Seconds()
+		tooLate := e.times > 0 && !n.stays && down > 0 && float64(bytes) > down*(shortHoldUp+n.usualCopy()).Seconds()
 		if tooLate {
 			n.stopLearning()
 			n.fail(now, fmt.Errorf("%w (its link receives about %s)", ErrTooLate, bitRate(down)))

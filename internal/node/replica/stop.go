@@ -86,6 +86,11 @@ func (n *Node) shareCheckpoint(now time.Time) (complete bool) {
 	slices.SortStableFunc(peers, func(f, g view.Fact) int { return cmp.Compare(g.Transition, f.Transition) })
 	for _, f := range peers {
 		if f.Stopped && f.Transition > s.version && !slices.Contains(s.tried, f.Node()) {
+			if n.LeftOut() { // the others would wait for its slow copy
+				s.Failure = "it has not copied the newest checkpoint, since it is left out: " + n.entrance.leftOut
+				s.newest = f.Transition
+				return true
+			}
 			s.tried = append(s.tried, f.Node())
 			n.fetch(f)
 			return false
