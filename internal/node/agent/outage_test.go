@@ -38,10 +38,10 @@ var phases = map[string]uint64{"resume": 0, "train": 14, "leave": 19, "stop": 19
 
 // The lengths of an outage. The limit of a node that meets an endless one is shortened.
 const (
-	once       = time.Duration(0)
-	forAWhile  = 60 * time.Millisecond
-	forSeconds = 2 * time.Second
-	endless    = time.Hour
+	once      = time.Duration(0)
+	forAWhile = 60 * time.Millisecond
+	forLonger = 2 * time.Second
+	endless   = time.Hour
 )
 
 // outage makes one kind of operation fail, from its first use after arm.
@@ -358,8 +358,8 @@ func TestEachFileOperationFailsInEachPhase(t *testing.T) {
 		var together sync.WaitGroup // they mostly wait, so more of them run at once than -parallel allows
 		for _, operation := range operations {
 			together.Go(func() {
-				t.Run(fmt.Sprintf("%s/%s/%v", operation, phase, forSeconds), func(t *testing.T) {
-					check(t, &outage{operation: operation, length: forSeconds}, phase)
+				t.Run(fmt.Sprintf("%s/%s/%v", operation, phase, forLonger), func(t *testing.T) {
+					check(t, &outage{operation: operation, length: forLonger}, phase)
 				})
 			})
 		}

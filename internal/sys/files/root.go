@@ -121,7 +121,7 @@ func (r Root) path(name string) string {
 // dir returns the path of the root, which is not empty.
 func (r Root) dir() string {
 	if len(r) > len(filepath.VolumeName(string(r)))+1 {
-		return strings.TrimRight(string(r), `/`+string(filepath.Separator))
+		return strings.TrimRightFunc(string(r), func(c rune) bool { return c == '/' || c == filepath.Separator })
 	} else if r == "" {
 		return "."
 	}
