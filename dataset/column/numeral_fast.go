@@ -62,7 +62,7 @@ func parseLong(b []byte) (n Numeral, ok bool) {
 	}
 	if point := end; end < len(b) && b[end] == '.' {
 		n.Mark, end = Point, digitsEnd(b, end+1)
-		if end-point == 4 && end == len(b) { // may be a group of thousands
+		if end-point == 4 { // may be a group of thousands
 			return n, false
 		}
 	}

@@ -13,7 +13,7 @@ func TestTheFastPathsAgreeWithTheGeneralParser(t *testing.T) {
 		rapid.StringMatching(`[0-9a-f]{1,9}`),
 		rapid.StringMatching(`[0-9]{0,3}(e|E|usd|EUR|m|kg)?[0-9]{0,4}[a-zM]{0,2}[1-4]?[a-e]?`),
 		rapid.StringMatching(`-?[0-9]{0,20}(\.[0-9]{0,20})?([eE][-+]?[0-9]{0,3})?`),
-		rapid.StringMatching(`-?[0-9]{1,3}\.[0-9]{3}(e[0-9])?`))
+		rapid.StringMatching(`-?[0-9]{1,3}\.[0-9]{3}([eE](30)?[0-9])?`))
 	rapid.Check(t, func(t *rapid.T) {
 		for _, field := range rapid.SliceOfN(fields, 50, 50).Draw(t, "fields") {
 			want, isNumber := parseFormatted(field)
