@@ -263,7 +263,7 @@ func tableNotes(table *parts.Table) diag.Log {
 	notes := table.Notes
 	if n := len(table.Others); n > 0 {
 		const text = "the run keeps the parts that it began with, and does not read %d other Parquet files, such as %s " +
-			"(to train on them, write another job with --from RUN --output NAME.yaml)"
+			"(to train on them, run 'dlnode train DATA --from RUN --output NAME.yaml')"
 		notes = append(notes, diag.Note{Topic: diag.OnSamples, Text: fmt.Sprintf(text, n, table.Others[n-1])})
 	}
 	return notes

@@ -28,7 +28,8 @@ func (e PartError) Unwrap() error { return e.error }
 func (t *Table) changed(p *Part, how string) error { return changed(t.pathOf(p), how) }
 
 func changed(path, how string) error {
-	const text = "%s %s since the run began (restore it, or train on the parts as they are now with --from RUN)"
+	const text = "%s %s since the run began (restore it, or train on the parts as they are now with " +
+		"'dlnode train DATA --from RUN --output NAME.yaml')"
 	return PartError{fmt.Errorf(text, path, how)}
 }
 

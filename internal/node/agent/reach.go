@@ -163,7 +163,9 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s",
 			addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, socket.Local))
 	case c.Small || a.dropsLargePackets(ctx, addr):
-		return nil, fmt.Sprintf("large packets do not get through between this machine and %s, although small ones do: %s", addr, MTUAdvice)
+		const text = "large packets do not get through between this machine and %s, although small ones do. " +
+			"Unless the link is very slow, %s"
+		return nil, fmt.Sprintf(text, addr, MTUAdvice)
 	}
 	return c.Members, ""
 }
@@ -181,5 +183,6 @@ func likelyCause(c callback, grpc, gossip string, system socket.System) string {
 		return cause
 	}
 	port := func(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
-	return "A firewall probably blocks incoming connections. " + system.FirewallAdvice(port(gossip), port(grpc))
+	const cause = "A firewall probably blocks incoming connections, unless the link is very slow. "
+	return cause + system.FirewallAdvice(port(gossip), port(grpc))
 }
