@@ -38,6 +38,9 @@ type Sum struct {
 	mean             [stripes]Rows // the result of Finish
 
 	encodeStripe func(i int) // kept, so that Append does not allocate
+
+	mu    sync.Mutex
+	spare []*workspace
 }
 
 // stripe holds what a rank has summed of the rows of one stripe.
@@ -81,7 +84,24 @@ type workspace struct {
 	mean    []float32            // in the order of the totals
 }
 
-var workspaces = sync.Pool{New: func() any { return new(workspace) }}
+// takeWorkspace returns the workspace that was last put back, or a new one if all are in use.
+func (s *Sum) takeWorkspace() *workspace {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := len(s.spare) - 1
+	if last < 0 {
+		return new(workspace)
+	}
+	w := s.spare[last]
+	s.spare = s.spare[:last]
+	return w
+}
+
+func (s *Sum) putBack(w *workspace) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.spare = append(s.spare, w)
+}
 
 // New returns the sum for a table of some rows of width values each. A step has at most the given number of terms,
 // over all ranks. Reset the sum before use.
@@ -194,8 +214,8 @@ func (s *Sum) Finish(messages [][]byte, divisor float64, parallel ParallelFor) (
 	}
 	var sums [stripes]uint64
 	parallel(stripes, func(i int) {
-		w := workspaces.Get().(*workspace)
-		defer workspaces.Put(w)
+		w := s.takeWorkspace()
+		defer s.putBack(w)
 		all := &s.stripes[i].totals
 		if messages != nil {
 			all = s.merge(w, i, received)

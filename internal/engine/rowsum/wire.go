@@ -52,8 +52,8 @@ func (s *Sum) Append(b []byte, parallel ParallelFor) []byte {
 
 // encode sets stripe.encoded of stripe i.
 func (s *Sum) encode(i int) {
-	w := workspaces.Get().(*workspace)
-	defer workspaces.Put(w)
+	w := s.takeWorkspace()
+	defer s.putBack(w)
 	p := &s.stripes[i]
 	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(p.Indices)))
 	w.row = resize(w.row, s.width)
