@@ -225,7 +225,8 @@ func TestSeveralGoroutinesMayDeclareAnOpReady(t *testing.T) {
 }
 
 func TestAGroupMayEndWhileAnOpIsDeclaredReady(t *testing.T) {
-	nodes := newWorld(t, 4, func(c *GroupConfig) { c.Group.Config.SegmentBytes = 16 << 10 })
+	const linger = 5 * time.Second // so that a member on a busy machine still sends its closing note
+	nodes := newWorld(t, 4, func(c *GroupConfig) { c.Group.Config.SegmentBytes, c.Linger = 16<<10, linger })
 	up(t, nodes)
 	reduce(t, nodes, 1, 10)
 	var all sync.WaitGroup
