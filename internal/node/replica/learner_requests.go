@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -189,6 +190,10 @@ func (n *Node) Followed(now time.Time, number uint64, p wire.Piece, err error) {
 		}
 	}
 	d.failures++
+	isDonor := func(f view.Fact) bool { return f.Node() == d.Node() }
+	if l.final() && wire.KindOf(err) == wire.Timeout && !slices.ContainsFunc(n.views.Sources(), isDonor) {
+		d.failures = maxFailures // it is known to be lost, so further timeouts would only delay the other donors
+	}
 	if d.gone() {
 		n.report(now, report.EventCopyFailed, d.ID, fmt.Sprintf("stopped copying from %s: %v", d.ID, err), 0)
 		l.drop(r.donor)
