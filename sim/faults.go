@@ -563,7 +563,8 @@ func (c *Cluster) heal() {
 			p.thaw()
 		}
 	}
-	if !c.until(stopLimit, func() bool { return !c.anyRunning(func(p *process) bool { return p.leaving }) }) {
+	leaves := func(p *process) bool { return p.leaving || p.awaitsStop }
+	if !c.until(stopLimit, func() bool { return !c.anyRunning(leaves) }) {
 		c.checks.fail("stop", "not all nodes that leave or stop have exited %s after the last fault: %s", stopLimit, c.status())
 	}
 	c.checks.stoppedAlike()

@@ -73,6 +73,7 @@ type process struct {
 	shards         shardCache
 
 	diskHangsIn int           // the disk operation, counted from now, that hangs; 0 means none
+	awaitsStop  bool          // a request to stop the run is on its way to it
 	copiesData  bool          // it does not have all data yet
 	dataAt      time.Duration // when it will have
 	dataStalls  bool          // its computations wait for that
@@ -615,7 +616,8 @@ func (p *process) Committed(c replica.Committed) {
 	p.logf("commits version %d (%s, step %d)", c.Version, c.Kind, c.Step)
 	p.c.addToHistory(c.Version)
 	p.c.addToHistory(c.Digest)
-	if c.Kind == step.Update {
+	// A real node averages its speed over many steps, so the short last step of an epoch hardly counts.
+	if c.Kind == step.Update && 2*int(c.Samples) >= p.task.Plan.Global {
 		share := float64(c.Range.Len()) / float64(step.UpdateUnits(p.task, c.Step-c.Steps))
 		p.speed = float32(share * float64(c.Samples) / max(c.Took, time.Millisecond).Seconds())
 	}

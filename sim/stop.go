@@ -23,6 +23,7 @@ func (c *Cluster) stopRun() {
 	}
 	for i, p := range c.running() {
 		if i == 0 || c.chance(0.8) {
+			p.awaitsStop = true
 			p.after(c.latency(), p.stopWithRun)
 		}
 	}
@@ -30,6 +31,7 @@ func (c *Cluster) stopRun() {
 
 func (p *process) stopWithRun() {
 	p.logf("is asked to stop the run")
+	p.awaitsStop = false
 	p.host.Stop()
 }
 
