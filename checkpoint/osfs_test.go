@@ -80,10 +80,8 @@ func TestManyWritersShareARealDirectory(t *testing.T) {
 	for range 4 {
 		all.Go(func() {
 			mine, err := checkpoint.Open(checkpoint.OS(), s.Dir())
-			for version := range uint64(5) {
-				if err == nil {
-					_, err = mine.Save(snapshot(version + 1))
-				}
+			for version := uint64(1); version <= 5 && err == nil; version++ {
+				_, err = mine.Save(snapshot(version))
 				err = errors.Join(err, mine.Sweep())
 			}
 			if err != nil {

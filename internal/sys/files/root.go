@@ -57,10 +57,26 @@ func (r Root) OpenFile(name string, flag int, perm fs.FileMode) (f *os.File, err
 			return WithoutPath(err)
 		}
 		defer root.Close() // the file stays open
-		f, err = root.OpenFile(below, flag, perm)
+		f, err = keepIfRegular(root.OpenFile(below, flag, perm))
 		return WithoutPath(err)
 	})
 	return f, r.failed(name, err)
+}
+
+// keepIfRegular closes a newly opened file that is not regular. Another process may have created a directory under the
+// name since it was checked.
+func keepIfRegular(f *os.File, err error) (*os.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil {
+		err = checkRegular(info)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }
 
 // CheckFile returns the [Refusal] with which Open would reject a file, for a caller that passes its path on. A missing

@@ -123,3 +123,10 @@ func TestReadsStopAtTheirLimit(t *testing.T) {
 		t.Errorf("more than the memory: %v", err)
 	}
 }
+
+func TestADirectoryThatAppearsAfterTheCheckIsRefused(t *testing.T) {
+	f, err := keepIfRegular(os.Open(t.TempDir()))
+	if f != nil || !IsRefusal(err) {
+		t.Errorf("got %v and %v, want a refusal", f, err)
+	}
+}
