@@ -31,12 +31,13 @@ trap 'rm -f "$program"' EXIT
 corpora=$(go env GOCACHE)/fuzz/$(go list -m)
 all=$(targets "$@")
 
-# search runs a target in the compiled test. The cap would also apply to the compiler if go test ran it.
+# search runs a target in the compiled test. The cap would also apply to the compiler if go test ran it. Go shortens
+# each input that reaches new code, which would take most of the time without a limit on the attempts.
 search() (
 	cd "$1"
 	ulimit -c 0 -d $((MEMORY * 1024))
 	"$program" -test.run '^$' -test.fuzz "^$2\$" -test.fuzztime "$FUZZTIME" -test.parallel "$WORKERS" \
-		-test.fuzzminimizetime 5s -test.fuzzcachedir "$corpora/$1"
+		-test.fuzzminimizetime 20x -test.fuzzcachedir "$corpora/$1"
 )
 
 status=0 built=
