@@ -7,18 +7,19 @@
 // package allreduce/rpc:
 //
 //	tensors, exponents := []exact.Window{{Hi: size}}, []int16{8} // fixed point for gradients below 2^8
-//	sum := exact.NewSum(tensors, microbatchesOfAllRanks)
+//	sum := exact.NewSum(tensors, plan.MaxMicrobatches()) // plan is a shard.Plan
 //	sum.Reset(exponents)
 //	sum.Add(gradient) // once for each microbatch of this rank
 //
 //	mean := make([]float32, size)
 //	divide := func(lo, _ int, total []float64, _ [][]byte, out []float32) uint64 {
-//		return exact.Finish(out, total, lo, tensors, exponents, sum.Bits(), samplesOfAllRanks)
+//		return exact.Finish(out, total, lo, tensors, exponents, sum.Bits(), float64(plan.Count(step)))
 //	}
 //	err := ring.AllReduce(ctx, allreduce.Op{Vec: sum.Acc(), Out: mean, Finish: divide})
 //
-// The documentation of package allreduce/rpc shows how to start a ring, and how to continue after a failure. Package
-// train does all of this for a job.
+// AllReduce does not notice a gradient that is too large for its exponent, and the bits may then depend on the ranks.
+// Package allreduce/exact shows how the exponents follow the gradients. Package allreduce/rpc shows how to start a
+// ring, and how to continue after a failure. Package train does all of this for a job.
 //
 // # Structure
 //

@@ -88,6 +88,7 @@ func (n *Node) Await(ctx context.Context, atLeast int) error {
 }
 
 // Leave tells the other nodes that this node exits, so that they remove it at once. Call Close afterwards.
+// An error means only that no node has confirmed the exit, as when all nodes leave at the same time.
 func (n *Node) Leave(ctx context.Context) error { return n.gossip.Leave(ctx) }
 
 // Close ends gossip. Without an earlier Leave, the other nodes take that for a crash. Close is idempotent.

@@ -1,6 +1,33 @@
-// Package exact is the low-level fixed-point summation that makes training reproducible; most users don't need it. It adds the
-// gradients, losses and metrics of microbatches as integers on a power-of-two grid, so the result is bit-identical for any
-// order and grouping of the additions.
+// Package exact is the fixed-point summation that makes training reproducible. It adds the gradients, losses and
+// metrics of microbatches as integers on a power-of-two grid, so the result is bit-identical for any order and grouping
+// of the additions.
+//
+// # Usage
+//
+// Package allreduce shows a step with fixed exponents. If the size of the gradients is unknown, the exponents are a
+// part of the state, and begin as [StartExponents]:
+//
+//	for {
+//		sum.Reset(exponents)
+//		sum.Add(gradient) // once for each microbatch of this rank
+//
+//		seen := slices.Clone(sum.Seen())
+//		for _, other := range seenOfAllRanks { // exchanged by the AllGather of a ring
+//			exact.MergeSeen(seen, other)
+//		}
+//		if _, found := exact.FirstNonFinite(seen); found {
+//			return errors.New("the gradient is not finite")
+//		}
+//		if exact.Overflow(exponents, seen) {
+//			exact.Raise(exponents, seen)
+//			continue
+//		}
+//		// Sum over the ring, and apply the result.
+//		exact.Commit(exponents, seen)
+//		return nil
+//	}
+//
+// # The grid
 //
 // The sum of floats depends on their order, and the order in a ring depends on its
 // size. So each tensor has an exponent e, chosen so that |g| < 2^e for every element

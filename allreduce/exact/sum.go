@@ -88,7 +88,8 @@ func (s *Sum) Blocks() int { return len(s.blocks) }
 // Block returns the elements of block i. Blocks are contiguous and start at 0.
 func (s *Sum) Block(i int) Window { return s.blocks[i].Window }
 
-// Add rounds one microbatch's gradient, as long as the vector, and adds it.
+// Add rounds one microbatch's gradient, as long as the vector, and adds it. The gradient is the sum over the
+// microbatch's samples, since [Finish] divides by the number of all samples.
 func (s *Sum) Add(g []float32) {
 	if len(g) != len(s.acc) {
 		panic(fmt.Sprintf("exact: gradient of %d elements for a sum of %d", len(g), len(s.acc)))

@@ -8,6 +8,8 @@
 //	server := rpc.Serve(rpc.ServerConfig{Listener: listener})
 //	node, err := cluster.Join(cluster.Config{Name: name, Join: seeds}, server.Addr())
 //	...
+//	err = node.Await(ctx, 3) // or else the first node begins alone
+//	...
 //	for step < steps {
 //		members, changed := node.Members()
 //		ring := rpc.StartRing(server, rpc.RingConfig{Self: name, Members: members})
@@ -18,6 +20,9 @@
 //			err = ring.AllReduce(ctx, op) // see package allreduce
 //			// Unless err is set, apply op.Out and count the step.
 //		}
+//		if err == nil {
+//			ring.AllGather(ctx, nil) // waits until all members have the last sum; its error does not matter
+//		}
 //		ring.Close()
 //		if err != nil {
 //			select {
@@ -26,6 +31,9 @@
 //			}
 //		}
 //	}
+//
+// The seeds are the gossip addresses of other nodes, from their cluster.Node.Addr. The first node needs none. The state
+// is all that the next step depends on: the step, the weights, the optimizer's state, and exponents that can change.
 //
 // The file example_test.go at the root of the module has such a loop in full. Package train adds threads, checkpoints,
 // joins during a run, and the detection of nodes that hang.

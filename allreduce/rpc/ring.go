@@ -22,7 +22,8 @@ type RingConfig struct {
 // calls in the same order, each from one goroutine at a time.
 //
 // After the first error, every call fails. Close the ring, and start another with the members that remain. Some of them
-// may have completed the call that has failed on the others.
+// may have completed the call that has failed on the others. New rings fail too, until the gossip of every member has
+// removed a dead one, which takes a few seconds.
 type Ring struct {
 	group       *Group
 	rank, world int
@@ -77,6 +78,7 @@ func (r *Ring) AllReduce(ctx context.Context, op allreduce.Op) error {
 const MaxGathered = 1 << 30
 
 // AllGather returns the bytes of each member, by rank. They are valid until the next call. It fails like AllReduce.
+// With no bytes, it is a barrier.
 func (r *Ring) AllGather(ctx context.Context, own []byte) ([][]byte, error) {
 	return r.run(ctx, allreduce.Op{Header: own})
 }
@@ -109,6 +111,9 @@ func (r *Ring) run(ctx context.Context, op allreduce.Op) (headers [][]byte, err 
 }
 
 // Close ends the ring on all members, and waits until its links are closed. It is idempotent.
+//
+// It also aborts a call that has returned here, but that slower members are still in. A barrier before Close keeps them
+// from repeating the last step.
 func (r *Ring) Close() {
 	r.group.Close(allreduce.Broken, "", "it was closed")
 	r.group.Wait()
