@@ -1,10 +1,12 @@
-"""Compares the first jobs that dlnode writes for each optimizer, by the loss of their models on held-out chats.
+"""Compares the first jobs that dlnode writes for each optimizer, by their models' loss on held-out chats.
 
     python large_steps.py DLNODE DATA WORK TASK SETTING... [--samples 420] [--epochs N] [--steps N] [--seed 1]
-                          [--model NAME]
+                          [--model NAME] [--held 160] [--answers]
 
-DATA has nl2bash, stsb, routing, ncbi-disease and gsm8k. A setting is a value of --optimizer, or "default" for none. A
-factor for the job's learning rate may follow, as in whitened_muon,0.5, and then a batch size, as in adamw,1,32.
+DATA has nl2bash, stsb, routing, ncbi-disease and gsm8k, and as intents the folder Datasets of
+github.com/jianguoz/Few-Shot-Intent-Detection. A setting is a value of --optimizer, or "default" for none. A factor for
+the job's learning rate may follow, as in whitened_muon,0.5, and then a batch size, as in adamw,1,32. With --answers,
+the models also answer the held-out chats, and the share of exact matches is printed.
 
 The jobs have a validation set of a few chats, so they keep their last weights, and only these are evaluated. WORK keeps
 each result, so a repeated command trains only what is missing; use a new WORK for another build. docs/results.md has
@@ -19,12 +21,11 @@ import re
 import resource
 import subprocess
 import tempfile
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import machines
 
-HELD = 160  # chats on which a model is evaluated
-VALIDATED = 2  # of these, during the run
+VALIDATED = 2  # held-out chats that are also evaluated during the run
 SHORT_REQUESTS = 600  # the number of chats that the task "intents" has
 
 
@@ -93,6 +94,12 @@ def verses(args: argparse.Namespace) -> machines.Records:
     return records
 
 
+def requests(folder: pathlib.Path) -> machines.Records:
+    """Returns the requests to a voice assistant of a public set, each with the name of its intent."""
+    texts, labels = ((folder / "train" / name).read_text().splitlines() for name in ("seq.in", "label"))
+    return [{"system": "Intent", "prompt": text, "completion": label} for text, label in zip(texts, labels)]
+
+
 TASKS = {
     "bash": machines.commands,
     "paraphrases": paraphrases,
@@ -100,16 +107,18 @@ TASKS = {
     "diseases": diseases,
     "problems": problems,
     "verses": verses,
+    "clinc150": lambda args: requests(args.data / "intents" / "CLINC150"),  # Larson et al. 2019
+    "hwu64": lambda args: requests(args.data / "intents" / "HWU64"),  # Liu et al. 2019
 }
 
 
 def write_data(args: argparse.Namespace, work: pathlib.Path) -> None:
     records = list({record["prompt"]: record for record in TASKS[args.task](args)}.values())
-    if len(records) < args.samples + HELD:
-        raise SystemExit(f"the data has only {len(records) - HELD} chats for training")
+    if len(records) < args.samples + args.held:
+        raise SystemExit(f"the data has only {len(records) - args.held} chats for training")
     random.Random(0).shuffle(records)
     (work / "data").mkdir()
-    parts = {"data/train": records[:args.samples], "data/valid": records[-VALIDATED:], "held": records[-HELD:]}
+    parts = {"data/train": records[:args.samples], "data/valid": records[-VALIDATED:], "held": records[-args.held:]}
     for name, part in parts.items():
         (work / f"{name}.jsonl").write_text("".join(json.dumps(record) + "\n" for record in part))
 
@@ -149,9 +158,16 @@ def measure(args: argparse.Namespace, s: Setting) -> dict[str, object]:
         before = cpu_seconds()
         dlnode(args, work, "run", "job.yaml", "--dir", "run", "--threads", "1")
         seconds = cpu_seconds() - before
-        scores = dlnode(args, work, "eval", "run", "--on", "held.jsonl", "--records", "0", "--threads", "1", "--json")
-        loss = next(value["value"] for value in json.loads(scores)["values"] if value["name"] == "loss")
-        return {"job": job, "cpu_seconds": seconds, "loss": loss}
+        flags = ["--on", "held.jsonl", "--records", "all" if args.answers else "0", "--threads", "1", "--json"]
+        scores = json.loads(dlnode(args, work, "eval", "run", *flags))
+        return {"job": job, "cpu_seconds": seconds, "scores": scores}
+
+
+def summary(report: dict[str, Any]) -> str:
+    """Returns the loss in a report of dlnode eval, and the exact match if it has one."""
+    loss = next(value["value"] for value in report["values"] if value["name"] == "loss")
+    exact = report.get("scores", {}).get("exact_match")
+    return f"loss {loss:.4f}" + ("" if exact is None else f", exact match {exact:.3f}")
 
 
 def main() -> None:
@@ -161,6 +177,8 @@ def main() -> None:
     parser.add_argument("task", choices=TASKS)
     parser.add_argument("settings", nargs="+", type=setting)
     parser.add_argument("--samples", type=int, default=420, help="training chats")
+    parser.add_argument("--held", type=int, default=160, help="chats on which a model is evaluated")
+    parser.add_argument("--answers", action="store_true", help="also generates and scores the answers")
     parser.add_argument("--epochs", type=int, default=0, help="instead of those that dlnode chooses")
     parser.add_argument("--steps", type=int, default=0, help="shortens the job and its schedule to so many steps")
     parser.add_argument("--seed", type=int, default=1)
@@ -171,11 +189,13 @@ def main() -> None:
         name = f"{args.task}-{args.model.split('/')[-1]}-{args.samples}-{args.epochs}-{s}-seed{args.seed}"
         if args.steps:
             name += f"-{args.steps}steps"
+        if args.answers:
+            name += f"-{args.held}answers"
         file = args.work / f"{name}.json"
         if not file.exists():
             file.write_text(json.dumps(measure(args, s)))
         result = json.loads(file.read_text())
-        print(f"{name}: loss {result['loss']:.4f}, {result['cpu_seconds']:.0f} CPU-s", flush=True)
+        print(f"{name}: {summary(result['scores'])}, {result['cpu_seconds']:.0f} CPU-s", flush=True)
 
 
 if __name__ == "__main__":
