@@ -5,6 +5,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // A file is a sequence of records, each with checksums, as TensorFlow's TFRecord files have them:
@@ -48,13 +50,11 @@ func readRecord(r io.Reader, memory *[]byte) ([]byte, error) {
 	if maskedChecksum(head[:8]) != binary.LittleEndian.Uint32(head[8:]) || n > maxRecord {
 		return nil, io.EOF
 	}
-	if need := int(n) + tailBytes; cap(*memory) < need {
-		*memory = make([]byte, need)
-	}
-	b := (*memory)[:n+tailBytes]
-	if _, err := io.ReadFull(r, b); err != nil {
+	b, err := files.ReadDeclared(r, int(n)+tailBytes, *memory)
+	if err != nil {
 		return nil, endOfRecords(err)
 	}
+	*memory = b
 	if maskedChecksum(b[:n]) != binary.LittleEndian.Uint32(b[n:]) {
 		return nil, io.EOF
 	}

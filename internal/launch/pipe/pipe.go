@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -175,8 +176,8 @@ func (c *Conn) receive(r io.Reader) error {
 		if f.kind < call || f.kind > heartbeat || size > maxPayload {
 			return fmt.Errorf("another program has written to the stream: %q", header)
 		}
-		f.payload = make([]byte, size)
-		if _, err := io.ReadFull(r, f.payload); err != nil {
+		var err error
+		if f.payload, err = files.ReadDeclared(r, int(size), []byte{}); err != nil {
 			return err
 		}
 		if f.kind == call {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
@@ -60,6 +61,23 @@ func readAndClose(f *os.File, path string, limit int64) ([]byte, error) {
 
 // ReadAll is like [io.ReadAll] for a stream of at most limit bytes.
 func ReadAll(r io.Reader, limit int64) ([]byte, error) { return readAll(r, 0, limit) }
+
+// ReadDeclared reads the n bytes that a stream has declared, into buf if they fit. Beyond a few megabytes, it allocates
+// only in proportion to the bytes that arrive. Its errors are those of [io.ReadFull].
+func ReadDeclared(r io.Reader, n int, buf []byte) ([]byte, error) {
+	const believed = 8 << 20
+	for buf = buf[:0]; len(buf) < n; {
+		have := len(buf)
+		size := min(n, max(cap(buf), believed, 4*have))
+		buf = slices.Grow(buf, size-have)[:size]
+		if _, err := io.ReadFull(r, buf[have:]); err == io.EOF && have > 0 {
+			return nil, io.ErrUnexpectedEOF
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return buf, nil
+}
 
 // readAll reads a stream that is expected to have size bytes.
 func readAll(r io.Reader, size, limit int64) (content []byte, _ error) {
