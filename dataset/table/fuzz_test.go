@@ -12,14 +12,20 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
-// readAny reads any bytes as a table. Each row of an accepted one must have a field for each column.
+// readAny reads any bytes as a table.
 func readAny(t *testing.T, file []byte) {
 	tb, err := Read(t.Context(), bytes.NewReader(file), "", t.TempDir(), Options{})
 	if err != nil {
 		return
 	}
 	defer tb.Close() // only read from
+	checkRows(t, tb)
+}
+
+// checkRows fails unless each of the first rows has a field for each column.
+func checkRows(t *testing.T, tb *Table) {
 	var row [][]byte
+	var err error
 	for i := range min(tb.Len(), 1000) {
 		if row, err = tb.Row(i, row); err != nil || len(row) != len(tb.Columns()) {
 			t.Fatalf("row %d has %q, of the columns %q (%v)", i, row, tb.Columns(), err)
@@ -45,6 +51,30 @@ func FuzzJSON(f *testing.F) {
 func FuzzParquet(f *testing.F) {
 	f.Add(seed(f, "typed.parquet"))
 	fuzz.Large.Run(f, readAny)
+}
+
+// FuzzRowGroups reads a Parquet file as a part of a table in place: its footer, and then each row group by its extents.
+func FuzzRowGroups(f *testing.F) {
+	f.Add(seed(f, "typed.parquet"))
+	errEnough := errors.New("one block of rows is enough")
+	fuzz.Large.Run(f, func(t *testing.T, file []byte) {
+		footer, err := ParseFooter("part.parquet", int64(len(file)), file, Options{})
+		if err != nil {
+			return
+		}
+		for group := range footer.Rows() {
+			var columns []GroupColumn
+			for i, name := range footer.Columns() {
+				off, n := footer.Extent(group, i)
+				columns = append(columns, GroupColumn{Name: name, Index: i, Content: file[off:][:n]})
+				footer.Bounds(group, i)
+			}
+			_ = footer.Read(t.Context(), group, columns, nil, func(tb *Table) error { // most inputs are invalid
+				checkRows(t, tb)
+				return errEnough
+			})
+		}
+	})
 }
 
 // FuzzWorkbook changes the XML of a sheet and of the styles, which the checksums of the zip file would otherwise hide.

@@ -1,6 +1,7 @@
 package tokenizer
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -119,4 +120,27 @@ func TestInvalidInputIsRejectedQuickly(t *testing.T) {
 	if _, err := Open(big); err == nil || !strings.Contains(err.Error(), "size is 10737418240 bytes, the limit is") {
 		t.Errorf("a file of 10 GiB: %v", err)
 	}
+}
+
+// FuzzPrecompiled changes SentencePiece's table of replacements, which Base64 hides in a tokenizer's file.
+func FuzzPrecompiled(f *testing.F) {
+	const hasLeaf, isLeaf, offsetShift = 1 << 8, 1 << 31, 10
+	units := []uint32{'a' << offsetShift, 0, 0, isLeaf} // the root, from which the byte ` leads to unit 1
+	units[1] = '`' | hasLeaf | 2<<offsetShift
+	table, err := binary.Append(binary.LittleEndian.AppendUint32(nil, 16), binary.LittleEndian, units)
+	if err != nil {
+		f.Fatal(err)
+	}
+	seed := precompiled{Map: append(table, "'\x00"...)}
+	if err := seed.check(); err != nil || string(seed.normalize(nil, []byte("`a"))) != "'a" {
+		f.Fatalf("the seed replaces nothing (%v)", err)
+	}
+	f.Add(seed.Map, "`e\u0301 中\r\n")
+	fuzz.Run(f, func(t *testing.T, table []byte, text string) {
+		if p := (precompiled{Map: table}); p.check() == nil {
+			if n := len(p.normalize(nil, []byte(text))); n > len(text)*max(1, len(p.texts)) {
+				t.Errorf("%d bytes have become %d", len(text), n)
+			}
+		}
+	})
 }
