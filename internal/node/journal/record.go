@@ -1,6 +1,6 @@
 // Package journal writes, reads and merges the nodes' journal.jsonl files, which record what each node did as one JSON object per line.
 // Everything that depends on time and machine is stored only there, so that checkpoints depend only on the run and the step.
-// docs/reference/journal.md describes the format.
+// docs/design/journal.md describes the format.
 //
 // A [Tail] reads one journal, and a [Merger] those of all nodes, while they are being written. A [Timeline] holds the whole history.
 package journal
