@@ -29,7 +29,7 @@ func TestCommandsAndScriptsThatPagesNameExist(t *testing.T) {
 		{"path", regexp.MustCompile("`(bench/[\\w/]+)`"), isPath},
 	}
 	checked := 0
-	for _, page := range glob(t, "*.md", "../*.md", "../docs/*.md", "../docs/*/*.md") {
+	for _, page := range glob(t, "*.md", "*/*.md", "../*.md", "../docs/*.md", "../docs/*/*.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -9,8 +9,8 @@ the job's learning rate may follow, as in whitened_muon,0.5, and then a batch si
 the models also answer the held-out chats, and the share of exact matches is printed.
 
 The jobs have a validation set of a few chats, so they keep their last weights, and only these are evaluated. WORK keeps
-each result, so a repeated command trains only what is missing; use a new WORK for another build. docs/results.md has
-the losses.
+each result, so a repeated command trains only what is missing; use a new WORK for another build. README.md has the
+losses.
 """
 import argparse
 import csv

@@ -21,6 +21,7 @@ const (
 	resultsPage = "results.md"
 	scalingPage = "design/scaling.md"
 	speedPage   = "../bench/speed.md"
+	nodesPage   = "../bench/experiments.md"
 )
 
 // pageTable is a table of a page.
@@ -43,7 +44,7 @@ func (r *runner) tables() []pageTable {
 		oneProcess,
 		abridged(oneProcess, resultsPage),
 		firstTable(r, resultsPage, "lora", lora.Command, "-python", r.python, "-steps", "10", "-rounds", "3"),
-		firstTable(r, resultsPage, "memory", memory.Command),
+		firstTable(r, nodesPage, "memory", memory.Command),
 		firstTable(r, resultsPage, "recovery", nodes.Recovery),
 	}
 }
