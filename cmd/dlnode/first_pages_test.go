@@ -77,6 +77,9 @@ func (r reader) script(t *testing.T) string {
 				script = append(script, "[unix] exec "+command+loopback, "[unix] stderr 'Scores on'")
 			}
 		case slices.Contains(words, "--listen"):
+			if n+1 == len(commands) || !strings.HasPrefix(commands[n+1], "dlnode join ") {
+				t.Errorf("%q is not tested: follow it with an sh block that joins it", command)
+			}
 			machines = expectedMachines(t, command)
 			listen := fmt.Sprintf("exec %s%s --grpc 127.0.0.1:$PORT --expect %d --expect-for 2m &", command, loopback, machines)
 			script = append(script, "port PORT", listen)
