@@ -46,8 +46,8 @@ func TestAHugeFileIsRejectedBeforeItIsRead(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
 		}
 		_, _, err = store.Latest(snap.Trajectory)
-		if corrupt := errors.Is(err, checkpoint.ErrNone); err == nil || corrupt != (name == "job.json") {
-			t.Errorf("%s: a run would resume with %v", name, err) // a lack of memory must not restart it
+		if err == nil || errors.Is(err, checkpoint.ErrNone) {
+			t.Errorf("%s: a run would resume with %v", name, err) // a limit or a lack of memory must not restart it
 		}
 	}
 }

@@ -70,7 +70,7 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 		if err == nil {
 			return snap, skipped, nil
 		}
-		if errors.As(err, new(*memlimit.Error)) { // the checkpoint may be intact
+		if mayBeIntact(err) {
 			return nil, skipped, err
 		}
 		if there, lookErr := s.exists(path); !there {
@@ -80,6 +80,10 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 	}
 	return nil, skipped, fmt.Errorf("%w (%d corrupt)", ErrNone, len(skipped))
 }
+
+// mayBeIntact reports whether a checkpoint was not read because of the memory, a link or a limit. It must then be
+// neither skipped nor replaced, which would lose its steps.
+func mayBeIntact(err error) bool { return errors.As(err, new(*memlimit.Error)) || files.IsRefusal(err) }
 
 // Versions returns the state versions of a run's checkpoints, oldest first.
 func (s *Store) Versions(fingerprint [32]byte) ([]uint64, error) {
