@@ -19,6 +19,9 @@ import (
 // checkpoint and the files that this checkpoint needs. It omits the copy of the data, and the files that only a running
 // process needs.
 func WriteArchive(w io.Writer, dir rundir.Dir) error {
+	if err := dir.CheckCheckpoints(); err != nil {
+		return err
+	}
 	newest, store := NewestRun(dir.Checkpoints())
 	if newest == nil {
 		return StateError{fmt.Errorf("%s is not a run directory with checkpoints", dir)}
@@ -37,11 +40,16 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 		}
 	}()
 	root := filepath.Clean(string(dir))
-	err := filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+	const throughLink = string(filepath.Separator) // after a path, it makes WalkDir follow a link there
+	var visit fs.WalkDirFunc
+	visit = func(path string, e fs.DirEntry, err error) error {
+		path = filepath.Clean(path)
 		skipped := path != root && strings.HasPrefix(filepath.Base(path), ".") || slices.Contains(omitted, path)
 		switch {
 		case e != nil && e.IsDir() && (skipped || isOther(path)):
 			return fs.SkipDir
+		case err == nil && path == filepath.Clean(dir.Checkpoints()) && e.Type() == fs.ModeSymlink:
+			return filepath.WalkDir(path+throughLink, visit) // the user has moved the checkpoints
 		case err != nil || skipped || !e.Type().IsRegular():
 			return err
 		}
@@ -50,7 +58,8 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 			opened = append(opened, f)
 		}
 		return err
-	})
+	}
+	err := filepath.WalkDir(root+throughLink, visit)
 	archive := tar.NewWriter(w)
 	for _, f := range opened {
 		if err == nil {

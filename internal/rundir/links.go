@@ -15,9 +15,8 @@ import (
 // file checks the directories, so that together no path leads out of the run.
 
 // ownDirs are the directories that dlnode creates in a run or a search, besides those of the checkpoints and the nodes.
-var ownDirs = []string{
-	logsName, rendezvousName, cacheName, TrainEventsName, ValidationEventsName, formerEventsName, TrialsName, inputsName,
-}
+// The writer of TensorBoard's events checks its own, since most runs have none, and data often has their names.
+var ownDirs = []string{logsName, rendezvousName, cacheName, TrialsName, inputsName}
 
 // CheckLinks returns an error if a directory that dlnode writes to in d is a symbolic link that leads out of d. It
 // ignores all other names, since d may also hold the user's files. The directory of the checkpoints may have been
@@ -86,28 +85,72 @@ func (d Dir) CheckCheckpoints() error {
 
 // checkMovedStore checks the target of a link to the checkpoints, which has the given entries.
 func (d Dir) checkMovedStore(entries []fs.DirEntry) error {
-	target, err := files.Resolve(d.Checkpoints())
-	if err != nil {
-		return files.WithoutPath(err)
-	}
 	own, err := files.Resolve(string(d))
 	if err != nil {
 		return files.WithoutPath(err)
 	}
-	entries = slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool {
-		return e.Name() == "lost+found" || e.Name() == LedgerName // neither tells whose directory it is
-	})
+	hops, err := hopsOf(filepath.Join(own, CheckpointsName))
+	if err != nil {
+		return files.WithoutPath(err)
+	}
+	const link = "a symbolic link leads to "
+	for _, hop := range hops {
+		above := filepath.Dir(hop)
+		isOwn := strings.HasPrefix(own, above+string(filepath.Separator)) // the nodes of a run share its checkpoints
+		if filepath.Base(hop) == CheckpointsName && Dir(above).hasRunFile() && !isOwn {
+			const remedy = "(use that run, or move its checkpoints out of it)"
+			return files.Refusal(link + hop + ", which belongs to another run " + remedy)
+		}
+	}
 	isStore := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return storeEntry.MatchString(e.Name()) })
-	above := filepath.Dir(target)
-	inOtherRun := filepath.Base(target) == CheckpointsName && files.Exists(Dir(above).path(LockName)) &&
-		!strings.HasPrefix(own, above+string(filepath.Separator)) // the nodes of a run share its checkpoints
-	switch link := "a symbolic link leads to " + target; {
-	case inOtherRun:
-		return files.Refusal(link + ", which belongs to another run (use that run, or move its checkpoints out of it)")
-	case !isStore && len(entries) > 0:
-		return files.Refusal(link + ", which has other files and no checkpoints (link to an empty directory)")
+	if !isStore && slices.ContainsFunc(entries, isUsersFile) {
+		const problem = ", which has other files and no checkpoints (link to an empty directory)"
+		return files.Refusal(link + hops[len(hops)-1] + problem)
 	}
 	return nil
+}
+
+// hopsOf returns the paths through which a link leads, each in a resolved directory. The last one is no link.
+func hopsOf(link string) (hops []string, err error) {
+	end, err := files.Resolve(link) // it fails for a loop
+	if err != nil {
+		return nil, err
+	}
+	const maxHops = 255
+	for files.IsLink(link) && len(hops) < maxHops {
+		target, err := os.Readlink(link)
+		if err != nil {
+			return nil, err
+		}
+		if !filepath.IsAbs(target) {
+			target = filepath.Join(filepath.Dir(link), target)
+		}
+		dir, err := files.Resolve(filepath.Dir(filepath.Clean(target)))
+		if err != nil {
+			return nil, err
+		}
+		link = filepath.Join(dir, filepath.Base(filepath.Clean(target)))
+		hops = append(hops, link)
+	}
+	return append(hops, end), nil
+}
+
+// hasRunFile reports whether d has a file that only a run has. An unpacked archive of a run has no lock.
+func (d Dir) hasRunFile() bool {
+	names := []string{LockName, JobPointerName, JournalName}
+	return slices.ContainsFunc(names, func(name string) bool { return files.Exists(d.path(name)) })
+}
+
+// systemFiles are what operating systems and file servers create in an empty directory or on an empty disk.
+var systemFiles = []string{
+	"lost+found", ".snapshot", ".zfs",
+	".DS_Store", ".Trashes", ".fseventsd", ".Spotlight-V100", ".TemporaryItems",
+	"desktop.ini", "Thumbs.db", "$RECYCLE.BIN", "System Volume Information",
+}
+
+// isUsersFile reports whether an entry shows that a directory without checkpoints has another purpose.
+func isUsersFile(e fs.DirEntry) bool {
+	return e.Name() != LedgerName && !slices.Contains(systemFiles, e.Name())
 }
 
 // checkLinksBelow checks a name in root, and what lies up to depth levels below it.

@@ -32,21 +32,24 @@ func TestOnlyTheCheckpointsMayLieOutsideARun(t *testing.T) {
 		{"node-1/checkpoints", "run/checkpoints", ""},
 		{"logs", "run/own", ""},
 		{"photos", "home", ""}, // the user's, as with --dir .
+		{"train", "home", ""},
 		{"checkpoints/best", "home", ""},
 		{"checkpoints", "home", "has other files and no checkpoints"},
 		{"checkpoints", "other/checkpoints", "belongs to another run"},
+		{"checkpoints", "unpacked/checkpoints", "belongs to another run"},
+		{"checkpoints", "linked/checkpoints", "belongs to another run"},
 		{"checkpoints/" + run, "moved/" + run, "leads out"},
 		{"checkpoints/" + run + "/000000000001", "home", "leads out"},
 		{"logs", "home", "leads out"},
-		{"train", "empty", "leads out"},
 		{".nodes", "home", "leads out"},
 		{"node-2", "other", "leads out"},
 		{"node-1/cached-blocks/rows", "home", "leads out"},
 		{"trials/007", "other", "leads out"},
-		{"trials/007/node-1/validation", "home", "leads out"},
+		{"trials/007/node-1/logs", "home", "leads out"},
 	} {
 		dir := t.TempDir()
 		made := strings.Fields("empty/lost+found home/letters run/own other/.lock other/checkpoints/" + run)
+		made = append(made, "empty/.DS_Store", "unpacked/job-file", "unpacked/checkpoints/"+run, "linked/.lock")
 		made = append(made, "moved/"+run, filepath.Dir("run/"+c.link))
 		if strings.HasPrefix(c.target, "run/") {
 			made = append(made, c.target)
@@ -59,6 +62,9 @@ func TestOnlyTheCheckpointsMayLieOutsideARun(t *testing.T) {
 		link := filepath.Join(dir, "run", c.link)
 		if err := os.Symlink(filepath.Join(dir, c.target), link); err != nil || !files.IsLink(link) {
 			t.Skip("no symbolic links: ", err)
+		}
+		if err := os.Symlink("../moved", filepath.Join(dir, "linked", CheckpointsName)); err != nil {
+			t.Fatal(err)
 		}
 		for range 2 { // the second time, the run has a lock file
 			lock, err := Acquire(filepath.Join(dir, "run"), "a test")

@@ -25,6 +25,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/train"
@@ -175,6 +176,11 @@ func (w *Writer) open(epoch, step int64) (err error) {
 	}
 	if err := w.closeLogs(); err != nil {
 		return err
+	}
+	for _, name := range []string{rundir.TrainEventsName, rundir.ValidationEventsName} {
+		if err := files.Root(w.cfg.Dir).CheckLinks(name); err != nil {
+			return err
+		}
 	}
 	if w.train, err = openLog(rundir.Dir(w.cfg.Dir).TrainEvents(), func() checker {
 		known := w.knownLoss()
