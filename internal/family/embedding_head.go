@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -33,6 +34,11 @@ func (r *Run) addEmbeddingHead(all contents) {
 
 // readEmbeddingHead reads the outputs and labels of the module in a model directory. It reports whether there is one.
 func (m *Model) readEmbeddingHead(dir string) (bool, error) {
+	for _, name := range []string{labelsFile, weightsFile} {
+		if err := files.Root(dir).CheckFile(path.Join(OutputLayer, name)); err != nil {
+			return false, err
+		}
+	}
 	d := newDirectory(filepath.Join(dir, OutputLayer))
 	c := d.settings(labelsFile)
 	found := m.Outputs == 0 && c.has("id2label")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"regexp"
 	"strconv"
 
@@ -66,7 +67,22 @@ func Parts(path string) (all []string) {
 }
 
 // Open reads the header of a file, and the headers of its other [Parts].
-func Open(path string) (*Reader, error) { return OpenWith(path, openRegular) }
+func Open(path string) (*Reader, error) {
+	return OpenWith(path, func(part string) (Source, int64, error) {
+		if err := files.CheckStored(part); err != nil && !areInOneDirectory(part, path) {
+			return nil, 0, err
+		}
+		return openRegular(part)
+	})
+}
+
+// areInOneDirectory reports whether two paths lead to the same directory. The user has named only one part of a split
+// file, so a link to another part must lead to where that one is.
+func areInOneDirectory(a, b string) bool {
+	a, errA := files.Resolve(a)
+	b, errB := files.Resolve(b)
+	return errA == nil && errB == nil && filepath.Dir(a) == filepath.Dir(b)
+}
 
 // An Opener returns a file and its size.
 type Opener func(path string) (Source, int64, error)
