@@ -44,6 +44,9 @@ type Filter interface {
 
 // Open opens the directory or archive at path.
 func Open(path string) (*Source, error) {
+	if info, err := os.Stat(path); err == nil && !info.IsDir() && !info.Mode().IsRegular() { // a pipe would block
+		return nil, fmt.Errorf("%s: not a directory or a regular file", path)
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -51,9 +54,6 @@ func Open(path string) (*Source, error) {
 	info, err := f.Stat()
 	if err == nil && info.IsDir() {
 		return &Source{path: path, dir: true}, f.Close()
-	}
-	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s: not a directory or a regular file", path)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/compressed"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // foreign lists the signatures of files that are not tables, with the error for each.
@@ -41,7 +41,7 @@ const kindBytes = 64 << 10
 // CheckFile returns an error if the first bytes of a file, which may be compressed, show that it is not a table. It
 // lets callers fail early, before reading the whole file.
 func CheckFile(path string, o Options) error {
-	f, err := os.Open(path)
+	f, err := files.OpenRegular(path)
 	if err != nil {
 		return err
 	}

@@ -211,6 +211,8 @@ func List(path string) (names []string, err error) {
 		for _, e := range entries {
 			files = append(files, e.Name())
 		}
+	} else if !info.Mode().IsRegular() { // a pipe would block
+		return nil, fmt.Errorf("%s: not a directory or a regular file", path)
 	} else {
 		z, err := zip.OpenReader(path)
 		if err != nil {

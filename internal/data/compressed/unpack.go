@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // A Filter wraps decompressed content, so that it can reject a file before all of it is on the disk.
@@ -17,7 +18,7 @@ type Filter func(*bufio.Reader) io.Reader
 
 // Open opens a file. If that is compressed, it returns the result of [Unpack].
 func Open(ctx context.Context, path, tmp string, filter Filter) (*os.File, error) {
-	f, err := os.Open(path)
+	f, err := files.OpenRegular(path)
 	if err != nil {
 		return nil, err
 	}

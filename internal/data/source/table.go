@@ -460,6 +460,9 @@ func (g *openTable) shortName(path string) string {
 
 // estimate estimates the size of one of the [Files]. It is zero if the file cannot be read, which is reported when it is opened.
 func estimate(path string) reader.Size {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe would block
+		return reader.Size{}
+	}
 	f, err := OpenFile(path)
 	if err != nil {
 		return reader.Size{}
