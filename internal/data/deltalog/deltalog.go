@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net/url"
 	"path"
@@ -219,6 +220,9 @@ func (s *state) check() error {
 	for _, f := range s.files {
 		if isOutside(f.Path) {
 			return unsupported("files outside its directory (a shallow clone)")
+		}
+		if !fs.ValidPath(f.Path) {
+			return fmt.Errorf("its log lists a file with the invalid path %.100q", f.Path)
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ func FuzzRead(f *testing.F) {
 {"metaData": {"schemaString": "{}", "partitionColumns": ["a"]}}
 {"add": {"path": "a=1/x%20y.parquet", "size": 5, "partitionValues": {"a": "1"}}}
 {"remove": {"path": "z.parquet"}}`)
+	f.Add(`{"protocol": {}} {"metaData": {}} {"add": {}}`)
 	fuzz.Run(f, func(t *testing.T, commit string) {
 		open := func(string) (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(commit)), nil }
 		s, err := Read(t.Context(), []string{"00000000000000000000.json"}, open)
