@@ -26,6 +26,7 @@ type trainCommand struct {
 	init      initCommand
 	machines  machineFlags
 	elsewhere *dispatch.Options // the hosts or pods that train; nil if this machine trains
+	runFlags  []string          // the given flags that init lacks, before readFlags has changed their values
 }
 
 // trainInitFlags are the flags that train shares with init.
@@ -78,7 +79,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	cmd.followAllocation()
 
 	// Hosts may need a program for another platform. The user learns that before anything slow happens.
-	jobFile, usual := cmd.jobCommand(c, arg).Places()
+	jobFile, usual := cmd.jobCommand(arg).Places()
 	logOut, err := cmd.prepareHosts(ctx, cmd.elsewhere, cmp.Or(cmd.node.Dir, string(usual)))
 	if err != nil {
 		return err
@@ -127,6 +128,7 @@ func (cmd *trainCommand) readFlags(c *cobra.Command, arg string) (err error) {
 	if arg == "" {
 		return usage("train: the argument is empty (want DATA or job.yaml)")
 	}
+	cmd.runFlags = givenFlags(c, trainInitFlags...)
 	cmd.resolve(c.Flags())
 	if cmd.elsewhere, err = cmd.machines.options(c.Flags()); err != nil {
 		return err
@@ -140,7 +142,7 @@ func (cmd *trainCommand) readFlags(c *cobra.Command, arg string) (err error) {
 }
 
 // jobCommand returns the parts of the command line that determine the job.
-func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command {
+func (cmd *trainCommand) jobCommand(arg string) draft.Command {
 	job := draft.Command{
 		Data:     arg,
 		JobFile:  cmd.init.output,
@@ -149,7 +151,7 @@ func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command 
 		Prompt:   cmd.init.prompt,
 		Flags:    cmd.init.flags(),
 		Settings: cmd.init.settings,
-		RunFlags: givenFlags(c, trainInitFlags...),
+		RunFlags: cmd.runFlags,
 		Loader:   cmd.loader(),
 		Say:      func(text string) { cmd.stderr.messagef("%s\n", text) },
 	}
@@ -173,7 +175,7 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 		in.override = override
 		return cmd.draftJob(ctx, in, arg)
 	}
-	file, err := cmd.jobCommand(c, arg).Open(ctx, write, cmd.group.Leads)
+	file, err := cmd.jobCommand(arg).Open(ctx, write, cmd.group.Leads)
 	if err != nil && locate.IsRunDir(rundir.Dir(arg)) {
 		const hint = "%w\n%s is a run directory. To resume its run, give train the run's data or job file instead"
 		err = fmt.Errorf(hint, err, arg)

@@ -169,6 +169,9 @@ func givenFlags(c *cobra.Command, but ...string) (args []string) {
 func acceptLines(f *pflag.Flag) {
 	if list, ok := f.Value.(listValue); ok && list.Type() == "stringSlice" {
 		f.Value = lineList{list}
+		if f.DefValue == "[]" { // pflag knows the empty default only of its own types
+			f.DefValue = ""
+		}
 	}
 }
 
