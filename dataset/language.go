@@ -124,7 +124,7 @@ func readSettings(dir, name string, settings *map[string]any) error {
 	if err != nil {
 		return files.IgnoreMissing(err)
 	}
-	if err := json.Unmarshal(text, settings); err != nil {
+	if err := files.DecodeJSON(text, settings, files.AnyValue); err != nil {
 		return fmt.Errorf("%s: %w", filepath.Join(dir, name), err)
 	}
 	return nil

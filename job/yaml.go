@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // document parses the only YAML document of a file. It returns nil after an error.
@@ -20,6 +21,10 @@ func (d *decoder) document(data []byte) *yaml.Node {
 	data, _, err := charset.Decode(data, "")
 	if err != nil {
 		d.fail(1, "", "%v (want UTF-8)", err)
+		return nil
+	}
+	if err := files.CheckValues(data, files.YAMLValue); err != nil {
+		d.fail(1, "", "%v", err)
 		return nil
 	}
 	data = asYAML11(data)

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -260,11 +261,88 @@ func TestOrdinaryLinksAndPipesKeepWorking(t *testing.T) {
 	if w.must("eval", "runs/rows"); len(contentsOf(t, disk)) <= before {
 		t.Error("the moved directory has no new checkpoint")
 	}
+	link("latest", "runs/rows", "runs/rows")
+	if archive := w.must("checkpoint", "tar", "--run", "latest"); !strings.Contains(archive, "/model.safetensors") {
+		t.Errorf("the archive of a run behind links has no model in its %d bytes", len(archive))
+	}
+	link("train", "runs/rows", t.TempDir()) // the user's data has the name of TensorBoard's directory
+	w.must(strings.Fields("train rows.yaml --dir ." + quickly)...)
 
 	const piped = "cat rows.yaml | dlnode job show /dev/stdin && cat texts.txt | dlnode embed ./encoder /dev/stdin"
 	c := exec.CommandContext(t.Context(), "sh", "-c", piped)
 	c.Dir, c.Env = w.dir, append(os.Environ(), "DLNODE_DATA=cache")
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Errorf("%s: %v\n%s", piped, err, out)
+	}
+}
+
+func TestACheckpointThatIsRefusedIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t)
+	train := strings.Fields("train rows.yaml --dir sent" + quickly)
+	w.must(train...)
+	weights, err := filepath.Glob(w.path("sent/checkpoints/*/*/model.safetensors"))
+	if err != nil || len(weights) != 1 {
+		t.Fatal(weights, err)
+	}
+	linkToOutside(t, weights[0])
+	if _, stderr, code := w.try(train...); code != codeData || !strings.Contains(stderr, "leads out of the directory") {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+	if !files.IsLink(weights[0]) {
+		t.Error("the checkpoint was replaced")
+	}
+}
+
+func TestDataThatARunNamesCannotBlockOnAPipe(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t)
+	check(t, unix.Mkfifo(w.path("pipe"), 0o666))
+	for _, data := range []string{
+		"csv: {path: pipe, target: y}", "text_csv: {path: pipe}", "chats: {path: pipe, tokenizer: base}",
+		"corpus: {path: pipe}", "image_folder: {path: pipe, size: [8, 8]}", "text_folder: {path: pipe}",
+		"npz: {path: pipe}",
+	} {
+		writeFile(t, w.dir, "piped.yaml", strings.Replace(tinyTables, "csv: {path: rows.csv, target: y}", data, 1))
+		if _, stderr, _ := w.try("run", "piped.yaml"); !strings.Contains(stderr, "regular file") {
+			t.Errorf("%s: %s", data, stderr)
+		}
+	}
+}
+
+// Each file is within its limit, but its values would take gigabytes.
+func TestValuesAreComparedWithTheMemory(t *testing.T) {
+	t.Parallel()
+	if longtest.Raced {
+		t.Skip("the race detector needs more address space than the cap")
+	}
+	objects := `{"x":[` + strings.Repeat(`{"":0},`, 2<<20) + `0]}`
+	for name, c := range map[string]struct{ text, command string }{
+		"rows.yaml":                   {"x: [" + strings.Repeat("a,", 7<<20) + "]", "job show rows.yaml"},
+		"base/generation_config.json": {objects, "generate ./base --prompt a"},
+		"base/config.json":            {objects, "generate ./base --prompt a"},
+	} {
+		w := newWorkplace(t)
+		writeFile(t, w.dir, name, c.text)
+		capped := exec.CommandContext(t.Context(), "sh", "-c", "ulimit -d 800000 && exec dlnode "+c.command)
+		capped.Dir, capped.Env = w.dir, append(os.Environ(), "DLNODE_DATA=cache")
+		out, _ := capped.CombinedOutput() // the message shows the outcome
+		if !regexp.MustCompile(filepath.Base(name) + ".*decoding the file needs").Match(out) {
+			t.Errorf("%s: %.500s", name, out)
+		}
+	}
+}
+
+func TestTheHeadOfAnEmbeddingModelStaysInItsDirectory(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"classifier", "classifier/model.safetensors"} {
+		w := newWorkplace(t)
+		check(t, os.Mkdir(w.path("encoder/classifier"), 0o777))
+		writeFile(t, w.dir, "encoder/classifier/model.safetensors", "private")
+		verify := linkToOutside(t, w.path("encoder/"+name))
+		if _, stderr, _ := w.try("predict", "./encoder", "texts.txt"); !strings.Contains(stderr, "leads out") {
+			t.Errorf("%s: %s", name, stderr)
+		}
+		verify("predict")
 	}
 }

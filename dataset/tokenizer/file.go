@@ -73,7 +73,7 @@ func parse(content []byte) (*Tokenizer, error) {
 		Decoder       json.RawMessage `json:"decoder"`
 		Model         json.RawMessage `json:"model"`
 	}
-	if err := json.Unmarshal(content, &raw); err != nil {
+	if err := files.DecodeJSON(content, &raw, files.TypedValue); err != nil {
 		return nil, err
 	}
 	if raw.Version != "1.0" {

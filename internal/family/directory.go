@@ -69,6 +69,9 @@ func (d *directory) read(name string) []byte {
 		return d.kept[name]
 	}
 	content, err := files.Root(d.path).ReadFile(name, maxSettings)
+	if tooMany := files.CheckValues(content, files.AnyValue); tooMany != nil {
+		content, err = nil, fmt.Errorf("%s: %w", name, tooMany)
+	}
 	if files.IsRefusal(err) {
 		err = fmt.Errorf("%s: %w", name, files.WithoutPath(err)) // fail adds the directory
 	}

@@ -29,7 +29,7 @@ func ReadJSON[T any](path string) (v T, err error) {
 	if err != nil {
 		return v, err
 	}
-	if err := json.Unmarshal(text, &v); err != nil {
+	if err := DecodeJSON(text, &v, TypedValue); err != nil {
 		return *new(T), fmt.Errorf("%s: %w", path, err)
 	}
 	return v, nil
@@ -42,4 +42,12 @@ func ReadOptionalJSON[T any](path string) (T, error) {
 		return v, nil
 	}
 	return v, err
+}
+
+// DecodeJSON is [json.Unmarshal] after [CheckValues].
+func DecodeJSON(text []byte, v any, bytesPerValue int64) error {
+	if err := CheckValues(text, bytesPerValue); err != nil {
+		return err
+	}
+	return json.Unmarshal(text, v)
 }

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"io/fs"
@@ -114,6 +115,34 @@ func CheckSize(size, limit int64) error {
 	}
 	if err := memlimit.CheckMore(size); err != nil {
 		err.What, err.Remedy = "reading the file", "check that the file is intact, or use a machine with more memory"
+		return err
+	}
+	return nil
+}
+
+// The bytes of memory that a decoded value takes at most, by what it is decoded into.
+const (
+	TypedValue = 32  // a field or an element of a Go type
+	AnyValue   = 160 // a part of a map[string]any
+	YAMLValue  = 400 // a node, and its tokens in the parser
+)
+
+// CheckValues returns a [*memlimit.Error] if the values in a text of JSON or YAML may exceed the memory once they are
+// decoded. Two bytes of text can be a value.
+func CheckValues(text []byte, bytesPerValue int64) error {
+	marks := ",:[{" // one precedes each value
+	if bytesPerValue == YAMLValue {
+		marks += "-?"
+	}
+	var need int64
+	for _, mark := range []byte(marks) {
+		need += bytesPerValue * int64(bytes.Count(text, []byte{mark}))
+	}
+	if need < checkedBytes {
+		return nil
+	}
+	if err := memlimit.CheckMore(need); err != nil {
+		err.What, err.Remedy = "decoding the file", "check that the file is intact, or use a machine with more memory"
 		return err
 	}
 	return nil
