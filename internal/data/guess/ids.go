@@ -99,16 +99,26 @@ func (l *evidence) givenIDs(names string) ([]int, error) {
 // columnsNamed returns the columns that the value of a flag names, alone or in a comma-separated list.
 func (l *evidence) columnsNamed(flag, value string) (all []int, err error) {
 	names := []string{value}
-	if !slices.Contains(l.Header, value) {
+	if l.columnNamed(value) < 0 {
 		names = strings.Split(value, ",")
 	}
 	for _, name := range names {
-		if err := field.OneOf(flag, name, l.Header...); err != nil {
-			return nil, err
+		at := l.columnNamed(name)
+		if at < 0 {
+			return nil, field.OneOf(flag, name, l.Header...)
 		}
-		all = append(all, slices.Index(l.Header, name))
+		all = append(all, at)
 	}
 	return all, nil
+}
+
+// columnNamed returns the index of a column, or -1. A space may stand for a line break, which is hard to type.
+func (l *evidence) columnNamed(name string) int {
+	if at := slices.Index(l.Header, name); at >= 0 {
+		return at
+	}
+	unwrap := strings.NewReplacer("\r\n", " ", "\n", " ")
+	return slices.IndexFunc(l.Header, func(column string) bool { return unwrap.Replace(column) == name })
 }
 
 // unused returns the columns that have no role yet and meet a condition.

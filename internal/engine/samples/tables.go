@@ -34,16 +34,16 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	case kind == source.TSV:
 		table.Delimiter = dataset.DelimiterOfTSV(r.Job.Numerics)
 	}
-	first := 1 // line of the first row
-	if table.Header {
-		first = 2
-	}
-	if startsWith(b, "[{") { // the objects of a JSON array may span any number of lines
-		first = math.MaxInt
-	}
+	isArray := startsWith(b, "[{")
 	rows, err := r.openRows(ctx, table, b)
 	if err != nil {
 		return r.skipf(path, "%w", err)
+	}
+	first := 1   // line of the first row
+	if isArray { // its objects may span any number of lines
+		first = math.MaxInt
+	} else if table.Header {
+		first = 2 + strings.Count(strings.Join(rows.Header, ""), "\n")
 	}
 	defer func() {
 		for _, n := range rows.Notes() {
