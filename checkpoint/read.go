@@ -12,7 +12,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // ErrNone is wrapped by the error from Latest if a run has no valid checkpoint.
@@ -70,7 +69,7 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 		if err == nil {
 			return snap, skipped, nil
 		}
-		if mayBeIntact(err) {
+		if files.MayBeIntact(err) { // skipping it would lose its steps
 			return nil, skipped, err
 		}
 		if there, lookErr := s.exists(path); !there {
@@ -80,10 +79,6 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 	}
 	return nil, skipped, fmt.Errorf("%w (%d corrupt)", ErrNone, len(skipped))
 }
-
-// mayBeIntact reports whether a checkpoint was not read because of the memory, a link or a limit. It must then be
-// neither skipped nor replaced, which would lose its steps.
-func mayBeIntact(err error) bool { return errors.As(err, new(*memlimit.Error)) || files.IsRefusal(err) }
 
 // Versions returns the state versions of a run's checkpoints, oldest first.
 func (s *Store) Versions(fingerprint [32]byte) ([]uint64, error) {

@@ -214,7 +214,7 @@ func (s *Store) checkExisting(target string, snap *Snapshot, want Manifest) (kep
 	}
 	var damage *Damage
 	switch {
-	case errors.As(err, &damage) && !mayBeIntact(err):
+	case errors.As(err, &damage) && !files.MayBeIntact(err):
 		return false, s.remove(target)
 	case err != nil:
 		return false, err

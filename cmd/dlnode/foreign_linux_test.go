@@ -265,6 +265,10 @@ func TestOrdinaryLinksAndPipesKeepWorking(t *testing.T) {
 	if archive := w.must("checkpoint", "tar", "--run", "latest"); !strings.Contains(archive, "/model.safetensors") {
 		t.Errorf("the archive of a run behind links has no model in its %d bytes", len(archive))
 	}
+	check(t, os.Rename(disk, disk+"-unmounted"))
+	if _, stderr, _ := w.try("eval", "runs/rows"); !strings.Contains(stderr, "is its disk mounted?") {
+		t.Errorf("a link to a missing disk: %s", stderr)
+	}
 	link("train", "runs/rows", t.TempDir()) // the user's data has the name of TensorBoard's directory
 	w.must(strings.Fields("train rows.yaml --dir ." + quickly)...)
 
@@ -286,8 +290,11 @@ func TestACheckpointThatIsRefusedIsNotReplaced(t *testing.T) {
 		t.Fatal(weights, err)
 	}
 	linkToOutside(t, weights[0])
-	if _, stderr, code := w.try(train...); code != codeData || !strings.Contains(stderr, "leads out of the directory") {
-		t.Errorf("exit code %d: %s", code, stderr)
+	for _, command := range [][]string{train, {"predict", "sent", "rows.csv"}} {
+		_, stderr, code := w.try(command...)
+		if code != codeData || !strings.Contains(stderr, "leads out") || strings.Contains(stderr, "corrupt") {
+			t.Errorf("%s: exit code %d: %s", command[0], code, stderr)
+		}
 	}
 	if !files.IsLink(weights[0]) {
 		t.Error("the checkpoint was replaced")

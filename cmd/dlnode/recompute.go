@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // This file has what replay and audit share: opening a run, and recomputing a part of it.
@@ -117,7 +118,7 @@ func (r *recompute) baseOf(step uint64) (base, error) {
 		if err == nil {
 			return base{e.Path, snap.Step, snap}, nil
 		}
-		if r.found.Single {
+		if r.found.Single || files.MayBeIntact(err) {
 			return base{}, exit(codeData, err)
 		}
 		r.loader().ReportCorrupt(e.Path, err)

@@ -84,6 +84,9 @@ func find(path string) (*Checkpoints, error) {
 		return standalone(path)
 	case files.Exists(rundir.Search(path).File()):
 		return bestTrial(path)
+	case isDangling(rundir.Dir(path).Checkpoints()):
+		const text = "no checkpoints in %s: the target of the link %s is missing (is its disk mounted?)"
+		return nil, fmt.Errorf(text, path, rundir.Dir(path).Checkpoints())
 	case rundir.Dir(path).IsTrial():
 		return nil, fmt.Errorf("no checkpoints in %s: only those of the first and the best trials are kept (tune.keep in the search file sets how many)", path)
 	}
@@ -91,6 +94,12 @@ func find(path string) (*Checkpoints, error) {
 		return nil, fmt.Errorf("no checkpoints in %s; did you mean its subdirectory %s?", path, below[0].dir)
 	}
 	return nil, fmt.Errorf("no checkpoints in %s; expected a run directory or a checkpoint", path)
+}
+
+// isDangling reports whether a path is a link to nothing.
+func isDangling(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist) && files.IsLink(path)
 }
 
 // listWithin lists the checkpoints of the store in dir that are at path or below it.
@@ -165,7 +174,7 @@ func (c *Checkpoints) LoadNewest(skipped func(path string, err error)) (*checkpo
 		if err == nil {
 			return snap, e.Path, nil
 		}
-		if failed := c.Failed(); failed != nil || c.Single {
+		if failed := c.Failed(); failed != nil || c.Single || files.MayBeIntact(err) {
 			return nil, "", cmp.Or(failed, err)
 		}
 		skipped(e.Path, err)

@@ -2,6 +2,7 @@ package files
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -147,6 +148,10 @@ func CheckValues(text []byte, bytesPerValue int64) error {
 	}
 	return nil
 }
+
+// MayBeIntact reports whether a file was not read because of a [Refusal] or of the memory. Such a file is not corrupt,
+// so no other may take its place.
+func MayBeIntact(err error) bool { return IsRefusal(err) || errors.As(err, new(*memlimit.Error)) }
 
 func tooLarge(limit int64) error {
 	return Refusal(fmt.Sprintf("the file has more than %d bytes, which is the limit", limit))

@@ -207,8 +207,8 @@ func (r Root) locate(name string, write bool) (dir, below string, err error) {
 	if isBlob(target, dir) {
 		return filepath.Dir(target), filepath.Base(target), nil
 	}
-	return "", "", Refusal(fmt.Sprintf("a symbolic link leads out of the directory, to %s "+
-		"(if that is intended, replace the link with a copy, or move the whole directory and link to that)", target))
+	return "", "", Refusal(fmt.Sprintf("a symbolic link leads out of the directory, to %s (if that is intended, "+
+		"replace the link with a copy; to use another disk, link to a whole model, run or RUN/checkpoints)", target))
 }
 
 // hasLink reports whether a local name, or one of its directories below the root, is a symbolic link.
