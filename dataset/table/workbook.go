@@ -21,6 +21,8 @@ type workbook struct {
 	parts    *zip.Reader
 	from1904 bool // dates count the days since 1904 instead of 1900
 	verbatim bool // the cells are texts for Options.JSONFields, which keep their line breaks and digits
+
+	stringBytes []int32 // an upper bound of the size of each shared string; nil until a sheet is read
 }
 
 // workbook converts a sheet of an Excel workbook to cellFormat: the named sheet, or else the first visible one with a table.
@@ -131,12 +133,7 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 		var values []string
 		values, err = rows.Columns(excelize.Options{RawCellValue: true})
 		row = row[:0]
-		size := 0
 		for _, v := range values {
-			if size += len(v); size > maxRowXML { // many cells can refer to one long string
-				err = fmt.Errorf("row %d has more than %d MiB, and the limit is %d MiB", n, maxRowXML>>20, MaxRow>>20)
-				break
-			}
 			if w.verbatim {
 				v = strings.ReplaceAll(strings.ReplaceAll(v, "\r\n", "\n"), "\n", lineBreak)
 			}
@@ -146,6 +143,14 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 		row = merged.fill(n, row)
 		if len(merged.open) > excelize.MaxColumns {
 			err = fmt.Errorf("row %d is in more merged cells than the limit of %d columns", n, excelize.MaxColumns)
+		}
+		size := 0
+		for _, cell := range row {
+			size += len(cell)
+		}
+		if size > maxRowText { // merged cells can repeat long values from many rows
+			err = errLongSheetRow(n)
+			break
 		}
 		width = max(width, len(row))
 		out.addRow(row)

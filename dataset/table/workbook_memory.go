@@ -14,17 +14,15 @@ import (
 	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
-// This file bounds what the library allocates, before the library sees a workbook or a sheet.
+// This file bounds what the library allocates, before the library sees a workbook.
 
 const (
 	// maxWorkbook is the maximum decompressed size of a workbook, in bytes. Ten megabytes can expand to gigabytes.
 	maxWorkbook = 1 << 30
 	// maxLoadedXML is the size in bytes above which the library keeps a sheet or the shared strings in a temporary file.
 	maxLoadedXML = 16 << 20
-	// maxRowXML and maxRowElements limit the XML of a row, in bytes and in elements. Excel has 16,384 columns.
-	maxRowXML, maxRowElements = 4 * MaxRow, 1 << 20
-	// maxXMLDepth is the limit of nested elements in a sheet. Those of Excel have about 10.
-	maxXMLDepth = 100
+
+	sharedStringsPart = "xl/sharedstrings.xml" // as partName spells it
 )
 
 // checkLibraryMemory returns an error unless the library has the memory for a workbook, whichever rows are read.
@@ -67,9 +65,9 @@ func libraryBytes(part *zip.File, main []string) int64 {
 	switch {
 	case slices.Contains(decoded, name), slices.Contains(main, name):
 		return need + 3*size + other*countElements(part)
-	case name == "xl/sharedstrings.xml" && size > maxLoadedXML:
+	case name == sharedStringsPart && size > maxLoadedXML:
 		return need + stored*countElements(part)
-	case name == "xl/sharedstrings.xml", name == "xl/calcchain.xml":
+	case name == sharedStringsPart, name == "xl/calcchain.xml":
 		return need + 3*size + loaded*countElements(part)
 	case strings.HasPrefix(name, "xl/worksheets/sheet") && size > maxLoadedXML:
 		return need
@@ -129,45 +127,4 @@ func countElements(part *zip.File) (n int64) {
 		n += int64(bytes.Count(chunk[:size], []byte("<")) - bytes.Count(chunk[:size], []byte("</")))
 	}
 	return n
-}
-
-// sheetDecoder reads the XML of a sheet, and fails where the library would hold too much of it at once.
-type sheetDecoder struct {
-	*xml.Decoder
-	input    *io.LimitedReader // what the current row may still take
-	elements int               // of the current row
-	depth    int
-	ended    bool // the list of rows has ended
-}
-
-func newSheetDecoder(part io.Reader) *sheetDecoder {
-	input := &io.LimitedReader{R: part, N: maxRowXML}
-	return &sheetDecoder{Decoder: xml.NewDecoder(input), input: input}
-}
-
-// next returns the next element that starts, or io.EOF.
-func (d *sheetDecoder) next() (xml.StartElement, error) {
-	for {
-		token, err := d.RawToken()
-		if d.input.N == 0 || d.elements > maxRowElements {
-			err = fmt.Errorf("a row exceeds the limit of %d MiB or %d elements of XML", maxRowXML>>20, maxRowElements)
-		}
-		if err != nil {
-			return xml.StartElement{}, err
-		}
-		switch e := token.(type) {
-		case xml.EndElement:
-			d.depth = max(0, d.depth-1)
-			d.ended = d.ended || e.Name.Local == "sheetData"
-		case xml.StartElement:
-			if d.depth++; d.depth > maxXMLDepth {
-				return e, fmt.Errorf("the XML is nested more than the limit of %d levels deep", maxXMLDepth)
-			}
-			d.elements++
-			if d.ended || e.Name.Local == "row" {
-				d.input.N, d.elements, d.ended = maxRowXML, 0, e.Name.Local != "row"
-			}
-			return e, nil
-		}
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"path"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/xuri/excelize/v2"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 )
 
@@ -88,19 +86,10 @@ func (w *workbook) typeOf(style int) cellType {
 
 // cellTypes returns the cells of a sheet that do not hold text, row by row, and its merged cells.
 func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell, merged *mergedCells, err error) {
-	part, err := w.openSheet(sheet)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer part.Close() // only read from
-	d := newSheetDecoder(archive.Interruptible(ctx, part))
-	d.CharsetReader, merged = w.CharsetReader, &mergedCells{}
+	merged = &mergedCells{}
 	styles := map[string]cellType{}
-	for row, column := 0, 0; err == nil; {
-		var e xml.StartElement
-		if e, err = d.next(); err != nil {
-			break
-		}
+	row, column := 0, 0
+	err = w.scanSheet(ctx, sheet, func(e xml.StartElement) (err error) {
 		switch e.Name.Local {
 		case "row":
 			row, column = row+1, 0
@@ -114,7 +103,7 @@ func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell
 			}
 			if t, ok := w.typeOfCell(e, styles); ok && err == nil {
 				if all, err = buffer.Grow(all, 1); err != nil {
-					return nil, nil, err
+					return err
 				}
 				all = append(all, typedCell{int32(row), int32(column), t})
 			}
@@ -123,11 +112,9 @@ func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell
 				err = merged.add(from, to)
 			}
 		}
-	}
-	if err != io.EOF {
-		return nil, nil, err
-	}
-	return all, merged, nil
+		return err
+	})
+	return all, merged, err
 }
 
 // typeOfCell returns the type of the element c; ok is false for text. styles caches the results of typeOf.
