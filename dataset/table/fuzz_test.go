@@ -48,14 +48,21 @@ func FuzzJSON(f *testing.F) {
 	fuzz.Run(f, readAny)
 }
 
+// addParquetSeeds adds files whose pages have no checksums.
+func addParquetSeeds(f *testing.F) {
+	for _, name := range append(pageFiles(f), "typed.parquet") {
+		f.Add(seed(f, name))
+	}
+}
+
 func FuzzParquet(f *testing.F) {
-	f.Add(seed(f, "typed.parquet"))
+	addParquetSeeds(f)
 	fuzz.Large.Run(f, readAny)
 }
 
 // FuzzRowGroups reads a Parquet file as a part of a table in place: its footer, and then each row group by its extents.
 func FuzzRowGroups(f *testing.F) {
-	f.Add(seed(f, "typed.parquet"))
+	addParquetSeeds(f)
 	errEnough := errors.New("one block of rows is enough")
 	fuzz.Large.Run(f, func(t *testing.T, file []byte) {
 		footer, err := ParseFooter("part.parquet", int64(len(file)), file, Options{})

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -191,7 +192,7 @@ func (p *parquetFile) nextGroup() error {
 			return fmt.Errorf("the Parquet file is corrupt: row group %d lacks column %s", p.group, c.root.Name())
 		}
 		for _, leaf := range c.leaves {
-			leaf.pages = p.pagesOf(p.group-1, next, p.file)
+			leaf.chunk = p.chunkOf(p.group-1, next, leaf.column, p.file)
 			next++
 		}
 	}
@@ -220,7 +221,7 @@ func (p *parquetFile) readBlock(ctx context.Context, t *Table, before, rows int)
 	columnsPerTask := 1 + 1024/rows
 	err := parallel.Chunks(ctx, p.columns, columnsPerTask, func(columns []*parquetColumn) (some valueTraits, _ error) {
 		for _, c := range columns {
-			if err := c.read(rows, len(p.columns), p.left == 0); err != nil {
+			if err := cmp.Or(c.read(rows, len(p.columns), p.left == 0), c.account(&p.memory)); err != nil {
 				return some, err
 			}
 			some.add(valueTraits{c.odd, !c.blank})

@@ -53,16 +53,11 @@ func (t *Table) dropInvalid(columns []*columnar.Builder, first, rows int, odd bo
 			valid = append(valid, i)
 			continue
 		}
-		row := cells{text: asText.text[:0]}
-		for _, c := range columns {
-			row.add(c.Field(i))
+		before := first + len(valid)
+		f, err := asText.scanRow(columns, i)
+		if err != nil {
+			return err
 		}
-		row.endRow()
-		if row.err != nil {
-			return row.err
-		}
-		asText.text = row.text
-		f, before := asText.scanPart(0, len(row.text)), first+len(valid)
 		if f.starts != nil {
 			valid = append(valid, i)
 			continue
@@ -81,6 +76,27 @@ func (t *Table) dropInvalid(columns []*columnar.Builder, first, rows int, odd bo
 		c.Keep(valid)
 	}
 	return nil
+}
+
+// scanRow makes row i of a block the text of t, and scans it. It does not copy a row that is too long, since each row
+// may refer to the same long values.
+func (t *Table) scanRow(columns []*columnar.Builder, i int) (found, error) {
+	size := len(columns) - 1 // the separators
+	for _, c := range columns {
+		size += len(c.Field(i))
+	}
+	if size > MaxRow {
+		return found{broken: []Broken{{Err: longRow(size)}}}, nil
+	}
+	row := cells{text: t.text[:0]}
+	for _, c := range columns {
+		row.add(c.Field(i))
+	}
+	row.endRow()
+	if t.text = row.text; row.err != nil {
+		return found{}, row.err
+	}
+	return t.scanPart(0, len(t.text)), nil
 }
 
 // warnGarbledBlock is warnGarbled for a table that is stored by column. It searches the first rows.

@@ -26,7 +26,8 @@ type parquetColumn struct {
 
 	odd, blank bool // whether mayBeMalformed and mayBeSkipped are true of some value of the block
 	entry      [1]parquet.Value
-	excess     int // bytes that have been cut off the current field
+	excess     int   // bytes that have been cut off the current field
+	accounted  int64 // bytes of its fields that the file's pageMemory counts
 }
 
 // columnBuffers is the memory of a column, whose content is valid for one block.
@@ -50,7 +51,7 @@ func (p *parquetColumn) newNode(c *parquet.Column, writerOf func(parquet.Type) v
 	node, first := &parquetNode{Column: c}, len(p.leaves)
 	if c.Leaf() {
 		node.write = writerOf(c.Type())
-		p.leaves = append(p.leaves, &parquetLeaf{flat: len(c.Path()) == 1 && !c.Repeated()})
+		p.leaves = append(p.leaves, &parquetLeaf{column: c, flat: len(c.Path()) == 1 && !c.Repeated()})
 	}
 	for _, child := range c.Columns() {
 		node.children = append(node.children, p.newNode(child, writerOf))
@@ -92,6 +93,14 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 	return p.checkLeaves(!last)
 }
 
+// account reports the memory of the fields. Lists can repeat an entry of a dictionary, so it may be far more than that
+// of the pages.
+func (p *parquetColumn) account(m *pageMemory) error {
+	old := p.accounted
+	p.accounted = int64(len(p.Text()) + cap(p.cell))
+	return m.replace(old, p.accounted)
+}
+
 // repeat adds rows that have the constant.
 func (p *parquetColumn) repeat(rows int) error {
 	p.AddRows(make([]uint16, rows)...)
@@ -120,7 +129,7 @@ const entriesAtOnce = 2048
 
 // addEntries adds the next n rows of a flat column, which refer to its dictionary.
 func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
-	dictionary := leaf.page.Dictionary()
+	dictionary := leaf.chunk.dictionary
 	if len(p.numbers) == 0 {
 		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
 		clear(p.numbers)
@@ -247,21 +256,20 @@ func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
 	b = p.appendElement(append(b, '['), c)
 	for c.peek().RepetitionLevel() == c.MaxRepetitionLevel() {
 		b = p.appendElement(append(b, ','), c)
-		if len(b) > MaxRow+1 {
-			b = p.truncate(b)
+		if b = p.truncate(b); p.excess > MaxRow {
+			for _, leaf := range p.leaves {
+				leaf.values, leaf.err = nil, errLongList
+			}
 		}
 	}
 	return append(b, ']')
 }
 
-// truncate shortens a field whose row is malformed, since it is too long. Far beyond that, it ends the file.
+// truncate shortens a field whose row is malformed, since it is too long.
 func (p *parquetColumn) truncate(b []byte) []byte {
-	if p.excess += len(b) - (MaxRow + 1); p.excess > MaxRow {
-		for _, leaf := range p.leaves {
-			leaf.values, leaf.err = nil, errLongList
-		}
-	}
-	return b[:MaxRow+1]
+	kept := min(len(b), MaxRow+1)
+	p.excess += len(b) - kept
+	return b[:kept]
 }
 
 // appendElement appends one occurrence of a column as JSON.
@@ -287,7 +295,8 @@ func (p *parquetColumn) appendElement(b []byte, c *parquetNode) []byte {
 			child.skip()
 			continue
 		}
-		b = append(p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child), ',')
+		b = p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child)
+		b = append(p.truncate(b), ',')
 	}
 	return append(bytes.TrimSuffix(b, []byte{','}), '}')
 }

@@ -144,7 +144,7 @@ func (f *Footer) Read(
 			column, p.categorical[i] = all.columns[c.Index], all.categorical[c.Index]
 			off, _ := f.Extent(group, c.Index)
 			for k, leaf := range column.leaves {
-				leaf.pages = p.pagesOf(group, f.leaves[c.Index]+k, shifted{c.Content, off})
+				leaf.chunk = p.chunkOf(group, f.leaves[c.Index]+k, leaf.column, shifted{c.Content, off})
 			}
 		}
 		p.names, p.columns = append(p.names, c.Name), append(p.columns, column)

@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
+	"github.com/parquet-go/parquet-go/encoding"
+	spec "github.com/parquet-go/parquet-go/format"
 
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
@@ -75,5 +80,107 @@ func TestThePagesOfAllColumnsMustFitIntoMemory(t *testing.T) {
 	}
 	if !errors.As(err, new(*memlimit.Error)) {
 		t.Error(err)
+	}
+}
+
+// allocatedBy returns the bytes that a function allocates. No other test may run meanwhile.
+func allocatedBy(work func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	work()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+// lyingCodec writes other bytes than those of a page, whose header keeps the true size and number of values.
+type lyingCodec struct {
+	compress.Codec
+	content []byte
+}
+
+func (c lyingCodec) Encode(dst, _ []byte) ([]byte, error) { return c.Codec.Encode(dst, c.content) }
+
+// withContent returns a file of one row, whose pages hold the given content and declare that of the row.
+func withContent[T any](t *testing.T, row T, codec compress.Codec, content string) []byte {
+	var b bytes.Buffer
+	lying := parquet.Compression(lyingCodec{codec, []byte(content)})
+	check(t, parquet.Write(&b, []T{row}, lying, parquet.DataPageVersion(1)))
+	return b.Bytes()
+}
+
+func TestAPageCannotExpandBeyondItsDeclaredSize(t *testing.T) {
+	content := strings.Repeat("\x00", 16<<20) // Brotli needs half of that for its window
+	for _, codec := range []compress.Codec{&parquet.Snappy, &parquet.Gzip, &parquet.Brotli, &parquet.Zstd, &parquet.Lz4Raw} {
+		file := withContent(t, struct{ A int64 }{1}, codec, content)
+		var err error
+		if used := allocatedBy(func() { err = readError(t, file) }); !errors.Is(err, errExpands) || used > 12<<20 {
+			t.Errorf("%v: %v, after allocating %d bytes", codec, err, used)
+		}
+	}
+}
+
+func TestAPageCannotHaveMoreValuesThanItDeclares(t *testing.T) {
+	t.Parallel()
+	const longRun = "\xfe\xff\xff\xff\x0f\x01"                                       // 2,147,483,647 ones
+	const one, many = "\x80\x01\x04\x01\x00", "\x80\x01\x04\xff\xff\xff\xff\x07\x00" // the heads of lists of deltas
+	type levels struct{ A *int64 }
+	type deltas struct {
+		A int64 `parquet:"a,delta"`
+	}
+	type prefixes struct {
+		A string `parquet:"a,delta"`
+	}
+	type lengths struct{ A string }
+	text := strings.Repeat("a", 100)
+	for name, file := range map[string][]byte{
+		"levels":   withContent(t, levels{new(int64(1))}, &parquet.Snappy, "\x06\x00\x00\x00"+longRun),
+		"deltas":   withContent(t, deltas{1 << 60}, &parquet.Snappy, many),
+		"lengths":  withContent(t, lengths{text}, &parquet.Snappy, many),
+		"prefixes": withContent(t, prefixes{text}, &parquet.Snappy, many),
+		"suffixes": withContent(t, prefixes{text}, &parquet.Snappy, one+many),
+	} {
+		if err := readError(t, file); !errors.Is(err, errManyValues) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	c := chunkReader{pageBuffers: new(pageBuffers)}
+	c.dictionary = parquet.Int32Type.NewDictionary(0, 2, encoding.Int32Values([]int32{5, 6}))
+	if err := c.decodeIndices([]byte("\x01"+longRun), 1); err != errManyValues {
+		t.Errorf("indices: %v", err)
+	}
+	if err := checkCounts(parquet.BooleanType, spec.RLE, 1, []byte("\x06\x00\x00\x00"+longRun), nil); err != errManyValues {
+		t.Errorf("booleans: %v", err)
+	}
+}
+
+func TestRowsThatShareALongEntryAreNotCopied(t *testing.T) {
+	const rows = 5000
+	columns := []*columnar.Builder{{}, {}}
+	for _, c := range columns {
+		c.Reset()
+		_, err := c.AddValue(bytes.Repeat([]byte("a"), MaxRow/2))
+		check(t, err)
+		c.AddRows(make([]uint16, rows)...)
+	}
+	tb := &Table{width: len(columns)}
+	used := allocatedBy(func() { check(t, tb.dropInvalid(columns, 0, rows, true, nil)) })
+	want := longRow(MaxRow + 1).Error()
+	if len(tb.gaps) != rows || tb.broken[0].Err.Error() != want || used > MaxRow/2 {
+		t.Errorf("%d malformed rows, such as %v, after allocating %d bytes", len(tb.gaps), tb.broken[0], used)
+	}
+}
+
+func TestTheFieldsOfListsCountAgainstTheMemory(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		List []string `parquet:"list,dict"`
+	}
+	var b bytes.Buffer
+	check(t, parquet.Write(&b, []row{{slices.Repeat([]string{strings.Repeat("a", 1000)}, 1000)}}))
+	p, err := openParquet(bytes.NewReader(b.Bytes()), int64(b.Len()), Options{})
+	check(t, err)
+	check(t, errors.Join(p.nextGroup(), p.readBlock(t.Context(), &Table{width: 1}, 0, 1), p.close()))
+	if p.memory.held < 2e6 {
+		t.Errorf("%d bytes are counted for a field of 1 MB and its copy, from a file of %d", p.memory.held, b.Len())
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // The footer of a Parquet file and the headers of its pages are in Thrift's compact protocol. This file walks through
-// them without allocating, so that their sizes can be checked before the library decodes them.
+// them without allocating, so that no size in them is believed.
 
 // The types of the protocol.
 const (
@@ -27,7 +27,7 @@ type thriftPath [2]int64
 // thriftWalker reads one struct. After an error, it reads nothing more.
 type thriftWalker struct {
 	rest    []byte
-	integer func(thriftPath, int64) // receives the integers in the two outer levels of structs
+	integer func(thriftPath, int64) // receives the integers and booleans in the two outer levels of structs
 	items   int64                   // the number of elements in all lists of structs so far
 	err     error                   // io.ErrUnexpectedEOF if the struct is incomplete
 }
@@ -87,8 +87,10 @@ func (w *thriftWalker) fields(path thriftPath, structs, depth int) {
 		if structs < len(path) {
 			path[structs] = id
 		}
-		if kind := head & 15; kind != thriftTrue && kind != thriftFalse { // such a field has no further bytes
+		if kind := head & 15; kind != thriftTrue && kind != thriftFalse {
 			w.value(kind, path, structs+1, depth+1)
+		} else if structs < len(path) { // a boolean field has no further bytes
+			w.integer(path, int64(thriftFalse-kind))
 		}
 	}
 }

@@ -217,7 +217,7 @@ func (e *widthError) Error() string { return fmt.Sprintf("%d fields, want %d", e
 // checkFields returns an error if a row of size bytes is malformed. width is the expected number of fields; 0 accepts any.
 func checkFields(size int, fields [][]byte, width int) error {
 	if size > MaxRow {
-		return rowError{fmt.Errorf("row has %d bytes, the limit is %d", size, MaxRow)}
+		return longRow(size)
 	}
 	if width != 0 && len(fields) != width {
 		return rowError{&widthError{len(fields), width}}
@@ -231,4 +231,9 @@ func checkFields(size int, fields [][]byte, width int) error {
 		}
 	}
 	return nil
+}
+
+// longRow returns the error for a row of more than MaxRow bytes.
+func longRow(size int) error {
+	return rowError{fmt.Errorf("row has %d bytes, the limit is %d", size, MaxRow)}
 }

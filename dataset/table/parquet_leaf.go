@@ -1,9 +1,6 @@
 package table
 
 import (
-	"cmp"
-	"errors"
-	"io"
 	"slices"
 
 	"github.com/parquet-go/parquet-go"
@@ -11,15 +8,14 @@ import (
 
 // parquetLeaf reads the pages of a leaf column in one row group.
 type parquetLeaf struct {
-	flat  bool // it is a top-level column with one value in each row
-	pages parquet.Pages
-	page  parquet.Page
-	err   error // io.EOF after the last page
+	column *parquet.Column
+	flat   bool // it is a top-level column with one value in each row
+	chunk  *chunkReader
+	err    error // io.EOF after the last page
 
 	// A page of a flat column that refers to a dictionary is read as indices, and any other page as values.
-	entries []int32 // the indices that have not been read; -1 for null
-	reader  parquet.ValueReader
-	values  []parquet.Value // those that have been taken from reader, but not skipped
+	entries []int32         // the indices that have not been read; -1 for null
+	values  []parquet.Value // those that have been taken from the page, but not skipped
 
 	entryBuffer []int32
 	valueBuffer []parquet.Value
@@ -28,44 +24,24 @@ type parquetLeaf struct {
 // fill reads on until there are entries or values, and reports whether there are any. Earlier values become invalid.
 func (l *parquetLeaf) fill() bool {
 	for len(l.entries)+len(l.values) == 0 && l.err == nil {
-		if l.reader == nil {
-			l.err = l.nextPage()
-			continue
-		}
-		if l.valueBuffer == nil {
-			l.valueBuffer = make([]parquet.Value, 64)
-		}
-		n, err := l.reader.ReadValues(l.valueBuffer)
-		l.values = l.valueBuffer[:n]
-		switch {
-		case errors.Is(err, io.EOF):
-			l.reader = nil
-		case err != nil || n == 0:
-			l.err = cmp.Or(err, io.ErrNoProgress)
+		switch c := l.chunk; {
+		case c.left == 0:
+			l.err = c.nextPage()
+		case l.flat && c.reader == nil:
+			l.entries = c.indices
+			if len(c.indices) < c.left {
+				l.entryBuffer = withNulls(l.entryBuffer, c.indices, c.levels[definition])
+				l.entries = l.entryBuffer
+			}
+			c.left = 0
+		default:
+			if l.valueBuffer == nil {
+				l.valueBuffer = make([]parquet.Value, 64)
+			}
+			l.values, l.err = c.take(l.valueBuffer)
 		}
 	}
 	return len(l.entries)+len(l.values) > 0
-}
-
-func (l *parquetLeaf) nextPage() (err error) {
-	parquet.Release(l.page)
-	l.page = nil // ReadPage may panic
-	if l.page, err = l.pages.ReadPage(); err != nil {
-		return err
-	}
-	if !l.flat || l.page.Dictionary() == nil {
-		l.reader = l.page.Values()
-		return nil
-	}
-	data := l.page.Data()
-	l.entries = data.Int32()
-	if l.page.NumNulls() == 0 {
-		l.entries = l.entries[:l.page.NumValues()]
-		return nil
-	}
-	l.entryBuffer = withNulls(l.entryBuffer, l.entries, l.page.DefinitionLevels())
-	l.entries = l.entryBuffer
-	return nil
 }
 
 // withNulls returns an entry for each definition level: -1 for level 0, and otherwise the next of entries. It reuses
@@ -104,10 +80,9 @@ func (l *parquetLeaf) skip() {
 
 // close ends the row group.
 func (l *parquetLeaf) close() (err error) {
-	parquet.Release(l.page)
-	if l.pages != nil {
-		err = l.pages.Close()
+	if l.chunk != nil {
+		err = l.chunk.close()
 	}
-	l.pages, l.page, l.err, l.entries, l.reader, l.values = nil, nil, nil, nil, nil, nil
+	l.chunk, l.err, l.entries, l.values = nil, nil, nil, nil
 	return err
 }
