@@ -93,7 +93,8 @@ func (t *Table) scanRow(columns []*columnar.Builder, i int) (found, error) {
 		row.add(c.Field(i))
 	}
 	row.endRow()
-	if t.text = row.text; row.err != nil {
+	t.text = row.text
+	if row.err != nil {
 		return found{}, row.err
 	}
 	return t.scanPart(0, len(t.text)), nil

@@ -44,7 +44,7 @@ type pageBuffers struct {
 
 var sparePageBuffers = sync.Pool{New: func() any { return new(pageBuffers) }}
 
-// chunkOf returns a reader of the leaf column with some index in a row group, which reads from in. The caller closes it.
+// chunkOf returns a reader of a leaf column in a row group, which reads from in. The caller closes it.
 func (p *parquetFile) chunkOf(group, leaf int, column *parquet.Column, in io.ReaderAt) *chunkReader {
 	g := &p.file.Metadata().RowGroups[group]
 	meta := &g.Columns[leaf].MetaData

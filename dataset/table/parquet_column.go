@@ -256,7 +256,8 @@ func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
 	b = p.appendElement(append(b, '['), c)
 	for c.peek().RepetitionLevel() == c.MaxRepetitionLevel() {
 		b = p.appendElement(append(b, ','), c)
-		if b = p.truncate(b); p.excess > MaxRow {
+		b = p.truncate(b)
+		if p.excess > MaxRow { // far beyond the limit, the row ends the file
 			for _, leaf := range p.leaves {
 				leaf.values, leaf.err = nil, errLongList
 			}

@@ -110,7 +110,8 @@ func withContent[T any](t *testing.T, row T, codec compress.Codec, content strin
 
 func TestAPageCannotExpandBeyondItsDeclaredSize(t *testing.T) {
 	content := strings.Repeat("\x00", 16<<20) // Brotli needs half of that for its window
-	for _, codec := range []compress.Codec{&parquet.Snappy, &parquet.Gzip, &parquet.Brotli, &parquet.Zstd, &parquet.Lz4Raw} {
+	codecs := []compress.Codec{&parquet.Snappy, &parquet.Gzip, &parquet.Brotli, &parquet.Zstd, &parquet.Lz4Raw}
+	for _, codec := range codecs {
 		file := withContent(t, struct{ A int64 }{1}, codec, content)
 		var err error
 		if used := allocatedBy(func() { err = readError(t, file) }); !errors.Is(err, errExpands) || used > 12<<20 {
@@ -121,7 +122,8 @@ func TestAPageCannotExpandBeyondItsDeclaredSize(t *testing.T) {
 
 func TestAPageCannotHaveMoreValuesThanItDeclares(t *testing.T) {
 	t.Parallel()
-	const longRun = "\xfe\xff\xff\xff\x0f\x01"                                       // 2,147,483,647 ones
+	const longRun = "\xfe\xff\xff\xff\x0f\x01" // 2,147,483,647 ones
+	const prefixed = "\x06\x00\x00\x00" + longRun
 	const one, many = "\x80\x01\x04\x01\x00", "\x80\x01\x04\xff\xff\xff\xff\x07\x00" // the heads of lists of deltas
 	type levels struct{ A *int64 }
 	type deltas struct {
@@ -133,7 +135,7 @@ func TestAPageCannotHaveMoreValuesThanItDeclares(t *testing.T) {
 	type lengths struct{ A string }
 	text := strings.Repeat("a", 100)
 	for name, file := range map[string][]byte{
-		"levels":   withContent(t, levels{new(int64(1))}, &parquet.Snappy, "\x06\x00\x00\x00"+longRun),
+		"levels":   withContent(t, levels{new(int64(1))}, &parquet.Snappy, prefixed),
 		"deltas":   withContent(t, deltas{1 << 60}, &parquet.Snappy, many),
 		"lengths":  withContent(t, lengths{text}, &parquet.Snappy, many),
 		"prefixes": withContent(t, prefixes{text}, &parquet.Snappy, many),
@@ -148,7 +150,7 @@ func TestAPageCannotHaveMoreValuesThanItDeclares(t *testing.T) {
 	if err := c.decodeIndices([]byte("\x01"+longRun), 1); err != errManyValues {
 		t.Errorf("indices: %v", err)
 	}
-	if err := checkCounts(parquet.BooleanType, spec.RLE, 1, []byte("\x06\x00\x00\x00"+longRun), nil); err != errManyValues {
+	if err := checkCounts(parquet.BooleanType, spec.RLE, 1, []byte(prefixed), nil); err != errManyValues {
 		t.Errorf("booleans: %v", err)
 	}
 }

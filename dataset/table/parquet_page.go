@@ -93,7 +93,8 @@ func (c *chunkReader) decodePage(h pageHeader, levels, content []byte, reserve f
 	c.parquetPage = parquetPage{defined: byte(c.column.MaxDefinitionLevel()), dictionary: c.dictionary}
 	for kind, greatest := range []int{c.column.MaxRepetitionLevel(), c.column.MaxDefinitionLevel()} {
 		encoded, scheme := levels[:h.levelBytes[kind]], spec.RLE
-		if levels = levels[len(encoded):]; greatest == 0 {
+		levels = levels[len(encoded):]
+		if greatest == 0 {
 			continue
 		}
 		if h.kind == spec.DataPage {
@@ -135,7 +136,8 @@ func cutPrefixed(b []byte) (first, rest []byte, err error) {
 // decodeLevels returns n levels in the memory of dst.
 func decodeLevels(dst, encoded []byte, scheme spec.Encoding, greatest, n int) (_ []byte, err error) {
 	width := bits.Len(uint(greatest))
-	switch dst = padded(dst, n); scheme {
+	dst = padded(dst, n)
+	switch scheme {
 	case spec.RLE:
 		if encoded, err = runsOf(encoded, width, n); err == nil {
 			dst, err = (&rle.Encoding{BitWidth: width}).DecodeLevels(dst, encoded)

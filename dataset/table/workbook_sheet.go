@@ -83,7 +83,8 @@ func (w *workbook) addStrings(d *xml.Decoder) error {
 		token, err := d.RawToken()
 		switch token := token.(type) {
 		case xml.StartElement:
-			if depth++; token.Name.Local != "si" {
+			depth++
+			if token.Name.Local != "si" {
 				break
 			}
 			if depth != itemDepth {
@@ -96,7 +97,8 @@ func (w *workbook) addStrings(d *xml.Decoder) error {
 		case xml.EndElement:
 			depth--
 		case xml.CharData:
-			if size += len(token); index >= 0 && depth > itemDepth {
+			size += len(token)
+			if index >= 0 && depth > itemDepth {
 				w.stringBytes[index] = max(w.stringBytes[index], int32(min(size, maxRowText+1)))
 			}
 		}
@@ -145,7 +147,8 @@ func (d *sheetDecoder) next() (xml.StartElement, error) {
 				d.index = append(d.index, e...)
 			}
 		case xml.EndElement:
-			if d.end(e); d.shared > maxRowText {
+			d.end(e)
+			if d.shared > maxRowText {
 				return xml.StartElement{}, errLongSheetRow(d.highestRow)
 			}
 		}
@@ -167,7 +170,8 @@ func (d *sheetDecoder) start(e xml.StartElement) error {
 		d.isShared = slices.ContainsFunc(e.Attr, func(a xml.Attr) bool { return a.Name.Local == "t" && a.Value == "s" })
 	case "row":
 		number, _ := strconv.Atoi(attribute(e, "r")) // it is optional
-		if d.ended, d.row = false, d.row+1; number != 0 {
+		d.ended, d.row = false, d.row+1
+		if number != 0 {
 			d.row = number
 		}
 		if d.row > d.highestRow {
@@ -189,7 +193,8 @@ func (d *sheetDecoder) end(e xml.EndElement) {
 		d.cellDepth, d.isShared = 0, false
 	case d.depth == d.cellDepth+1 && len(d.index) > 0:
 		index, _ := strconv.Atoi(strings.TrimSpace(string(d.index))) // the library takes any other text for 0
-		if d.index = d.index[:0]; e.Name.Local == "v" && 0 <= index && index < len(d.stringBytes) {
+		d.index = d.index[:0]
+		if e.Name.Local == "v" && 0 <= index && index < len(d.stringBytes) {
 			d.shared += int(d.stringBytes[index])
 		}
 	}
