@@ -242,7 +242,7 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 		return nil, err
 	}
 	defer lock.Release()
-	rec, err := requireRecord(dir)
+	rec, err := s.requireRecord(ctx, dir)
 	if err != nil {
 		return nil, err
 	}

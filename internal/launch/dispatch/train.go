@@ -29,7 +29,9 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 		return result, err
 	}
 	defer lock.Release()
-	rec, err := readRecord(dir)
+	s := newSite(ctx, o, r)
+	defer s.close()
+	rec, err := s.openRecord(ctx, dir)
 	if err != nil {
 		return result, err
 	}
@@ -41,8 +43,6 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 	}
 	defer l.close()
 	result.Built = true
-	s := newSite(ctx, o, r)
-	defer s.close()
 	if rec, err = s.reconcileRecord(ctx, l, rec); err != nil {
 		return result, err
 	}
