@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -234,8 +235,11 @@ func readParts[T float32 | uint16](t Tensor, columns int, part func(i int) []T, 
 // published is the inverse of read: it returns the row's tensor from the tensors of a model.
 func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) {
 	parts, err := t.parts(model)
-	if err != nil || len(parts) == 0 {
-		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, ndarray.Size(t.Shape))}, err
+	if err != nil {
+		return checkpoint.Tensor{}, err
+	}
+	if len(parts) == 0 {
+		return t.zeros(model)
 	}
 	if v := parts[0].Values(); len(parts) == 1 && v.Blocks.Rows > 0 && slices.Equal(t.Axes, linearAxes) && v.Len() == ndarray.Size(t.Shape) {
 		v.Blocks.Rows = 0 // the blocks are in the published order, which saves a copy of a large head
@@ -263,6 +267,21 @@ func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) 
 		x = transpose(nil, x, reorder(t.Shape, t.Axes), back)
 	}
 	return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: x}, nil
+}
+
+// zeros returns the tensor of a row that no layer uses. No weights vouch for its shape, which a checkpoint only
+// declares, so it may be no larger than the whole model.
+func (t Tensor) zeros(model []checkpoint.Tensor) (checkpoint.Tensor, error) {
+	most := 0
+	for _, x := range model {
+		most += x.Values().Len()
+	}
+	n, err := safetensors.Elements(t.Shape, 4)
+	if err != nil || n > most {
+		const text = "the unused tensor %s has the shape %v, and the limit is the size of the model, %d elements"
+		return checkpoint.Tensor{}, fmt.Errorf(text, t.Name, t.Shape, most)
+	}
+	return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, n)}, nil
 }
 
 // regroups reports whether one shape results from the other by merging adjacent axes.

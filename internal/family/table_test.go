@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -57,5 +58,22 @@ func TestABackboneWithoutLabelsIsComparedWithItsWeights(t *testing.T) {
 	must(t, err)
 	if err := m.matchBackbone(filepath.Join(dir, weightsFile)); err == nil || !strings.Contains(err.Error(), "not fit") {
 		t.Error(err)
+	}
+}
+
+func TestAnUnusedTensorIsNoLargerThanTheModel(t *testing.T) {
+	model := []checkpoint.Tensor{{Name: "kernel", Shape: []int{6}, Data: make([]float32, 6)}}
+	if x, err := (Tensor{Name: "pooler", Shape: []int{2, 3}}).published(model); err != nil || len(x.Data) != 6 {
+		t.Errorf("got %v (%v)", x, err)
+	}
+	for _, row := range []Tensor{
+		{Name: "pooler", Shape: []int{7}},
+		{Name: "pooler", Shape: []int{1 << 25, 1 << 25}},
+		{Name: "pooler", Shape: []int{-1}},
+		{Name: "pooler", Shape: []int{1 << 25, 1 << 25}, Ours: []string{"absent"}},
+	} {
+		if x, err := row.published(model); err == nil || x.Data != nil || !strings.Contains(err.Error(), row.Name) {
+			t.Errorf("%+v: %d elements, and the error %v", row, len(x.Data), err)
+		}
 	}
 }
