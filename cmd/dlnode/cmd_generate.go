@@ -13,7 +13,9 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -165,6 +167,8 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	warnings, err := cmd.checkPrompt(model, prompt)
 	if errors.Is(err, infer.ErrIncompatible) {
 		return &exitError{codeUsage, err}
+	} else if fault, ok := errors.AsType[chat.TemplateError](err); ok {
+		return usage("%s: %w", family.TemplateSource(args[0]), fault)
 	} else if err != nil {
 		return usage("--%w", err)
 	}

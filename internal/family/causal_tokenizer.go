@@ -3,11 +3,13 @@ package family
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // checkCausalTokenizer rejects the settings of a language model's tokenizer that contradict its tokenizer.json, which dlnode applies as
@@ -63,4 +65,15 @@ func (n *network) dropSpareTokens(c *settings, text *dataset.Windows) {
 		n.Caveats = append(n.Caveats, fmt.Sprintf("%s lacks these special tokens of %s, so they are read as plain text: %s",
 			tokenizerFile, tokenizerConfigFile, field.FirstFew(spare)))
 	}
+}
+
+// TemplateSource names the source of a model's chat template for a message: its file if the model is a directory of
+// published files, and otherwise the model, such as a run or a GGUF file.
+func TemplateSource(model string) string {
+	for _, name := range []string{templateFile, tokenizerConfigFile} {
+		if path := filepath.Join(model, name); files.Exists(path) {
+			return path
+		}
+	}
+	return model
 }

@@ -33,6 +33,12 @@ const (
 // ErrLimit is matched by the error for a template that takes too much time or memory. That is a fault of the template, not of one chat.
 var ErrLimit = fmt.Errorf("it exceeds the limits for one chat: %d operations, %v, or the memory for its values", maxOperations, maxTime)
 
+// TemplateError reports that a template does not compile, or fails other than by rejecting a chat with raise_exception.
+type TemplateError struct{ Err error }
+
+func (e TemplateError) Error() string { return "chat template: " + e.Err.Error() }
+func (e TemplateError) Unwrap() error { return e.Err }
+
 // Template is a compiled chat template. It is safe for concurrent use.
 type Template struct {
 	// Approximate keeps MiniJinja's results where they differ from Jinja's: in loops over dictionaries and over empty slices,
@@ -51,17 +57,18 @@ type Template struct {
 // Compile parses a Jinja template with the settings of Transformers. tokens holds variables such as bos_token.
 func Compile(source string, tokens map[string]string) (*Template, error) {
 	if len(source) > maxSource {
-		return nil, fmt.Errorf("chat template: it has %d bytes, the limit is %d", len(source), maxSource)
+		return nil, TemplateError{fmt.Errorf("it has %d bytes, the limit is %d", len(source), maxSource)}
 	}
 	limited, err := rewrite(strings.ReplaceAll(source, "\r\n", "\n"))
 	if err != nil {
-		return nil, fmt.Errorf("chat template: %w", err)
+		return nil, TemplateError{err}
 	}
 	env := minijinja.NewEnvironment()
 	env.SetWhitespace(syntax.WhitespaceConfig{TrimBlocks: true, LstripBlocks: true})
 	env.SetFuel(new(uint64(maxOperations)))
 	env.SetRecursionLimit(maxRecursion)
-	env.AddFunction("raise_exception", func(_ *minijinja.State, args []value.Value, _ keywords) (value.Value, error) {
+	env.AddFunction("raise_exception", func(s *minijinja.State, args []value.Value, _ keywords) (value.Value, error) {
+		renderingOf(s).raised = true
 		return value.Undefined(), errors.New(argument(args, 0).String())
 	})
 	addPython(env)
@@ -70,7 +77,7 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	}
 	compiled, err := env.TemplateFromString(limited)
 	if err != nil {
-		return nil, fmt.Errorf("chat template: %w", err)
+		return nil, TemplateError{err}
 	}
 	t := &Template{source: source, env: env, compiled: compiled, timeout: maxTime}
 	t.withoutThinking = sync.OnceValues(func() (*Template, error) {
@@ -88,6 +95,7 @@ type rendering struct {
 	budget
 	order       keyOrder
 	approximate bool // as in Template
+	raised      bool // the template has rejected the chat
 }
 
 // renderingKey is the key of the rendering in the context of a template.
@@ -107,15 +115,17 @@ func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
 		given["strftime_now"] = value.FromCallable(fixedClock{})
 	}
 	variables := value.FromMap(given)
-	r := &rendering{newBudget(variables), maps.Clone(c.order), t.Approximate}
+	r := &rendering{budget: newBudget(variables), order: maps.Clone(c.order), approximate: t.Approximate}
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), renderingKey{}, r), t.timeout)
 	defer cancel()
 	text, err := t.execute(ctx, variables)
 	if cause, ok := errors.AsType[*minijinja.Error](err); ok && cause.Kind == minijinja.ErrOutOfFuel || err != nil && ctx.Err() != nil {
 		err = ErrLimit
 	}
-	if err != nil {
+	if err != nil && r.raised {
 		return "", fmt.Errorf("chat template: %w", err)
+	} else if err != nil {
+		return "", TemplateError{err}
 	}
 	return text, nil
 }
