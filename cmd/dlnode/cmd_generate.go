@@ -168,7 +168,7 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	if errors.Is(err, infer.ErrIncompatible) {
 		return &exitError{codeUsage, err}
 	} else if fault, ok := errors.AsType[chat.TemplateError](err); ok {
-		return usage("%s: %w", family.TemplateSource(args[0]), fault)
+		return &exitError{codeUsage, family.BlameTemplate(args[0], fault)}
 	} else if err != nil {
 		return usage("--%w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
@@ -50,8 +51,9 @@ func (r Request) withSettings(text string) (string, *job.Job, error) {
 }
 
 // ForFiles returns the text of a job for the data at a path.
-func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
+func (r Request) ForFiles(ctx context.Context, path string) (text string, err error) {
 	if r.From != "" {
+		defer func() { err = family.BlameTemplate(r.From, err) }()
 		switch earlier, err := findEarlier(r.From); {
 		case err != nil:
 			return "", err

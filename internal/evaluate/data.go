@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -172,7 +173,7 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 	}
 	data, _, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
 	if err != nil {
-		return nil, err
+		return nil, family.BlameTemplate(model.Name, err)
 	}
 	for _, note := range dataset.Notes(data) {
 		if name, missing := schema.MissingColumn(note.Text); missing && asked && d.Where != d.inherited {

@@ -2,12 +2,14 @@ package family
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -67,13 +69,16 @@ func (n *network) dropSpareTokens(c *settings, text *dataset.Windows) {
 	}
 }
 
-// TemplateSource names the source of a model's chat template for a message: its file if the model is a directory of
-// published files, and otherwise the model, such as a run or a GGUF file.
-func TemplateSource(model string) string {
+// BlameTemplate adds the source of a model's chat template to an error that is a fault of that template. The source
+// is a file if the model is a directory of published files, and otherwise the model, such as a run or a GGUF file.
+func BlameTemplate(model string, err error) error {
+	if !errors.As(err, new(chat.TemplateError)) {
+		return err
+	}
 	for _, name := range []string{templateFile, tokenizerConfigFile} {
 		if path := filepath.Join(model, name); files.Exists(path) {
-			return path
+			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	return model
+	return fmt.Errorf("%s: %w", model, err)
 }
