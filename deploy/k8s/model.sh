@@ -50,7 +50,9 @@ trap '"${kubectl[@]}" delete pod "$reader" --ignore-not-found --wait=false >/dev
 "${kubectl[@]}" apply -f - >/dev/null <<T
 apiVersion: v1
 kind: Pod
-metadata: {name: $reader}
+metadata:
+  name: $reader
+  labels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none} # as the pods of the run
 spec:
   terminationGracePeriodSeconds: 1
   tolerations: $(value .spec.template.spec.tolerations)

@@ -275,10 +275,14 @@ func TestThePodsOfTheCommandHaveOnlyTheirVolume(t *testing.T) {
 	}
 }
 
+func outsideIstio(labels map[string]string) bool {
+	return labels["sidecar.istio.io/inject"] == "false" && labels["istio.io/dataplane-mode"] == "none"
+}
+
 func TestThePodsStayOutOfIstio(t *testing.T) {
 	for _, dir := range append([]string{"../command"}, workloads...) {
 		labels := load(t, withSuffix(t, dir, "", ""), "/k8s/mine").pod().Labels
-		if labels["sidecar.istio.io/inject"] != "false" || labels["istio.io/dataplane-mode"] != "none" {
+		if !outsideIstio(labels) {
 			t.Errorf("%s: the labels are %v", dir, labels)
 		}
 	}
