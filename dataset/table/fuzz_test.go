@@ -84,6 +84,27 @@ func FuzzRowGroups(f *testing.F) {
 	})
 }
 
+// FuzzArrowSchema changes the schema that Arrow adds to a Parquet file, which Base64 would otherwise hide.
+func FuzzArrowSchema(f *testing.F) {
+	content := seed(f, "typed.parquet")
+	file, err := openParquetFile(bytes.NewReader(content), int64(len(content)))
+	if err != nil {
+		f.Fatal(err)
+	}
+	metadata, _ := file.Lookup("ARROW:schema")
+	if arrowSchemaOf(metadata) == nil {
+		f.Fatal("the seed has no schema")
+	}
+	f.Add([]byte(arrowSchemaOf(metadata)))
+	fuzz.Run(f, func(t *testing.T, schema []byte) {
+		for i := range file.Root().Columns() {
+			if got, _ := flatBuffer(schema).typeOf(i); got.zone != nil && got.perSecond != 0 {
+				t.Errorf("column %d is both a timestamp and a duration", i)
+			}
+		}
+	})
+}
+
 // FuzzWorkbook changes the XML of a sheet and of the styles, which the checksums of the zip file would otherwise hide.
 func FuzzWorkbook(f *testing.F) {
 	const sheetName, stylesName = "xl/worksheets/sheet1.xml", "xl/styles.xml"
