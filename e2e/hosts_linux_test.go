@@ -135,8 +135,7 @@ func (s *site) start(args ...string) command {
 	check(s.t, err)
 	check(s.t, log.Close())
 	p, err := rig.Command{
-		Name: "laptop", Dir: s.laptop, Log: log.Name(), Stdout: io.Discard,
-		Env:  []string{"PATH=" + s.dir + ":" + os.Getenv("PATH"), "XDG_CONFIG_HOME=" + filepath.Join(s.dir, "config")},
+		Name: "laptop", Dir: s.laptop, Log: log.Name(), Stdout: io.Discard, Env: []string{"PATH=" + s.dir + ":" + os.Getenv("PATH")},
 		Argv: slices.Concat(s.Exec(len(hostNames)), []string{"sh", "-c", `exec "$0" "$@" >&2`, program}, args),
 	}.Start()
 	check(s.t, err)

@@ -220,7 +220,7 @@ func (d *desk) exec(name string, args ...string) *deskCommand {
 	c.cmd.Dir = d.path(laptop)
 	c.cmd.Stdout, c.cmd.Stderr = c, c
 	c.cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "PATH="+d.dir+":"+os.Getenv("PATH"),
-		"XDG_CONFIG_HOME="+d.path("config"), machineVariable+"="+c.cmd.Dir, brake.Variable+"="+string(d.brake))
+		machineVariable+"="+c.cmd.Dir, brake.Variable+"="+string(d.brake))
 	check(d.t, c.cmd.Start())
 	go func() {
 		defer close(c.done)

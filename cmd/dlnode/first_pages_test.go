@@ -163,5 +163,4 @@ func standInSSH(ts *testscript.TestScript) {
 	ts.Check(os.Mkdir(dir, 0o700))
 	ts.Check(os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\nfor last; do :; done\nPATH=/usr/bin:/bin HOME=${0%/*} exec sh -c \"$last\"\n"), 0o700))
 	ts.Setenv("PATH", dir+string(os.PathListSeparator)+ts.Getenv("PATH"))
-	ts.Setenv("XDG_CONFIG_HOME", ts.MkAbs("config")) // for the key that seals the run's record
 }

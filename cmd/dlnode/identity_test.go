@@ -80,8 +80,7 @@ func (p workDir) do(args ...string) string {
 	c := exec.CommandContext(p.Context(), "dlnode", args...)
 	c.Dir = p.dir
 	c.Env = append(os.Environ(), "PATH="+filepath.Join(p.dir, "host")+string(filepath.ListSeparator)+os.Getenv("PATH"),
-		"GORACE=atexit_sleep_ms=0", "DLNODE_DATA="+filepath.Join(p.dir, "cache"),
-		"XDG_CONFIG_HOME="+filepath.Join(p.dir, "config"))
+		"GORACE=atexit_sleep_ms=0", "DLNODE_DATA="+filepath.Join(p.dir, "cache"))
 	out, err := c.CombinedOutput()
 	if err != nil {
 		p.Fatalf("dlnode %q: %v\n%s", args, err, out)

@@ -108,14 +108,11 @@ func NewSecret() []byte {
 	return fmt.Appendf(nil, "%x\n", b)
 }
 
-// userFile returns the path of a file in the user's configuration.
-func userFile(name string) (string, error) {
-	dir, err := os.UserConfigDir()
-	return filepath.Join(dir, "dlnode", name), err
-}
-
 // userSecretFile returns the path of the user's secret.
-func userSecretFile() (string, error) { return userFile("secret") }
+func userSecretFile() (string, error) {
+	dir, err := os.UserConfigDir()
+	return filepath.Join(dir, "dlnode", "secret"), err
+}
 
 // CreateUserSecret writes the user's default secret file, readable only by the user. It never replaces an existing
 // file.
@@ -123,43 +120,18 @@ func CreateUserSecret(secret []byte) (file string, err error) {
 	if file, err = userSecretFile(); err != nil {
 		return "", err
 	}
-	if err := createPrivate(file, secret); err != nil {
-		return "", err
-	}
-	return file, nil
-}
-
-// UserKey returns a random key that, unlike a secret, the user shares with nobody. The first call generates it.
-func UserKey() ([]byte, error) {
-	file, err := userFile("key")
-	if err != nil {
-		return nil, err
-	}
-	fresh := NewSecret()
-	if err := createPrivate(file, fresh); !errors.Is(err, fs.ErrExist) {
-		return fresh, err
-	}
-	key, err := files.ReadFile(file, files.MaxText)
-	if err == nil && len(key) < len(fresh) { // another process may be writing it
-		err = fmt.Errorf("%s is incomplete", file)
-	}
-	return key, err
-}
-
-// createPrivate writes a new file that only the user can read.
-func createPrivate(file string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return err
+		return "", err
 	}
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return err
+		return "", err
 	}
-	_, err = f.Write(content)
+	_, err = f.Write(secret)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, files.Remove(file))
+		return "", errors.Join(err, files.Remove(file))
 	}
-	return nil
+	return file, nil
 }
 
 func (c Credentials) hasSecret() bool { return c.SecretFile != "" || c.Secret != "" }

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -27,9 +28,6 @@ import (
 // any file until the run is removed from all machines. Later releases must read machines.json, so the JSON names are
 // fixed.
 type record struct {
-	Seal   string `json:"Seal"` // see seal.go
-	sealed bool   // the file had the user's seal when it was read
-
 	ID          string           `json:"ID"` // names the run on the machines
 	Label       host.Label       `json:"Label,omitzero"`
 	Kind        string           `json:"Kind,omitempty"` // a key of kinds
@@ -149,19 +147,25 @@ func (r *record) restore(o host.Orders) {
 // randomID returns 48 random bits as letters and digits.
 func randomID() string { return string(access.NewSecret()[:12]) }
 
-// readRecord returns nil if a run directory has no record. See [site.openRecord] before acting on the result.
-func readRecord(dir rundir.Dir) (r *record, _ error) {
-	text, err := files.ReadStored(dir.Machines(), files.MaxJSON)
-	if err != nil {
-		return nil, files.IgnoreMissing(err)
+// readRecord returns nil if a run directory has no record.
+func readRecord(dir rundir.Dir) (*record, error) {
+	r, err := files.ReadOptionalJSON[*record](dir.Machines())
+	if err != nil || r == nil {
+		return nil, err
 	}
-	if err = json.Unmarshal(text, &r); err == nil && r != nil {
-		r.sealed, err = isSealed(text, r.Seal), r.check()
-	}
-	if err != nil {
+	if err := r.check(); err != nil {
 		return nil, fmt.Errorf("%s: %w", dir.Machines(), err)
 	}
 	return r, nil
+}
+
+// requireRecord is like readRecord, but fails without a record.
+func requireRecord(dir rundir.Dir) (*record, error) {
+	r, err := readRecord(dir)
+	if r == nil && err == nil {
+		err = run.Invalid("%s has no run on other machines", dir)
+	}
+	return r, err
 }
 
 // check rejects names that are not safe in commands and paths.
@@ -169,7 +173,7 @@ func (r *record) check() error {
 	unsafe := func(m *Machine) bool {
 		return m == nil || checkHost(m.Name) != nil || !safeName.MatchString(m.Node) || !filepath.IsLocal(cmp.Or(m.Logs, "."))
 	}
-	unsafePods := r.Pods != nil && !safeName.MatchString(r.Pods.Name) // kubectl could take it for a flag
+	unsafePods := r.Pods != nil && strings.HasPrefix(r.Pods.Name, "-") // kubectl would take it for a flag
 	if !safeName.MatchString(r.ID) || unsafePods || slices.ContainsFunc(r.Machines, unsafe) || kinds[r.Kind].open == nil {
 		return errors.New("the run has a name that this release of dlnode has not written")
 	}
@@ -178,12 +182,11 @@ func (r *record) check() error {
 
 // write saves the record. Only its owner can read the file, since it contains the secret.
 func (r *record) write(dir rundir.Dir) error {
-	r.Seal = blankSeal
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return err
 	}
-	return files.ReplaceAs(dir.Machines(), withSeal(text), 0o600, -1)
+	return files.ReplaceAs(dir.Machines(), text, 0o600, -1)
 }
 
 // add adds a machine and returns it, or returns nil if the record already has the name.

@@ -242,7 +242,7 @@ func Remove(ctx context.Context, request Removal, o Options, r runner.Reporter) 
 		return nil, err
 	}
 	defer lock.Release()
-	rec, err := s.requireRecord(ctx, dir)
+	rec, err := requireRecord(dir)
 	if err != nil {
 		return nil, err
 	}

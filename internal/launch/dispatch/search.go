@@ -81,7 +81,7 @@ func SearchManifests(ctx context.Context, cfg tuner.Config, k Kubernetes) ([]byt
 // trials the same, such as their number.
 func (s *site) reconcileSearch(ctx context.Context, source *searchSource) (*record, error) {
 	dir := rundir.Dir(source.cfg.Dir)
-	rec, err := s.openRecord(ctx, dir)
+	rec, err := readRecord(dir)
 	if rec == nil {
 		return nil, err
 	}

@@ -21,8 +21,6 @@ type site struct {
 	hosts  *hosts
 	source atomic.Pointer[source] // nil unless the command sends work
 	links  sync.Map               // *link by the name of the machine
-
-	unsealed sync.Once // the warning of openRecord
 }
 
 // newSite returns a site without connections. The caller closes it.

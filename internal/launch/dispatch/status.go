@@ -20,7 +20,7 @@ func Status(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
 	defer s.close()
-	rec, err := s.requireRecord(ctx, dir)
+	rec, err := requireRecord(dir)
 	if err != nil {
 		return nil, err
 	}

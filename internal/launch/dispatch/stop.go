@@ -32,7 +32,7 @@ func Stop(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (Fe
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
 	defer s.close()
-	before, err := s.requireRecord(ctx, dir)
+	before, err := requireRecord(dir)
 	if err != nil {
 		return Fetched{}, err
 	}
@@ -41,7 +41,7 @@ func Stop(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (Fe
 		return Fetched{}, err
 	}
 	defer lock.Release()
-	rec, err := s.openRecord(ctx, dir)
+	rec, err := readRecord(dir)
 	if err != nil {
 		return Fetched{}, err
 	}
@@ -105,7 +105,7 @@ func Fetch(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (F
 	defer r.Close() // the caller prints the result
 	s := newSite(ctx, o, r)
 	defer s.close()
-	rec, err := s.requireRecord(ctx, dir)
+	rec, err := requireRecord(dir)
 	if err != nil {
 		return Fetched{}, err
 	}

@@ -29,9 +29,7 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 		return result, err
 	}
 	defer lock.Release()
-	s := newSite(ctx, o, r)
-	defer s.close()
-	rec, err := s.openRecord(ctx, dir)
+	rec, err := readRecord(dir)
 	if err != nil {
 		return result, err
 	}
@@ -43,6 +41,8 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 	}
 	defer l.close()
 	result.Built = true
+	s := newSite(ctx, o, r)
+	defer s.close()
 	if rec, err = s.reconcileRecord(ctx, l, rec); err != nil {
 		return result, err
 	}
