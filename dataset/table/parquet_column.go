@@ -218,7 +218,7 @@ func (p *parquetColumn) appendCell(b []byte, c *parquetNode) []byte {
 	switch v := c.peek(); {
 	case p.json && (c.Repeated() || v.DefinitionLevel() >= c.MaxDefinitionLevel()):
 	case c.isFile() && !v.IsNull():
-		b = appendDataURL(b, v.ByteArray())
+		b = appendDataURL(b, shortened(v).ByteArray())
 		c.children[0].skip()
 		p.appendJSON(nil, c.children[1]) // skips the path
 		return b
@@ -230,7 +230,7 @@ func (p *parquetColumn) appendCell(b []byte, c *parquetNode) []byte {
 		return b
 	case c.Leaf() && !c.Repeated():
 		c.skip()
-		return c.write(b, v)
+		return c.write(b, shortened(v))
 	}
 	return p.appendJSON(b, c)
 }
@@ -266,6 +266,15 @@ func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
 	return append(b, ']')
 }
 
+// shortened cuts a string that makes its row malformed in any case, so that its copies stay small.
+func shortened(v parquet.Value) parquet.Value {
+	const longest = 4 * MaxRow // leaves a margin, since each run of line breaks becomes one space
+	if v.Kind() != parquet.ByteArray || len(v.ByteArray()) <= longest {
+		return v
+	}
+	return parquet.ByteArrayValue(v.ByteArray()[:longest])
+}
+
 // truncate shortens a field whose row is malformed, since it is too long.
 func (p *parquetColumn) truncate(b []byte) []byte {
 	kept := min(len(b), MaxRow+1)
@@ -281,7 +290,7 @@ func (p *parquetColumn) appendElement(b []byte, c *parquetNode) []byte {
 		if v.IsNull() {
 			return append(b, "null"...)
 		}
-		text := c.write(nil, v)
+		text := c.write(nil, shortened(v))
 		if v.Kind() != parquet.ByteArray && json.Valid(text) {
 			return append(b, text...)
 		}

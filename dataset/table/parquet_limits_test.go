@@ -186,3 +186,13 @@ func TestTheFieldsOfListsCountAgainstTheMemory(t *testing.T) {
 		t.Errorf("%d bytes are counted for a field of 1 MB and its copy, from a file of %d", p.memory.held, b.Len())
 	}
 }
+
+func TestAHugeStringIsCutBeforeItIsCopied(t *testing.T) {
+	t.Parallel()
+	huge := make([]byte, 1<<28) // its pages are never written
+	for size, want := range map[int]int{0: 0, MaxRow + 1: MaxRow + 1, len(huge): 4 * MaxRow} {
+		if got := len(shortened(parquet.ByteArrayValue(huge[:size])).ByteArray()); got != want {
+			t.Errorf("a string of %d bytes has kept %d, want %d", size, got, want)
+		}
+	}
+}
