@@ -60,7 +60,10 @@ func (p *parquetFile) chunkOf(group, leaf int, column *parquet.Column, in io.Rea
 }
 
 func (c *chunkReader) close() error {
-	sparePageBuffers.Put(c.pageBuffers)
+	const largestSpare = 16 << 20 // any column may get the buffers next, and would have to account for them
+	if c.size <= largestSpare {
+		sparePageBuffers.Put(c.pageBuffers)
+	}
 	return c.memory.replace(c.accounted, 0)
 }
 
@@ -75,8 +78,11 @@ func (c *chunkReader) nextPage() error {
 		if isDictionary && c.dictionary != nil {
 			continue
 		}
-		if err := c.readPage(h); err != nil {
-			if errors.Is(err, errLongList) || buffer.IsShortage(err) {
+		if err := c.readStored(h); err != nil {
+			return err
+		}
+		if err := c.decodeStored(h); err != nil {
+			if buffer.IsShortage(err) {
 				return err
 			}
 			return fmt.Errorf("a page of column %s is corrupt: %w", c.column.Path()[0], err)
@@ -88,22 +94,30 @@ func (c *chunkReader) nextPage() error {
 	return io.EOF
 }
 
-// readPage reads the page that ends at c.at.
-func (c *chunkReader) readPage(h pageHeader) error {
+// readStored reads the bytes of the page that ends at c.at.
+func (c *chunkReader) readStored(h pageHeader) error {
 	if h.kind != spec.DictionaryPage {
 		if c.allowed -= int64(h.values); c.allowed < 0 {
 			return errLongList
 		}
 	}
-	reserve := func(more int) error { return c.reserve(h, more) }
-	if err := reserve(0); err != nil {
+	if err := c.reserve(h, 0); err != nil {
 		return err
 	}
-
 	c.stored = padded(c.stored, h.stored)
-	if n, err := c.in.ReadAt(c.stored, c.at-int64(h.stored)); n < h.stored {
+	switch n, err := c.in.ReadAt(c.stored, c.at-int64(h.stored)); {
+	case n == h.stored:
+		return nil
+	case err == io.EOF: // which would mean that the chunk has no further pages
+		return io.ErrUnexpectedEOF
+	default:
 		return err
 	}
+}
+
+// decodeStored decodes the page that readStored has read.
+func (c *chunkReader) decodeStored(h pageHeader) error {
+	reserve := func(more int) error { return c.reserve(h, more) }
 	if h.crc != 0 && h.crc != crc32.ChecksumIEEE(c.stored) {
 		return errors.New("it does not match its checksum")
 	}

@@ -24,6 +24,10 @@ func runsOf(content []byte, bits, n int) ([]byte, error) {
 		if isPacked := head&1 != 0; isPacked {
 			groups := min(values, 1<<32)
 			values, bytes = 8*groups, groups*uint64(bits)
+			needed := (min(values, uint64(left))*uint64(bits) + 7) / 8 // a writer may omit the padding
+			if end+uint64(size)+needed > uint64(len(content)) {
+				return nil, io.ErrUnexpectedEOF
+			}
 		}
 		if values > uint64(left)+padding {
 			return nil, errManyValues

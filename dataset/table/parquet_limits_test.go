@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"io"
 	"runtime"
 	"slices"
 	"strings"
@@ -193,6 +194,24 @@ func TestAHugeStringIsCutBeforeItIsCopied(t *testing.T) {
 	for size, want := range map[int]int{0: 0, MaxRow + 1: MaxRow + 1, len(huge): 4 * MaxRow} {
 		if got := len(shortened(parquet.ByteArrayValue(huge[:size])).ByteArray()); got != want {
 			t.Errorf("a string of %d bytes has kept %d, want %d", size, got, want)
+		}
+	}
+}
+
+// The buffer of a page still holds earlier pages beyond its end.
+func TestAValueCannotExtendBeyondItsPage(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		A string `parquet:"a,plain"`
+	}
+	const first = "\x01\x00\x00\x00a"
+	if err := readError(t, withContent(t, row{"abcdefgh"}, &parquet.Snappy, first+"\x06\x00\x00\x00bc")); err == nil {
+		t.Error("a string of six bytes was read from two")
+	}
+	const eightPacked = "\x03"
+	for run, want := range map[string]error{eightPacked + "abc": nil, eightPacked + "ab": io.ErrUnexpectedEOF} {
+		if _, err := runsOf([]byte(run), 8, 3); err != want {
+			t.Errorf("three bytes of the run %q: got %v, want %v", run, err, want)
 		}
 	}
 }

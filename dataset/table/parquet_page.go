@@ -194,6 +194,9 @@ func (b *pageBuffers) decodeValues(
 	}
 	if t.Kind() == parquet.ByteArray {
 		b.offsets = slices.Grow(b.offsets[:0], n+1)
+		if scheme == spec.Plain {
+			content = slices.Clip(content) // the library would let the last string extend into the spare capacity
+		}
 	}
 	if values, err = t.Decode(t.NewValues(dst, b.offsets), content, decoder); err != nil {
 		return values, err
