@@ -262,8 +262,10 @@ func TestOrdinaryLinksAndPipesKeepWorking(t *testing.T) {
 		t.Error("the moved directory has no new checkpoint")
 	}
 	link("latest", "runs/rows", "runs/rows")
-	if archive := w.must("checkpoint", "tar", "--run", "latest"); !strings.Contains(archive, "/model.safetensors") {
-		t.Errorf("the archive of a run behind links has no model in its %d bytes", len(archive))
+	writeFile(t, disk, "letter.txt", "private")
+	archive := w.must("checkpoint", "tar", "--run", "latest")
+	if !strings.Contains(archive, "/model.safetensors") || strings.Contains(archive, "letter.txt") {
+		t.Errorf("the archive of a run behind links lacks the model, or has other files (%d bytes)", len(archive))
 	}
 	check(t, os.Rename(disk, disk+"-unmounted"))
 	if _, stderr, _ := w.try("eval", "runs/rows"); !strings.Contains(stderr, "is its disk mounted?") {

@@ -45,6 +45,9 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	visit = func(path string, e fs.DirEntry, err error) error {
 		path = filepath.Clean(path)
 		skipped := path != root && strings.HasPrefix(filepath.Base(path), ".") || slices.Contains(omitted, path)
+		if filepath.Dir(path) == filepath.Clean(dir.Checkpoints()) && !rundir.IsInStore(filepath.Base(path)) {
+			skipped = true // the disk of moved checkpoints may hold other files
+		}
 		switch {
 		case e != nil && e.IsDir() && (skipped || isOther(path)):
 			return fs.SkipDir

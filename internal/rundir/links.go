@@ -62,6 +62,9 @@ func (s Search) checkTrials() error {
 // storeEntry matches the names of the directories in a store of checkpoints: those of runs and of shared bases.
 var storeEntry = regexp.MustCompile(`^([0-9a-f]{16}|base-(pieces-)?[0-9a-f]{64})$`)
 
+// IsInStore reports whether a name in the directory of the checkpoints is one that dlnode writes there.
+func IsInStore(name string) bool { return name == LedgerName || storeEntry.MatchString(name) }
+
 // CheckCheckpoints is the part of CheckLinks for the checkpoints. Their directory may be a link, since users move it to
 // another disk. Its target must be empty or hold checkpoints, and must not be a part of another run.
 func (d Dir) CheckCheckpoints() error {
@@ -96,7 +99,7 @@ func (d Dir) checkMovedStore(entries []fs.DirEntry) error {
 	const link = "a symbolic link leads to "
 	for _, hop := range hops {
 		above := filepath.Dir(hop)
-		isOwn := strings.HasPrefix(own, above+string(filepath.Separator)) // the nodes of a run share its checkpoints
+		isOwn := filepath.Dir(own) == above && strings.HasPrefix(filepath.Base(own), NodePrefix) // a node of that run
 		if filepath.Base(hop) == CheckpointsName && Dir(above).hasRunFile() && !isOwn {
 			const remedy = "(use that run, or move its checkpoints out of it)"
 			return files.Refusal(link + hop + ", which belongs to another run " + remedy)

@@ -78,3 +78,20 @@ func TestOnlyTheCheckpointsMayLieOutsideARun(t *testing.T) {
 		}
 	}
 }
+
+func TestARunThatIsUnpackedInAnotherCannotUseItsCheckpoints(t *testing.T) {
+	t.Parallel()
+	mine := t.TempDir()
+	for _, name := range []string{LockName, CheckpointsName, "sent"} {
+		if err := os.Mkdir(filepath.Join(mine, name), 0o777); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sent := Dir(filepath.Join(mine, "sent"))
+	if err := os.Symlink(Dir(mine).Checkpoints(), sent.Checkpoints()); err != nil || !files.IsLink(sent.Checkpoints()) {
+		t.Skip("no symbolic links: ", err)
+	}
+	if err := sent.CheckCheckpoints(); !files.IsRefusal(err) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
