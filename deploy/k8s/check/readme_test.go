@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 )
@@ -11,17 +12,13 @@ func TestTheReadmeListsEveryDirectoryAndFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	entries, err := os.ReadDir("..")
-	if err != nil {
-		t.Fatal(err)
+	tracked, err := exec.CommandContext(t.Context(), "git", "-C", "..", "ls-files").Output() // users add directories
+	if err != nil || len(tracked) == 0 {
+		t.Skip("not a clone: ", err)
 	}
-	for _, entry := range entries {
-		name := entry.Name()
-		temporary := entry.IsDir() && strings.HasPrefix(name, "try.") // the working directory of try.sh
-		if name == "README.md" || strings.HasPrefix(name, ".") || temporary {
-			continue
-		}
-		if !strings.Contains(string(readme), "`"+name+"`") {
+	for path := range strings.FieldsSeq(string(tracked)) {
+		name, _, _ := strings.Cut(path, "/")
+		if name != "README.md" && !strings.HasPrefix(name, ".") && !strings.Contains(string(readme), "`"+name+"`") {
 			t.Errorf("README.md does not list %s", name)
 		}
 	}
