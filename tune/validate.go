@@ -15,6 +15,9 @@ import (
 
 // validate checks the whole search by building jobs from it, so that package job's validation also covers the ranges.
 func (s *Search) validate(key, section *yaml.Node, constraints []string) error {
+	if err := s.checkWork(key.Line); err != nil {
+		return err
+	}
 	if err := s.blame(key, section, s.imply()); err != nil {
 		return err
 	}
@@ -46,6 +49,33 @@ func (s *Search) validate(key, section *yaml.Node, constraints []string) error {
 	s.Trials = s.wholeBrackets(s.Trials)
 	s.id = s.identify(hash.Sum(nil), constraints)
 	return s.anyAllowed()
+}
+
+// maxProbedValues limits the work of validate, which builds a few jobs for each bound and each choice.
+const maxProbedValues = 1_000_000
+
+// checkWork returns an error if the bounds and choices of all ranges, times the values of a job, exceed that limit.
+func (s *Search) checkWork(line int) error {
+	probes := 0
+	for i := range s.Params {
+		probes += len(s.Params[i].probes())
+	}
+	values := countValues(s.space.tree(s, s.pick(func(int) float64 { return 1 })))
+	if probes*values <= maxProbedValues {
+		return nil
+	}
+	const text = "the ranges have %d bounds and choices, and a job has %d values; the limit of their product is %d " +
+		"(replace a long list of choices by min and max)"
+	problem := fmt.Sprintf(text, probes, values, maxProbedValues)
+	return &job.Error{File: s.File, Line: line, Field: job.SearchSection, Problem: problem}
+}
+
+func countValues(n *yaml.Node) int {
+	count := 1
+	for _, child := range n.Content {
+		count += countValues(child)
+	}
+	return count
 }
 
 // imply adds the validation split and the metric that the objective needs to the job.
