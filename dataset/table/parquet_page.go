@@ -22,6 +22,9 @@ import (
 // The kinds of levels, in the order in which a page has them.
 const repetition, definition = 0, 1
 
+//lint:ignore SA1019 version 1 of the format names this encoding, and many programs still write it
+const plainDictionary = spec.PlainDictionary
+
 var errFewValues = errors.New("it has fewer values than its header declares")
 
 // parquetPage is what has not been read of a page.
@@ -78,7 +81,7 @@ func (p *parquetPage) take(dst []parquet.Value) ([]parquet.Value, error) {
 
 // decodeDictionary sets the dictionary of the chunk. reserve accounts for more bytes than the header implies.
 func (c *chunkReader) decodeDictionary(h pageHeader, content []byte, reserve func(more int) error) error {
-	if h.encoding == spec.PlainDictionary {
+	if h.encoding == plainDictionary {
 		h.encoding = spec.Plain
 	}
 	values, err := new(pageBuffers).decodeValues(c.column.Type(), h.encoding, h.values, bytes.Clone(content), reserve)
@@ -110,7 +113,7 @@ func (c *chunkReader) decodePage(h pageHeader, levels, content []byte, reserve f
 	}
 
 	t, n := c.column.Type(), c.present(h.values)
-	if h.encoding == spec.PlainDictionary || h.encoding == spec.RLEDictionary {
+	if h.encoding == plainDictionary || h.encoding == spec.RLEDictionary {
 		err = c.decodeIndices(content, n)
 	} else {
 		var values encoding.Values
