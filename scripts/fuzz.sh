@@ -36,6 +36,7 @@ all=$(targets "$@")
 search() (
 	cd "$1"
 	ulimit -c 0 -d $((MEMORY * 1024))
+	export GOMEMLIMIT=$((MEMORY / 2))MiB # so that the garbage of earlier inputs does not reach the cap
 	"$program" -test.run '^$' -test.fuzz "^$2\$" -test.fuzztime "$FUZZTIME" -test.parallel "$WORKERS" \
 		-test.fuzzminimizetime 20x -test.fuzzcachedir "$corpora/$1"
 )
