@@ -27,6 +27,8 @@ type Guess struct {
 	Photos int
 	// ChatLengths holds the numbers of tokens in a sample of the chats, in ascending order. It requires [Hints.Model].
 	ChatLengths []int
+	// AnswersRepeat reports that these chats have few distinct answers, such as the names of intents.
+	AnswersRepeat bool
 
 	records int               // of chats or documents, valid or not
 	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently

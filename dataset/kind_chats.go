@@ -111,7 +111,9 @@ func detectChats(_ context.Context, p *probe) (*Guess, error) {
 	spec := newChats()
 	spec.Path, spec.Where, spec.ChatKeys, spec.Thinking = p.rows.Path, p.Where, found.keys, found.thinking
 	spec.Partitions = p.rows.Partitions
-	return &Guess{Spec: spec, Notes: found.notes, ChatLengths: found.lengths, records: found.count}, nil
+	return &Guess{
+		Spec: spec, Notes: found.notes, ChatLengths: found.lengths, AnswersRepeat: found.repeats, records: found.count,
+	}, nil
 }
 
 func (c *Chats) jobFields(bool) trait.Fields {

@@ -26,6 +26,7 @@ type languageRecords struct {
 	keys     ChatKeys
 	notes    []string // explain keys that are not the usual ones
 	lengths  []int    // as Guess.ChatLengths
+	repeats  bool     // as Guess.AnswersRepeat
 	thinking string   // as Chats.Thinking
 	count    int      // of the records, valid or not
 }
@@ -118,21 +119,32 @@ const (
 	measuredTokens   = 2 << 20 // with this many, minMeasuredChats are enough
 )
 
-// measure sets thinking and lengths from a fixed random sample of the chats. Invalid ones are reported when the data is opened.
+// usesOfALabel is the mean number of sampled chats with the same answer from which answers count as labels.
+const usesOfALabel = 4
+
+// measure sets thinking, repeats and lengths from a fixed random sample of the chats. Invalid ones are reported when
+// the data is opened.
 func (g *languageRecords) measure(ctx context.Context, r *source.Records, model *Windows) error {
 	keys, err := g.keys.mapping().Resolve(r.Header)
 	if err != nil {
 		return err
 	}
 	rows, count := split.Permutation(1, 0, r.Len())[:min(r.Len(), maxMeasuredChats)], new(reasoningCount)
+	answers, answered := map[string]bool{}, 0
 	if err := r.Each(ctx, rows, func(_ int, fields [][]byte) error {
-		if c, invalid := keys.Read(r.Header, fields); invalid == nil {
-			count.add(c)
+		c, invalid := keys.Read(r.Header, fields)
+		if invalid != nil {
+			return nil
+		}
+		count.add(c)
+		if answer := c.Last(); answer != "" { // a call of a tool has no text
+			answers[answer], answered = true, answered+1
 		}
 		return nil
 	}); err != nil {
 		return err
 	}
+	g.repeats = answered >= usesOfALabel*max(1, len(answers))
 	text, choice, err := model.withThinking(count.defaultThinking())
 	if err != nil {
 		return err

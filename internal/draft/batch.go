@@ -57,6 +57,12 @@ func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) error 
 		}
 	}
 	if r.Machines == 1 {
+		if m := &f.Plan.Method; f.HasLabels && m.UseStepsForLabels() {
+			f.Batch.Global = m.Batch
+			if !f.Shared {
+				f.Batch.Microbatch = m.Micro
+			}
+		}
 		return nil
 	}
 	w, err := measureWork(ctx, t, j.Batch.Microbatch)

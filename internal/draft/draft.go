@@ -43,6 +43,8 @@ type firstJob struct {
 	Shared  bool    // the microbatch is enlarged, since its samples share a prefix
 	Layout  *layout // for several machines; it replaces Batch
 	Lowered bool    // the learning rate is Method.RateInRounds
+
+	HasLabels bool // the answers of the chats repeat
 }
 
 // fromScratch returns the job that trains a randomly initialized network.

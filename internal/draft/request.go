@@ -202,7 +202,9 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		return "", err
 	}
 	hashed()
-	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p))
+	f := fineTuning(d, base.name(), p)
+	f.HasLabels = guess.AnswersRepeat
+	return r.measuredForMachines(ctx, f)
 }
 
 // read reads files and describes them.

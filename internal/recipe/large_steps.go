@@ -17,6 +17,8 @@ const (
 const (
 	// LargeStep is the batch size for WhitenedMuon, divided by that for AdamW.
 	LargeStep = 4
+	// labelStep replaces it if the answers are labels. The exact match of these is higher with smaller steps.
+	labelStep = 2
 
 	usualMachines    = 8    // a step has a microbatch for each, if the run is long enough
 	fewestLargeSteps = 23   // a shorter run gets a smaller batch
@@ -65,26 +67,49 @@ func (m *Method) chooseOptimizer(d Data, b *Base) (notes []string) {
 		const text = "the optimizer is AdamW, because %s; --optimizer %s chooses the one for large batches"
 		return []string{fmt.Sprintf(text, reason, WhitenedMuon)}
 	}
+	if isDefault {
+		m.ForLabels = new(m.largerSteps(d, b, labelStep))
+	}
 	if isDefault || b.Optimizer == WhitenedMuon {
-		m.enlargeSteps(d, b)
+		m.Optimizer = WhitenedMuon
+		m.use(m.largerSteps(d, b, LargeStep))
 	}
 	return nil
 }
 
-// enlargeSteps changes the method for a language model from AdamW to WhitenedMuon.
-func (m *Method) enlargeSteps(d Data, b *Base) {
-	m.Optimizer = WhitenedMuon
-	m.Batch = cmp.Or(b.Batch, growBatch(m.Batch, LargeStep*m.Batch, int(m.samples(d)), m.Epochs))
+// StepSize has the fields of a [Method] that depend on the batch size.
+type StepSize struct {
+	Batch, Micro int
+	Rate         string
+	Quantized    bool
+}
+
+// largerSteps returns the steps for WhitenedMuon, with some times the batch of a language model's method for AdamW.
+func (m *Method) largerSteps(d Data, b *Base, times int) StepSize {
+	s := StepSize{Batch: cmp.Or(b.Batch, growBatch(m.Batch, times*m.Batch, int(m.samples(d)), m.Epochs)), Micro: m.Micro}
 	if d.Info.Padded { // a pair of chats shares the beginning of the template
-		m.Micro = 2
+		s.Micro = 2
 		// Two short chats have too few tokens for fast matrix products.
 		if d.Info.InputLen() <= shortChat && b.Width <= narrowModel {
-			m.Micro = max(m.Micro, m.Batch/DealtUnits)
+			s.Micro = max(s.Micro, s.Batch/DealtUnits)
 		}
 	}
-	m.Micro = min(m.Micro, m.Batch)
-	m.Quantized = m.Batch/m.Micro >= DealtUnits
-	m.Rate = rateForBatch(largeStepRate*loraRate(m.run(d), b.Width), m.Batch)
+	s.Micro = min(s.Micro, s.Batch)
+	s.Quantized = s.Batch/s.Micro >= DealtUnits
+	s.Rate = rateForBatch(largeStepRate*loraRate(m.run(d), b.Width), s.Batch)
+	return s
+}
+
+func (m *Method) use(s StepSize) {
+	m.Batch, m.Micro, m.Rate, m.Quantized = s.Batch, s.Micro, s.Rate, s.Quantized
+}
+
+// UseStepsForLabels halves large steps that are the default, and reports whether the method has such steps.
+func (m *Method) UseStepsForLabels() bool {
+	if m.ForLabels != nil {
+		m.use(*m.ForLabels)
+	}
+	return m.ForLabels != nil
 }
 
 // rateForBatch returns the learning rate of WhitenedMuon for a batch size, given that for a large batch.

@@ -168,6 +168,9 @@ type Method struct {
 	Int8          bool    // bench/pretrained/precision.py shows a gain without a loss
 	Quantized     bool    // nodes exchange the gradient of each microbatch in 4 bits
 
+	// ForLabels, if set, has the smaller steps for chats whose answers repeat: see [Method.UseStepsForLabels].
+	ForLabels *StepSize
+
 	// RateInRounds, if set, replaces Rate in a job with local steps, in which high rates are unstable.
 	RateInRounds string
 

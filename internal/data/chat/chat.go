@@ -131,6 +131,14 @@ func (c *Chat) System() string {
 	return c.content(0)
 }
 
+// Last returns the text of the last message, which is the answer in a chat to train on, or "" if it has none.
+func (c *Chat) Last() (text string) {
+	if n := len(c.messages); n > 0 {
+		text, _ = c.messages[n-1].GetAttr("content").AsString()
+	}
+	return text
+}
+
 // remark records something about the chat, once.
 func (c *Chat) remark(warning bool, format string, args ...any) {
 	if n := (diag.Note{Warning: warning, Text: fmt.Sprintf(format, args...)}); !slices.Contains(c.Remarks, n) {
