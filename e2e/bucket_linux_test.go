@@ -234,7 +234,7 @@ func TestABucketGivesTheModelOfAFolder(t *testing.T) {
 	s.forgetRows("invited")
 	s.release()
 	first.says(`waiting for data: .*s3://logs/part-\d\.parquet`)
-	first.says(`step \d+ waits for shard`)
+	first.says(`(?:step \d+ waits|is waiting) for shard`) // of itself, or of the member that it waits for
 	s.down.Store(false)
 
 	want := s.localSum()
