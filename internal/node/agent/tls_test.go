@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,12 +68,25 @@ func (r *recorder) Write(b []byte) (int, error) {
 	return r.bytes.Write(b)
 }
 
-// freeAddress returns an address of the loopback interface that nothing listens on.
+// freeAddress returns an address of the loopback interface that nothing listens on. Its port lies below those that the
+// system assigns, so no other socket gets it before the test listens there.
 func freeAddress(t *testing.T) string {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	defer l.Close()
-	return l.Addr().String()
+	for {
+		port := firstPort + portsTried.Add(1)
+		if port >= 32768 {
+			t.Fatal("no port is free")
+		}
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+			defer l.Close()
+			return l.Addr().String()
+		}
+	}
 }
+
+var (
+	firstPort  = int64(20000 + os.Getpid()%100*100) // so that concurrent runs of the tests mostly differ
+	portsTried atomic.Int64
+)
 
 // commonest returns the share of the byte value that is most frequent. It is 1/256 of random bytes. Numbers in clear have many
 // zeros, and many bytes with the sign and exponent of others.
