@@ -34,6 +34,15 @@ func parse(t *testing.T, text string) *Job {
 	return j
 }
 
+func TestANameHasAtMost64Characters(t *testing.T) {
+	for length, valid := range map[int]bool{1: true, 64: true, 65: false} {
+		text := strings.Replace(small, "small", strings.Repeat("é", length), 1)
+		if _, err := testRegistry().Parse("job.yaml", []byte(text)); (err == nil) != valid {
+			t.Errorf("a name of %d characters gives the error %v", length, err)
+		}
+	}
+}
+
 func TestMissingFieldsHaveTheirDefaults(t *testing.T) {
 	want := testRegistry().Default()
 	want.Name = "small"

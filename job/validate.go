@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -57,11 +58,17 @@ func (c *checker) add(path, problem string, cause error) {
 	}
 }
 
-var plainName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._-]{0,63}$`)
+// plainName does not bound the length, since a counted repetition of these classes takes milliseconds to compile.
+var plainName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._-]*$`)
+
+func isPlainName(name string) bool {
+	return plainName.MatchString(name) && utf8.RuneCountInString(name) <= 64
+}
 
 // job checks everything, in the order of the fields.
 func (c *checker) job(j *Job) {
-	c.check("", field.Check(plainName.MatchString(j.Name), "name", j.Name, "1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit"))
+	const wantName = "1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit"
+	c.check("", field.Check(isPlainName(j.Name), "name", j.Name, wantName))
 	c.section("data", j.Data, c.reg.Datasets)
 	if j.Augment != nil {
 		c.check("augment", j.Augment.Validate())
