@@ -67,12 +67,14 @@ const (
 		`mkdir -p $d && touch $t && chmod 700 $t || exit; [ -x $t ] || { rm $t; say noexec; exit; }; rm $t; ` +
 		// An upload resumes at block k of the partial file. Concurrent uploads write the same bytes to the same places.
 		// Each verifies its own copy, since a file that is open for writing cannot be run.
-		`size() { cat $d/part 2>/dev/null | wc -c; }; ` +
+		// If the result is corrupt, the next attempts use a file of their own, which no other login deletes.
+		`f=$d/part; size() { cat $f 2>/dev/null | wc -c; }; ` +
 		`for attempt in 1 2 3; do k=$(($(size) / 65536)); [ $((k * 65536)) -lt $n ] || k=0; say send $k; ` +
-		`e=$(head -c $((n - k * 65536)) | dd of=$d/part bs=65536 seek=$k conv=notrunc 2>&1) || ` +
-		`{ rm -f $d/part; echo "$e" | head -n 1 >&2; exit 1; }; say received; read more || exit; ` +
-		`good $d/dlnode || { cp $d/part $t && chmod 700 $t && good $t && mv -f $t $d/dlnode; }; ` +
-		`rm -f $t $d/part; try $d/dlnode; done; echo "the copy in $d is corrupt, or sha256sum is missing" >&2; exit 1`
+		`e=$(head -c $((n - k * 65536)) | dd of=$f bs=65536 seek=$k conv=notrunc 2>&1) || ` +
+		`{ rm -f $f; echo "$e" | head -n 1 >&2; exit 1; }; say received; read more || exit; ` +
+		`good $d/dlnode || { cp $f $t && chmod 700 $t && good $t && mv -f $t $d/dlnode; }; ` +
+		`rm -f $t $f; try $d/dlnode; f=$t.part; done; ` +
+		`echo "the copy in $d is corrupt, or sha256sum is missing" >&2; exit 1`
 )
 
 // A session is a process at which the script waits for the name of a build.

@@ -70,6 +70,35 @@ func TestConcurrentLoginsRepairTheProgram(t *testing.T) {
 	}
 }
 
+// Two logins to one home directory find a corrupt part. The other login deletes it during the second upload.
+func TestAnotherLoginCannotDeleteARepeatedUpload(t *testing.T) {
+	h := newLocalHost(t)
+	part := filepath.Join(h.dir, "part")
+	must(t, os.WriteFile(part, make([]byte, blockBytes), 0o600))
+	p, err := h.shell(t)
+	must(t, err)
+	defer p.kill()
+	expect := func(want string) {
+		t.Helper()
+		if got, err := p.expect(host.Greeting, 0); !strings.HasPrefix(got, want) {
+			t.Fatalf("got %q, want %q: %v", got, want, err)
+		}
+	}
+	upload := func(block int) {
+		expect(fmt.Sprint("send ", block))
+		_, err := p.in.Write(h.text[block*blockBytes:])
+		must(t, err)
+		expect("received")
+	}
+	fmt.Fprintln(p.in, filepath.Base(h.dir), len(h.text))
+	upload(1)
+	fmt.Fprintln(p.in)
+	upload(0)
+	must(t, os.RemoveAll(part))
+	fmt.Fprintln(p.in)
+	expect(`{"Protocol"`)
+}
+
 func TestACutUploadResumes(t *testing.T) {
 	h := newLocalHost(t)
 	for _, want := range []string{"send 0", "send 2"} {
