@@ -131,9 +131,7 @@ func TestARunIsFoundByItsIdentity(t *testing.T) {
 		for _, second := range starters {
 			pair := first.name + " then " + second.name
 			t.Run(pair, func(t *testing.T) {
-				if !slices.Contains([]string{"train then run", "launch then go"}, pair) {
-					longtest.Only(t)
-				}
+				longtest.Case(t, pair != "train then run" && pair != "launch then go")
 				t.Parallel()
 				checkPair(newWorkDir(t), first, second)
 			})

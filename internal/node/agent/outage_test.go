@@ -345,6 +345,7 @@ func TestEachFileOperationFailsInEachPhase(t *testing.T) {
 		for phase := range phases {
 			for _, length := range []time.Duration{once, forAWhile, endless} {
 				t.Run(fmt.Sprintf("%s/%s/%v", operation, phase, length), func(t *testing.T) {
+					longtest.Case(t, length != forAWhile)
 					t.Parallel()
 					check(t, &outage{operation: operation, length: length}, phase)
 				})
@@ -369,6 +370,7 @@ func TestEachFileOperationFailsInEachPhase(t *testing.T) {
 
 // A node that waits for its data says why, and does not count as stuck.
 func TestANodeSaysWhyItWaitsForItsData(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	f := newCluster(t, outageTask(t))
 	o := &outage{operation: "read data", length: endless}

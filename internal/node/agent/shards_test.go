@@ -185,44 +185,52 @@ func TestEachOfFourNodesReadsOnlyItsShards(t *testing.T) {
 	table := newPackedTable(t, 40_000)
 	want := fitted(t, table.local())
 	for _, source := range []string{"a web server", "a peer", "a peer with a web server"} {
-		f := newCluster(t, table.local())
-		var read [4]downloads
-		var nodes []Config
-		for i, name := range []string{"a", "b", "c", "d"} {
-			c := shardedConfig(f, name, len(read), &read[i])
-			switch {
-			case source == "a web server":
-				c.Task = table.served(&read[i], 2*table.bytes)
-			case i > 0:
-				c = table.joined(f, name, len(read), &read[i])
-			case source == "a peer with a web server": // which relays all shards
-				c.Task = table.served(new(downloads), table.bytes/2)
-			}
-			nodes = append(nodes, c)
+		t.Run(source, func(t *testing.T) {
+			longtest.Case(t, source != "a peer with a web server")
+			checkReadsOfFourNodes(t, table, source, want)
+		})
+	}
+}
+
+func checkReadsOfFourNodes(t *testing.T, table *packedTable, source, want string) {
+	f := newCluster(t, table.local())
+	var read [4]downloads
+	var nodes []Config
+	for i, name := range []string{"a", "b", "c", "d"} {
+		c := shardedConfig(f, name, len(read), &read[i])
+		switch {
+		case source == "a web server":
+			c.Task = table.served(&read[i], 2*table.bytes)
+		case i > 0:
+			c = table.joined(f, name, len(read), &read[i])
+		case source == "a peer with a web server": // which relays all shards
+			c.Task = table.served(new(downloads), table.bytes/2)
 		}
-		f.run(t.Context(), nodes[0], nodes[1:]...)
-		f.checkFinished(want)
-		for i := range read {
-			first, second := table.epochs(&read[i])
-			all := float64(read[i].bytes.Load()) / float64(table.bytes)
-			t.Logf("from %s, node %d reads %.3f, then %.3f, and %.3f in all", source, i, first, second, all)
-			if first > 0.35 || second > 0.01 || first < 0.25 && i > 0 {
-				t.Errorf("from %s, node %d reads %.3f of the data, then %.3f", source, i, first, second)
-			}
-			if all > 0.35 && i > 0 {
-				t.Errorf("from %s, node %d has read %.3f of the data by the end", source, i, all)
-			}
+		nodes = append(nodes, c)
+	}
+	f.run(t.Context(), nodes[0], nodes[1:]...)
+	f.checkFinished(want)
+	for i := range read {
+		first, second := table.epochs(&read[i])
+		all := float64(read[i].bytes.Load()) / float64(table.bytes)
+		t.Logf("node %d reads %.3f, then %.3f, and %.3f in all", i, first, second, all)
+		if first > 0.35 || second > 0.01 || first < 0.25 && i > 0 {
+			t.Errorf("node %d reads %.3f of the data, then %.3f", i, first, second)
 		}
-		if f.out["a"].Assessment == nil {
-			t.Errorf("from %s: the first node has not assessed the model", source)
+		if all > 0.35 && i > 0 {
+			t.Errorf("node %d has read %.3f of the data by the end", i, all)
 		}
-		if f.reported("has a copy of all data") {
-			t.Errorf("from %s: a node claims a copy of all data: %q", source, f.events)
-		}
+	}
+	if f.out["a"].Assessment == nil {
+		t.Error("the first node has not assessed the model")
+	}
+	if f.reported("has a copy of all data") {
+		t.Errorf("a node claims a copy of all data: %q", f.events)
 	}
 }
 
 func TestWithWindowsTheAdvisedCacheReadsEachByteAboutOnce(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	const windows = "shuffle_window: 1500"
 	table := newPackedTable(t, 120_000)

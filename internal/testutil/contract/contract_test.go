@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -40,10 +41,14 @@ var rules = []struct {
 	{"progress", "", (*contract).readingIsAnnounced},
 }
 
+// shortFixtures are a table, texts and arrays. The other fixtures are long tests.
+var shortFixtures = []string{"csv/numbers", "text_csv/texts", "npz/a directory of arrays", "idx/images"}
+
 func TestEveryKindKeepsTheContract(t *testing.T) {
 	t.Parallel()
 	for _, f := range allFixtures(t) {
 		t.Run(f.kind+"/"+f.name, func(t *testing.T) {
+			longtest.Case(t, !slices.Contains(shortFixtures, f.kind+"/"+f.name))
 			t.Parallel()
 			c := newContract(t, f)
 			for _, rule := range rules {

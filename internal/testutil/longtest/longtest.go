@@ -42,6 +42,18 @@ func OnlyOrRaced(t testing.TB) {
 	}
 }
 
+// Case marks a subtest as long or short. A short one is skipped if the short tests have already run, so its parent must
+// not depend on it.
+func Case(t testing.TB, long bool) {
+	t.Helper()
+	switch {
+	case long:
+		Only(t)
+	case Rest():
+		t.Skip("short test: make test runs it")
+	}
+}
+
 // Condition implements the conditions [long] and [longorraced] of test scripts.
 func Condition(name string) (bool, error) {
 	switch name {
