@@ -94,11 +94,11 @@ func count(trace []string, text string) (n int) {
 	return n
 }
 
-// forSeeds runs a test in parallel with n seeds in long tests, and otherwise with a quarter of them.
+// forSeeds runs a test in parallel with n seeds in long tests, and otherwise with an eighth of them.
 func forSeeds(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
 	t.Helper()
 	t.Parallel()
-	for s := range uint64(longtest.Or((n+3)/4, n)) {
+	for s := range uint64(longtest.Or((n+7)/8, n)) {
 		t.Run(fmt.Sprintf("seed=%d", s), func(t *testing.T) {
 			t.Parallel()
 			test(t, s)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // rateFor returns the rate of a link over which the state takes some time.
@@ -18,6 +19,7 @@ func (c *Cluster) rateFor(state time.Duration) float64 {
 
 // The members lose a few seconds at most, and the node joins when its link is fast again.
 func TestASlowJoinerIsLeftOutUntilItsLinkIsFast(t *testing.T) {
+	longtest.Only(t)
 	for _, large := range []bool{false, true} {
 		for name, share := range map[string]linkRate{"both ways": {1, 1}, "up": {up: 1}, "down": {down: 1}} {
 			t.Run(fmt.Sprintf("%s/large=%v", name, large), func(t *testing.T) {

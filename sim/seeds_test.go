@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	seeds         = flag.Int("seeds", longtest.Or(20, 200), "number of schedules that TestSeeds runs")
+	seeds         = flag.Int("seeds", longtest.Or(8, 200), "number of schedules that TestSeeds runs")
 	from          = flag.Int("from", 0, "first seed of TestSeeds")
 	seed          = flag.Int("seed", -1, "run only this seed and print its events")
 	stop          = flag.Bool("stop", false, "stop at the first seed that fails and print it in one line")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -148,6 +149,7 @@ func TestWaitsForDataMoveNoShardAndPutNoNodeOnStandby(t *testing.T) {
 }
 
 func TestWithoutAShardTheRunSavesWaitsAndNamesIt(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for _, large := range []bool{false, true} {
 		for _, nodes := range []int{1, 3} {

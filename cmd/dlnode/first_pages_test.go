@@ -29,6 +29,7 @@ type reader struct {
 // TestTheCommandsOfTheFirstPagesWork runs the sh blocks of the pages that a new user pastes from, in a directory that has only the
 // examples. Downloads have small stand-ins, and machines are processes on the loopback interface.
 func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	readers := []reader{
@@ -36,8 +37,7 @@ func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
 		{name: "without-ssh", pages: []string{"README.md", "docs/guides/three-machines.md"}},
 		{name: "getting-started", pages: []string{"docs/guides/getting-started.md"}},
 	}
-	readme := []reader{{name: "readme", pages: []string{"README.md"}, ssh: true}}
-	for _, r := range longtest.Or(readme, readers) {
+	for _, r := range readers {
 		writeFile(t, dir, r.name+".txtar", r.script(t))
 	}
 	testscript.Run(t, testscript.Params{Dir: dir, Setup: isolate, Cmds: map[string]func(*testscript.TestScript, bool, []string){

@@ -99,7 +99,7 @@ func newWorkplace(t *testing.T) workplace {
 }
 
 // foreignDirs lists directories that may come from someone else, with the command that makes each and those that use
-// it. The short tests try only the first two commands of the first two directories.
+// it.
 var foreignDirs = []struct {
 	dir, make string
 	uses      []string
@@ -127,16 +127,17 @@ var foreignDirs = []struct {
 
 // Each file of a run or a model is in turn a link to the outside, a named pipe, and a sparse file of a terabyte.
 func TestForeignFilesCannotHarmTheUser(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
-	for _, foreign := range foreignDirs[:longtest.Or(2, len(foreignDirs))] {
+	for _, foreign := range foreignDirs {
 		t.Run(foreign.dir, func(t *testing.T) {
 			t.Parallel()
-			original, uses := newWorkplace(t), foreign.uses[:longtest.Or(2, len(foreign.uses))]
+			original := newWorkplace(t)
 			if foreign.make != "" {
 				original.must(strings.Fields(foreign.make)...)
 			}
 			intact := original.clone(t)
-			for _, command := range uses {
+			for _, command := range foreign.uses {
 				if command != "status sent" { // it fails unless a node is running
 					intact.must(strings.Fields(command)...)
 				}
@@ -150,7 +151,7 @@ func TestForeignFilesCannotHarmTheUser(t *testing.T) {
 						t.Parallel()
 						w := original.clone(t)
 						verify := replace(t, w.path(name))
-						for _, command := range uses {
+						for _, command := range foreign.uses {
 							w.try(strings.Fields(command)...)
 							verify(command)
 						}

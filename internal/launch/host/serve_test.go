@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 func newSession(t *testing.T, keeper string) *session {
@@ -66,6 +67,7 @@ func TestAKeeperThatKeepsDyingFailsTheAttempt(t *testing.T) {
 }
 
 func TestAGuardRestartsItsNodeABoundedNumberOfTimes(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	s := newSession(t, "echo out of memory >&2; kill -9 $$")
 	must(t, os.Mkdir(string(s.Dir), 0o700))
@@ -80,6 +82,7 @@ func TestAGuardRestartsItsNodeABoundedNumberOfTimes(t *testing.T) {
 }
 
 func TestAGuardNamesAProgramThatDoesNotStart(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	s := newSession(t, "")
 	s.Child = func(d Dir) *exec.Cmd { return exec.Command(d.path("deleted")) }

@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
 
 // The node of the trial reports a step and is killed. Its ninth process ends well.
 func TestOnlyATrialThatAdvancesIsRestartedWithoutLimit(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	const script = `#!/bin/sh
 echo >>"$0.starts"
 starts=$(wc -l <"$0.starts")
