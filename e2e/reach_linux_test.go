@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 	"github.com/dlnode/dlnode/train/report"
@@ -17,6 +18,7 @@ func TestAMachineJoinsDespiteAFirewallTwoNetworksAndANewAddress(t *testing.T) {
 	inParallel(t)
 	n := newNetwork(t, 3)
 	f := newFleet(t, network{samples: 2000, features: 16, units: 16, epochs: 1e6, global: 96, micro: 16, every: 1e6}.job("endless"))
+	check(t, f.brakeFile().Slow(f.dir, 50*time.Millisecond)) // the test mostly waits, and needs no busy processors
 	join := func(i int, id, address string) *process {
 		argv := slices.Concat(n.Exec(i), []string{program, "join", address, "--name", id, "--insecure", "--no-standby", "--threads=1", "--events", "--supervised"})
 		return f.add(rig.Command{Name: id, Argv: argv, Env: f.environment(), Dir: f.dir, Log: filepath.Join(f.dir, id+".log")}.Start())
