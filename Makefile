@@ -27,8 +27,13 @@ RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./internal/launch/... ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
-# Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
-UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|demo_offline|errors|fork|homes|resume)$$|^TestTheCommandsOfTheFirstPagesWork$$|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
+# make race skips the tests of single threads, of texts, and of published data.
+UNRACED := ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTerminalOutput$$
+UNRACED := $(UNRACED)|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
+UNRACED := $(UNRACED)|^TestAwkwardNames|^TestOrdinaryLinks|^TestMNIST|^TestTheFingerprintOfMNIST
+# It also skips the scripts whose processes do what those of other scripts do.
+UNRACED := $(UNRACED)|^TestTuneScripts$$/^(names|rules|search)$$
+UNRACED := $(UNRACED)|^TestLaunchScripts$$/^(columns|demo_offline|errors|fork|homes|resume)$$
 
 # Number of schedules of make sim.
 SEEDS ?= 2000
@@ -57,9 +62,12 @@ packages: ## build the packages for this machine twice, compare and test them
 
 PACKAGES ?= ./...
 
+# Go tests as many packages at once as there are CPUs. Many tests wait for disks or timeouts, so two CPUs get a third.
+AT_ONCE = $(if $(filter 2,$(shell getconf _NPROCESSORS_ONLN)),-p 3)
+
 .PHONY: test
 test: ## the tests of all packages, but not the long ones; PACKAGES=./nn for some, TESTFLAGS=-v for flags of go test
-	go test $(TESTFLAGS) $(PACKAGES)
+	go test $(AT_ONCE) $(TESTFLAGS) $(PACKAGES)
 
 # Another name of test.
 .PHONY: test-all
