@@ -73,7 +73,7 @@ const (
 		`e=$(head -c $((n - k * 65536)) | dd of=$f bs=65536 seek=$k conv=notrunc 2>&1) || ` +
 		`{ rm -f $f; echo "$e" | head -n 1 >&2; exit 1; }; say received; read more || exit; ` +
 		`good $d/dlnode || { cp $f $t && chmod 700 $t && good $t && mv -f $t $d/dlnode; }; ` +
-		`rm -f $t $f; try $d/dlnode; f=$t.part; done; ` +
+		`rm -f $t $f; try $d/dlnode; f=$t.part; trap "rm -f $f; exit 1" EXIT HUP PIPE; done; ` +
 		`echo "the copy in $d is corrupt, or sha256sum is missing" >&2; exit 1`
 )
 

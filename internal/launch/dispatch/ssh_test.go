@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/builds"
 	"github.com/dlnode/dlnode/internal/launch/host"
@@ -70,33 +71,48 @@ func TestConcurrentLoginsRepairTheProgram(t *testing.T) {
 	}
 }
 
-// Two logins to one home directory find a corrupt part. The other login deletes it during the second upload.
-func TestAnotherLoginCannotDeleteARepeatedUpload(t *testing.T) {
-	h := newLocalHost(t)
-	part := filepath.Join(h.dir, "part")
-	must(t, os.WriteFile(part, make([]byte, blockBytes), 0o600))
+// repeatUpload completes a corrupt part, and then sends the whole program as the script asks. It does not confirm the
+// second upload.
+func (h localHost) repeatUpload(t *testing.T) *process {
+	must(t, os.WriteFile(filepath.Join(h.dir, "part"), make([]byte, blockBytes), 0o600))
 	p, err := h.shell(t)
 	must(t, err)
-	defer p.kill()
-	expect := func(want string) {
-		t.Helper()
-		if got, err := p.expect(host.Greeting, 0); !strings.HasPrefix(got, want) {
-			t.Fatalf("got %q, want %q: %v", got, want, err)
-		}
-	}
 	upload := func(block int) {
-		expect(fmt.Sprint("send ", block))
-		_, err := p.in.Write(h.text[block*blockBytes:])
+		_, err := p.expect(fmt.Sprint(host.Greeting, "send ", block), time.Minute)
 		must(t, err)
-		expect("received")
+		_, err = p.in.Write(h.text[block*blockBytes:])
+		must(t, err)
+		_, err = p.expect(host.Greeting+"received", time.Minute)
+		must(t, err)
 	}
 	fmt.Fprintln(p.in, filepath.Base(h.dir), len(h.text))
 	upload(1)
 	fmt.Fprintln(p.in)
 	upload(0)
-	must(t, os.RemoveAll(part))
+	return p
+}
+
+func TestAnotherLoginCannotDeleteARepeatedUpload(t *testing.T) {
+	h := newLocalHost(t)
+	p := h.repeatUpload(t)
+	defer p.kill()
+	must(t, os.RemoveAll(filepath.Join(h.dir, "part"))) // as a login does that has found it corrupt too
 	fmt.Fprintln(p.in)
-	expect(`{"Protocol"`)
+	if got, err := p.expect(host.Greeting, 0); !strings.HasPrefix(got, `{"Protocol"`) {
+		t.Errorf("got %q, want the greeting of the program: %v", got, err)
+	}
+}
+
+func TestARepeatedUploadThatIsCutLeavesNoFile(t *testing.T) {
+	h := newLocalHost(t)
+	p := h.repeatUpload(t)
+	must(t, p.in.Close())
+	if p.wait() == nil {
+		t.Error("the script has accepted an upload that was not confirmed")
+	}
+	if entries, err := os.ReadDir(h.dir); err != nil || len(entries) > 0 {
+		t.Errorf("got the files %v: %v", entries, err)
+	}
 }
 
 func TestACutUploadResumes(t *testing.T) {
