@@ -21,6 +21,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // The go command's -overlay flag compiles a mutant: one file is replaced by an edited copy, and the source stays as it is.
@@ -187,6 +189,7 @@ func search(t *testing.T, bin, test string, flags ...string) (finding, error) {
 	defer cancel()
 	c := exec.CommandContext(ctx, bin, append(flags, "-test.run", "^"+test+"$", "-test.timeout", "0", "-stop")...)
 	c.WaitDelay = time.Second
+	c.Env = append(c.Environ(), longtest.Variable+"=1") // a short run has too few seeds for some bugs
 	out, ended := c.CombinedOutput()
 	if l := foundLine.FindSubmatch(out); l != nil {
 		seed, err := strconv.Atoi(string(l[1]))
