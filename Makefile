@@ -28,7 +28,7 @@ RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
 # make race skips the tests of single threads, of texts, and of published data.
-UNRACED := ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTerminalOutput$$
+UNRACED := ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$
 UNRACED := $(UNRACED)|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
 UNRACED := $(UNRACED)|^TestAwkwardNames|^TestOrdinaryLinks|^TestMNIST|^TestTheFingerprintOfMNIST
 # It also skips the scripts whose processes do what those of other scripts do.

@@ -345,7 +345,7 @@ func TestEachFileOperationFailsInEachPhase(t *testing.T) {
 		for phase := range phases {
 			for _, length := range []time.Duration{once, forAWhile, endless} {
 				t.Run(fmt.Sprintf("%s/%s/%v", operation, phase, length), func(t *testing.T) {
-					longtest.Case(t, length != forAWhile)
+					longtest.Case(t, length != forAWhile && !longtest.Raced)
 					t.Parallel()
 					check(t, &outage{operation: operation, length: length}, phase)
 				})
