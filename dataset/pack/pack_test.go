@@ -454,7 +454,7 @@ func TestCloseCancelsADownload(t *testing.T) {
 		}
 		close(asked)
 		<-r.Context().Done()
-		return true
+		panic(http.ErrAbortHandler) // a return would send an empty response, which the client may still read
 	})
 	src.Timeout = time.Hour
 	r, err := OpenFrom(t.Context(), src, sum, Keep{Dir: t.TempDir()})
