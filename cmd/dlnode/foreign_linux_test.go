@@ -39,6 +39,7 @@ func (w workplace) try(args ...string) (stdout, stderr string, code int) {
 	c := exec.CommandContext(ctx, "dlnode", args...)
 	c.Dir, c.Stdout, c.Stderr, c.WaitDelay = w.dir, &out, &errOut, time.Second
 	c.Env = append(os.Environ(), "DLNODE_DATA=cache", "HF_HOME=hf", "HF_HUB_OFFLINE=1", "GORACE=atexit_sleep_ms=0")
+	c.Env = append(c.Env, "GOGC=400") // thousands of commands would each collect garbage while they start
 	err := c.Run()
 	if code = c.ProcessState.ExitCode(); code < 0 || code > codeExpelled || crashed.MatchString(errOut.String()) {
 		w.t.Fatalf("dlnode %q hangs or crashes: %v\n%.2000s", args, err, &errOut)
