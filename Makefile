@@ -24,15 +24,18 @@ RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./intern
 RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer \
 	./internal/data/download ./internal/data/hub ./internal/data/source ./internal/engine/inference ./internal/engine/step ./internal/engine/diagnose \
-	./internal/launch/... ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
+	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
+	./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
-# make race skips the tests of single threads, of texts, and of published data.
+# make race skips the tests of single threads, of texts, of file formats, and of numeric results.
 UNRACED := ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$
 UNRACED := $(UNRACED)|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
 UNRACED := $(UNRACED)|^TestAwkwardNames|^TestOrdinaryLinks|^TestMNIST|^TestTheFingerprintOfMNIST
-# It also skips the scripts whose processes do what those of other scripts do.
-UNRACED := $(UNRACED)|^TestTuneScripts$$/^(names|rules|search)$$
+UNRACED := $(UNRACED)|^TestTranscripts$$|^TestRandomLabels|^TestHugeChats|^TestASheetCannot|^TestNumerics3Loads
+UNRACED := $(UNRACED)|^TestPackedGradientsAreSmall$$|^TestMetricsEqualScikitLearn$$|^TestARandomLiteral
+# It also skips the tests whose processes do what those of other tests do.
+UNRACED := $(UNRACED)|^TestARunIsFoundByItsIdentity$$|^TestTuneScripts$$/^(names|rules|search)$$
 UNRACED := $(UNRACED)|^TestLaunchScripts$$/^(columns|demo_offline|errors|fork|homes|resume)$$
 
 # Number of schedules of make sim.

@@ -158,9 +158,7 @@ func TestNoTrainedRecordIsScoredAsHeldOut(t *testing.T) {
 	for kind := range projectJobs {
 		for seed := range uint64(*editSeeds) {
 			t.Run(fmt.Sprintf("%s-seed-%d", kind, seed), func(t *testing.T) {
-				if kind != "table" {
-					longtest.OnlyOrRaced(t)
-				}
+				longtest.Case(t, kind != "table")
 				t.Parallel()
 				p := &project{session: newSession(t), Rand: rand.New(rand.NewPCG(seed, 0)), kind: kind, dir: t.TempDir(), trained: map[string][]int{}}
 				p.run = filepath.Join(p.dir, "run")

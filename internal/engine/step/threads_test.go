@@ -104,7 +104,7 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 				return fitted.State
 			}
 			states := [][32]byte{fit(1, nil), fit(3, nil), fit(1, helpers)}
-			if longtest.Enabled() || longtest.Raced {
+			if longtest.Enabled() {
 				states = append(states, fit(2, nil), fit([]int{8, 64}[i%2], nil))
 			}
 			if len(slices.Compact(slices.Clone(states))) != 1 {
