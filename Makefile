@@ -77,8 +77,8 @@ test: ## the tests of all packages, but not the long ones; PACKAGES=./nn for som
 test-all: test
 
 .PHONY: test-long
-test-long: ## all tests, long ones too
-	DLNODE_LONG_TESTS=1 go test -timeout 20m $(TESTFLAGS) ./...
+test-long: ## all tests, long ones too; takes PACKAGES and TESTFLAGS as test does
+	DLNODE_LONG_TESTS=1 go test -timeout 20m $(TESTFLAGS) $(PACKAGES)
 
 # The long tests that compile for other processors or systems.
 CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound|EachPackageCompilesOn.*)$$
