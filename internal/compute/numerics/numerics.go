@@ -21,7 +21,7 @@ var versions = [...]struct {
 	7:  {decoder: 9},  // released as 6110581
 	8:  {decoder: 10}, // released as f3d4a6f
 	9:  {decoder: 11}, // released as 0f93c31
-	10: {decoder: 12},
+	10: {decoder: 12}, // released as 404a3d6
 }
 
 const (
