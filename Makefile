@@ -19,14 +19,32 @@ COMPILE_FASTER = -gcflags=all=-dwarf=false '-toolexec=env GOGC=800 GOMEMLIMIT=1G
 export CGO_ENABLED = 0
 export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -tags=grpcnotrace
 
-# Packages that start goroutines, or whose tests call them from several. RACED_CORE doesn't import dataset and its large libraries.
+# The lists of make race and make stress. A test in internal/testutil/arch fails if one of them lacks a package.
+#
+# RACED has the packages that start goroutines, and some whose tests call them from several.
+# RACED_CORE doesn't import dataset and its large libraries.
 RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./internal/compute/team ./internal/sys/samehost
 RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
-	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer \
-	./internal/data/download ./internal/data/hub ./internal/data/source ./internal/engine/inference ./internal/engine/step ./internal/engine/diagnose \
+	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./exchange/transformers ./gonumblas ./infer \
+	$(addprefix ./internal/data/,download httprange hub parallel parts source tabular) \
+	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
+	$(addprefix ./internal/engine/,diagnose inference step) \
+	$(addprefix ./internal/format/,gguf pieces) \
 	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
-	./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
-	./observe/samples ./observe/tensorboard ./observe/web ./train
+	$(addprefix ./internal/net/,bucket gate mutualtls) \
+	$(addprefix ./internal/node/,agent journal rendezvous startup swarm) \
+	$(addprefix ./internal/sys/,desktop files interrupt proc retry spool) \
+	$(addprefix ./internal/testutil/,rig watchdog) \
+	./observe/samples ./observe/tensorboard ./observe/web ./train ./train/traintest
+
+# STRESSED also has the packages whose tests have goroutines, processes or sockets.
+STRESSED ?= $(RACED) . ./allreduce/exact ./e2e ./examples ./nn ./observe/metrics ./optim ./sim \
+	$(addprefix ./internal/,compute/kernel engine/locate format/advice launch/access launch/slurm) \
+	$(addprefix ./internal/,net/bucket/s3test net/iface node/pull testutil/arch testutil/release)
+
+# The part of STRESSED in which nodes talk to each other.
+CLUSTER = . ./allreduce/rpc ./cluster ./e2e ./internal/launch/runner ./train \
+	$(addprefix ./internal/node/,agent pull rendezvous startup swarm)
 
 # make race skips the tests of single threads, of texts, of file formats, and of numeric results.
 UNRACED := ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$
@@ -105,6 +123,20 @@ race-core: race ## the part of race that compiles quickly
 .PHONY: race-e2e
 race-e2e: ## end-to-end tests, with processes under the race detector
 	CGO_ENABLED=1 DLNODE_LONG_TESTS=1 go test -race -count=1 -timeout 30m ./e2e
+
+# make stress runs ROUNDS rounds of COPIES copies of each package's tests, beside LOAD busy programs.
+ROUNDS ?= 1
+COPIES ?= 5
+LOAD ?= $(shell getconf _NPROCESSORS_ONLN)
+
+.PHONY: stress
+stress: ## copies of the concurrent tests at once, beside busy programs: ROUNDS=1 COPIES=5 LOAD=2 STRESSED=./cluster
+	ROUNDS=$(ROUNDS) COPIES=$(COPIES) LOAD=$(LOAD) LOGS='$(CURDIR)/bin/stress' \
+		go test -exec "'$(CURDIR)/scripts/stress.sh'" -p 1 -count=1 -timeout 0 $(TESTFLAGS) $(sort $(STRESSED))
+
+.PHONY: stress-cluster
+stress-cluster: STRESSED = $(CLUSTER)
+stress-cluster: stress ## the part of stress in which nodes talk to each other
 
 .PHONY: other-systems
 other-systems: ## build for ARM, macOS and Windows; takes minutes, and long tests of ./internal/testutil/arch check the types
@@ -253,6 +285,11 @@ k8s: build ## train on a real Kubernetes cluster while pods are added and remove
 .PHONY: e2e
 e2e: ## end-to-end tests in full length, with measured times; takes a quarter of an hour
 	go test -count=1 -v -timeout 90m ./e2e -full $(E2EFLAGS)
+
+# The runs mostly sleep, so all of them run at once.
+.PHONY: slow-joiners
+slow-joiners: ## real nodes that join a run over slow links; takes three minutes, and needs root
+	go test -count=1 -v -timeout 30m -parallel 8 -run '^TestSlowJoiners$$' ./e2e -slow-joiners
 
 .PHONY: sim
 sim: ## simulated clusters under random failures: SEEDS=2000

@@ -27,7 +27,7 @@ type slowJoin struct {
 // node, and compared with a run of one process at the same time.
 func TestSlowJoiners(t *testing.T) {
 	if !*slowJoiners {
-		t.Skip("set -slow-joiners")
+		t.Skip("make slow-joiners runs it")
 	}
 	needProgram(t)
 	const quick = 100 * time.Millisecond
