@@ -22,6 +22,7 @@ type Pool struct {
 	started  chan func()    // computations of Compute
 	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
 	busy     atomic.Bool    // a computation of Compute is running
+	retired  atomic.Bool    // Retire has dropped the memory of the workers
 	wg       sync.WaitGroup
 }
 
@@ -83,9 +84,9 @@ func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []
 }
 
 // Retire drops the gradients and activations of a pool that will not compute again, unless it is still computing. It returns the bytes
-// that have become garbage. ParallelFor remains usable.
+// that have become garbage, so 0 if the pool is already retired. ParallelFor remains usable.
 func (p *Pool) Retire() (garbage int) {
-	if p.busy.Load() {
+	if p.busy.Load() || p.retired.Swap(true) {
 		return 0
 	}
 	Sums{p.engine.grad, p.engine.mean}.Release()
