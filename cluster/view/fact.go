@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 )
 
 // Node identifies one process: the name that the user gave the node, and a random number chosen when the process starts. A node
@@ -34,6 +35,7 @@ type Fact struct {
 	Speed       float32  // samples per second, 0 if unknown
 	Zone        string   // nodes of one zone are neighbours in the ring
 	Leaving     bool     // it is about to exit
+	Failure     string   `json:",omitempty"` // the error that makes it leave, cut to 119 bytes; "" if there is none
 	Finished    bool     // it has the final state, and serves it to other nodes
 	Founder     bool     `json:",omitempty"` // it was not told to join any node, so it starts a run
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
@@ -83,6 +85,24 @@ const MaxFactBytes = 512
 
 const factVersion = 3
 
+// A node that has failed enters no further view, so its encoded fact has the failure in place of the zone, after
+// failureMark. Older releases reject a fact with a further field, but accept this one.
+const (
+	failureMark     = "\x00"
+	maxFailureBytes = maxNameBytes - len(failureMark)
+)
+
+// cutFailure shortens an error message to maxFailureBytes. It keeps the end, which names the cause.
+func cutFailure(message string) string {
+	const ellipsis = "..."
+	message = strings.ToValidUTF8(message, "?")
+	if len(message) <= maxFailureBytes {
+		return message
+	}
+	end := message[len(message)-maxFailureBytes+len(ellipsis):]
+	return ellipsis + strings.ToValidUTF8(end, "")
+}
+
 // Append appends the encoded fact to dst.
 func (f Fact) Append(dst []byte) []byte {
 	flags := bit(f.Leaving) | bit(f.Finished)<<1 | bit(f.Following)<<2 | bit(f.MayStandBy)<<3
@@ -90,7 +110,11 @@ func (f Fact) Append(dst []byte) []byte {
 	dst = append(dst, factVersion, flags)
 	dst = appendString(dst, f.ID)
 	dst = appendString(dst, f.Addr)
-	dst = appendString(dst, f.Zone)
+	if f.Leaving && f.Failure != "" {
+		dst = appendString(dst, failureMark+f.Failure)
+	} else {
+		dst = appendString(dst, f.Zone)
+	}
 	dst = append(dst, f.Trajectory[:]...)
 	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step)
 	dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
@@ -118,6 +142,9 @@ func ParseFact(b []byte) (Fact, error) {
 	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0, Stopped: b[1]&32 != 0, Scores: b[1]&64 != 0}
 	f.Founder = b[1]&128 != 0
 	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
+	if failure, marked := strings.CutPrefix(f.Zone, failureMark); marked && f.Leaving && failure != "" {
+		f.Zone, f.Failure = "", failure
+	}
 	f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step = r.fixed(), r.fixed(), r.fixed(), r.fixed(), r.fixed()
 	f.Speed = r.float()
 	if b := r.take(2); b != nil {

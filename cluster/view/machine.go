@@ -182,6 +182,19 @@ func (m *Machine) PeersThat(condition func(*Fact) bool) (facts []Fact) {
 // Leaves reports whether another node has announced its exit, even if it is gone by now.
 func (m *Machine) Leaves(n Node) bool { return m.peers.leaves(n) }
 
+// Failure returns the error that another node has announced with its exit, even if it is gone by now. It returns "" if
+// the node has announced none.
+func (m *Machine) Failure(n Node) string {
+	if p := m.peers.byNode[n]; p != nil {
+		return p.failure
+	}
+	return ""
+}
+
+// Lost returns the nodes of this run that were lost in the last ten minutes and have not returned, by name. They have
+// not announced an exit, so they may only be overloaded or cut off, and train on alone.
+func (m *Machine) Lost() []Fact { return m.peers.lostNodes() }
+
 // --- events ---
 
 // maxStride is the maximum time by which the machine's clock advances between two events.
@@ -344,6 +357,15 @@ func (m *Machine) Leave(now time.Time) {
 	m.coordinator.withdraw()
 	m.announce()
 	m.endGroup("this node is leaving")
+}
+
+// Abort is Leave for a node that has failed. The announcement of its exit carries the reason.
+func (m *Machine) Abort(now time.Time, reason string) {
+	m.self.Failure = cutFailure(reason)
+	if m.self.Leaving {
+		m.announce()
+	}
+	m.Leave(now)
 }
 
 // Quiet reports that the running group has ended, its goroutines included, and the state that this node has now. The

@@ -259,6 +259,9 @@ func (f Fact) check() error {
 			return fmt.Errorf("%s reported an invalid standby duration: %v s", f.ID, *t)
 		}
 	}
+	if len(f.Failure) > maxFailureBytes {
+		return fmt.Errorf("the failure of %s has %d bytes, at most %d are allowed", f.ID, len(f.Failure), maxFailureBytes)
+	}
 	return checkNames(f.ID, f.Addr, f.Zone)
 }
 

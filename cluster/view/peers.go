@@ -46,7 +46,8 @@ type peer struct {
 	left     bool // gossip delivered its announcement to leave only together with its exit
 	down     bool // gossip lost it while it was in the group, and this node left it to the coordinator to verify that
 
-	unlisted bool // gossip has reported it dead or left, and will report its return
+	unlisted bool   // gossip has reported it dead or left, and will report its return
+	failure  string // its Fact.Failure; an older fact that arrives later does not clear it
 
 	pinging     bool // suspected: the answer to a ping is awaited
 	reporter    Node // the node that reported a broken link to it, while pinging; zero if none did
@@ -225,6 +226,19 @@ func (ps *peers) leaves(n Node) bool {
 	return p != nil && (p.fact.Leaving || p.left)
 }
 
+// lostNodes is Machine.Lost.
+func (ps *peers) lostNodes() []Fact {
+	running := map[string]bool{ps.self.ID: true}
+	for _, p := range ps.byNode {
+		running[p.fact.ID] = running[p.fact.ID] || !p.gone
+	}
+	return ps.facts(func(p *peer) bool {
+		wasLost := p.gone && !p.diedAt.IsZero() // a node of Config.Earlier is gone from the start
+		mayTrain := !ps.leaves(p.fact.Node()) && !p.fact.Finished && p.fact.Trajectory == ps.self.Trajectory
+		return wasLost && mayTrain && !running[p.fact.ID]
+	})
+}
+
 // --- news of peers ---
 
 // learn records the fact of a live node.
@@ -255,11 +269,12 @@ func (ps *peers) learn(f Fact) {
 	}
 }
 
-// hear records the generation and the state version that a fact of p announces.
+// hear records the generation, the state version and the failure that a fact of p announces.
 func (ps *peers) hear(p *peer, f Fact) {
 	if f.Trajectory != ps.self.Trajectory {
 		return
 	}
+	p.failure = cmp.Or(f.Failure, p.failure)
 	ps.hearGeneration(f.Generation)
 	ps.newest = max(ps.newest, f.Transition)
 	if cmp.Or(cmp.Compare(f.Generation, p.furthest.Generation), cmp.Compare(f.Transition, p.furthest.Transition)) >= 0 {

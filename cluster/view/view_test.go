@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
@@ -21,6 +22,9 @@ func drawFact(t *rapid.T) Fact {
 		Leaving: rapid.Bool().Draw(t, "leaving"), Finished: rapid.Bool().Draw(t, "finished"),
 	}
 	copy(f.Trajectory[:], rapid.SliceOfN(rapid.Byte(), 32, 32).Draw(t, "trajectory"))
+	if f.Leaving && rapid.Bool().Draw(t, "failed") {
+		f.Zone, f.Failure = "", cutFailure(rapid.StringN(1, 200, -1).Draw(t, "failure"))
+	}
 	if f.MayStandBy, f.Standby = rapid.Bool().Draw(t, "may stand by"), rapid.Bool().Draw(t, "standby"); f.Standby {
 		f.Reserve = Reserve{Threads: rapid.Uint16().Draw(t, "threads"), Ready: rapid.Bool().Draw(t, "ready")}
 		for _, seconds := range f.Reserve.times() {
@@ -47,6 +51,19 @@ func TestAFactSurvivesItsEncodingAndFitsIntoGossip(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A release that knows no Failure reads the same bytes as a fact with a zone.
+func TestAFailureKeepsItsCauseAndTheEncodingOfOlderReleases(t *testing.T) {
+	failure := cutFailure("read " + strings.Repeat("/é", 100) + ": input/output error")
+	if !strings.HasPrefix(failure, "...") || !strings.HasSuffix(failure, "é: input/output error") || !utf8.ValidString(failure) {
+		t.Errorf("the failure is cut to %q", failure)
+	}
+	failed := Fact{ID: "a", Zone: "rack", Leaving: true, Failure: failure}
+	older := Fact{ID: "a", Zone: failureMark + failure, Leaving: true}
+	if err := older.check(); err != nil || !slices.Equal(failed.Append(nil), older.Append(nil)) {
+		t.Errorf("an older release cannot read %q: %v", failed.Append(nil), err)
+	}
 }
 
 func FuzzParseFact(f *testing.F) {

@@ -33,12 +33,16 @@ func (n *Node) fail(now time.Time, err error) {
 		n.planLastSave()
 	}
 	if !n.Saving() {
+		if n.gen != nil { // the exit message of gossip has the last fact
+			n.views.Abort(now, err.Error())
+			n.emit(view.Announce{Fact: n.views.Fact()})
+		}
 		n.exit(Exit{Err: err})
 		return
 	}
 	n.closeGroup(now, n.exitCause(Exit{Err: err}))
 	n.leaving = true
-	n.views.Leave(now) // so that the others don't wait for the checkpoint
+	n.views.Abort(now, err.Error()) // so that the others don't wait for the checkpoint
 	n.exitOnceSaved(Exit{Err: err})
 }
 

@@ -64,6 +64,7 @@ type generation struct {
 	cause    view.Cause
 	failed   view.Node   // the member whose failure has closed the group; zero if there is none
 	leaving  []view.Node // members that announced their exit
+	aborted  []view.Node // members that announced an error with their exit; set when the next view starts
 	ended    time.Time   // when the end was known
 	lastStep uint64      // the step at the end, before a rollback
 }

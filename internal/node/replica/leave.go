@@ -72,8 +72,8 @@ func (n *Node) tryLeave(now time.Time) {
 }
 
 // abandonStep closes the group, if there is one, and makes a checkpoint due. A checkpoint counts as proved after a restart, and would
-// outlive a rollback of the members that continue. So a state that the closing all-reduce has not audited is saved only if all members
-// leave, and it is not under suspicion.
+// outlive a rollback of the members that continue. So a state that the closing all-reduce has not audited is saved only
+// if no member is known to continue, and it is not under suspicion.
 func (n *Node) abandonStep(now time.Time) {
 	g, audited := n.gen, n.proof.sound == n.state.Transition
 	n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: n.views.Self().ID + " is leaving, and does not wait for the end of the step"})
@@ -83,7 +83,8 @@ func (n *Node) abandonStep(now time.Time) {
 	}
 }
 
-// isLastMember reports whether this node trains, and all other members leave or are still copying its state.
+// isLastMember reports whether this node trains, and all other members leave, are lost, or are still copying its state.
+// When the run is stopped, all members leave, however late gossip reports that.
 func (n *Node) isLastMember() bool {
 	g, self := n.gen, n.views.Fact()
 	if g == nil {
@@ -92,9 +93,12 @@ func (n *Node) isLastMember() bool {
 	if g == nil || n.ended != nil || self.Entry == 0 || self.Standby {
 		return false
 	}
-	copiers := n.copiers()
+	if n.stop != nil {
+		return true
+	}
+	withoutState := slices.Concat(n.copiers(), n.views.Lost())
 	return !slices.ContainsFunc(g.view.Members, func(m view.Member) bool {
-		copies := slices.ContainsFunc(copiers, func(f view.Fact) bool { return f.Node() == m.Node() })
-		return m.Node() != self.Node() && !n.views.Leaves(m.Node()) && !copies
+		lacksState := slices.ContainsFunc(withoutState, func(f view.Fact) bool { return f.Node() == m.Node() })
+		return m.Node() != self.Node() && !n.views.Leaves(m.Node()) && !lacksState
 	})
 }

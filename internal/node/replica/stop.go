@@ -112,7 +112,7 @@ func (n *Node) awaitPeers(now time.Time, peers []view.Fact, todo string, late fu
 		if f.Leaving {
 			limit = stopWait + time.Duration(n.task.StateBytes()/slowestCopy)*time.Second
 		}
-		if s.waited < limit {
+		if limit = n.views.Fact().Stretch(limit); s.waited < limit {
 			return false
 		}
 		s.skipped = append(s.skipped, f.Node())

@@ -25,6 +25,7 @@ func (n *Node) describeView() {
 	if old == nil || old.withdrew {
 		return
 	}
+	old.learnFailure(g.view, n.views.Failure)
 	c := old.membersTo(g.view, n.views.StandsBy, n.views.Leaves)
 	withdrew := func(f *view.Fact) bool { return f.Following && f.Generation >= old.view.Generation }
 	if !old.reduced {
@@ -96,6 +97,22 @@ func (n *Node) failedMember(c view.Cause) view.Node {
 	return c.Blame
 }
 
+// learnFailure records the error that a member which is not in the next view has announced with its exit. That
+// announcement can overtake the member's closing note, or the note can be lost. A note that has arrived is kept, since
+// it has the whole message.
+func (g *generation) learnFailure(next *view.View, failure func(view.Node) string) {
+	for _, m := range g.view.Members {
+		if failure(m.Node()) != "" && next.Rank(m.Node()) < 0 {
+			g.aborted = append(g.aborted, m.Node())
+		}
+	}
+	if g.aborted == nil || slices.Contains(g.aborted, g.cause.By) {
+		return
+	}
+	first := g.aborted[0]
+	g.cause = view.Cause{Blame: first, By: first, Reason: failure(first)}
+}
+
 // membersTo returns the difference between this view and the next.
 func (g *generation) membersTo(next *view.View, standsBy, leaves func(view.Node) bool) (c memberChange) {
 	for _, m := range g.view.Members {
@@ -103,7 +120,7 @@ func (g *generation) membersTo(next *view.View, standsBy, leaves func(view.Node)
 		case next.Rank(m.Node()) >= 0:
 		case standsBy(m.Node()):
 			c.resting = append(c.resting, m.Node())
-		case m.Node() == g.failed:
+		case m.Node() == g.failed, slices.Contains(g.aborted, m.Node()):
 			c.lost = append(c.lost, m.Node())
 		case leaves(m.Node()), slices.Contains(g.leaving, m.Node()): // it may have abandoned a step, or been asked to leave since
 			c.left = append(c.left, m.Node())
