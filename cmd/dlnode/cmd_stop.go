@@ -43,7 +43,8 @@ func newStopCommand(m *Main) *cobra.Command {
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
 			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +
-			"with them. One that is cut off until they have exited continues the run, and has to be stopped separately.",
+			"with them. Nodes that the others have lost in the last ten minutes are asked too, and named if they do not\n" +
+			"answer. A node that is cut off throughout continues the run, and has to be stopped separately.",
 		RunE: does(cmd.run),
 	}
 	m.addAccessFlags(c, &cmd.access)
@@ -74,25 +75,75 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 	} else {
 		cmd.notef("stopping %s on %s", ui.Clean(s.Job), ui.Plural(len(nodes), "node"))
 	}
-	stops := make([]nodeStop, len(nodes))
-	var requests sync.WaitGroup
-	for i, n := range nodes {
-		if n.Self {
-			n.Addr = node.addr // it may be a forwarded port
+	for i := range nodes {
+		if nodes[i].Self {
+			nodes[i].Addr = node.addr // it may be a forwarded port
 		}
-		remind := func(text string) { cmd.notef("%s is %s", ui.Clean(n.Node), ui.Clean(text)) }
-		requests.Go(func() {
-			reply, err := agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run), remind)
-			stops[i] = nodeStop{n, reply, err}
-		})
 	}
-	requests.Wait()
+	stops := cmd.requestStops(ctx, client, [32]byte(run), nodes)
 	if s.State == "stopping" { // a node may have exited since the status
 		stops = slices.DeleteFunc(stops, func(n nodeStop) bool {
 			return !n.Self && wire.KindOf(n.err) == wire.Unreachable
 		})
 	}
-	return cmd.reportStops(stops)
+	missed := cmd.stillRunning(ctx, client, lostNodes(stops, nodes))
+	return cmd.reportStops(append(stops, cmd.requestStops(ctx, client, [32]byte(run), missed)...))
+}
+
+// requestStops asks some nodes of a run to stop, all at once, and waits for their replies.
+func (cmd *stopCommand) requestStops(
+	ctx context.Context, client access.Client, run [32]byte, nodes []train.MemberStatus,
+) []nodeStop {
+	stops := make([]nodeStop, len(nodes))
+	var requests sync.WaitGroup
+	for i, n := range nodes {
+		remind := func(text string) { cmd.notef("%s is %s", ui.Clean(n.Node), ui.Clean(text)) }
+		requests.Go(func() {
+			reply, err := agent.RequestStop(ctx, client.Client, n.Addr, run, remind)
+			stops[i] = nodeStop{n, reply, err}
+		})
+	}
+	requests.Wait()
+	return stops
+}
+
+// lostNodes returns the nodes that the stopped nodes have lost, except those that were asked to stop.
+func lostNodes(stops []nodeStop, asked []train.MemberStatus) (lost []train.MemberStatus) {
+	for _, stop := range stops {
+		for _, n := range stop.reply.Lost {
+			isSame := func(m train.MemberStatus) bool { return m.Node == n.Node }
+			if !slices.ContainsFunc(asked, isSame) && !slices.ContainsFunc(lost, isSame) {
+				lost = append(lost, n)
+			}
+		}
+	}
+	return lost
+}
+
+// stillRunning returns the lost nodes that answer this computer: they were only overloaded or cut off from the others.
+// It warns of each node that neither answers nor is known to have exited.
+func (cmd *stopCommand) stillRunning(
+	ctx context.Context, client access.Client, lost []train.MemberStatus,
+) (running []train.MemberStatus) {
+	statuses, errs := make([]*train.Status, len(lost)), make([]error, len(lost))
+	var calls sync.WaitGroup
+	for i, n := range lost {
+		calls.Go(func() { statuses[i], errs[i] = client.NodeStatus(ctx, n.Addr) })
+	}
+	calls.Wait()
+	for i, n := range lost {
+		switch err := errs[i]; {
+		case err == nil && statuses[i].Incarnation == n.Incarnation:
+			running = append(running, n)
+		case err == nil, wire.KindOf(err) == wire.Rejected, wire.KindOf(err) == wire.Refused: // another process is there
+		case wire.KindOf(err) == wire.Unreachable && strings.Contains(err.Error(), "refused"): // no process is there
+		default:
+			cmd.notef("%s was lost before the stop, and does not answer (%s). If it is only cut off, it continues the run; "+
+				"when it answers again, stop it with: %s",
+				ui.Clean(n.Node), ui.Clean(wire.Reason(err)), advice.Dlnode("stop", n.Addr))
+		}
+	}
+	return running
 }
 
 // A nodeStop is the outcome of asking a node to stop.

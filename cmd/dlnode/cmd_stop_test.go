@@ -1,12 +1,19 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
+	"net"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestAStopFailsUnlessEveryNodeHasTheLastStep(t *testing.T) {
@@ -29,5 +36,54 @@ func TestAStopFailsUnlessEveryNodeHasTheLastStep(t *testing.T) {
 		if confirmed := strings.Contains(out.String(), "b: stopped"); got != want || confirmed != (want == "") {
 			t.Errorf("got the error %q, want %q; the output is:\n%s", got, want, &out)
 		}
+	}
+}
+
+// serveStatus starts a node that only reports its incarnation, or never answers if that is 0. It returns its address.
+func serveStatus(t *testing.T, incarnation uint64) (addr string, stop func()) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	status := func(ctx context.Context) ([]byte, error) {
+		if incarnation == 0 {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		return json.Marshal(train.Status{Ready: report.Ready{Incarnation: incarnation}})
+	}
+	server := rpc.Serve(rpc.ServerConfig{Listener: l, Handlers: rpc.Handlers{Status: status}})
+	t.Cleanup(server.Close)
+	return server.Addr(), server.Close
+}
+
+func TestAStopLooksForTheNodesThatTheOthersHaveLost(t *testing.T) {
+	overloaded, _ := serveStatus(t, 7)
+	replaced, _ := serveStatus(t, 8)
+	cutOff, _ := serveStatus(t, 0)
+	killed, kill := serveStatus(t, 7)
+	kill()
+	lost := func(name, addr string) train.MemberStatus {
+		return train.MemberStatus{Node: name, Addr: addr, Incarnation: 7}
+	}
+	asked := []train.MemberStatus{lost("asked", overloaded)}
+	reply := agent.StopReply{Lost: append(asked, lost("overloaded", overloaded), lost("replaced", replaced), lost("killed", killed))}
+
+	var warnings strings.Builder
+	cmd := &stopCommand{Main: quietMain()}
+	cmd.stderr = cmd.newPrinter(&warnings)
+	find := func(timeout time.Duration, stops ...nodeStop) []train.MemberStatus {
+		client := access.Client{Client: rpc.NewClient(rpc.ClientConfig{CallTimeout: timeout})}
+		defer client.Close()
+		return cmd.stillRunning(t.Context(), client, lostNodes(stops, asked))
+	}
+	running := find(time.Minute, nodeStop{reply: reply}, nodeStop{reply: reply})
+	if len(running) != 1 || running[0].Node != "overloaded" || warnings.Len() > 0 {
+		t.Errorf("the nodes %v are still running, and the warnings are %q", running, &warnings)
+	}
+
+	reply.Lost = []train.MemberStatus{lost("cut-off", cutOff)}
+	running = find(time.Millisecond, nodeStop{reply: reply})
+	got := warnings.String()
+	if running != nil || !strings.Contains(got, "cut-off was lost before") || !strings.Contains(got, "dlnode stop "+cutOff) {
+		t.Errorf("the nodes %v are still running, and the warnings are %q", running, got)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/swarm"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -37,8 +38,11 @@ type server struct {
 
 	scoring atomic.Pointer[Scoring] // nil until the node takes part in scoring the final model
 
-	stopped  atomic.Pointer[StopReply] // nil until this node has completed the stop of its run
-	relaying sync.Mutex                // see completeStatus
+	stopped       atomic.Pointer[StopReply] // nil until this node has completed the stop of its run
+	stopAwaited   atomic.Bool               // a caller of RequestStop has been told to ask again
+	stopConfirmed notify.Signal             // a caller has got the completed stop
+
+	relaying sync.Mutex // see completeStatus
 
 	invitation func() Invitation // see firstInvitation
 	invited    chan struct{}     // closed when the first machine asks to join
@@ -58,6 +62,7 @@ var errStarting = errors.New("starting")
 func newServer(a *agent) *server {
 	open := func() (*dataset.Share, error) { return a.task.Share(a.ctx) }
 	s := &server{agent: a, data: sharedData{open: open, busy: make(chan struct{}, 1)}, invited: make(chan struct{})}
+	s.stopConfirmed = notify.NewSignal()
 	s.start, s.invitation = sync.OnceValue(a.cutStart), sync.OnceValue(s.firstInvitation)
 	return s
 }

@@ -31,7 +31,7 @@ var errRunStopped = errors.New("the run was stopped")
 const (
 	stopPoll     = 100 * time.Millisecond // between two requests to a node
 	stopLinger   = time.Second            // for which a stopped node still answers them
-	stopPatience = 10 * time.Second       // for the answer to a request
+	stopPatience = 10 * time.Second       // for the answer to a request, and for the next request
 )
 
 // StopReply is the progress of a node that was asked to stop.
@@ -41,6 +41,9 @@ type StopReply struct {
 	Step    uint64 // of its newest checkpoint; 0 if it has none
 	Waiting string // what the node still waits for
 	Error   string // why its last state, or the newer one of another node, is not saved
+
+	// Lost lists the nodes that the stop may have missed: see view.Machine.Lost. It is set with Done.
+	Lost []report.MemberStatus `json:",omitempty"`
 }
 
 // RequestStop stops the node at addr if it trains the given run, and returns when the node has exited or is idle. It
@@ -69,14 +72,20 @@ func RequestStop(ctx context.Context, client *rpc.Client, addr string, run [32]b
 
 // onStop answers RequestStop.
 func (s *server) onStop(run [32]byte) ([]byte, error) {
+	reply := s.stopped.Load()
 	if !s.stopIfIn(run) {
 		return nil, errors.New("this node trains another run")
 	}
 	if !s.agent.cfg.Health.Live() {
 		return nil, fmt.Errorf("its main loop has been blocked for %s", StuckLimit)
 	}
-	status := cmp.Or(s.status.Load(), &report.Status{})
-	return json.Marshal(cmp.Or(s.stopped.Load(), &StopReply{Waiting: status.Progress.Waiting}))
+	if reply == nil {
+		s.stopAwaited.Store(true)
+		reply = &StopReply{Waiting: cmp.Or(s.status.Load(), &report.Status{}).Progress.Waiting}
+	} else {
+		s.stopConfirmed.Send()
+	}
+	return json.Marshal(reply)
 }
 
 // stopIfIn begins the stop unless this node belongs to another run. A node that still looks for the data belongs to any.
@@ -97,6 +106,9 @@ func (a *agent) completeStop(ctx context.Context) {
 	} else { // the run finished before the stop
 		reply.Step = a.host.Node().State().Step
 	}
+	for _, f := range a.host.Node().Views().Lost() {
+		reply.Lost = append(reply.Lost, report.MemberStatus{Node: f.ID, Addr: f.Addr, Incarnation: f.Incarnation})
+	}
 	if exit := a.host.Exit(); exit.Err != nil {
 		reply.Error = strings.TrimSuffix(exit.Err.Error()+"; "+reply.Error, "; ")
 	} else if !exit.Finished {
@@ -115,6 +127,9 @@ func (a *agent) completeStop(ctx context.Context) {
 	a.report.flushJournal()
 	a.setState("stopped", fmt.Sprintf("a restart, which resumes the run at step %d", reply.Step))
 	a.server.stopped.Store(&reply)
+	if a.server.stopAwaited.Load() { // on a busy machine, the next request can take longer than stopLinger
+		notify.Wait(ctx, a.server.stopConfirmed, a.stretch(stopPatience))
+	}
 	notify.Wait(ctx, nil, linger)
 }
 
