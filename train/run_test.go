@@ -11,10 +11,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
+	"github.com/dlnode/dlnode/internal/testutil/watchdog"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -115,10 +117,20 @@ func TestARunKeepsItsNumericsVersionAndItsFork(t *testing.T) {
 	}
 }
 
+// watched returns the observers through which a watchdog follows a node.
+func watched(dog *watchdog.Watchdog, name string) []train.Observer {
+	return []train.Observer{{
+		Line:   func(l train.Line) { dog.Line(name, l) },
+		Status: func(s *train.Status) { dog.Status(name, s) },
+	}}
+}
+
 func TestANodeWithoutDataAndWithATakenNameJoins(t *testing.T) {
 	first, second := smallConfig(t), smallConfig(t)
 	addr, done := make(chan string, 1), make(chan error)
-	first.Expect, first.NoStandby, second.NoStandby = 2, true, true
+	first.Expect, first.ExpectFor, first.NoStandby, second.NoStandby = 2, time.Hour, true, true
+	dog := watchdog.Start(t)
+	first.Observers, second.Observers = watched(dog, "first"), watched(dog, "second")
 	first.Line = func(l train.Line) {
 		if l.Ready != nil {
 			addr <- l.Ready.Gossip
@@ -127,7 +139,7 @@ func TestANodeWithoutDataAndWithATakenNameJoins(t *testing.T) {
 	var want train.Result
 	go func() {
 		var err error
-		want, err = train.Run(t.Context(), first)
+		want, err = train.Run(dog.Context(), first)
 		done <- err
 	}()
 	select {
@@ -136,8 +148,11 @@ func TestANodeWithoutDataAndWithATakenNameJoins(t *testing.T) {
 	case err := <-done:
 		t.Fatal(err)
 	}
-	got := run(t, second)
-	if err := <-done; err != nil || got.ModelSHA256 != want.ModelSHA256 || got.Node != want.Node+"-2" {
+	got, err := train.Run(dog.Context(), second)
+	if err != nil {
+		dog.Fail("the second node has failed: %v", err)
+	}
+	if err := <-done; err != nil || !got.Finished || got.ModelSHA256 != want.ModelSHA256 || got.Node != want.Node+"-2" {
 		t.Errorf("%s has model %s, %s has %s (%v)", got.Node, got.ModelSHA256, want.Node, want.ModelSHA256, err)
 	}
 }

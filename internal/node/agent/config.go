@@ -108,6 +108,7 @@ type Config struct {
 	brake          brake.Wait    // replaces Brake
 	quickHashBytes int64         // 0 is the constant
 	outageLimit    time.Duration // likewise
+	patience       time.Duration // the least time for which a call or a group waits for a silent node
 
 	journalWriter func(file io.Writer) io.Writer // see journal.OpenThrough
 }

@@ -102,7 +102,7 @@ func TestNodesExchangeAnswersWhileTheyHashTheModel(t *testing.T) {
 		offered.Go(func() { <-started.Done() })
 		f.start(t.Context(), c)
 		if seed == "" {
-			seed = <-f.seed
+			seed = f.awaitSeed()
 		}
 	}
 	offered.Wait()

@@ -22,7 +22,7 @@ func TestANodeThatStaysGivesTheFinalStateToOthers(t *testing.T) {
 		staying := f.config("stays", "", 0)
 		staying.Stay = true
 		stopped := f.start(long, staying)
-		seed := <-f.seed
+		seed := f.awaitSeed()
 		for _, name := range []string{"away", late} {
 			<-f.start(context.Background(), f.config(name, seed, 0))
 			f.checkFinished(want, name)

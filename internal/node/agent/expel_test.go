@@ -3,12 +3,9 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -17,38 +14,29 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// slowData takes a millisecond for each sample while slow returns true.
-type slowData struct {
-	dataset.Dataset
-	slow func() bool
-}
-
-func (d slowData) Read(i int, x, y []float32) (uint64, error) {
-	if d.slow() {
-		time.Sleep(time.Millisecond)
-	}
-	return d.Dataset.Read(i, x, y)
-}
-
-// longTask returns a task. With slow data, three nodes of two threads need 7 ms for each of its 400 steps.
+// longTask returns a task of 400 steps.
 func longTask(t testing.TB) *step.Task {
 	return changedTask(t, testjobs.Small, func(j *job.Job) { j.Batch, j.Epochs = job.Batch{Global: 40, Microbatch: 4}, 80 })
 }
 
 // runWithFault runs up to three nodes, and injects a fault into one. So that the run is not over before an expelled node has returned,
-// the data are slow until a node has ended, or an event contains slowUntil unless that is empty.
-func runWithFault(t *testing.T, nodes int, faulty, flip, slowUntil string) *testCluster {
+// the steps are slow until a node has ended, or an event contains awaited unless that is empty.
+func runWithFault(t *testing.T, nodes int, faulty, flip, awaited string) *testCluster {
 	t.Helper()
 	f := newCluster(t, longTask(t))
 	f.mayFail = []string{"a", "b", "c"} // the callers check how each node ends
-	f.task.Train = slowData{f.task.Train, func() bool {
+	slow := slowUntil(func() bool {
+		if awaited != "" && f.reported(awaited) {
+			return true
+		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return len(f.out) == 0 && (slowUntil == "" || !slices.ContainsFunc(f.events, func(e string) bool { return strings.Contains(e, slowUntil) }))
-	}}
+		return len(f.out) > 0
+	})
 	var all []Config
 	for _, name := range []string{"a", "b", "c"}[:nodes] {
 		c := f.config(name, "", nodes)
+		c.brake = slow
 		if name == faulty {
 			c.Flip = must(fault.ParseFlip(flip))(t)
 		}

@@ -44,12 +44,12 @@ func TestNodesGetFeaturesFromThoseThatHaveThem(t *testing.T) {
 	a := f.config("a", "", 1)
 	a.Stay = true
 	f.start(ctx, a)
-	b := f.config("b", <-f.seed, 2)
+	b := f.config("b", f.awaitSeed(), 2)
 	b.Task, b.Stay = frozenTask(t), true
 	got := &signal{text: "copied cached features from a peer", seen: make(chan struct{})}
 	b.Log = slog.New(slog.NewTextHandler(got, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	f.start(ctx, b)
-	<-got.seen
+	f.dog.Await("the copy of the features", got.seen)
 	leave()
 	f.wg.Wait()
 	for name, o := range f.out {

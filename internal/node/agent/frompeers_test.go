@@ -58,7 +58,7 @@ func TestDataThatAreNotThoseOfTheRunAreRejected(t *testing.T) {
 	c.FromPeers.Open = func(context.Context, dataset.Source) (*step.Task, error) {
 		return step.NewTask(task.Job, dataset.Slice(task.Train, 0, task.Train.Len()-1), nil) // as if a had sent another index
 	}
-	if _, err := Run(context.Background(), c); err == nil || !strings.Contains(err.Error(), "index of a different dataset") || !forgotten {
+	if _, err := f.runHere(context.Background(), c); err == nil || !strings.Contains(err.Error(), "index of a different dataset") || !forgotten {
 		t.Errorf("got %v, forgotten %v", err, forgotten)
 	}
 }
@@ -70,11 +70,11 @@ func TestAJoinedNodeStopsCopyingWhenTheRunIsOver(t *testing.T) {
 	c := f.fromPeers("late", first, 0, f.task.Job)
 	c.Joined = &Joined{Invitation: Invitation{Run: f.task.Trajectory}}
 	c.FromPeers.Open = func(ctx context.Context, _ dataset.Source) (*step.Task, error) {
-		must(Run(t.Context(), f.config("b", first, 0)))(t) // the node that the first one waits for
+		must(f.runHere(t.Context(), f.config("b", first, 0)))(t) // the node that the first one waits for
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	if _, err := Run(t.Context(), c); !errors.Is(err, ErrTooLate) {
+	if _, err := f.runHere(t.Context(), c); !errors.Is(err, ErrTooLate) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -82,7 +82,7 @@ func TestAJoinedNodeStopsCopyingWhenTheRunIsOver(t *testing.T) {
 func TestNodeWithoutDataCanLeave(t *testing.T) {
 	task := smallTask(t)
 	f := newCluster(t, task)
-	r, err := Run(cancelled(), f.fromPeers("b", "", 0, task.Job))
+	r, err := f.runHere(cancelled(), f.fromPeers("b", "", 0, task.Job))
 	if err != nil || r.Finished || r.Reason != errStopped.Error() {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -101,7 +101,7 @@ func TestNodesWithoutTheWeightsGetTheStartingState(t *testing.T) {
 	f.checkFinished(fitted(t, f.task))
 	alone := f.config("d", "", 0)
 	alone.Task = unloaded
-	if _, err := Run(context.Background(), alone); !errors.Is(err, step.ErrNoWeights) {
+	if _, err := f.runHere(context.Background(), alone); !errors.Is(err, step.ErrNoWeights) {
 		t.Errorf("a node without its starting state ends with %v", err)
 	}
 }

@@ -69,17 +69,15 @@ func (d *hangingDisk) Create(path string) (checkpoint.File, error) {
 // ends waits until a node has ended and returns how.
 func (f *testCluster) ends(t *testing.T, name string, limit time.Duration) outcome {
 	t.Helper()
-	for started := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	defer time.AfterFunc(limit, func() { f.dog.Fail("%s has not ended within %s", name, limit) }).Stop()
+	var o outcome
+	f.until("the end of "+name, func() (ended bool) {
 		f.mu.Lock()
-		o, over := f.out[name]
-		f.mu.Unlock()
-		if over {
-			return o
-		}
-		if time.Since(started) > limit {
-			t.Fatalf("%s has not ended within %s", name, limit)
-		}
-	}
+		defer f.mu.Unlock()
+		o, ended = f.out[name]
+		return ended
+	})
+	return o
 }
 
 // Limits of package replica.
@@ -108,7 +106,7 @@ func TestOthersContinueWhenDataOfANodeHang(t *testing.T) {
 		f.start(t.Context(), c)
 	}
 	start("a", "", task)
-	seed := <-f.seed
+	seed := f.awaitSeed()
 	start("b", seed, task)
 	start("c", seed, sick)
 	data.wait(t)
@@ -137,7 +135,7 @@ func TestNodeCanLeaveWhenItsDataHang(t *testing.T) {
 	defer close(data.resume)
 	ctx, leave := context.WithCancel(t.Context())
 	f.start(ctx, f.config("a", "", 0))
-	<-f.seed
+	f.awaitSeed()
 	data.wait(t)
 	leave()
 	if o := f.ends(t, "a", 3*replica.HangLimit+busy); o.err != nil {
@@ -167,7 +165,7 @@ func TestTrainingContinuesWhenTheDiskHangs(t *testing.T) {
 		t.Error("a temporary directory is left")
 	}()
 	f.start(t.Context(), c)
-	f.start(t.Context(), f.config("b", <-f.seed, 2))
+	f.start(t.Context(), f.config("b", f.awaitSeed(), 2))
 	if o := f.ends(t, "b", busy); o.err != nil || o.StateSHA256 != want {
 		t.Errorf("b: %+v", o)
 	}
@@ -184,7 +182,7 @@ func TestTrainingContinuesWhenTheParentDoesNotRead(t *testing.T) {
 	task := smallTask(t)
 	f := newCluster(t, task)
 	f.start(t.Context(), f.config("a", "", 2))
-	seed := <-f.seed
+	seed := f.awaitSeed()
 	read := make(chan struct{})
 	resume := sync.OnceFunc(func() { close(read) })
 	defer resume()
@@ -192,7 +190,7 @@ func TestTrainingContinuesWhenTheParentDoesNotRead(t *testing.T) {
 	c := f.config("b", seed, 2)
 	c.Line = func(report.Line) { <-read }
 	go func() {
-		r, err := Run(t.Context(), c)
+		r, err := f.runHere(t.Context(), c)
 		done <- outcome{r, err}
 	}()
 	if o := f.ends(t, "a", busy); o.err != nil || !o.Finished {

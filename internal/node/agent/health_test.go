@@ -41,12 +41,8 @@ func TestANodeIsReadyWhileItTrains(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	f.start(ctx, c)
-	<-f.seed
-	for start := time.Now(); !h.Ready(); time.Sleep(time.Millisecond) {
-		if time.Since(start) > 10*time.Second {
-			t.Fatal("not ready within 10 s")
-		}
-	}
+	f.awaitSeed()
+	f.until("the node to be ready", h.Ready)
 	cancel()
 	f.wg.Wait()
 	if !h.Live() || h.Ready() {

@@ -38,8 +38,8 @@ func TestALateNodeCopiesTheLossesOfAllSteps(t *testing.T) {
 		}
 	}
 	f.start(ctx, a)
-	seed := <-f.seed
-	<-finished
+	seed := f.awaitSeed()
+	f.dog.Await("the last epoch", finished)
 	for name, all := range map[string]bool{"b": true, "c": false} {
 		late := f.config(name, seed, 0)
 		late.AllLosses = all
@@ -75,7 +75,7 @@ func TestAStepDoesNotWaitForThoseWhoReadLosses(t *testing.T) {
 		}()
 		select {
 		case <-done:
-		case <-time.After(10 * time.Second):
+		case <-time.After(busy):
 			t.Error("the node stands still while its journal is read")
 		}
 	})

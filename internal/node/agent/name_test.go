@@ -19,10 +19,10 @@ func TestASecondNodeOfTheSameNameIsRejected(t *testing.T) {
 	want := fitted(t, task)
 	f := newCluster(t, task)
 	f.start(context.Background(), f.config("a", "", 2))
-	seed := <-f.seed
+	seed := f.awaitSeed()
 	second := f.config("a", seed, 2)
 	second.Dir, second.Checkpoints = filepath.Join(f.dir, "second"), filepath.Join(f.dir, "second", "checkpoints")
-	_, err := Run(context.Background(), second)
+	_, err := f.runHere(context.Background(), second)
 	var taken *NameTakenError
 	if !errors.As(err, &taken) || taken.Name != "a" {
 		t.Errorf("the second node ended with %v", err)

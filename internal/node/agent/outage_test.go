@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -245,7 +246,14 @@ func runThrough(t *testing.T, from string, o *outage, phase string, at uint64) (
 	}
 	ctx, interrupt := context.WithCancelCause(t.Context())
 	defer interrupt(nil)
-	c.brake = func(_ context.Context, step uint64) {
+	leaving, leaves := context.WithCancel(t.Context())
+	defer leaves()
+	c.Status = func(s *report.Status) {
+		if slices.ContainsFunc(s.Members, func(m report.MemberStatus) bool { return m.Role == "leaving" }) {
+			leaves()
+		}
+	}
+	c.brake = func(attempt context.Context, step uint64) {
 		if step < at {
 			return
 		}
@@ -259,17 +267,13 @@ func runThrough(t *testing.T, from string, o *outage, phase string, at uint64) (
 			data.corrupt.Store(true)
 		}
 		if ctx.Err() != nil {
-			time.Sleep(20 * time.Millisecond) // or the last steps would overtake the signal
+			notify.Wait(attempt, leaving.Done(), 0) // or the last steps would overtake the signal
 		}
 	}
 	if phase == "resume" {
 		o.arm()
 	}
-	select {
-	case <-f.start(ctx, c):
-	case <-time.After(busy):
-		t.Fatal("the node does not exit")
-	}
+	f.dog.Await("the exit of the node", f.start(ctx, c))
 	return f, f.out["a"]
 }
 
@@ -388,26 +392,14 @@ func TestANodeSaysWhyItWaitsForItsData(t *testing.T) {
 			leave()
 		}
 	}
-	if r, err := Run(ctx, c); err != nil || r.Step < 4 || r.Step != f.newestStep() {
+	if r, err := f.runHere(ctx, c); err != nil || r.Step < 4 || r.Step != f.newestStep() {
 		t.Errorf("the node exits at step %d with %v", r.Step, err)
 	}
 }
 
-// The others report why a node is lost, although that announces its exit while it saves. On a busy machine, the
-// announcement can overtake the reason, which has another connection. The others then say only that the node has left.
+// The others report why a node is lost, although that announces its exit while it saves.
 func TestOthersContinueWithoutANodeThatCannotReadItsData(t *testing.T) {
 	t.Parallel()
-	const attempts = 4
-	for range attempts {
-		if continueAfterCorruptData(t) {
-			return
-		}
-	}
-	t.Errorf("none of %d runs has reported the reason", attempts)
-}
-
-// continueAfterCorruptData trains on two nodes, of which one fails. It reports whether the other has named the reason.
-func continueAfterCorruptData(t *testing.T) bool {
 	f := newCluster(t, outageTask(t))
 	f.mayFail = []string{"b"}
 	a, b := f.config("a", "", 2), f.config("b", "", 2)
@@ -420,9 +412,7 @@ func continueAfterCorruptData(t *testing.T) bool {
 	if o := f.out["b"]; !errors.Is(o.err, errCorruptSample) || o.Checkpoint == "" {
 		t.Errorf("b exits with %v, and the checkpoint %q", o.err, o.Checkpoint)
 	}
-	isNamed := f.reported("b lost at step") && f.reported(errCorruptSample.Error())
-	if !isNamed && !f.reported("b left at step") || f.reported("no checkpoint") {
+	if !f.reported("b lost at step") || !f.reported(errCorruptSample.Error()) || f.reported("no checkpoint") {
 		t.Errorf("the events are %q", f.events)
 	}
-	return isNamed
 }

@@ -60,7 +60,7 @@ func (a *agent) watchLoad(ctx context.Context) {
 // as do the links that a node sets up and the time in which the coordinator reaches all of them. Any goroutine may call it.
 func (a *agent) stretch(d time.Duration) time.Duration {
 	d *= time.Duration(1 + bits.Len(uint(a.knownNodes()-1)/allreduce.MaxMesh))
-	return view.Fact{Overload: uint8(a.overload.Load())}.Stretch(d)
+	return max(view.Fact{Overload: uint8(a.overload.Load())}.Stretch(d), a.cfg.patience)
 }
 
 // knownNodes returns the number of nodes in the last Status, this one included.

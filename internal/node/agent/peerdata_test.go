@@ -34,7 +34,7 @@ func dataServer(t *testing.T, id string, part func(context.Context, rpc.PartRequ
 // newTestData reads from the given servers. It also returns its log.
 func newTestData(t *testing.T, servers ...view.Fact) (*peerData, *testlog.Text) {
 	t.Helper()
-	c := rpc.NewClient(rpc.ClientConfig{})
+	c := rpc.NewClient(rpc.ClientConfig{CallTimeout: busy})
 	t.Cleanup(c.Close)
 	log := &testlog.Text{}
 	p := newPeerData(c, slog.New(slog.NewTextHandler(log, nil)))
@@ -52,7 +52,7 @@ func good(_ context.Context, r rpc.PartRequest) ([]byte, error) {
 func TestReadLargerThanAnAnswerFails(t *testing.T) {
 	t.Parallel()
 	p, _ := newTestData(t, dataServer(t, "a", good))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), busy)
 	defer cancel()
 	_, err := p.Part(ctx, "x", 0, make([]byte, rpc.MaxPart+1), func(int) error { return nil })
 	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "exceeds the limit of 8388608 for peer transfers") {

@@ -32,15 +32,21 @@ func TestEveryScheduleGivesTheModelOfOneProcess(t *testing.T) {
 			for i, a := range c.asked {
 				cfg := f.config(fmt.Sprint(i), seed, len(c.asked))
 				cfg.AllReduce, cfg.Threads = a, 1
-				cfg.Status = func(s *report.Status) { shown[i].CompareAndSwap(false, s.AllReduce == c.used) }
-				cfg.brake = func(ctx context.Context, _ uint64) { // the run must outlast an update of the status
-					if !shown[i].Load() {
-						notify.Wait(ctx, nil, tickInterval)
+				named := notify.NewSignal() // the status names a schedule
+				cfg.Status = func(s *report.Status) {
+					shown[i].CompareAndSwap(false, s.AllReduce == c.used)
+					if s.AllReduce != "" {
+						named.Send()
+					}
+				}
+				cfg.brake = func(ctx context.Context, completed uint64) { // the run must outlast an update of the status
+					if completed > 0 && !shown[i].Load() {
+						notify.Wait(ctx, named, 0)
 					}
 				}
 				f.start(t.Context(), cfg)
 				if i == 0 {
-					seed = <-f.seed
+					seed = f.awaitSeed()
 				}
 			}
 			f.wg.Wait()

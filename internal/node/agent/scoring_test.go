@@ -20,7 +20,7 @@ func TestNodesExchangeAnswersAndEndWithTheFirstScores(t *testing.T) {
 		cfg.Scoring = func(s *Scoring) { scorers[i] <- s }
 		f.start(t.Context(), cfg)
 		if seed == "" {
-			seed = <-f.seed
+			seed = f.awaitSeed()
 		}
 	}
 	f.wg.Wait()

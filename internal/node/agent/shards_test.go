@@ -15,7 +15,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -160,7 +159,7 @@ func (c countedSource) Part(ctx context.Context, name string, at int64, b []byte
 // shardedConfig configures one of some nodes that keep even shares. Like a node of the command, it stores a ledger.
 func shardedConfig(f *testCluster, name string, nodes int, d *downloads) Config {
 	c := f.config(name, "", nodes)
-	c.MinNodes, c.ExpectFor, c.Even, c.Gossip.ProbeInterval = nodes, time.Hour, true, time.Minute
+	c.MinNodes, c.Even = nodes, true
 	c.Accepted = func(ctx context.Context, t *step.Task) {
 		if err := run.KeepLedger(ctx, c.Checkpoints, t, nil); err != nil {
 			f.t.Error(err)
@@ -293,10 +292,10 @@ func TestANodeWithoutItsShardSavesWaitsAndResumes(t *testing.T) {
 		}
 	}
 	left := f.start(holding, a)
-	b.Gossip.Join = []string{<-f.seed}
+	b.Gossip.Join = []string{f.awaitSeed()}
 	f.start(t.Context(), b)
 	<-left
-	<-saved
+	f.dog.Await("the checkpoint of b", saved)
 	if !f.reported("no other node has all data") {
 		t.Error("a leaves without a warning")
 	}

@@ -223,7 +223,9 @@ func (a *agent) listen() error {
 			return errors.Join(err, l.Close())
 		}
 	}
-	a.client = rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil, Log: a.log})
+	a.client = rpc.NewClient(rpc.ClientConfig{
+		TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil, Log: a.log, CallTimeout: a.cfg.patience,
+	})
 	a.peers = newPeerData(a.client, a.log)
 	a.server.serve(l, a.cfg.TLS, a.log)
 	return nil

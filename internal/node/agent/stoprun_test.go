@@ -3,17 +3,20 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
+	"io"
+	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -31,51 +34,110 @@ func askStatus(t *testing.T, addr string) (s report.Status) {
 	return s
 }
 
+// An endlessRun is a cluster that trains until it is stopped, and writes no checkpoint before.
+type endlessRun struct {
+	*testCluster
+	client   *rpc.Client
+	statuses sync.Map // the last *report.Status, by name of the node
+}
+
+func newEndlessRun(t *testing.T) *endlessRun {
+	task := changedTask(t, testjobs.Small, func(j *job.Job) {
+		j.Epochs, j.StepsPerEpoch, j.Checkpoint.EverySteps = 1, 1_000_000, 0
+	})
+	r := &endlessRun{testCluster: newCluster(t, task), client: rpc.NewClient(rpc.ClientConfig{})}
+	t.Cleanup(r.client.Close)
+	return r
+}
+
+func (r *endlessRun) config(name string, nodes int) Config {
+	c := r.testCluster.config(name, "", nodes)
+	c.Status = func(s *report.Status) { r.statuses.Store(name, s) }
+	c.brake = func(ctx context.Context, _ uint64) { notify.Wait(ctx, nil, 5*time.Millisecond) } // saves CPU time
+	return c
+}
+
+func (r *endlessRun) status(name string) *report.Status {
+	if s, ok := r.statuses.Load(name); ok {
+		return s.(*report.Status)
+	}
+	return &report.Status{}
+}
+
+// begin starts node a and the others, and returns when they have trained a step together.
+func (r *endlessRun) begin(ctx context.Context, a Config, others ...Config) {
+	r.start(ctx, a)
+	seed := r.awaitSeed()
+	for _, c := range others {
+		c.Gossip.Join = []string{seed}
+		r.start(ctx, c)
+	}
+	r.until("a step of all nodes", func() bool {
+		p := r.status("a").Progress
+		return p.World == 1+len(others) && p.Step > 0
+	})
+}
+
+// stop asks node a to stop a run.
+func (r *endlessRun) stop(run [32]byte) (StopReply, error) {
+	return RequestStop(r.dog.Context(), r.client, r.status("a").GRPC, run, func(string) {})
+}
+
+// laggingDisk is the disk of node a. It delays the node's own checkpoint until b has a later step. The node announces
+// its stop only afterwards, so it has to copy a newer checkpoint.
+type laggingDisk struct {
+	checkpoint.FS
+	run         *endlessRun
+	rejectsCopy bool
+	checkpoints atomic.Int64 // that were begun
+}
+
+func (d *laggingDisk) MkdirTemp(parent, prefix string) (string, io.Closer, error) {
+	r := d.run
+	if d.checkpoints.Add(1) > 1 && d.rejectsCopy {
+		return "", nil, &fs.PathError{Op: "mkdir", Path: parent, Err: syscall.EIO}
+	}
+	isBehind := func() bool {
+		a, b := r.status("a"), r.status("b")
+		return a.State == "stopping" && a.Progress.World == 0 && b.Progress.Step > a.Progress.Step
+	}
+	for changed := r.changed.Next(); !isBehind() && notify.Wait(r.dog.Context(), changed, 0); {
+		changed = r.changed.Next()
+	}
+	return d.FS.MkdirTemp(parent, prefix)
+}
+
 // Only a is asked. The others train on until gossip tells them, so a has to copy their checkpoint.
 func TestAStopReachesAllNodesAndLeavesThemOneCheckpoint(t *testing.T) {
 	t.Parallel()
-	task := changedTask(t, testjobs.Small, func(j *job.Job) { j.Epochs = 1_000_000 })
-	f := newCluster(t, task)
+	r := newEndlessRun(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	defer f.wg.Wait()
 	defer cancel()
-	config := func(name, seed string) Config {
-		c := f.config(name, seed, 3)
-		c.brake = func(ctx context.Context, _ uint64) { notify.Wait(ctx, nil, 5*time.Millisecond) }
-		return c
-	}
-	var addr atomic.Value
-	training, trains := context.WithCancel(ctx)
-	defer trains()
-	a := config("a", "")
-	a.Stay, a.Health, a.Status = true, NewHealth(), func(s *report.Status) {
-		if addr.Store(s.GRPC); s.Progress.World == 3 && s.Progress.Step > 0 {
-			trains()
-		}
-	}
-	f.start(ctx, a)
-	seed := <-f.seed
-	b, c := f.start(ctx, config("b", seed)), f.start(ctx, config("c", seed))
-	<-training.Done()
+	a, disk := r.config("a", 3), &laggingDisk{FS: checkpoint.OS(), run: r}
+	a.Stay, a.Health, a.fs = true, NewHealth(), disk
+	r.begin(ctx, a, r.config("b", 3), r.config("c", 3))
 
-	client := rpc.NewClient(rpc.ClientConfig{})
-	defer client.Close()
-	if _, err := RequestStop(ctx, client, addr.Load().(string), [32]byte{1}, func(string) {}); err == nil {
+	if _, err := r.stop([32]byte{1}); err == nil {
 		t.Error("the request for another run was accepted")
 	}
-	reply := must(RequestStop(ctx, client, addr.Load().(string), task.Trajectory, func(string) {}))(t)
-	<-b
-	<-c
-	if s := askStatus(t, addr.Load().(string)); s.State != "stopped" || !a.Health.Live() {
+	reply := must(r.stop(r.task.Trajectory))(t)
+	r.ends(t, "b", busy)
+	r.ends(t, "c", busy)
+	if s := askStatus(t, r.status("a").GRPC); s.State != "stopped" || !a.Health.Live() {
 		t.Errorf("the node that stays is %s, live %v", s.State, a.Health.Live())
 	}
+	if disk.checkpoints.Load() < 2 || reply.Lost != nil {
+		t.Errorf("a has written %d checkpoints, want its own and a copy; it has lost %v", disk.checkpoints.Load(), reply.Lost)
+	}
 	cancel()
-	f.wg.Wait()
-	for name, o := range f.out {
-		store := must(checkpoint.Open(checkpoint.OS(), config(name, "").Checkpoints))(t)
-		newest := must(store.LoadVersion(task.Trajectory, slices.Max(must(store.Versions(task.Trajectory))(t))))(t)
+	r.wg.Wait()
+	run := r.task.Trajectory
+	for name, o := range r.out {
+		store := must(checkpoint.Open(checkpoint.OS(), r.config(name, 3).Checkpoints))(t)
+		newest := must(store.LoadVersion(run, slices.Max(must(store.Versions(run))(t))))(t)
 		if o.err != nil || o.Reason != "stopped" || newest.Step != reply.Step || o.Step != reply.Step {
-			t.Errorf("%s: %q at step %d (%v), with the checkpoint of step %d; want that of step %d", name, o.Reason, o.Step, o.err, newest.Step, reply.Step)
+			t.Errorf("%s: %q at step %d (%v), with the checkpoint of step %d; want that of step %d",
+				name, o.Reason, o.Step, o.err, newest.Step, reply.Step)
 		}
 		if want := fmt.Sprintf("%x", checkpoint.Describe(newest).ModelDigest()); o.ModelSHA256 != want {
 			t.Errorf("%s reports the model %s, but has stored %s", name, o.ModelSHA256, want)
@@ -83,40 +145,34 @@ func TestAStopReachesAllNodesAndLeavesThemOneCheckpoint(t *testing.T) {
 	}
 }
 
+// The node tries to copy the checkpoint from each of the others.
 func TestAStopReportsANodeThatCannotCopyTheCheckpoint(t *testing.T) {
 	t.Parallel()
-	task := changedTask(t, testjobs.Small, func(j *job.Job) { j.Epochs = 1_000_000 })
-	f := newCluster(t, task)
-	f.mayFail = []string{"a"}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer f.wg.Wait()
-	defer cancel()
-	var addr atomic.Value
-	training, trains := context.WithCancel(ctx)
-	defer trains()
-	a := f.config("a", "", 2)
-	a.Status = func(s *report.Status) {
-		if addr.Store(s.GRPC); s.Progress.World == 2 && s.Progress.Step > 0 {
-			trains()
-		}
-		if s.State == "stopping" { // a file takes the place of its checkpoints
-			replace := func() error { return errors.Join(os.RemoveAll(a.Checkpoints), os.WriteFile(a.Checkpoints, nil, 0o644)) }
-			err := replace()
-			for tries := 0; err != nil && tries < 100; tries++ { // a checkpoint that is being written adds files
-				err = replace()
-			}
-			if err != nil {
-				t.Error(err)
-			}
-		}
+	r := newEndlessRun(t)
+	a := r.config("a", 3)
+	a.fs, a.outageLimit = &laggingDisk{FS: checkpoint.OS(), run: r, rejectsCopy: true}, time.Millisecond
+	r.begin(t.Context(), a, r.config("b", 3), r.config("c", 3))
+	const want = "cannot copy the newer checkpoint of "
+	if reply, err := r.stop(r.task.Trajectory); err == nil || !strings.Contains(err.Error(), want) || reply.Step == 0 {
+		t.Errorf("got %v at step %d, want the failure of the copy and the node's own checkpoint", err, reply.Step)
 	}
-	f.start(ctx, a)
-	f.start(ctx, f.config("b", <-f.seed, 2))
-	<-training.Done()
+}
 
-	client := rpc.NewClient(rpc.ClientConfig{})
-	defer client.Close()
-	if _, err := RequestStop(ctx, client, addr.Load().(string), task.Trajectory, func(string) {}); err == nil || !strings.Contains(err.Error(), "cannot copy the newer checkpoint of b") {
-		t.Errorf("got %v, want the failure of the copy", err)
+// On a busy machine, the second request of dlnode stop can come long after the first.
+func TestAStoppedNodeWaitsForTheCallerThatHasAskedIt(t *testing.T) {
+	t.Parallel()
+	r := newEndlessRun(t)
+	r.begin(t.Context(), r.config("a", 1))
+	request := wire.Envelope{Trajectory: r.task.Trajectory, Payload: []byte(stopMessage)}
+	ctx, cancel := context.WithTimeout(r.dog.Context(), busy)
+	defer cancel()
+	var first StopReply
+	if err := json.Unmarshal(must(r.client.Deliver(ctx, r.status("a").GRPC, request))(t), &first); err != nil || first.Done {
+		t.Fatalf("the first reply is %+v (%v)", first, err)
+	}
+	r.until("the stop", func() bool { return r.status("a").State == "stopped" })
+	notify.Wait(ctx, nil, stopLinger+stopLinger/2) // the time after which a node that was not asked has exited
+	if reply, err := r.stop(r.task.Trajectory); err != nil || !reply.Done || reply.Step == 0 {
+		t.Errorf("the next reply is %+v (%v)", reply, err)
 	}
 }

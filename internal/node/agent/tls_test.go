@@ -7,13 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
@@ -69,24 +66,24 @@ func (r *recorder) Write(b []byte) (int, error) {
 }
 
 // freeAddress returns an address of the loopback interface that nothing listens on. Its port lies below those that the
-// system assigns, so no other socket gets it before the test listens there.
+// system assigns, so no other socket gets it before the test listens there. The UDP port of the same number reserves it
+// against other copies of these tests.
 func freeAddress(t *testing.T) string {
-	for {
-		port := firstPort + portsTried.Add(1)
-		if port >= 32768 {
-			t.Fatal("no port is free")
+	for port := 20000; port < 32768; port++ {
+		addr := fmt.Sprint("127.0.0.1:", port)
+		reservation, err := net.ListenPacket("udp", addr)
+		if err != nil {
+			continue
 		}
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+		t.Cleanup(func() { reservation.Close() })
+		if l, err := net.Listen("tcp", addr); err == nil {
 			defer l.Close()
-			return l.Addr().String()
+			return addr
 		}
 	}
+	t.Fatal("no port is free")
+	return ""
 }
-
-var (
-	firstPort  = int64(20000 + os.Getpid()%100*100) // so that concurrent runs of the tests mostly differ
-	portsTried atomic.Int64
-)
 
 // commonest returns the share of the byte value that is most frequent. It is 1/256 of random bytes. Numbers in clear have many
 // zeros, and many bytes with the sign and exponent of others.
@@ -135,9 +132,9 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 	running, stop := context.WithCancel(context.Background())
 	defer stop()
 	f.start(running, a)
-	<-f.seed
+	f.awaitSeed()
 	for _, secret := range []string{"", "another secret"} {
-		cfg := rpc.ClientConfig{CallTimeout: 10 * time.Second}
+		cfg := rpc.ClientConfig{CallTimeout: busy}
 		if secret != "" {
 			var err error
 			if cfg.TLS, err = mutualtls.Config([]byte(secret)); err != nil {
@@ -151,11 +148,7 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 		}
 		c.Close()
 	}
-	for started := time.Now(); !f.reported("the run is finished"); time.Sleep(10 * time.Millisecond) {
-		if time.Since(started) > time.Minute {
-			t.Fatal("the run does not end")
-		}
-	}
+	f.until("the end of the run", func() bool { return f.reported("the run is finished") })
 	stop()
 	f.wg.Wait()
 	f.checkFinished(want)
@@ -166,7 +159,7 @@ func TestWithoutASecretOtherMachinesCantReachTheServer(t *testing.T) {
 	for _, grpc := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
 		c := f.config("a", "", 1)
 		c.GRPC = grpc
-		if _, err := Run(t.Context(), c); !errors.As(err, new(*run.ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
+		if _, err := f.runHere(t.Context(), c); !errors.As(err, new(*run.ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
 			t.Errorf("gRPC server on %q without a secret: %v", grpc, err)
 		}
 		c.Gossip.Insecure = true

@@ -89,7 +89,7 @@ func (a *agent) Upload(addr string, e wire.Envelope, timeout time.Duration, done
 
 // Ping implements World.
 func (a *agent) Ping(addr string, incarnation uint64, timeout time.Duration, done func([]byte, error)) {
-	ctx, cancel := context.WithTimeout(a.ctx, timeout)
+	ctx, cancel := context.WithTimeout(a.ctx, max(timeout, a.cfg.patience))
 	call(a, done, func() ([]byte, error) {
 		defer cancel()
 		return a.client.Ping(ctx, addr, incarnation)
