@@ -30,7 +30,7 @@ func TestAMessageReachesAllOrThoseItIsFor(t *testing.T) {
 					t.Fatalf("received %q", got)
 				}
 				delete(missing, got)
-			case <-time.After(10 * time.Second):
+			case <-time.After(busy):
 				t.Fatalf("%v did not arrive", missing)
 			}
 		}

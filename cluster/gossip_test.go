@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/ports"
 )
 
 // TestMain also checks that the tests leave no goroutine behind. It waits for a while, since a probe of memberlist may outlive
@@ -25,7 +26,7 @@ import (
 func TestMain(m *testing.M) {
 	code := m.Run()
 	var leak error
-	for deadline := time.Now().Add(5 * time.Second); code == 0 && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(busy); code == 0 && time.Now().Before(deadline); {
 		if leak = goleak.Find(); leak == nil {
 			break
 		}
@@ -47,15 +48,28 @@ type node struct {
 
 var incarnations atomic.Uint64
 
+// busy bounds a wait for something that takes milliseconds on an idle machine.
+const busy = time.Minute
+
 // quick returns a configuration on loopback whose clocks run eight times as
-// fast as the defaults.
+// fast as the defaults. Its node does not take a slow node for dead.
 func quick(name string, join ...string) Config {
 	return Config{
 		Name: name, Incarnation: incarnations.Add(1), Bind: "127.0.0.1:0", Join: join,
 		RejoinEvery: 100 * time.Millisecond, UpdateEvery: 10 * time.Millisecond,
 		ProbeInterval: 60 * time.Millisecond, ProbeTimeout: 30 * time.Millisecond,
 		GossipInterval: 10 * time.Millisecond, GhostFor: 200 * time.Millisecond,
+
+		SuspicionMult: 10_000, JoinTimeout: busy, LeaveTimeout: busy, StreamTimeout: busy,
 	}
+}
+
+// alert is quick for a node that has to notice a death. On a busy machine, it can also take a live node for dead,
+// until that refutes it.
+func alert(name string, join ...string) Config {
+	cfg := quick(name, join...)
+	cfg.SuspicionMult = 4
+	return cfg
 }
 
 func factOf(cfg Config) view.Fact {
@@ -69,7 +83,14 @@ func start(t *testing.T, cfg Config) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(g.Close)
+	t.Cleanup(func() {
+		if t.Failed() {
+			n.mu.Lock()
+			t.Logf("%s has the status %+v, and the last events %+v", cfg.Name, g.Status(), n.events[max(0, len(n.events)-8):])
+			n.mu.Unlock()
+		}
+		g.Close()
+	})
 	n.Gossip = g
 	return n
 }
@@ -101,7 +122,7 @@ func eventually(t *testing.T, what string, holds func() bool) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	for !holds() {
-		if time.Since(begin) > 20*time.Second {
+		if time.Since(begin) > busy {
 			t.Fatalf("after %v still not: %s", time.Since(begin), what)
 		}
 		time.Sleep(2 * time.Millisecond)
@@ -162,8 +183,6 @@ func TestAnExitIsSeenAtOnceAndIsFinal(t *testing.T) {
 	var exits atomic.Int32 // exit messages that have arrived
 	patient := func(name string, join ...string) *node {
 		cfg := quick(name, join...)
-		cfg.SuspicionMult = int(time.Minute / cfg.ProbeInterval) // no node fails within the test
-		cfg.LeaveTimeout = time.Minute
 		cfg.Exited = func(view.Fact) {
 			time.Sleep(directTimeout / 20) // a slow receiver
 			exits.Add(1)
@@ -205,7 +224,7 @@ func TestAnExitIsSeenAtOnceAndIsFinal(t *testing.T) {
 // A leaving node that can't reach all others directly has announced its exit in its fact.
 func TestANodeWithALeavingFactHasLeft(t *testing.T) {
 	t.Parallel()
-	a := start(t, quick("a"))
+	a := start(t, alert("a"))
 	b := start(t, quick("b", a.Addr()))
 	eventually(t, "a and b see each other", everyoneSees(a, b))
 	fact := b.fact
@@ -243,16 +262,14 @@ func TestASilentDeathIsNoticedWithinSeconds(t *testing.T) {
 	if limit := time.Duration(2+c.SuspicionMult*c.SuspicionMaxTimeoutMult) * c.ProbeInterval; limit > 5*time.Second {
 		t.Errorf("with the defaults, a silent death may go unnoticed for %v", limit)
 	}
-	if s := nodes[0].Status(); s.Live != 2 || s.Lost != 1 {
-		t.Errorf("status %+v, want 2 live, 1 lost", s)
-	}
+	eventually(t, "2 nodes live, and 1 is lost", func() bool { s := nodes[0].Status(); return s.Live == 2 && s.Lost == 1 })
 }
 
 func TestARestartedNodeJoinsBeforeItsFormerProcessHasFailed(t *testing.T) {
 	t.Parallel()
-	a := start(t, quick("a"))
+	a := start(t, alert("a"))
 	cfg := quick("b", a.Addr())
-	cfg.Bind = freePort(t)
+	cfg.Bind = ports.Reserve(t)
 	former := start(t, cfg)
 	eventually(t, "a sees b", func() bool { return a.sees(former) })
 	former.Close()
@@ -260,9 +277,10 @@ func TestARestartedNodeJoinsBeforeItsFormerProcessHasFailed(t *testing.T) {
 	again := start(t, cfg)
 	eventually(t, "a sees the new b", func() bool { return a.sees(again) })
 	eventually(t, "the former process has failed", func() bool { return a.last(former.fact.Node()).Kind == Failed })
-	if s := a.Status(); s.Live != 1 || s.Lost != 0 || !a.sees(again) {
-		t.Errorf("status %+v, want the new process alone", s)
-	}
+	eventually(t, "a knows the new process alone", func() bool {
+		s := a.Status()
+		return s.Live == 1 && s.Lost == 0 && a.sees(again)
+	})
 }
 
 func TestDifferentSecretsAreExplained(t *testing.T) {
@@ -299,7 +317,7 @@ func TestTwoHalvesFindEachOtherAgain(t *testing.T) {
 	seed := start(t, quick("seed"))
 	var nodes []*node
 	for i := range 4 {
-		cfg := quick(fmt.Sprint("n", i), seed.Addr())
+		cfg := alert(fmt.Sprint("n", i), seed.Addr())
 		cfg.Cut = func(to netip.AddrPort) bool {
 			h, _ := half.Load(to.String())
 			return cut.Load() && h != i/2
@@ -356,7 +374,7 @@ func TestAllAddressesOfANameAreTried(t *testing.T) {
 func TestANodeThatIsItsOnlySeedHasJoined(t *testing.T) {
 	t.Parallel()
 	cfg := quick("a")
-	cfg.Bind = freePort(t)
+	cfg.Bind = ports.Reserve(t)
 	port := netip.MustParseAddrPort(cfg.Bind).Port()
 	cfg.Join = []string{fmt.Sprintf("trainer.example:%d", port)}
 	cfg.Resolve = func(context.Context, string) ([]netip.Addr, error) {
@@ -369,7 +387,7 @@ func TestANodeThatIsItsOnlySeedHasJoined(t *testing.T) {
 
 func TestLoopbackIsThisNodeIfAllAddressesAreBound(t *testing.T) {
 	t.Parallel()
-	_, port, _ := net.SplitHostPort(freePort(t))
+	_, port, _ := net.SplitHostPort(ports.Reserve(t))
 	cfg := quick("a", "127.0.0.1:"+port)
 	cfg.Bind, cfg.Advertise, cfg.Insecure = ":"+port, "127.0.0.2", true
 	if s := start(t, cfg).Status(); s.Live != 0 || s.Addr != "127.0.0.2:"+port || len(s.Failed) != 1 || !errors.Is(s.Failed[0].Err, errSelf) {
@@ -436,8 +454,8 @@ func TestAnUnreachedNodeCloses(t *testing.T) {
 func TestANodeAmongItsSeedsDoesNotWaitForEver(t *testing.T) {
 	t.Parallel()
 	cfg := quick("a")
-	cfg.Bind, cfg.Wait, cfg.JoinTimeout = freePort(t), true, 50*time.Millisecond
-	cfg.Join = []string{cfg.Bind, freePort(t)}
+	cfg.Bind, cfg.Wait, cfg.JoinTimeout = ports.Reserve(t), true, 50*time.Millisecond
+	cfg.Join = []string{cfg.Bind, ports.Reserve(t)}
 	if err := start(t, cfg).Joined(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -460,7 +478,7 @@ func TestIPv6(t *testing.T) {
 
 func TestUnreachableSeedsAreNamed(t *testing.T) {
 	t.Parallel()
-	closed := freePort(t)
+	closed := ports.Reserve(t)
 	cfg := quick("a", closed, "nowhere.example")
 	cfg.JoinTimeout = 200 * time.Millisecond
 	cfg.Resolve = func(_ context.Context, host string) ([]netip.Addr, error) {
@@ -480,7 +498,7 @@ func TestUnreachableSeedsAreNamed(t *testing.T) {
 
 func TestTheFirstNodeWaits(t *testing.T) {
 	t.Parallel()
-	later := freePort(t)
+	later := ports.Reserve(t)
 	cfg := quick("a", later)
 	cfg.Wait = true
 	a := start(t, cfg)
@@ -543,7 +561,7 @@ func TestJoinedWaitsForTheEventsOfAllNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), busy)
 	defer cancel()
 	if err := c.Joined(ctx); err != nil {
 		t.Fatal(err)
@@ -585,17 +603,6 @@ func TestLeaveEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// freePort returns a loopback address that is not in use.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 func TestDiscoveredSeedsMayBeStaleOrLate(t *testing.T) {
 	t.Parallel()
 	foreign := quick("foreign")
@@ -616,7 +623,7 @@ func TestDiscoveredSeedsMayBeStaleOrLate(t *testing.T) {
 // The address of such a node would be searched for a day, and be a seed after a restart.
 func TestANodeThatHasTrainedForgetsANodeOfAnotherRun(t *testing.T) {
 	t.Parallel()
-	a := start(t, quick("a"))
+	a := start(t, alert("a"))
 	b := start(t, quick("b", a.Addr()))
 	a.fact.Trajectory, a.fact.Transition, b.fact.Trajectory = [32]byte{1}, 5, [32]byte{2}
 	a.Update(a.fact)

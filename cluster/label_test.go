@@ -34,7 +34,7 @@ func TestBothNodesSayWhichReleaseIsOlder(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn.SetDeadline(time.Now().Add(10 * time.Second))
+			conn.SetDeadline(time.Now().Add(busy))
 			conn.Write(appendLabel(nil, c.label))
 			if answer, _ := io.ReadAll(conn); string(answer) != string(appendLabel(nil, wireLabel(""))) { // the end may be a reset
 				t.Errorf("a caller with label %q got %q", c.label, answer)

@@ -80,8 +80,14 @@ func (f *fleet) release() {
 	check(f.t, f.brakeFile().Release())
 }
 
-// clean kills the remaining processes and deletes the directory. If the test has failed, it prints the ends of the logs instead.
+// clean kills the remaining processes and deletes the directory. If the test has failed, it prints the ends of the logs instead,
+// and the progress of each process.
 func (f *fleet) clean() {
+	if f.t.Failed() {
+		for _, p := range f.procs {
+			f.t.Logf("%s, running %v: %+v", p.ID, p.Running(), p.progress())
+		}
+	}
 	f.killAll()
 	if !f.t.Failed() && !*keep {
 		check(f.t, os.RemoveAll(f.dir))

@@ -62,6 +62,7 @@ func newSite(t *testing.T, up ...string) *site {
 		check(t, os.Mkdir(s.home(name), 0o700))
 		t.Cleanup(func() { s.powerOff(name) })
 	}
+	t.Cleanup(func() { describeHosts(t, s.dir) })
 	writeFile(t, s.dir, "known", known)
 	ssh, err := exec.LookPath("ssh")
 	check(t, err)

@@ -77,6 +77,7 @@ func newDesk(t *testing.T, hosts ...string) *desk {
 		check(t, os.Mkdir(d.path(name), 0o700))
 		t.Cleanup(func() { d.powerOff(name) })
 	}
+	t.Cleanup(func() { describeHosts(t, d.dir) })
 	writeFile(t, d.path(laptop), "job.yaml", deskJob)
 	writeFile(t, d.path(laptop), "search.yaml", deskSearch)
 
@@ -87,6 +88,20 @@ func newDesk(t *testing.T, hosts ...string) *desk {
 	check(t, os.Chmod(writeFile(t, d.dir, "sha256sum", "#!/bin/sh\necho "+string(sum)), 0o700))
 	check(t, os.Chmod(writeFile(t, d.dir, "ssh", deskSSH), 0o700))
 	return d
+}
+
+// describeHosts logs the state and the last lines of the node on each host, if the test has failed. The home
+// directories of the hosts are in dir.
+func describeHosts(t *testing.T, dir string) {
+	if !t.Failed() {
+		return
+	}
+	for _, name := range []string{"state.json", "lines.jsonl"} {
+		paths, _ := filepath.Glob(filepath.Join(dir, "*", ".dlnode", "runs", "*", name)) // the pattern is valid
+		for _, path := range paths {
+			t.Logf("%s:\n%s", path, rig.LastLines(path, 25))
+		}
+	}
 }
 
 // onDesks runs each scenario on a desk of its own. Several run at once, since they mostly wait.

@@ -4,16 +4,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/testutil/ports"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
@@ -28,7 +27,7 @@ type prometheus struct {
 // startPrometheus starts one with the configuration that the docs describe, but it scrapes five times a second.
 func (f *fleet) startPrometheus() *prometheus {
 	f.t.Helper()
-	p := &prometheus{f: f, dir: filepath.Join(f.dir, "prometheus"), addr: freeAddr(f.t)}
+	p := &prometheus{f: f, dir: filepath.Join(f.dir, "prometheus"), addr: ports.Reserve(f.t)}
 	check(f.t, os.CopyFS(p.dir, os.DirFS(monitoring)))
 	p.write("prometheus.yaml", strings.Replace(readFile(f.t, monitoring+"prometheus.yaml"), "15s", "200ms", 1))
 	for file, flag := range map[string]string{"token": "--http-token", "ca.pem": "--http-ca"} {
@@ -120,12 +119,4 @@ func (p *prometheus) ask(query string) (all []series, err error) {
 		all = append(all, series{s.Metric, v})
 	}
 	return all, nil
-}
-
-// freeAddr returns an address of this machine on which nothing listens.
-func freeAddr(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer l.Close()
-	return l.Addr().String()
 }

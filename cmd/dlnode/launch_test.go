@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -63,17 +64,30 @@ func joined(ts *testscript.TestScript, args []string) {
 	})
 }
 
-// awaitStatus waits until a condition holds for a node of the launch in a run directory.
+// awaitStatus waits until a condition holds for a node of the launch in a run directory. If it gives up, it logs the
+// last status of each node.
 func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.Status) bool) {
+	last := map[string]*train.Status{} // emptied when the condition holds
+	defer func() {
+		for _, node := range slices.Sorted(maps.Keys(last)) {
+			var text strings.Builder
+			printStatus(quietMain().newPrinter(&text), last[node], 12, time.Now())
+			ts.Logf("%s", &text)
+		}
+	}()
 	poll(ts, what, func() bool {
 		client, err := quietMain().credentials("").Client()
 		ts.Check(err)
 		defer client.Close()
 		return slices.ContainsFunc(rosterOf(ts, dir).Nodes, func(n train.Ready) bool {
 			s, err := client.NodeStatus(context.Background(), n.GRPC)
+			if err == nil {
+				last[n.Node] = s
+			}
 			return err == nil && holds(s)
 		})
 	})
+	clear(last)
 }
 
 // rosterOf returns the processes of the launch in a run directory, none if it is not running.

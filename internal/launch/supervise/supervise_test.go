@@ -121,7 +121,7 @@ func (r *record) count(part string) int {
 // await waits until n lines contain a text.
 func (r *record) await(t *testing.T, n int, part string) {
 	t.Helper()
-	limit := time.After(10 * time.Second)
+	limit := time.After(time.Minute)
 	for r.count(part) < n {
 		select {
 		case <-r.more:

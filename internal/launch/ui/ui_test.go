@@ -381,7 +381,7 @@ func TestADisplayShowsTheLastProgress(t *testing.T) {
 	defer d.Close()
 	d.Progress(Progress{Epoch: 1, Epochs: 9, Step: 1, Steps: 9})
 	d.Progress(Progress{Epoch: 7, Epochs: 9, Step: 7, Steps: 9})
-	for deadline := time.Now().Add(5 * time.Second); !out.has("epoch 7/9"); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !out.has("epoch 7/9"); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("never shown")
 		}

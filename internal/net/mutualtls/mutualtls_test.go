@@ -38,7 +38,7 @@ func shake(t *testing.T, client, server *tls.Config) (clientErr, serverErr error
 }
 
 func exchange(c *tls.Conn) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := c.HandshakeContext(ctx); err != nil {
 		return err

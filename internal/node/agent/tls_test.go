@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/ports"
 )
 
 // recorder passes TCP connections on and keeps what they carry.
@@ -32,7 +32,7 @@ type recorder struct {
 func record(t *testing.T) *recorder {
 	t.Helper()
 	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	r := &recorder{l: l, to: freeAddress(t)}
+	r := &recorder{l: l, to: ports.Reserve(t)}
 	r.tasks.Go(r.accept)
 	t.Cleanup(func() { l.Close(); r.tasks.Wait() })
 	return r
@@ -63,26 +63,6 @@ func (r *recorder) Write(b []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.bytes.Write(b)
-}
-
-// freeAddress returns an address of the loopback interface that nothing listens on. Its port lies below those that the
-// system assigns, so no other socket gets it before the test listens there. The UDP port of the same number reserves it
-// against other copies of these tests.
-func freeAddress(t *testing.T) string {
-	for port := 20000; port < 32768; port++ {
-		addr := fmt.Sprint("127.0.0.1:", port)
-		reservation, err := net.ListenPacket("udp", addr)
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { reservation.Close() })
-		if l, err := net.Listen("tcp", addr); err == nil {
-			defer l.Close()
-			return addr
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
 }
 
 // commonest returns the share of the byte value that is most frequent. It is 1/256 of random bytes. Numbers in clear have many
@@ -125,7 +105,7 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 	task := smallTask(t)
 	want := fitted(t, task)
 	f := newCluster(t, task)
-	grpc := freeAddress(t)
+	grpc := ports.Reserve(t)
 	a := f.config("a", "", 1)
 	a.GRPC, a.Gossip.Secret = grpc, []byte("a secret for a test")
 	a.Stay = true // the run may end before the calls
