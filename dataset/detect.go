@@ -142,11 +142,12 @@ func (p *probe) applyHints(g *Guess) error {
 	case p.Encoding != "" && d.encoding == nil:
 		return fmt.Errorf("encoding: %s contains no text", p.path)
 	case d.Where != p.Where:
-		return fmt.Errorf("where selects labeled rows or chats, but %s is read as %s", p.path, g.Spec.Kind())
+		return fmt.Errorf("where selects labeled rows or chats, but %s is read as %s",
+			p.path, diag.DataName(g.Spec.Kind()))
 	case p.Prompt != "" && d.Samples != trait.Chats && d.Samples != trait.Pairs:
 		return fmt.Errorf("prompt: %s is not read as chats for a published language model", p.path)
 	case p.IDs != "" && d.Samples != trait.Rows:
-		return fmt.Errorf("ids names columns of a table, but %s is read as %s", p.path, g.Spec.Kind())
+		return fmt.Errorf("ids names columns of a table, but %s is read as %s", p.path, diag.DataName(g.Spec.Kind()))
 	case p.Encoding != "":
 		*d.encoding = p.Encoding
 	}

@@ -115,7 +115,8 @@ func (o *Other) descriptor() descriptor { return descriptor{open: o.open} }
 
 func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	if o.Like.Tagged() && o.Kind() != "tagged" && o.Kind() != "packed" {
-		return nil, nil, fmt.Errorf("the data is of the kind %s, but the model expects tagged texts", o.Kind())
+		return nil, nil, fmt.Errorf("the data is of the kind %s, but the model expects tagged texts",
+			diag.DataName(o.Kind()))
 	}
 	if openFor := descriptorOf(o.Spec).openFor; openFor != nil {
 		return openFor(ctx, env, o)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -92,7 +93,7 @@ func (t *manifestTable) validate() error {
 func inPlaceFromPeers(ctx context.Context, m *manifest, spec Spec, env Env) (train, test Dataset, err error) {
 	c, ok := spec.(*CSV)
 	if !ok {
-		return nil, nil, fmt.Errorf("%s data is not read in place", spec.Kind())
+		return nil, nil, fmt.Errorf("%s data is not read in place", diag.DataName(spec.Kind()))
 	}
 	from := parts.Config{Peers: env.Peers, CacheDir: env.keptRows(), CacheBytes: env.KeepBytes}
 	if env.TableAt == "" {

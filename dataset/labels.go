@@ -143,7 +143,8 @@ func (r *relabeled) readContext(ctx context.Context, i int, x, y []float32) (uin
 		}
 		class := label[p.at]
 		if !isClass(class, p.classes) {
-			return 0, fmt.Errorf("dataset %s: sample %d: class id is %v, want 0 to %d", r.info.Name, i, class, p.classes-1)
+			return 0, fmt.Errorf("dataset %s: sample %d: class id is %v, want 0 to %d",
+				diag.DataName(r.info.Name), i, class, p.classes-1)
 		}
 		clear(y[:p.classes])
 		y[int(class)] = 1

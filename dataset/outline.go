@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // Outline is a summary of a dataset. Nodes exchange outlines to report how their data differ.
@@ -65,7 +67,7 @@ func (o Outline) Differences(here, there string, other Outline) (diff []string) 
 			diff = append(diff, fmt.Sprintf("data: %s %s on %s, %s on %s", what, a, here, b, there))
 		}
 	}
-	compare("name", o.Name, other.Name)
+	compare("name", diag.DataName(o.Name), diag.DataName(other.Name))
 	compare("samples", o.Samples, other.Samples)
 	compare("input shape", o.Input, other.Input)
 	compare("target length", o.Target, other.Target)

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // Spec is the data section of a job: it describes which dataset to open, and how. Custom datasets implement [Dataset] and need no
@@ -40,7 +42,7 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 		}
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("dataset %s: %w", spec.Kind(), err)
+		return nil, nil, fmt.Errorf("dataset %s: %w", diag.DataName(spec.Kind()), err)
 	}
 	for _, d := range []Dataset{train, test} {
 		if d, ok := d.(*byteImages); ok {

@@ -106,7 +106,7 @@ func (s *manifest) describe(train Dataset) {
 // defaults.
 func (s *manifest) sameAs(spec Spec) error {
 	if s.Kind != spec.Kind() {
-		return fmt.Errorf("it contains %s data, expected %s", s.Kind, spec.Kind())
+		return fmt.Errorf("it contains %s data, expected %s", diag.DataName(s.Kind), diag.DataName(spec.Kind()))
 	}
 	made, ok := NewSpec(s.Kind)
 	if !ok {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -50,7 +51,7 @@ func NewShare(ctx context.Context, spec Spec, train, test Dataset) (*Share, erro
 	for i, d := range splits(train, test) {
 		p, err := s.add(ctx, baseOf(d))
 		if err != nil {
-			return nil, fmt.Errorf("dataset %s: %w", d.Info().Name, err)
+			return nil, fmt.Errorf("dataset %s: %w", diag.DataName(d.Info().Name), err)
 		}
 		m.add(i, p)
 	}
@@ -129,7 +130,7 @@ func (s *Share) part(name string) (part pack.Source, file string, err error) {
 // from env.Peers, env.KeepDir and env.TableAt.
 func OpenPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
 	if train, test, err = fromPeers(ctx, spec, env); err != nil {
-		return nil, nil, fmt.Errorf("dataset %s: %w", spec.Kind(), err)
+		return nil, nil, fmt.Errorf("dataset %s: %w", diag.DataName(spec.Kind()), err)
 	}
 	return train, test, nil
 }

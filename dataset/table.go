@@ -40,7 +40,7 @@ func tableDefaults() Table { return Table{Delimiter: "auto", Header: true, OnBro
 
 func (t *Table) check() error {
 	return errors.Join(
-		field.Given("path", t.Path, "the path of a CSV or TSV file"),
+		field.Given("path", t.Path, "the path of a table, such as a CSV or Parquet file"),
 		field.OneOf("delimiter", t.Delimiter, "auto", "comma", "semicolon", "tab", "bar", reader.Blank),
 		checkEncoding(t.Encoding),
 		checkFilter(t.Where),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -29,6 +30,7 @@ type progressMeter struct {
 }
 
 func (m *progressMeter) show(p dataset.Progress) {
+	p.File = diag.DataName(p.File) // it may be a kind of data
 	switch {
 	case p.Doing == "reserving":
 		m.announce(p)

@@ -150,3 +150,15 @@ func (b *Failures) Err(left int) error {
 
 // MaxListed is the number of errors that are kept. It bounds memory use if every row is invalid.
 const MaxListed = 10_000
+
+// DataName returns what messages call a kind of data, or a dataset that is named after its kind. Jobs and stored data
+// call every table csv or text_csv, also one in Parquet, Excel or JSON Lines.
+func DataName(kind string) string {
+	switch kind {
+	case "csv":
+		return "table"
+	case "text_csv":
+		return "text table"
+	}
+	return kind
+}

@@ -123,7 +123,7 @@ func eachHash(
 	n := int(min(int64(min(samples, d.Len())), values/int64(len(xy)+readCost)))
 	for i := range n {
 		if _, err := dataset.ReadContext(ctx, d, i, xy[:nx], xy[nx:]); err != nil {
-			return 0, fmt.Errorf("dataset %s: sample %d: %w", d.Info().Name, i, err)
+			return 0, fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(d.Info().Name), i, err)
 		}
 		use(i, sampleHash{hash(xy[:nx]), hash(xy[nx:])})
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -56,7 +57,7 @@ func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample,
 			err = cmp.Or(ctx.Err(), t.CheckSample(s.x(i), s.y(i)))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("dataset %s: sample %d: %w", d.Info().Name, s.indices[i], err)
+			return nil, fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(d.Info().Name), s.indices[i], err)
 		}
 	}
 	return s, nil

@@ -122,6 +122,10 @@ func (r *Reader) checkKind(path, kind string) error {
 	case slices.Contains(accepted, kind):
 		return nil
 	}
-	return inference.Incompatible(fmt.Errorf("%s: the file is of kind %s, but %s was trained on %s (accepted kinds: %s)",
-		path, kind, r.ModelName, TrainingData(p), strings.Join(accepted, ", ")))
+	what := "of kind " + kind
+	if kind == source.CSV { // also the kind of Parquet files and workbooks
+		what = "a table"
+	}
+	return inference.Incompatible(fmt.Errorf("%s: the file is %s, but %s was trained on %s (accepted kinds: %s)",
+		path, what, r.ModelName, TrainingData(p), strings.Join(accepted, ", ")))
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -106,7 +107,7 @@ func (m *costMemory) read(ctx context.Context, t *Task, step uint64, mb int, wor
 	m.indices = t.Plan.Samples(step, mb, m.indices)
 	for k, i := range m.indices {
 		if _, err := dataset.ReadIn(ctx, t.Train, pass, i, m.x[k*nx:][:nx], m.y[k*ny:][:ny]); err != nil {
-			return nn.Batch{}, fmt.Errorf("dataset %s: sample %d: %w", t.Train.Info().Name, i, err)
+			return nn.Batch{}, fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(t.Train.Info().Name), i, err)
 		}
 		work.Add(1)
 	}

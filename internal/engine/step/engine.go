@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -194,7 +195,7 @@ func (e *Engine) WorkDone() (sum uint64) {
 func (e *Engine) WaitingFor() string {
 	for _, w := range e.workers {
 		if w.loading.Load() {
-			return "it is waiting for samples of " + e.task.Train.Info().Name
+			return "it is waiting for samples of " + diag.DataName(e.task.Train.Info().Name)
 		}
 	}
 	return ""

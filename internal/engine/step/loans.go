@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
@@ -65,7 +66,7 @@ func (t *Task) Lend(ctx context.Context, own shard.Range, r LoanRequest) ([]byte
 		if errors.Is(err, parts.ErrSkipped) {
 			id = skippedID
 		} else if err != nil {
-			return nil, fmt.Errorf("dataset %s: sample %d: %w", info.Name, i, err)
+			return nil, fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(info.Name), i, err)
 		}
 		encoded = binary.LittleEndian.AppendUint64(encoded, id)
 		encoded = append(encoded, tensors.Bytes(x)...)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -91,9 +92,9 @@ func (e *Engine) AwaitedShard() string {
 	for _, w := range e.workers {
 		switch awaited := int(w.wait.shard.Load()); {
 		case awaited == awaitsValidation:
-			return "the validation samples of " + e.task.Train.Info().Name
+			return "the validation samples of " + diag.DataName(e.task.Train.Info().Name)
 		case awaited > 0 && !e.task.Sharded():
-			return "the samples of " + e.task.Train.Info().Name
+			return "the samples of " + diag.DataName(e.task.Train.Info().Name)
 		case awaited > 0:
 			return e.task.DescribeShard(awaited - 1)
 		}
@@ -104,7 +105,7 @@ func (e *Engine) AwaitedShard() string {
 // DescribeShard names a shard for users.
 func (t *Task) DescribeShard(k int) string {
 	lo, hi := t.Plan.Shard(k)
-	return fmt.Sprintf("shard %d of %s (samples %d to %d)", k, t.Train.Info().Name, lo, hi-1)
+	return fmt.Sprintf("shard %d of %s (samples %d to %d)", k, diag.DataName(t.Train.Info().Name), lo, hi-1)
 }
 
 // A header has the rank's wait for data in the upper bits of header.Threads, in nanoseconds. They are 0 without shards.

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/nn"
@@ -199,7 +200,7 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 	if err != nil && errors.Is(err, parts.ErrSkipped) && j < len(s.skips) {
 		b.IDs[j], s.skips[j] = s.data.ID(i), true
 	} else if err != nil {
-		return fmt.Errorf("dataset %s: sample %d: %w", s.data.Info().Name, i, err)
+		return fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(s.data.Info().Name), i, err)
 	}
 	if s.work != nil {
 		s.work.Add(1)

@@ -48,7 +48,7 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 }
 
 func (t *Task) partSizes() string {
-	s := fmt.Sprintf("data: %s, %d training samples", t.Train.Info().Name, t.Train.Len())
+	s := fmt.Sprintf("data: %s, %d training samples", diag.DataName(t.Train.Info().Name), t.Train.Len())
 	if t.Validation != nil {
 		s += fmt.Sprintf(", %d validation samples", t.Validation.Len())
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/family"
@@ -88,11 +89,12 @@ func (t *Task) splitValidation() error {
 	}
 	n := all.Len()
 	if n == 0 {
-		return fmt.Errorf("dataset %s has no samples", all.Info().Name)
+		return fmt.Errorf("dataset %s has no samples", diag.DataName(all.Info().Name))
 	}
 	if held := dataset.HeldOut(all); held > 0 {
 		if held == n {
-			return fmt.Errorf("dataset %s has validation samples but no training samples", all.Info().Name)
+			return fmt.Errorf("dataset %s has validation samples but no training samples",
+				diag.DataName(all.Info().Name))
 		}
 		t.Train, t.Validation = dataset.Slice(all, 0, n-held), dataset.Slice(all, n-held, n)
 	} else if v := t.Job.Validation; v != nil {
@@ -194,7 +196,8 @@ func (t *Task) buildModel() error {
 	}
 	weighted := len(spec.ClassWeights) > 0 || slices.ContainsFunc(spec.Outputs, func(o nn.Output) bool { return len(o.ClassWeights) > 0 })
 	if weighted && dataset.Weights(t.Train) != nil {
-		return j.Blame("class_weight", fmt.Errorf("cannot be combined with the sample weights of dataset %s (use one or the other, as in Keras)", info.Name))
+		const text = "cannot be combined with the sample weights of dataset %s (use one or the other, as in Keras)"
+		return j.Blame("class_weight", fmt.Errorf(text, diag.DataName(info.Name)))
 	}
 	if j.Augment != nil {
 		if t.Augmenter, err = newAugmenter(j, info); err != nil {
