@@ -71,6 +71,25 @@ func TestARemoteRunEndsAsALocalOneDoes(t *testing.T) {
 	})
 }
 
+func TestStatusSaysThatARunOnHostsHasFinished(t *testing.T) {
+	onDesks(t, map[string]func(*desk){
+		"before and after it is fetched": func(d *desk) {
+			d.slow()
+			d.train("a").finishesUnattended("checkpoints")
+			d.start("status runs/job").exits(0, "job: finished")
+			d.train("a").exits(0)
+			d.start("status runs/job").exits(2, "the run in runs/job has finished at step 120")
+		},
+		"if its host no longer answers": func(d *desk) {
+			d.slow()
+			d.train("a").finishesUnattended("checkpoints")
+			d.start("fetch runs/job").exits(0)
+			d.turnOff("a")
+			d.start("status runs/job").exits(1, "the run in runs/job has finished at step 120")
+		},
+	})
+}
+
 const searchSums = `(?s)trials SHA-256.*model SHA-256 +\w+`
 
 // endsLike checks that a command succeeds, and prints the same hashes as an uninterrupted one on the laptop.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
@@ -105,9 +106,12 @@ func (cmd *statusCommand) findStatus(ctx context.Context, run string) (_ *train.
 	case dir == "":
 		err = errNoNode
 	case dispatch.IsDispatched(string(dir)):
-		return dispatch.Status(ctx, dir, dispatch.Options{Release: release()}, cmd.quietReporter())
+		s, err := dispatch.Status(ctx, dir, dispatch.Options{Release: release()}, cmd.quietReporter())
+		return s, noteFinished(err, dir)
 	default:
-		node, err = callRun(ctx, dir, cmd.access, asOwner)
+		if node, err = callRun(ctx, dir, cmd.access, asOwner); !errors.Is(err, errNoNode) {
+			err = noteFinished(err, dir)
+		}
 	}
 	if errors.Is(err, errNoNode) {
 		return nil, notRunning(run)
@@ -122,10 +126,17 @@ func (cmd *statusCommand) findStatus(ctx context.Context, run string) (_ *train.
 func notRunning(run string) error {
 	const byAddress = "specify a node with --addr host:port (it logs the address as grpc=)"
 	if run == "" {
+		newest, _ := locate.NewestRun()
+		if err := finishedError(newest); err != nil {
+			return fmt.Errorf("no node is training in the directory %s; %w", rundir.Parent, err)
+		}
 		return usage("no node is training in the directory %s: %s", rundir.Parent, byAddress)
 	}
 	if _, err := os.Stat(run); err != nil {
 		return usage("no node is training there: %w", err)
+	}
+	if err := finishedError(rundir.Dir(run)); err != nil {
+		return err
 	}
 	if files.Exists(rundir.Search(run).File()) {
 		return usage("%s is a search. %s", run, advice.To("To list its trials", advice.Dlnode("tune show", run)))
@@ -135,6 +146,56 @@ func notRunning(run string) error {
 	}
 	return usage("no node is training in the directory %s: %s. %s",
 		run, byAddress, advice.To("To see what happened", advice.Dlnode("explain", run)))
+}
+
+// finishedError returns the error that there is no node to call because the run or search in a directory has finished.
+// It returns nil if it has not.
+func finishedError(dir rundir.Dir) error {
+	if dir == "" {
+		return nil
+	}
+	if !locate.IsRunDir(dir) { // dlnode run trains in a subdirectory
+		below, _ := dir.Subdirs() // the caller has an error of its own
+		below = slices.DeleteFunc(below, func(sub rundir.Dir) bool { return !locate.IsRunDir(sub) })
+		isUnfinished := func(sub rundir.Dir) bool { return finishedText(sub) == "" }
+		if len(below) == 0 || slices.ContainsFunc(below, isUnfinished) {
+			return nil
+		}
+		dir = below[0]
+	}
+	text := finishedText(dir)
+	switch {
+	case text == "":
+		return nil
+	case files.Exists(rundir.Search(dir).File()):
+		return usage("%s. %s", text, advice.To("To list its trials", advice.Dlnode("tune show", string(dir))))
+	}
+	return usage("%s. %s", text, advice.To("To see what happened", advice.Dlnode("explain", string(dir))))
+}
+
+// finishedText says that the run or search in a directory has finished. It returns "" if it has not, or if the
+// directory cannot be read.
+func finishedText(dir rundir.Dir) string {
+	switch p, err := locate.ProgressOf(dir); {
+	case err != nil || !p.Finished:
+		return ""
+	case files.Exists(rundir.Search(dir).File()):
+		return fmt.Sprintf("the search in %s has finished, with %s", dir, p.Text)
+	default:
+		return fmt.Sprintf("the run in %s has finished at %s", dir, p.Text)
+	}
+}
+
+// noteFinished adds to an error of asking the nodes of a run that its directory has the final model, if it does. A
+// machine may have gone offline, or a node been killed, after the end.
+func noteFinished(err error, dir rundir.Dir) error {
+	if err == nil {
+		return nil
+	}
+	if text := finishedText(dir); text != "" {
+		return fmt.Errorf("%w\nAccording to its directory, %s", err, text)
+	}
+	return err
 }
 
 // printStatus prints a status as text.
