@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
@@ -139,6 +140,9 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 		return cmd.printStored(req.Model, err)
 	case is[*evaluate.ScoreError](err) && !cmd.given("records") && !cmd.needsRecords():
 		cmd.notef("warning: cannot compute the scores: %v", err)
+	case lacksData(err) && cmd.on == "":
+		other := advice.To("To evaluate on other data", advice.Dlnode("eval", args[0]).Flag("on", "DATA"))
+		return dataError(ctx, fmt.Errorf("%w\n%s", adviseOnMovedData(err, req.Model, cmd.jobFile), other))
 	case err != nil:
 		return dataError(ctx, err)
 	}

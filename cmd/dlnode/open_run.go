@@ -9,13 +9,16 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/download"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // Help on the argument of the commands that open a run.
@@ -103,4 +106,25 @@ func (m *Main) openModel(ctx context.Context, path string) (*infer.Model, error)
 	m.noteUnfinished(r)
 	model, err := infer.FromSnapshot(r.Snapshot, r.Path)
 	return model, exit(codeData, err)
+}
+
+// lacksData reports whether an error means that local data files do not exist. The error for a built-in dataset has
+// its own advice.
+func lacksData(err error) bool {
+	return is[run.DataError](err) && errors.Is(err, fs.ErrNotExist) && !is[*download.UnavailableError](err)
+}
+
+// adviseOnMovedData adds to an error of opening the data of a run how to name another path, if the files do not exist.
+// jobFile is the value of --job.
+func adviseOnMovedData(err error, r *run.Run, jobFile string) error {
+	const lead = "%w\nThe run does not contain its data. If the data has moved, correct its path in "
+	switch stored := rundir.Of(r.Path).JobFile(); {
+	case !lacksData(err):
+		return err
+	case jobFile != "":
+		return fmt.Errorf(lead+"%s", err, jobFile)
+	case stored != "":
+		return fmt.Errorf(lead+"a copy of %s, and add %s", err, stored, advice.Flag("job", "COPY.yaml"))
+	}
+	return err
 }

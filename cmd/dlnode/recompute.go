@@ -75,6 +75,9 @@ func (r *recompute) open(ctx context.Context) error {
 	l := r.loader()
 	l.Env = r.data.Env(l.Env, r.log.Dir)
 	if r.task, err = l.ExactTask(ctx, opened, r.jobFile, r.fork); err != nil {
+		if r.data.From == "" { // otherwise the paths of the job are not used
+			err = adviseOnMovedData(err, opened, r.jobFile)
+		}
 		return exit(codeData, loadError(ctx, err))
 	}
 	here := r.task.Trajectory

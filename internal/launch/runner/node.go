@@ -247,7 +247,8 @@ func (n *node) train(ctx context.Context) error {
 	}
 	result, err := train.Run(ctx, n.watch)
 	err = n.awaitDisk(&result, err)
-	if n.Data.From == "" && errors.As(err, new(run.DataError)) && dataset.Missing(err) {
+	hasDataFlag := n.Mode != Solo // the advice would not work for dlnode train
+	if hasDataFlag && n.Data.From == "" && errors.As(err, new(run.DataError)) && dataset.Missing(err) {
 		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
 	}
 	if events != nil {
