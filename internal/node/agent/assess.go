@@ -45,7 +45,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 		if s.Skipped > 0 && checkSkipped(a.task, s) == nil { // the error has the same text
 			r.Warnings = append(r.Warnings, skippedText(s))
 		}
-		LogAssessment(a.log, r)
+		a.report.parent.queue.post(func() { LogAssessment(a.log, r) }) // after the progress that is still queued
 		a.report.journal.Write(journal.Record{T: "assessment", Time: time.Now(), Transition: s.Transition, Step: s.Step, Assessment: r})
 		a.assessed <- r
 		a.queue.post(a.offerIdleCores) // not earlier, since the assessment uses them and their memory

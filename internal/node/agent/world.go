@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -34,7 +35,7 @@ func (a *agent) Signs() replica.Signs {
 		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.InPlace.Unserved()
 	}
 	if err := a.reads.failure(); err != nil {
-		s.Shard, s.Unreadable = cmp.Or(s.Shard, "the samples of "+a.task.Train.Info().Name), err
+		s.Shard, s.Unreadable = cmp.Or(s.Shard, "the samples of "+diag.DataName(a.task.Train.Info().Name)), err
 	}
 	if s.Shard != "" {
 		s.Doing = "it is waiting for " + s.Shard
