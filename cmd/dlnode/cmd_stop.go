@@ -216,6 +216,9 @@ func nothingToStop(dir rundir.Dir) error {
 	if files.Exists(rundir.Search(dir).File()) {
 		return usage("%s is a search that is not on other machines; if it is running, stop it with Ctrl-C", dir)
 	}
+	if err := finishedError(dir); err != nil {
+		return err
+	}
 	if err := suggestSubdirectory(dir, "stop"); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -29,14 +30,14 @@ func (t *transcript) Write(b []byte) (int, error) {
 
 func TestTheAssessmentIsLoggedAfterTheProgressOfASlowReader(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, smallTask(t)).config("a", "", 0)
+	f := newCluster(t, smallTask(t))
+	c := f.config("a", "", 0)
 	isAssessed := func() bool {
 		j, err := journal.Read(filepath.Join(c.Dir, rundir.JournalName))
 		return err == nil && slices.ContainsFunc(j.Records, func(r journal.Record) bool { return r.T == "assessment" })
 	}
 	awaitAssessment := sync.OnceFunc(func() {
-		for tick := time.Tick(10 * time.Millisecond); !isAssessed(); {
-			<-tick
+		for !isAssessed() && notify.Wait(f.dog.Context(), nil, 10*time.Millisecond) { // a journal sends no event
 		}
 	})
 	var shown transcript
@@ -47,7 +48,7 @@ func TestTheAssessmentIsLoggedAfterTheProgressOfASlowReader(t *testing.T) {
 			_, _ = shown.Write([]byte("end of an epoch\n")) // it never fails
 		}
 	}
-	must(Run(t.Context(), c))(t)
+	must(f.runHere(t.Context(), c))(t)
 
 	assessment := regexp.MustCompile(`saved model: |event=assessment`).FindIndex(shown.text)
 	if assessment == nil || regexp.MustCompile("end of an epoch").Match(shown.text[assessment[0]:]) {
