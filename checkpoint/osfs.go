@@ -13,8 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// OS returns the operating system's file system. It opens only regular files, and follows no symbolic link from a
-// file's directory to the outside.
+// OS returns the operating system's file system. It opens only regular files. It follows a symbolic link out of a
+// file's directory only for reading, and only into a store such as that of git-annex, DVC or Nix.
 //
 // The hold of MkdirTemp is a lock on a file in the directory. The kernel releases it when the process exits, even after kill
 // -9, and other processes see that, over NFS also on other hosts. Where locks are unsupported, no directory is considered abandoned.

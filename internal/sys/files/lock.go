@@ -23,7 +23,7 @@ const advisoryLocks = runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && 
 // The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks. On a network
 // file system, a lock may exclude only the processes of the same host.
 func Lock(path string, flag int) (io.Closer, error) {
-	if err := checkLockFile(path); err != nil {
+	if err := prepareLockFile(path); err != nil {
 		return io.NopCloser(nil), err
 	}
 	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o666))
@@ -35,11 +35,34 @@ func LockShared(path string) (io.Closer, error) {
 	if !advisoryLocks {
 		return io.NopCloser(nil), errors.ErrUnsupported
 	}
-	if err := checkLockFile(path); err != nil {
+	if err := prepareLockFile(path); err != nil {
 		return io.NopCloser(nil), err
 	}
 	l := flock.New(path, flock.SetFlag(os.O_RDONLY))
 	return l, lockError(l.TryRLock())
+}
+
+// awaitLock creates a file if necessary, and waits for an exclusive lock on it. On a file system without locks, it
+// locks nothing.
+func awaitLock(path string) (io.Closer, error) {
+	if err := checkLockFile(path); err != nil {
+		return nil, err
+	}
+	l := flock.New(path, flock.SetFlag(os.O_RDWR|os.O_CREATE), flock.SetPermissions(0o666))
+	err := WhileBusy(l.Lock) // the previous holder may be removing the file
+	if err = lockError(true, err); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return nil, err
+	}
+	return l, nil
+}
+
+// prepareLockFile is like checkLockFile, but first replaces a link as [Root.OpenFile] does.
+func prepareLockFile(path string) error {
+	root, name := rootOf(path)
+	if err := root.detach(name, 0); err != nil {
+		return root.failed(name, err)
+	}
+	return checkLockFile(path)
 }
 
 // checkLockFile rejects a link, through which a lock would create or lock another file, and a pipe.

@@ -2,11 +2,9 @@ package files
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 )
 
@@ -14,8 +12,9 @@ import (
 // itself is trusted, and may contain symbolic links. Below it, these rules apply:
 //
 //   - Only regular files are opened. A named pipe would block, and a device may never end.
-//   - A link is followed for reading if it stays below the directory, or if it leads to a blob: see [isBlob].
-//   - No link is followed for writing.
+//   - A link is followed for reading if it stays below the directory, or if it leads to a file in a store such as that
+//     of git-annex, or in a trusted directory: see links.go.
+//   - No link is followed for writing. A link to a file that may be read is first replaced with a copy of that file.
 //
 // Every error is an [*fs.PathError] with the whole path.
 type Root string
@@ -47,6 +46,11 @@ func (r Root) ReadFile(name string, limit int64) ([]byte, error) {
 
 // OpenFile is like [os.OpenFile] for a name that is relative to the root.
 func (r Root) OpenFile(name string, flag int, perm fs.FileMode) (f *os.File, err error) {
+	if flag != os.O_RDONLY && flag&os.O_EXCL == 0 {
+		if err := r.detach(name, perm); err != nil {
+			return nil, r.failed(name, err)
+		}
+	}
 	err = WhileBusy(func() error {
 		dir, below, err := r.locateRegular(name, flag != os.O_RDONLY)
 		if err != nil {
@@ -86,7 +90,7 @@ func (r Root) CheckFile(name string) error {
 	return r.refused(name, err)
 }
 
-// CheckLinks is like CheckFile, but accepts any type of file, such as a directory.
+// CheckLinks is like CheckFile, but accepts any type of file. A directory must be below the root.
 func (r Root) CheckLinks(name string) error {
 	_, _, err := r.locate(name, false)
 	return r.refused(name, err)
@@ -194,6 +198,15 @@ func (r Root) locate(name string, write bool) (dir, below string, err error) {
 	case write:
 		return "", "", errWriteViaLink
 	}
+	dir, below, err = r.follow(name)
+	if err != nil && !r.hasLink(name) { // a writer has replaced the link meanwhile
+		return r.dir(), filepath.Clean(name), nil
+	}
+	return dir, below, err
+}
+
+// follow is the part of locate for reading a name that has a link.
+func (r Root) follow(name string) (dir, below string, err error) {
 	if dir, err = Resolve(r.dir()); err != nil {
 		return "", "", WithoutPath(err)
 	}
@@ -204,11 +217,14 @@ func (r Root) locate(name string, write bool) (dir, below string, err error) {
 	if below, err := filepath.Rel(dir, target); err == nil && filepath.IsLocal(below) {
 		return dir, below, nil
 	}
-	if isBlob(target, dir) {
-		return filepath.Dir(target), filepath.Base(target), nil
+	spelled, err := spell(dir, filepath.Join(dir, name))
+	if err != nil {
+		return "", "", err
 	}
-	return "", "", Refusal(fmt.Sprintf("a symbolic link leads out of the directory, to %s (if that is intended, "+
-		"replace the link with a copy; to use another disk, link to a whole model, run or RUN/checkpoints)", target))
+	if named, err := Resolve(spelled); err != nil || named != target { // ".." has followed a link to a directory
+		spelled = ""
+	}
+	return filepath.Dir(target), filepath.Base(target), exit{dir, spelled, target}.check()
 }
 
 // hasLink reports whether a local name, or one of its directories below the root, is a symbolic link.
@@ -238,17 +254,4 @@ func Resolve(path string) (string, error) {
 		work, err = filepath.EvalSymlinks(work) // path may begin with ".."
 	}
 	return filepath.Join(work, path), err
-}
-
-// hashedBlob matches the path of a file that is named by the hash of its content, in a directory "blobs" or in a
-// subdirectory that is named by the start of the hash.
-var hashedBlob = regexp.MustCompile(`/blobs/([0-9a-f]{2}/)?(sha256-)?([0-9a-f]{40}|[0-9a-f]{64})$`)
-
-// isBlob reports whether a link in root leads to a blob, as in the cache of the Hugging Face Hub and in Ollama's store.
-// Only someone who knows a blob's hash can link to it. A snapshot in the Hub's cache may use any blob of its
-// repository. Both paths are resolved.
-func isBlob(target, root string) bool {
-	target, root = filepath.ToSlash(target), filepath.ToSlash(root)
-	repository, found := strings.CutSuffix(filepath.ToSlash(filepath.Dir(target)), "/blobs")
-	return hashedBlob.MatchString(target) || found && strings.HasPrefix(root, repository+"/snapshots/")
 }

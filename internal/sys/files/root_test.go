@@ -78,10 +78,10 @@ func TestARootFollowsOnlyOrdinaryLinks(t *testing.T) {
 
 func TestNothingIsWrittenOrLockedThroughALink(t *testing.T) {
 	t.Parallel()
-	dir := makeTree(t, "private/key", "run/file", "run/in -> file", "run/out -> ../private/key",
+	dir := makeTree(t, "private/key", "run/sub/file", "run/in -> sub", "run/out -> ../private/key",
 		"run/dangling -> ../private/new", "run/folder -> ../private")
 	root := Root(filepath.Join(dir, "run"))
-	for _, name := range []string{"in", "out", "dangling", "folder/new"} {
+	for _, name := range []string{"in/file", "out", "dangling", "folder/new"} {
 		if _, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666); !IsRefusal(err) {
 			t.Errorf("writing %s: %v", name, err)
 		}
