@@ -6,11 +6,12 @@
 // flags; it embeds [Main] for the streams and the environment. No other package exits the process or reads the following variables.
 // Libraries read only those of outside conventions, such as HF_* in package hub and AWS_* for buckets.
 //
-//	DLNODE_DATA    cache directory for downloaded datasets (default dlnode in the user's cache directory)
-//	DLNODE_SECRET  cluster secret, unless --secret-file is given
-//	DLNODE_CPU     kernels to use: avx512, avx2, neon or generic (default the fastest; all are bit-identical)
-//	NO_COLOR       disables color on terminals
-//	SLURM_*        the tasks, CPUs and memory of a Slurm job, for train and run
+//	DLNODE_DATA          cache directory for downloaded datasets (default dlnode in the user's cache directory)
+//	DLNODE_SECRET        cluster secret, unless --secret-file is given
+//	DLNODE_CPU           kernels to use: avx512, avx2, neon or generic (default the fastest; all are bit-identical)
+//	DLNODE_TRUSTED_DIRS  directories to whose files a model or a run may link, separated as in PATH
+//	NO_COLOR             disables color on terminals
+//	SLURM_*              the tasks, CPUs and memory of a Slurm job, for train and run
 //
 // Three tables describe all commands: help_examples.go has their examples, help_flags.go groups their flags, and
 // completion.go has the values of flags. The help, the manual pages and docs/reference/commands.md are generated from
@@ -37,6 +38,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime/debug"
 	"slices"
@@ -50,6 +52,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/sys/cores"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
@@ -146,6 +149,23 @@ func (m *Main) prepare() error {
 			return usage("DLNODE_CPU: %w", err)
 		}
 	}
+	return m.trustDirs()
+}
+
+// trustDirs lets models and runs link into the directories that the user has named. A relative path is rejected, since
+// it would trust whatever directory a command is started in.
+func (m *Main) trustDirs() error {
+	var dirs []string
+	for _, dir := range filepath.SplitList(m.getenv(files.TrustVariable)) {
+		if dir == "" {
+			continue
+		}
+		if !filepath.IsAbs(dir) {
+			return usage("%s: %q is a relative path (specify absolute paths)", files.TrustVariable, dir)
+		}
+		dirs = append(dirs, dir)
+	}
+	files.Trust(dirs)
 	return nil
 }
 

@@ -25,10 +25,11 @@ const rootHelp = "dlnode trains a neural network on one machine or many. Nodes m
 	"          nodes as local processes, and restarts those that die."
 
 const rootFooter = "Environment:\n" +
-	"  DLNODE_DATA    cache directory for downloaded datasets\n" +
-	"  DLNODE_SECRET  cluster secret, unless --secret-file is given\n" +
-	"  DLNODE_CPU     kernels: avx512, avx2, neon or generic (default the fastest; all are bit-identical)\n" +
-	"  NO_COLOR       disables color on terminals\n\n" +
+	"  DLNODE_DATA          cache directory for downloaded datasets\n" +
+	"  DLNODE_SECRET        cluster secret, unless --secret-file is given\n" +
+	"  DLNODE_CPU           kernels: avx512, avx2, neon or generic (default the fastest; all are bit-identical)\n" +
+	"  DLNODE_TRUSTED_DIRS  directories to whose files a model or a run may link, separated as in PATH\n" +
+	"  NO_COLOR             disables color on terminals\n\n" +
 	"Exit codes:\n" +
 	"  0  success, or the node stopped on request\n" +
 	"  1  transient failure (try again), or a check found a difference\n" +
