@@ -197,6 +197,27 @@ func TestPixelsAreDividedOnce(t *testing.T) {
 	}
 }
 
+func TestExternalDataMayBeInTheCacheOfDVC(t *testing.T) {
+	dir, object := t.TempDir(), ".dvc/cache/5e/"+strings.Repeat("5e", 15)
+	if err := os.CopyFS(dir, fstest.MapFS{object: {Data: []byte("tensors")}, "model/m.onnx": {}}); err != nil {
+		t.Fatal(err)
+	}
+	link := filepath.Join(dir, "model", "m.data")
+	if err := os.Symlink(filepath.Join(dir, object), link); err != nil {
+		t.Skip(err)
+	}
+	if _, err := os.Readlink(link); err != nil { // Wine creates none, and reports no error
+		t.Skip(err)
+	}
+	files, err := ExternalData(filepath.Join(dir, "model", "m.onnx"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if data, err := fs.ReadFile(files, "m.data"); string(data) != "tensors" {
+		t.Errorf("got %q, %v", data, err)
+	}
+}
+
 // The cache of the Hugging Face Hub has links to blobs. Other links must stay in the model's directory.
 func TestExternalDataFollowsTheLinkOfTheModel(t *testing.T) {
 	dir := t.TempDir()

@@ -10,7 +10,7 @@ import (
 
 // ExternalData returns the files from which the ONNX file at path may read tensors: those in its directory or below it. As in ONNX
 // Runtime, a symbolic link must lead to that directory, or to the directory that path itself links to. The cache of the Hugging Face
-// Hub consists of such links.
+// Hub consists of such links. Like any file of a model, a link may also lead into a store such as that of git-annex.
 func ExternalData(path string) (fs.FS, error) {
 	dir, err := files.Resolve(filepath.Dir(path))
 	if err != nil {
@@ -37,5 +37,10 @@ func (d modelDirectory) Open(name string) (fs.File, error) {
 			return files.Root(dir).Open(below)
 		}
 	}
-	return nil, fmt.Errorf("external data file %q links to %s, outside of the model's directory: replace the link with a copy", name, path)
+	f, err := files.Root(d.own).Open(name)
+	if err != nil {
+		const text = "external data file %q is outside of the model's directory: %w"
+		return nil, fmt.Errorf(text, name, files.WithoutPath(err))
+	}
+	return f, nil
 }
