@@ -114,7 +114,7 @@ func (d Dir) Inherit(trial int, inputs rundir.Dir) error {
 }
 
 // linkDir atomically creates a directory with hard links to the files of another. That only saves a copy, so it does nothing on a file
-// system without such links.
+// system without such links, or if a file is a symbolic link, whose text would mean another file in the new directory.
 func linkDir(from, to string) error {
 	partial := filepath.Join(filepath.Dir(to), ".link-"+filepath.Base(to))
 	entries, err := os.ReadDir(from)
@@ -122,6 +122,9 @@ func linkDir(from, to string) error {
 		return err
 	}
 	for _, e := range entries {
+		if !e.Type().IsRegular() {
+			return files.RemoveAll(partial)
+		}
 		if err := os.Link(filepath.Join(from, e.Name()), filepath.Join(partial, e.Name())); err != nil && !errors.Is(err, fs.ErrExist) {
 			return files.RemoveAll(partial)
 		}
