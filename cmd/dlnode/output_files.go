@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // makeFolderOf creates the parent directories of an output file.
@@ -39,6 +41,9 @@ func existsAlready(path string) error {
 func writeInPlace(path string, content []byte) error {
 	if err := makeFolderOf(path); err != nil {
 		return err
+	}
+	if files.IsStoredObject(path) {
+		return files.Replace(path, content)
 	}
 	return os.WriteFile(path, content, 0o666)
 }

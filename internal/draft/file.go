@@ -275,6 +275,9 @@ func rewriteJob(path, old, text string) error {
 	if now, err := files.ReadFile(target, files.MaxText); err != nil || string(now) != old {
 		return cmp.Or(err, fmt.Errorf("%s was edited meanwhile, and is left as it is", path))
 	}
+	if files.IsStoredObject(path) {
+		return files.Replace(path, []byte(text))
+	}
 	return files.ReplaceAs(target, []byte(text), info.Mode().Perm(), -1)
 }
 

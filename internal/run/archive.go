@@ -33,7 +33,7 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	isOther := func(path string) bool { // an older checkpoint
 		return rundir.StoreOf(path) == filepath.Clean(dir.Checkpoints()) && path != filepath.Clean(newest.Newest.Path) && path != filepath.Clean(store.Path(newest.ID, 0))
 	}
-	var opened []*os.File // open all files before writing any, since the node may remove the checkpoint meanwhile
+	var opened []archivedFile // open all files before writing any, since the node may remove the checkpoint meanwhile
 	defer func() {
 		for _, f := range opened {
 			_ = f.Close() // it was only read
@@ -53,12 +53,12 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 			return fs.SkipDir
 		case err == nil && path == filepath.Clean(dir.Checkpoints()) && e.Type() == fs.ModeSymlink:
 			return filepath.WalkDir(path+throughLink, visit) // the user has moved the checkpoints
-		case err != nil || skipped || !e.Type().IsRegular():
+		case err != nil || skipped || !isArchived(path, e):
 			return err
 		}
 		f, err := files.OpenStored(path)
 		if err == nil {
-			opened = append(opened, f)
+			opened = append(opened, archivedFile{f, path})
 		}
 		return err
 	}
@@ -75,13 +75,27 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	return archive.Close()
 }
 
+// An archivedFile is an open file of a run.
+type archivedFile struct {
+	*os.File
+	path string // in the run; the file has another name if this path is a link
+}
+
+// isArchived reports whether an entry of a run is a regular file, or a link to a file that the run may read.
+func isArchived(path string, e fs.DirEntry) bool {
+	if e.Type() == fs.ModeSymlink {
+		return files.Exists(path) && files.CheckStored(path) == nil
+	}
+	return e.Type().IsRegular()
+}
+
 // addFile adds a file below root with the size that it has now; a journal may grow.
-func addFile(archive *tar.Writer, root string, f *os.File) error {
+func addFile(archive *tar.Writer, root string, f archivedFile) error {
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
-	name, err := filepath.Rel(root, f.Name())
+	name, err := filepath.Rel(root, f.path)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+)
+
+// annex moves each file at or below a name into the store of the workplace, and leaves a link, as git annex add does.
+func (w workplace) annex(name string) {
+	check(w.t, filepath.WalkDir(w.path(name), func(path string, e fs.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		check(w.t, err)
+		key := fmt.Sprintf("SHA256-s%d--%x", len(content), sha256.Sum256(content))
+		object := w.path(".git/annex/objects/Xk/7p/" + key + "/" + key)
+		text, err := filepath.Rel(filepath.Dir(path), object)
+		check(w.t, errors.Join(err, os.MkdirAll(filepath.Dir(object), 0o777)))
+		return errors.Join(os.Rename(path, object), os.Symlink(text, path))
+	}))
+}
+
+// mustKeepObjects runs a command that must succeed without changing the store, and returns its standard output.
+func (w workplace) mustKeepObjects(command string) string {
+	w.t.Helper()
+	before := contentsOf(w.t, w.path(".git"))
+	stdout := w.must(strings.Fields(command)...)
+	if !maps.Equal(before, contentsOf(w.t, w.path(".git"))) {
+		w.t.Fatalf("dlnode %s has changed the annex", command)
+	}
+	return stdout
+}
+
+func TestEveryCommandWorksOnAnnexedFiles(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, foreign := range foreignDirs {
+		t.Run(foreign.dir, func(t *testing.T) {
+			t.Parallel()
+			w := newWorkplace(t)
+			if foreign.make != "" {
+				w.must(strings.Fields(foreign.make)...)
+			}
+			for _, command := range foreign.uses {
+				if command != "status sent" { // it fails unless a node is running
+					w.annex(foreign.dir)
+					w.mustKeepObjects(command)
+				}
+			}
+		})
+	}
+}
+
+func TestAnAnnexedRunIsResumedAndArchived(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t)
+	w.must(strings.Fields("train rows.yaml --dir sent" + quickly)...)
+	journal, err := os.ReadFile(w.path("sent/journal.jsonl"))
+	check(t, err)
+	w.annex("sent")
+	w.mustKeepObjects("train longer.yaml --dir sent" + quickly)
+	longer, err := os.ReadFile(w.path("sent/journal.jsonl"))
+	if len(longer) <= len(journal) || !strings.HasPrefix(string(longer), string(journal)) {
+		t.Errorf("the journal does not continue the annexed one: %v\n%s", err, longer)
+	}
+	w.annex("sent")
+	archive := w.mustKeepObjects("checkpoint tar --run sent")
+	if !strings.Contains(archive, "/model.safetensors\x00") || strings.Contains(archive, "SHA256-s") {
+		t.Errorf("the archive lacks the model, or has the name of an object (%d bytes)", len(archive))
+	}
+}
+
+func TestAnExportHasOnlyTheAnnexedLicenseOfItsOwnModel(t *testing.T) {
+	t.Parallel()
+	w, other := newWorkplace(t), workplace{t, t.TempDir()}
+	writeFile(t, other.dir, "letter", "private")
+	other.annex("letter")
+	object, err := files.Resolve(other.path("letter"))
+	check(t, err)
+	w.annex("base")
+	w.mustKeepObjects("train" + tinyChats)
+	w.mustKeepObjects("export runs/chats out/")
+	if license, err := os.ReadFile(w.path("out/LICENSE")); string(license) != "the license\n" {
+		t.Errorf("the exported license is %q: %v", license, err)
+	}
+	for _, target := range []string{object, other.path("letter")} {
+		check(t, errors.Join(os.Remove(w.path("base/LICENSE")), os.Symlink(target, w.path("base/LICENSE"))))
+		out := t.TempDir()
+		_, stderr, code := w.try("export", "runs/chats", out+"/")
+		if code != codeDone || files.Exists(filepath.Join(out, "LICENSE")) || !strings.Contains(stderr, "leads out") {
+			t.Errorf("a link to %s: exit code %d: %s", target, code, stderr)
+		}
+	}
+}
+
+func TestAnOutputReplacesALinkToAnObject(t *testing.T) {
+	t.Parallel()
+	w := workplace{t, t.TempDir()}
+	writeFile(t, w.dir, "grid.png", "old")
+	w.annex("grid.png")
+	before := contentsOf(t, w.path(".git"))
+	check(t, writeInPlace(w.path("grid.png"), []byte("new")))
+	if files.IsLink(w.path("grid.png")) || !maps.Equal(before, contentsOf(t, w.path(".git"))) {
+		t.Error("the output was written through the link")
+	}
+}
