@@ -139,8 +139,12 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 	}
 	t.file.AddedTokens = added
 	var raw, normalized, special []*addedToken
+	var long, longNormalized longTokens
 	for _, a := range added {
-		if err := t.prepareAdded(a); err != nil {
+		if err := long.add("added_tokens", len(a.Content)); err != nil {
+			return err
+		}
+		if err := t.prepareAdded(a, &longNormalized); err != nil {
 			return err
 		}
 		for int(a.ID) >= len(t.tokens) {
@@ -176,16 +180,16 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 	return nil
 }
 
-// prepareAdded checks the length of an added token, and records what the normalizer makes of it.
-func (t *Tokenizer) prepareAdded(a *addedToken) error {
-	if err := checkSearched("added_tokens", len(a.Content)); err != nil || !a.Normalized || t.file.Normalizer == nil {
-		return err
+// prepareAdded records what the normalizer makes of an added token, and counts that text in long.
+func (t *Tokenizer) prepareAdded(a *addedToken, long *longTokens) error {
+	if !a.Normalized || t.file.Normalizer == nil {
+		return nil
 	}
 	text := string(t.file.Normalizer.normalize(nil, []byte(a.Content)))
 	if text != a.Content {
 		t.changed[a.ID] = text
 	}
-	return checkSearched("added_tokens, after the normalizer", len(text))
+	return long.add("added_tokens, after the normalizer", len(text))
 }
 
 // MarshalJSON returns the tokenizer.json. Equal tokenizers are encoded identically.

@@ -2,7 +2,6 @@ package tokenizer
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"regexp/syntax"
 	"slices"
@@ -19,6 +18,13 @@ const (
 	maxSearched     = 1 << 10 // bytes of a token that is searched for at each position of a text; about 100
 	maxAffixes      = 1 << 10 // special tokens around a text; 3
 	maxInstructions = 1 << 8  // of a compiled regular expression; about 10
+)
+
+// Added tokens may exceed maxSearched within these limits, in bytes. A position of a text costs one lookup for each
+// length of a token, so the long tokens together cost at most as much as those of all shorter lengths.
+const (
+	maxAdded     = 1 << 16                       // of one token, which the normalizer may multiply by maxGrowth
+	maxLongAdded = maxSearched * maxSearched / 2 // of all tokens that exceed maxSearched
 )
 
 var errAffixes = fmt.Errorf("more than %d special tokens surround a text", maxAffixes)
@@ -44,13 +50,29 @@ func (f *file) checkLimits() error {
 	case *wordPiece: // it does not search in longer words
 		longest = min(m.longest, utf8.UTFMax*min(m.MaxWord, maxSearched))
 	}
-	return checkSearched("model", longest)
+	return checkSearched("model", longest, maxSearched)
 }
 
 // checkSearched returns an error if a token of some bytes is too long to be searched for.
-func checkSearched(section string, size int) error {
-	if size > maxSearched {
-		return fmt.Errorf("%s: a token has %d bytes, the limit is %d", section, size, maxSearched)
+func checkSearched(section string, size, limit int) error {
+	if size > limit {
+		return fmt.Errorf("%s: a token has %d bytes, the limit is %d (shorten the token)", section, size, limit)
+	}
+	return nil
+}
+
+// longTokens is the number of bytes in the added tokens that exceed maxSearched.
+type longTokens int
+
+// add counts an added token of some bytes, and returns an error if it exceeds a limit.
+func (l *longTokens) add(section string, size int) error {
+	if err := checkSearched(section, size, maxAdded); err != nil || size <= maxSearched {
+		return err
+	}
+	*l += longTokens(size)
+	if *l > maxLongAdded {
+		const text = "%s: the tokens of more than %d bytes together exceed the limit of %d bytes (shorten some)"
+		return fmt.Errorf(text, section, maxSearched, maxLongAdded)
 	}
 	return nil
 }
@@ -186,24 +208,23 @@ func (p *precompiled) growth() float64 {
 	return most
 }
 
-// checkLinear returns an error unless all matches of a regular expression can be found in linear time. One search is
-// always linear. But it may read far beyond the match that it returns, as a*b|a does, and the next reads that again.
-func checkLinear(expression string) error {
+// compileBounded compiles a regular expression, unless it has too many instructions. rereads reports whether a search
+// may read any number of characters beyond the match that it returns. Such an expression needs an [automaton].
+func compileBounded(expression string) (program *syntax.Prog, rereads bool, err error) {
 	tree, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
-		return err
+		return nil, false, err
 	}
 	tree = tree.Simplify() // a{2,} becomes aa+
-	program, err := syntax.Compile(tree)
-	switch {
-	case err != nil:
-		return err
-	case len(program.Inst) > maxInstructions:
-		return fmt.Errorf("it compiles to %d instructions, the limit is %d", len(program.Inst), maxInstructions)
-	case !loopsAtEnd(tree, true):
-		return errors.New("its time could be quadratic, since something has to follow a repetition without a limit")
+	program, err = syntax.Compile(tree)
+	if err != nil {
+		return nil, false, err
 	}
-	return nil
+	if n := len(program.Inst); n > maxInstructions {
+		const text = "it compiles to %d instructions, the limit is %d (use fewer alternatives, or + instead of a count)"
+		return nil, false, fmt.Errorf(text, n, maxInstructions)
+	}
+	return program, !loopsAtEnd(tree, true), nil
 }
 
 // loopsAtEnd reports whether a match can end after each pass through an unlimited repetition. atEnd tells whether it

@@ -30,8 +30,12 @@ func TestFilesWhoseWorkIsOutOfProportionAreRejected(t *testing.T) {
 	for _, d := range strings.Split("0123456789", "") {
 		digits = append(digits, replacing(d, "<"+d+">"))
 	}
-	added := func(content string) string {
-		return fmt.Sprintf(`"added_tokens": [{"id": 2, "content": %q, "normalized": true}]`, content)
+	added := func(contents ...string) string {
+		var tokens []string
+		for _, content := range contents {
+			tokens = append(tokens, fmt.Sprintf(`{"id": 2, "content": %q, "normalized": true}`, content))
+		}
+		return `"added_tokens": [` + strings.Join(tokens, ",") + "]"
 	}
 	for _, c := range []struct{ sections, want string }{
 		{normalizer(times(12, replacing("a", "aa"))...), ""},
@@ -44,8 +48,14 @@ func TestFilesWhoseWorkIsOutOfProportionAreRejected(t *testing.T) {
 		{sequence("decoder", "decoders", times(13, replacing("a", "aa"))...), "decoder: " + grows},
 		{`"model": {"type": "BPE", "vocab": {}, "merges": [], "end_of_word_suffix": "` + long + `"}`, grows},
 		{normalizer(times(2000, `{"type": "Strip"}`)...), "2001 components, the limit is 1024"},
-		{added(long), "added_tokens: a token has 5000 bytes, the limit is 1024"},
-		{added("aa") + "," + normalizer(replacing("a", long[:600])), "after the normalizer: a token has 1200 bytes"},
+		{added(long), ""},
+		{added("aa") + "," + normalizer(replacing("a", long[:600])), ""},
+		{added(strings.Repeat(long, 14)), "added_tokens: a token has 70000 bytes, the limit is 65536"},
+		{added(long) + "," + normalizer(replacing("a", long[:14])), "after the normalizer: a token has 70000 bytes"},
+		{added(times(104, long)...), ""},
+		{added(times(105, long)...), "together exceed the limit of 524288 bytes"},
+		{added(times(105, "aa")...) + "," + normalizer(replacing("a", long[:2500])), "normalizer: the tokens of more"},
+		{normalizer(`{"type": "Replace", "pattern": {"Regex": "a{1000}b|a"}, "content": ""}`), "the limit is 256"},
 		{`"model": {"type": "Unigram", "unk_id": 0, "vocab": [["` + long + `", 0]]}`, "model: a token has 5000 bytes"},
 		{sequence("post_processor", "processors",
 			times(513, `{"type": "BertProcessing", "cls": ["a", 0], "sep": ["b", 1]}`)...), "more than 1024 special"},
@@ -57,14 +67,25 @@ func TestFilesWhoseWorkIsOutOfProportionAreRejected(t *testing.T) {
 	}
 }
 
-func TestOnlyPatternsWithLinearTimeAreAccepted(t *testing.T) {
-	for expression, linear := range map[string]bool{
-		" {2,}": true, "[0-9]{1,3}": true, "[a-z]+|[0-9]+": true, " ?[a-z]+[0-9]*": true, "(ab)+c?": true,
-		"a*b|a": false, "a(a*b)?": false, "(a+b|a)+": false, "a{1000}b|a": false,
+func TestOnlyPatternsThatRereadNeedTheAutomaton(t *testing.T) {
+	for expression, want := range map[string]bool{
+		" {2,}": false, "[0-9]{1,3}": false, "[a-z]+|[0-9]+": false, " ?[a-z]+[0-9]*": false, "(ab)+c?": false,
+		"a*b|a": true, "a(a*b)?": true, "(a+b|a)+": true, " +\n": true,
 	} {
-		if _, err := simple(expression); (err == nil) != linear {
-			t.Errorf("%q: %v", expression, err)
+		if _, rereads, err := compileBounded(expression); err != nil || rereads != want {
+			t.Errorf("%q: got %t, %v", expression, rereads, err)
 		}
+	}
+}
+
+func TestALongAddedTokenIsFound(t *testing.T) {
+	long := strings.Repeat("ab", 1000)
+	tok, err := Parse(withSections(fmt.Sprintf(`"added_tokens": [{"id": 2, "content": %q}]`, long)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := tok.Encode(nil, "b"+long+long[1:], false); !slices.Equal(got, []int32{1, 2, 0}) {
+		t.Errorf("got %v", got)
 	}
 }
 

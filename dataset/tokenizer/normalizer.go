@@ -128,17 +128,18 @@ type replace struct {
 	kind
 	Pattern pattern `json:"pattern"`
 	Content string  `json:"content"`
-	find    finder
+	matcher matcher
 }
 
 func (r *replace) check() (err error) {
-	r.find, err = r.Pattern.finder()
+	r.matcher, err = r.Pattern.matcher()
 	return err
 }
 
 func (r *replace) normalize(dst, text []byte) []byte {
+	find := r.matcher(text)
 	for at := 0; at < len(text); {
-		start, end := r.find(text, at)
+		start, end := find(text, at)
 		if start < 0 {
 			return append(dst, text[at:]...)
 		}

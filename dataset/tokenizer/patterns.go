@@ -24,6 +24,12 @@ const (
 // finder returns the first match in text that begins at from or later, or -1.
 type finder func(text []byte, from int) (start, end int)
 
+// A matcher is a compiled pattern. It returns the finder for one text.
+type matcher func(text []byte) finder
+
+// always returns the matcher of a finder that works for every text.
+func always(find finder) matcher { return func([]byte) finder { return find } }
+
 func findText(s string) finder {
 	want := []byte(s)
 	return func(text []byte, from int) (start, end int) {
@@ -35,8 +41,8 @@ func findText(s string) finder {
 	}
 }
 
-// finder compiles a pattern.
-func (p pattern) finder() (finder, error) {
+// matcher compiles a pattern.
+func (p pattern) matcher() (matcher, error) {
 	if (p.String == nil) == (p.Regex == nil) {
 		return nil, errors.New("pattern: expected either String or Regex")
 	}
@@ -44,10 +50,10 @@ func (p pattern) finder() (finder, error) {
 		if *p.String == "" {
 			return nil, errors.New("pattern: must not be empty")
 		}
-		return findText(*p.String), nil
+		return always(findText(*p.String)), nil
 	}
-	match := func(end func([]byte, int) int) finder {
-		return func(text []byte, from int) (int, int) { return from, end(text, from) }
+	match := func(end func([]byte, int) int) matcher {
+		return always(func(text []byte, from int) (int, int) { return from, end(text, from) })
 	}
 	switch *p.Regex {
 	case gpt2Pattern:
@@ -66,22 +72,26 @@ func (p pattern) finder() (finder, error) {
 
 // simple compiles regular expressions made of literals, sets, alternatives and repetitions. Classes such as \s match different
 // characters in Go and in Hugging Face, so they are rejected.
-func simple(expression string) (finder, error) {
+func simple(expression string) (matcher, error) {
 	re, err := regexp.Compile(expression)
 	special := strings.ContainsAny(expression, `\.^$`) || strings.Contains(expression, "(?") || strings.Contains(expression, "[:")
 	if err != nil || special || re.Match(nil) {
 		return nil, fmt.Errorf("pattern: %q is not supported (expected the pattern of GPT-2, Llama 3 or Qwen, or one without character classes and anchors)", expression)
 	}
-	if err := checkLinear(expression); err != nil {
+	program, rereads, err := compileBounded(expression)
+	if err != nil {
 		return nil, fmt.Errorf("pattern: %.100q is not supported: %w", expression, err)
 	}
-	return func(text []byte, from int) (int, int) {
+	if rereads {
+		return newAutomaton(program).finderFor, nil
+	}
+	return always(func(text []byte, from int) (int, int) {
 		at := re.FindIndex(text[from:])
 		if at == nil {
 			return -1, -1
 		}
 		return from + at[0], from + at[1]
-	}, nil
+	}), nil
 }
 
 // gpt2Word returns the end of the match of gpt2Pattern at from.

@@ -277,17 +277,17 @@ type split struct {
 	Pattern  pattern  `json:"pattern"`
 	Behavior behavior `json:"behavior"`
 	Invert   bool     `json:"invert"`
-	find     finder
+	matcher  matcher
 }
 
 func (p *split) check() (err error) {
 	if err := p.Behavior.check(); err != nil {
 		return err
 	}
-	p.find, err = p.Pattern.finder()
+	p.matcher, err = p.Pattern.matcher()
 	return err
 }
 
 func (p *split) split(s *stage, text []byte, first bool) {
-	s.cut(text, first, p.find, p.Invert, p.Behavior)
+	s.cut(text, first, p.matcher(text), p.Invert, p.Behavior)
 }
