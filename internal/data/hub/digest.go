@@ -87,7 +87,7 @@ func fileSum(ctx context.Context, path, cache string) (string, error) {
 	if blob := ollamaDigest.FindStringSubmatch(filepath.Base(path)); blob != nil && filepath.Base(filepath.Dir(path)) == "blobs" {
 		return blob[1], nil
 	}
-	if path, err = filepath.Abs(path); err != nil {
+	if path, err = files.Resolve(path); err != nil { // all files of Nix have one time, and a link to them may change
 		return "", err
 	}
 	if cache == "" {

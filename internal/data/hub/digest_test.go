@@ -32,6 +32,28 @@ func TestALargeFileIsReadAgainOnlyIfItsSizeOrTimeChanges(t *testing.T) {
 	}
 }
 
+func TestALinkThatIsPointedToAnotherFileGetsItsHash(t *testing.T) {
+	t.Parallel()
+	dir, cache, at := t.TempDir(), t.TempDir(), time.Unix(1, 0)
+	link := filepath.Join(dir, "model.safetensors")
+	sums := map[string]bool{}
+	for _, name := range []string{"a", "b"} {
+		path := filepath.Join(dir, name)
+		err := errors.Join(os.WriteFile(path, []byte(name), 0o644), os.Truncate(path, rememberedSize))
+		if err = errors.Join(err, os.Chtimes(path, at, at), os.RemoveAll(link)); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Symlink(name, link); err != nil {
+			t.Skip("needs symbolic links: ", err)
+		}
+		sum, err := fileSum(t.Context(), link, cache)
+		if err != nil || sums[sum] {
+			t.Fatalf("the file %s has the SHA-256 of the other one, or the error %v", name, err)
+		}
+		sums[sum] = true
+	}
+}
+
 func TestABlobOfOllamaIsNotHashed(t *testing.T) {
 	t.Parallel()
 	stopped, stop := context.WithCancel(t.Context())
