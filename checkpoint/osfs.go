@@ -109,6 +109,9 @@ func (osFS) Create(path string) (File, error) {
 
 func (osFS) Open(path string) (io.ReadCloser, int64, error) {
 	f, err := files.OpenStored(path)
+	if errors.Is(err, fs.ErrNotExist) && files.IsLink(path) { // the checkpoint is not corrupt: its content is elsewhere
+		err = &fs.PathError{Op: "open", Path: path, Err: files.ErrDangling}
+	}
 	if err != nil {
 		return nil, 0, err
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -78,6 +79,42 @@ func TestAnAnnexedRunIsResumedAndArchived(t *testing.T) {
 	archive := w.mustKeepObjects("checkpoint tar --run sent")
 	if !strings.Contains(archive, "/model.safetensors\x00") || strings.Contains(archive, "SHA256-s") {
 		t.Errorf("the archive lacks the model, or has the name of an object (%d bytes)", len(archive))
+	}
+}
+
+// drop deletes the objects of the links in a directory, as git annex drop does.
+func (w workplace) drop(dir string, names ...string) {
+	for _, name := range names {
+		object, err := files.Resolve(filepath.Join(dir, name))
+		check(w.t, errors.Join(err, os.Remove(object)))
+	}
+}
+
+// A clone of a repository has the links of all checkpoints, but often the content of only some.
+func TestACheckpointWithoutItsContentIsNotTakenForCorrupt(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t)
+	w.must(strings.Fields("train rows.yaml --dir sent" + quickly)...)
+	w.must(strings.Fields("train longer.yaml --dir sent" + quickly)...)
+	w.annex("sent")
+	models, err := filepath.Glob(w.path("sent/checkpoints/*/*/model.safetensors"))
+	if err != nil || len(models) < 2 {
+		t.Fatalf("the models are %q (%v)", models, err)
+	}
+	slices.SortFunc(models, func(a, b string) int {
+		return strings.Compare(filepath.Base(filepath.Dir(a)), filepath.Base(filepath.Dir(b)))
+	})
+	w.drop(filepath.Dir(models[0]), "model.safetensors", "manifest.json")
+	for _, command := range []string{"eval sent", "checkpoint ls sent", "train longer.yaml --dir sent" + quickly} {
+		w.must(strings.Fields(command)...)
+	}
+
+	w.drop(filepath.Dir(models[len(models)-1]), "model.safetensors")
+	for _, command := range []string{"eval sent", "train longer.yaml --dir sent" + quickly} {
+		_, stderr, code := w.try(strings.Fields(command)...)
+		if code == codeDone || !strings.Contains(stderr, "git annex get") || !files.IsLink(models[len(models)-1]) {
+			t.Errorf("dlnode %s: exit code %d: %s", command, code, stderr)
+		}
 	}
 }
 

@@ -11,7 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/disk"
 )
 
-const errDangling = Refusal("the target of the symbolic link is missing " +
+// ErrDangling is the [Refusal] of a link to nothing, where a missing file would lead to a wrong conclusion.
+const ErrDangling = Refusal("the target of the symbolic link is missing " +
 	"(restore it, as with git annex get or dvc pull, or remove the link)")
 
 // keptFree is the number of bytes that the copy of a linked file must leave free on its disk.
@@ -25,7 +26,7 @@ func (r Root) detach(name string, perm fs.FileMode) (err error) {
 	}
 	source, err := r.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return errDangling
+		return ErrDangling
 	} else if err != nil {
 		return WithoutPath(err)
 	}
