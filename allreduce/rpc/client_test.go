@@ -143,12 +143,17 @@ func TestSilenceIsATimeout(t *testing.T) {
 
 // The deadline of a Ping may be later than CallTimeout.
 func TestAPingLastsAsLongAsItsDeadline(t *testing.T) {
-	s := serve(t, listen(t), Handlers{Ping: func(context.Context, uint64) ([]byte, error) {
+	const unanswered = 1
+	s := serve(t, listen(t), Handlers{Ping: func(ctx context.Context, incarnation uint64) ([]byte, error) {
+		if incarnation == unanswered {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
 		time.Sleep(100 * time.Millisecond) // as on a machine that swaps
 		return []byte("here"), nil
 	}})
 	c := newClient(t, ClientConfig{CallTimeout: 20 * time.Millisecond})
-	if _, err := c.Ping(t.Context(), s.Addr(), 0); KindOf(err) != Timeout {
+	if _, err := c.Ping(t.Context(), s.Addr(), unanswered); KindOf(err) != Timeout {
 		t.Errorf("without a deadline: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -248,7 +253,7 @@ func TestADonorThatDiesWhileSendingIsUnreachable(t *testing.T) {
 	wait(t, "the request", asked)
 	l.freeze()
 	close(frozen)
-	time.Sleep(20 * time.Millisecond)
+	eventually(t, "a part of the blob has arrived", func() bool { return c.BulkBytes() > 32<<10 })
 	l.cut()
 	if err := wait(t, "the end of the transfer", fetched); KindOf(err) != Unreachable {
 		t.Fatal(err)
@@ -256,7 +261,9 @@ func TestADonorThatDiesWhileSendingIsUnreachable(t *testing.T) {
 }
 
 func TestClosingTheClientEndsItsCalls(t *testing.T) {
+	asked := make(chan struct{})
 	s := serve(t, listen(t), Handlers{Describe: func(ctx context.Context) ([]byte, error) {
+		close(asked)
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}})
@@ -266,7 +273,7 @@ func TestClosingTheClientEndsItsCalls(t *testing.T) {
 		_, err := c.Describe(t.Context(), s.Addr())
 		described <- err
 	}()
-	time.Sleep(20 * time.Millisecond)
+	wait(t, "the request", asked)
 	c.Close()
 	_, ping := c.Ping(t.Context(), s.Addr(), 0)
 	_, fetch := c.Fetch(t.Context(), s.Addr(), FetchRequest{})

@@ -79,6 +79,10 @@
 // after all goroutines have exited; the caller then owns the vectors of an unfinished op again. A member that connects later
 // also receives the note.
 //
+// A note is lost if a link is too slow or a member too busy to pass it within [GroupConfig.Linger]. A member that gets
+// it from no other peer then blames the sender, whose connection has ended. So the caller should ping a blamed node
+// before it treats that node as dead.
+//
 // A silent peer may be frozen or busy. [Group.Progress] reports which peers the group is waiting for, and since when. The
 // caller may ping them, and end the group by [Group.Close], which never blocks.
 //

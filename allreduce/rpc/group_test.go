@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -224,22 +225,46 @@ func TestSeveralGoroutinesMayDeclareAnOpReady(t *testing.T) {
 	}
 }
 
-func TestAGroupMayEndWhileAnOpIsDeclaredReady(t *testing.T) {
-	const linger = 5 * time.Second // so that a member on a busy machine still sends its closing note
+// endWhileReady kills node 0 while the others declare an op ready, and returns their closing notes by their names.
+func endWhileReady(t *testing.T, linger time.Duration) map[string]allreduce.ClosingNote {
+	t.Helper()
 	nodes := newWorld(t, 4, func(c *GroupConfig) { c.Group.Config.SegmentBytes, c.Linger = 16<<10, linger })
 	up(t, nodes)
 	reduce(t, nodes, 1, 10)
 	var all sync.WaitGroup
+	defer all.Wait()
 	for _, n := range nodes[1:] {
-		all.Go(func() { n.giveOpen(n.op(2, 2<<20), 2) })
+		op := n.op(2, 2<<20)
+		all.Go(func() { n.giveOpen(op, 2) })
 	}
 	kill(nodes, 0)
+	notes := map[string]allreduce.ClosingNote{}
 	for _, n := range nodes[1:] {
-		if d := wait(t, "Down of "+n.id, n.down); d.Blame != "node-0" {
-			t.Errorf("%s blames %q: %s", n.id, d.Blame, d.Reason)
-		}
+		notes[n.id] = wait(t, "Down of "+n.id, n.down)
 	}
-	all.Wait()
+	return notes
+}
+
+func TestAGroupMayEndWhileAnOpIsDeclaredReady(t *testing.T) {
+	t.Run("no note is lost", func(t *testing.T) {
+		for id, note := range endWhileReady(t, never) {
+			if note.Blame != "node-0" {
+				t.Errorf("%s blames %q: %s", id, note.Blame, note.Reason)
+			}
+		}
+	})
+	// A member that has lost a note blames its sender, whose own note leads further to the killed node.
+	t.Run("default linger", func(t *testing.T) {
+		notes := endWhileReady(t, 0)
+		for id, note := range notes {
+			for hops := 1; hops < len(notes) && note.Blame != "node-0"; hops++ {
+				note = notes[note.Blame]
+			}
+			if note.Blame != "node-0" {
+				t.Errorf("the notes do not lead from %s to the killed node: %+v", id, notes)
+			}
+		}
+	})
 }
 
 func TestADoneCallbackMayStartTheNextOp(t *testing.T) {
@@ -329,6 +354,7 @@ func TestADoneCallbackMayClose(t *testing.T) {
 	nodes := []*node{newNode(t, 0), newNode(t, 1)}
 	for rank, n := range nodes {
 		n.start(rank, nodes, func(c *GroupConfig) {
+			patient(c)
 			c.Done = func(seq uint64, _ [][]byte, _ uint64, _ []float32) {
 				n.group.Close(allreduce.Orderly, "", "done")
 				n.group.Start(n.op(seq+1, 10)) // dropped
@@ -371,7 +397,7 @@ func TestFramesBeforeAClosingNoteCount(t *testing.T) {
 }
 
 func TestAllMembersMayCloseAtOnce(t *testing.T) {
-	nodes := newWorld(t, 2, nil)
+	nodes := newWorld(t, 2, patient)
 	var all sync.WaitGroup
 	for i := range 16 {
 		all.Go(func() { nodes[i%2].group.Close(allreduce.Broken, "", "enough") })
@@ -384,10 +410,13 @@ func TestAllMembersMayCloseAtOnce(t *testing.T) {
 	}
 }
 
-// patient makes the timeouts of a group longer than any wait of a test, so that they cannot be what ends it.
+// never is a timeout that is longer than any wait of a test.
+const never = time.Minute
+
+// patient sets the timeouts of a group so that they cannot be what ends it, and no closing note is lost.
 func patient(c *GroupConfig) {
-	c.SetupTimeout = time.Minute
-	c.Linger = time.Minute
+	c.SetupTimeout = never
+	c.Linger = never
 }
 
 func TestAllMembersLearnWhichNodeWasKilled(t *testing.T) {
@@ -435,7 +464,7 @@ func kill(nodes []*node, rank int) {
 }
 
 func TestEveryMemberGetsTheClosingNoteOnce(t *testing.T) {
-	nodes := newWorld(t, 4, nil)
+	nodes := newWorld(t, 4, patient)
 	up(t, nodes)
 	nodes[2].group.Close(allreduce.Orderly, "node-9", "a member leaves")
 	nodes[2].group.Close(allreduce.Broken, "node-8", "again")
@@ -451,7 +480,7 @@ func TestEveryMemberGetsTheClosingNoteOnce(t *testing.T) {
 }
 
 func TestClosingTheServerEndsItsGroup(t *testing.T) {
-	nodes := newWorld(t, 2, nil)
+	nodes := newWorld(t, 2, patient)
 	up(t, nodes)
 	nodes[0].server.Close()
 	for _, n := range nodes {
@@ -467,10 +496,14 @@ func TestClosingTheServerEndsItsGroup(t *testing.T) {
 }
 
 func TestAStreamWaitsForItsGroup(t *testing.T) {
-	nodes := []*node{newNode(t, 0), newNode(t, 1)}
-	nodes[0].start(0, nodes, nil)
+	arrived := notify.NewSignal()
+	nodes := []*node{newNode(t, 0), newNodeWith(t, 1, func(groupWait time.Duration) time.Duration {
+		arrived.Send()
+		return groupWait
+	})}
+	nodes[0].start(0, nodes, patient)
 	nodes[0].group.Start(nodes[0].op(1, 5000))
-	time.Sleep(100 * time.Millisecond)
+	wait(t, "the stream", arrived)
 	nodes[1].start(1, nodes, nil)
 	nodes[1].group.Start(nodes[1].op(1, 5000))
 	for _, n := range nodes {
@@ -479,7 +512,8 @@ func TestAStreamWaitsForItsGroup(t *testing.T) {
 }
 
 func TestAStreamOfAnotherViewIsRejected(t *testing.T) {
-	nodes := []*node{newNode(t, 0), newNode(t, 1)}
+	const groupWait = 300 * time.Millisecond
+	nodes := []*node{newNode(t, 0), newNodeWith(t, 1, func(time.Duration) time.Duration { return groupWait })}
 	nodes[1].start(1, nodes, func(c *GroupConfig) { c.Group.Config.Fence[0]++; c.SetupTimeout = time.Minute })
 	start := time.Now()
 	nodes[0].start(0, nodes, func(c *GroupConfig) { c.SetupTimeout = time.Minute })
@@ -574,17 +608,13 @@ func TestBadFramesEndTheGroup(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			nodes := []*node{newNode(t, 0), newNode(t, 1)}
-			nodes[1].start(1, nodes, nil)
+			nodes[1].start(1, nodes, patient)
 			stream, err := openRaw(t, nodes[1], "node-0", fence)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := stream.SendMsg(newMessage(wire)); err != nil {
 				t.Fatal(err)
-			}
-			d := wait(t, "Down", nodes[1].down)
-			if d.Blame != "node-0" || !strings.HasPrefix(d.Reason, want) {
-				t.Fatalf("blames %q: %v", d.Blame, d.Reason)
 			}
 			var f allreduce.Frame
 			for f.Kind != allreduce.Closing { // skip probes
@@ -598,6 +628,10 @@ func TestBadFramesEndTheGroup(t *testing.T) {
 			}
 			if note, err := allreduce.ParseClosingNote(f.Payload); err != nil || note.Blame != "node-0" || note.By != "node-1" {
 				t.Fatalf("got %+v: %v", note, err)
+			}
+			nodes[1].listener.cut()
+			if d := wait(t, "Down", nodes[1].down); d.Blame != "node-0" || !strings.HasPrefix(d.Reason, want) {
+				t.Fatalf("blames %q: %v", d.Blame, d.Reason)
 			}
 		})
 	}
@@ -687,8 +721,7 @@ func TestNoLinkIsOpenedAgainAfterTheEnd(t *testing.T) {
 
 func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
 	t.Parallel()
-	const linger = 500 * time.Millisecond // enough for node 2 to get the note on a busy machine
-	nodes := newWorld(t, 3, func(c *GroupConfig) { c.Linger, c.Group.Config.SegmentBytes = linger, 256<<10 })
+	nodes := newWorld(t, 3, func(c *GroupConfig) { c.Linger, c.Group.Config.SegmentBytes = never, 256<<10 })
 	reduce(t, nodes, 1, 1000)
 	nodes[1].listener.freeze()
 	for _, n := range []*node{nodes[0], nodes[2]} {
@@ -704,7 +737,9 @@ func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
 		t.Fatalf("%+v", before)
 	}
 	nodes[0].group.Close(allreduce.Broken, "node-1", "no answer for 3 s")
+	wait(t, "the note for node-2", nodes[2].group.ending)
 	for _, rank := range []int{0, 2} {
+		nodes[rank].group.cancel()                                // as when Linger has passed
 		d := wait(t, "Down of "+nodes[rank].id, nodes[rank].down) // while node 1 is still connected
 		if d.Blame != "node-1" {
 			t.Errorf("%s blames %q: %v", nodes[rank].id, d.Blame, d.Reason)

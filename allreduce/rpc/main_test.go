@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ type conn struct {
 	once sync.Once
 	thaw chan struct{} // closed by thaw and Close
 	cold chan struct{} // closed by freeze
+
+	muted atomic.Bool // all bytes are lost, in both directions
 }
 
 func listen(t testing.TB) *listener {
@@ -60,12 +63,23 @@ func (l *listener) Accept() (net.Conn, error) {
 // Read blocks while frozen, as in a stopped process.
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.TCPConn.Read(b)
+	for c.muted.Load() && err == nil {
+		_, err = c.TCPConn.Read(b)
+		n = 0
+	}
 	select {
 	case <-c.cold:
 		<-c.thaw
 	default:
 	}
 	return n, err
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	if c.muted.Load() {
+		return len(b), nil
+	}
+	return c.TCPConn.Write(b)
 }
 
 func (c *conn) Close() error {
@@ -110,15 +124,17 @@ type outcome struct {
 	out     []float32
 }
 
-// groupWait is how long the server of a node holds a stream whose group has not started.
-const groupWait = 300 * time.Millisecond
+func newNode(t testing.TB, rank int) *node { return newNodeWith(t, rank, nil) }
 
-func newNode(t testing.TB, rank int) *node {
+// newNodeWith is newNode with a [ServerConfig.Stretch]. Without it, a stream waits for its group until the test ends.
+func newNodeWith(t testing.TB, rank int, stretch func(time.Duration) time.Duration) *node {
 	n := &node{
 		id: fmt.Sprintf("node-%d", rank), listener: listen(t),
 		done: make(chan outcome, 1), down: make(chan allreduce.ClosingNote, 2),
 	}
-	n.server = Serve(ServerConfig{Listener: n.listener, Local: TCP, GroupWait: groupWait, Generation: func() uint64 { return 7 }})
+	n.server = Serve(ServerConfig{
+		Listener: n.listener, Local: TCP, GroupWait: never, Stretch: stretch, Generation: func() uint64 { return 7 },
+	})
 	t.Cleanup(func() { n.close(t) })
 	return n
 }
