@@ -57,51 +57,69 @@ checkpoint: {every_steps: 2}
 `, f.name, f.data, model, f.batch)}
 }
 
-// The memory that dlnode job show predicts is what the process uses beyond one that trains the smallest model on the same
-// data. An eighth is allowed for garbage that is not collected yet.
-func TestMemoryIsAsPredicted(t *testing.T) {
-	needPlainProgram(t)
-	const smallExtra = 5e6 // the peak of the smallest model has 3 to 8 MB that larger ones don't need in addition to their vectors
+// forFootprints runs a subtest for each footprint, with one or two threads.
+func forFootprints(t *testing.T, test func(t *testing.T, net footprint, threads int)) {
 	for i, net := range footprints {
 		for _, threads := range ifFull([]int{1 + i%2}, []int{1, 2}) {
-			agrees := false
-			large, small := math.Inf(1), math.Inf(1) // the lowest peaks so far
-			for attempt := 0; attempt < memoryAttempts && !agrees; attempt++ {
-				predicted, used := memoryOf(t, net.job(net.model), threads)
-				leastPredicted, leastUsed := memoryOf(t, net.job(net.least), threads)
-				large, small = min(large, used), min(small, leastUsed)
-				predicted, used = predicted-leastPredicted, large-small+smallExtra
-				t.Logf("%s, threads %d: predicted %.1f MB, used %.1f MB (%+.1f %%)",
-					net.name, threads, predicted/1e6, used/1e6, 100*(used/predicted-1))
-				agrees = math.Abs(used-predicted) <= predicted/8
-			}
-			if !agrees {
-				t.Errorf("%s, threads %d: the memory used is not within an eighth of the prediction", net.name, threads)
-			}
+			t.Run(fmt.Sprintf("%s/threads=%d", net.name, threads), func(t *testing.T) { test(t, net, threads) })
 		}
 	}
 }
 
-// memoryAttempts is how often a peak is measured before it counts as wrong. On a busy machine the garbage collector
-// falls behind, which can only raise a peak, so the lowest peak of several runs is the one that the program needs.
-const memoryAttempts = 4
+// The prediction of dlnode job show is safe as the limit of a container, however far the garbage collector lags.
+func TestMemoryStaysWithinThePredictedLimit(t *testing.T) {
+	needPlainProgram(t)
+	forFootprints(t, func(t *testing.T, net footprint, threads int) {
+		f := newFleet(t, net.job(net.model))
+		predicted := f.predictedMemory(threads)
+		used := f.peakMemory(threads, fmt.Sprintf("GOMEMLIMIT=%.0f", predicted/10*9)) // as dlnode sets it in a cgroup
+		t.Logf("predicted %.1f MB, used %.1f MB", predicted/1e6, used/1e6)
+		if used > predicted {
+			t.Error("the memory used exceeds the prediction")
+		}
+	})
+}
+
+// The memory that dlnode job show predicts is what the process uses beyond one that trains the smallest model on the
+// same data. An eighth is allowed for garbage. Collections stop the program, so that the garbage does not depend on the
+// machine's load.
+func TestMemoryIsAsPredicted(t *testing.T) {
+	needPlainProgram(t)
+	const withoutLag = "GODEBUG=gcstoptheworld=2"
+	forFootprints(t, func(t *testing.T, net footprint, threads int) {
+		large, small := newFleet(t, net.job(net.model)), newFleet(t, net.job(net.least))
+		predicted := large.predictedMemory(threads) - small.predictedMemory(threads)
+		used := large.peakMemory(threads, withoutLag) - small.peakMemory(threads, withoutLag)
+		t.Logf("predicted %.1f MB, used %.1f MB (%+.1f %%)", predicted/1e6, used/1e6, 100*(used/predicted-1))
+		if math.Abs(used-predicted) > predicted/8 {
+			t.Error("the memory used is not within an eighth of the prediction")
+		}
+	})
+}
 
 var memoryLine = regexp.MustCompile(`(?m)^memory: ([0-9.]+) ([kMG]?B) alone, .*; ([0-9.]+) ([kMG]?B) per additional thread`)
 
-// memoryOf returns what job show predicts, and the peak resident set of a process that has trained the job, in bytes.
-func memoryOf(t *testing.T, j job, threads int) (predicted, used float64) {
+// predictedMemory returns the bytes that job show predicts for one node.
+func (f *fleet) predictedMemory(threads int) float64 {
+	t := f.t
 	t.Helper()
-	f := newFleet(t, j)
 	out := dlnode(t, "job", "show", "--summary", f.job.file)
 	m := memoryLine.FindStringSubmatch(out)
 	if m == nil {
 		t.Fatalf("job show prints no memory:\n%s", out)
 	}
+	return bytesOf(t, m[1], m[2]) + float64(threads-1)*bytesOf(t, m[3], m[4])
+}
+
+// peakMemory trains the job in a process with an environment variable, and returns its peak resident set in bytes.
+func (f *fleet) peakMemory(threads int, variable string) float64 {
+	t := f.t
+	t.Helper()
 	self, err := os.Executable()
 	check(t, err)
 	n := strconv.Itoa(threads)
 	run := exec.Command(self, measureWord, program, "run", "--name", "alone", "--dir", filepath.Join(f.dir, "alone"), "--threads", n, f.job.file)
-	return bytesOf(t, m[1], m[2]) + float64(threads-1)*bytesOf(t, m[3], m[4]), bytesOf(t, output(t, run, "GOMAXPROCS="+n), "B")
+	return bytesOf(t, output(t, run, "GOMAXPROCS="+n, variable), "B")
 }
 
 // measureWord as first argument makes this program run a command and print its peak resident set. The kernel counts the parent's
