@@ -44,6 +44,9 @@ type Env struct {
 
 	bufferBytes int                                        // for tests: size in bytes of the buffer of encoded rows
 	freeSpace   func(dir string) (bytes int64, known bool) // for tests: replaces disk.Free
+
+	sampleRows  int // for tests: the size of the sample of a table that is read in place; 0 means the real size
+	inPlaceRows int // for tests: replaces the constant inPlaceRows, unless it is 0
 }
 
 // Progress reports the progress of work on a file or dataset.

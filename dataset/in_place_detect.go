@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,8 +32,9 @@ func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 	rows := tableDefaults()
 	rows.Path, rows.Partitions, rows.OnBroken = p.path, true, "skip"
 	table, err := rows.openParts(ctx, p.env, p.Target)
+	fewestRows := cmp.Or(p.env.inPlaceRows, inPlaceRows)
 	switch {
-	case !inBucket && (err != nil || table.Len(split.Train) < inPlaceRows || splitColumnIn(table.Columns) != ""):
+	case !inBucket && (err != nil || table.Len(split.Train) < fewestRows || splitColumnIn(table.Columns) != ""):
 		return nil, ctx.Err()
 	case errors.Is(err, parts.ErrNotParquet), errors.Is(err, source.ErrNoTables):
 		return nil, notInPlace(p.path, err.Error())

@@ -72,7 +72,7 @@ func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.T
 func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
 	o := parts.Options{
 		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
-		Kept: env.sampled, Log: env.Log,
+		Kept: env.sampled, Log: env.Log, SampleRows: env.sampleRows,
 	}
 	switch {
 	case numerics.FilesByExtension.In(env.Numerics):

@@ -148,18 +148,24 @@ func sameAsWholeTable(t *testing.T, spec *CSV, n int) {
 	t.Helper()
 	whole := *spec
 	whole.InPlace = false
-	values := func(spec Spec) (all []string) {
+	values := func(spec Spec) []string {
 		train, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
-		for _, s := range readAll(t, train) {
-			all = append(all, fmt.Sprint(s.X, s.Y))
-		}
-		slices.Sort(all)
-		return all
+		return sortedValues(t, train)
 	}
 	got := values(spec)
 	if diff := cmp.Diff(values(&whole), got); diff != "" || len(got) != n {
 		t.Errorf("%d samples, want %d; %s", len(got), n, diff)
 	}
+}
+
+// sortedValues returns the inputs and targets of each sample as a text, sorted.
+func sortedValues(t *testing.T, d Dataset) (all []string) {
+	t.Helper()
+	for _, s := range readAll(t, d) {
+		all = append(all, fmt.Sprint(s.X, s.Y))
+	}
+	slices.Sort(all)
+	return all
 }
 
 func TestEachRowInPlaceIsInOneSplit(t *testing.T) {

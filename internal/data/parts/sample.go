@@ -17,7 +17,7 @@ import (
 // The size of the sample. It determines the preprocessing, so it is part of the numerics.
 const (
 	sampleRows  = 200_000 // that are used
-	mostRead    = 800_000 // rows in the row groups that they are drawn from, unless two of those have more
+	readPerUsed = 4       // their row groups have at most so many times as many rows, unless two of those have more
 	sampleShare = 32      // within these limits, one of so many row groups is read
 	mostClasses = 20      // values of the target for which further row groups are read
 )
@@ -91,12 +91,16 @@ func compareValues(a, b string) int {
 	return cmp.Compare(x, y)
 }
 
+// sampleSize returns the most rows that the sample has.
+func (t *Table) sampleSize() int { return cmp.Or(t.options.SampleRows, sampleRows) }
+
 // sampledGroups returns the row groups that the sample is drawn from: the first, the last, others at even distances,
 // and one for each class that the footers show in none of these.
 func (t *Table) sampledGroups() (chosen []group) {
 	all := t.trainingGroups()
 	each := max(1, t.Len(split.Train)/len(all))
-	n := max(2, (sampleRows+each-1)/each, min(len(all)/sampleShare, mostRead/each))
+	size := t.sampleSize()
+	n := max(2, (size+each-1)/each, min(len(all)/sampleShare, readPerUsed*size/each))
 	n = min(n, len(all))
 	isChosen, seen, first := make([]bool, len(all)), map[string]bool{}, map[string]int{}
 	for k := range n {
@@ -140,7 +144,7 @@ func (t *Table) Sample(ctx context.Context, testSplit float64) (*source.Records,
 			return nil, err
 		}
 		positions, line := g.positions(), g.line()
-		least := max(held[g.first], g.rows-int(int64(g.rows)*sampleRows/int64(read)))
+		least := max(held[g.first], g.rows-int(int64(g.rows)*int64(t.sampleSize())/int64(read)))
 		isWanted := func(at int) bool { return positions[at-line] >= least }
 		err = d.footer.Read(ctx, g.number, d.columns, isWanted, func(some *reader.Table) error {
 			tables = append(tables, source.Named{Table: some, Path: t.pathOf(g.part), Name: g.part.Name})

@@ -143,6 +143,7 @@ type Options struct {
 	Format     reader.Options
 	Kept       *Kept // may be nil
 	Log        *slog.Logger
+	SampleRows int // for tests: replaces sampleRows, unless it is 0
 }
 
 // A Table is a [Binding] whose parts can be read. It is safe for concurrent use.
