@@ -25,9 +25,14 @@ type cache struct {
 	dir   string
 	limit int64
 
+	// changing is held while a file is removed or gets its name, until its entry is up to date. It is locked before mu,
+	// and readers don't wait for it.
+	changing sync.Mutex
+
 	mu      sync.Mutex
 	entries map[string]*entry // by file name
 	size    int64
+	writing int64  // bytes that are reserved for the files being written
 	clock   uint64 // counts the uses of entries
 	wasted  int    // evicted files of which little was read
 }
@@ -37,6 +42,8 @@ type entry struct {
 	used uint64
 	read int64 // bytes
 	pins int   // readers that wait for the file
+
+	doomed bool // the file is being evicted, so it counts as absent
 }
 
 const (
@@ -86,6 +93,9 @@ func (c *cache) has(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entryOf(name)
+	if e.doomed {
+		return false
+	}
 	if e.size == 0 {
 		if info, err := os.Stat(filepath.Join(c.dir, name)); err == nil {
 			c.resize(e, info.Size())
@@ -127,7 +137,9 @@ func (c *cache) read(name string, off int64, dst []byte) (record.Key, error) {
 // put stores a file, and evicts others to stay within the limit.
 func (c *cache) put(name string, digest record.Key, records []byte) (err error) {
 	size := digestSize + int64(len(records))
-	if err := c.makeRoom(size); err != nil {
+	unreserve := c.reserve(size)
+	defer unreserve()
+	if err := c.makeRoom(); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(c.dir, 0o777); err != nil { // the user may have cleared the cache
@@ -149,9 +161,12 @@ func (c *cache) put(name string, digest record.Key, records []byte) (err error) 
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("caching a row group: %w", err)
 	}
+	c.changing.Lock()
+	defer c.changing.Unlock()
 	if err := files.Rename(temp, path); err != nil {
 		return err
 	}
+	unreserve()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entryOf(name)
@@ -160,31 +175,45 @@ func (c *cache) put(name string, digest record.Key, records []byte) (err error) 
 	return nil
 }
 
+// reserve counts some bytes against the limit, until the first call of unreserve.
+func (c *cache) reserve(size int64) (unreserve func()) {
+	add := func(bytes int64) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.writing += bytes
+	}
+	add(size)
+	return sync.OnceFunc(func() { add(-size) })
+}
+
 // hasRoom reports whether a file of some size fits without evicting another.
 func (c *cache) hasRoom(size int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.size+digestSize+size <= c.limit
+	return c.size+c.writing+digestSize+size <= c.limit
 }
 
 // makeRoom evicts the files that were not used for the longest time, and those of held-out records last.
-func (c *cache) makeRoom(size int64) error {
+func (c *cache) makeRoom() error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
 	for {
-		name := c.victim(size)
+		name := c.victim()
 		if name == "" {
 			return nil
 		}
-		if err := c.remove(name); err != nil {
+		if err := c.unlink(name); err != nil {
 			return err
 		}
 	}
 }
 
-// victim returns the next file to evict for one of some size, or "" if there is room or all files are pinned.
-func (c *cache) victim(size int64) (victim string) {
+// victim returns the next file to evict, and marks it as doomed. It returns "" if the files being written have room, or
+// if all files are pinned.
+func (c *cache) victim() (victim string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.size+size <= c.limit {
+	if c.size+c.writing <= c.limit {
 		return ""
 	}
 	least := ^uint64(0)
@@ -197,8 +226,11 @@ func (c *cache) victim(size int64) (victim string) {
 			victim, least = name, rank
 		}
 	}
-	if e := c.entries[victim]; e != nil && e.read > 0 && e.read < e.size/8 {
-		c.wasted++
+	if e := c.entries[victim]; e != nil {
+		e.doomed = true
+		if e.read > 0 && e.read < e.size/8 {
+			c.wasted++
+		}
 	}
 	return victim
 }
@@ -212,11 +244,21 @@ func (c *cache) isThrashing() bool {
 }
 
 func (c *cache) remove(name string) error {
-	if err := files.Remove(filepath.Join(c.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("freeing space in the cache: %w", err)
-	}
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	return c.unlink(name)
+}
+
+// unlink removes a file. The caller holds c.changing.
+func (c *cache) unlink(name string) error {
+	err := files.Remove(filepath.Join(c.dir, name))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.resize(c.entryOf(name), 0)
+	e := c.entryOf(name)
+	e.doomed = false
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("freeing space in the cache: %w", err)
+	}
+	c.resize(e, 0)
 	return nil
 }

@@ -1,0 +1,73 @@
+package parts
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"testing"
+)
+
+// A peer answers requests from a set, as another node does.
+type peer struct{ *Set }
+
+func (p peer) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
+	return len(dst), p.lend(ctx, name, off, dst, check)
+}
+
+// lend implements [Lender].
+func (p peer) lend(ctx context.Context, name string, off int64, dst []byte, check func(int) error) error {
+	if err := p.Answer(ctx, name, off, dst); err != nil {
+		return err
+	}
+	return check(len(dst))
+}
+
+func TestANodeServesRowsWhileItReadsThroughASmallCache(t *testing.T) {
+	t.Parallel()
+	c := logConfig(t)
+	c.CacheBytes = smallCache
+	host, _ := newSet(t, c)
+	c.Table, c.Peers = nil, peer{host}
+	guest, _ := newSet(t, c)
+	together(t, func(random *rand.Rand) error {
+		return errors.Join(checkRandomSamples(t.Context(), guest, random), checkRandomSamples(t.Context(), host, random))
+	})
+}
+
+// Either node may have evicted the held-out records that the other asks for, which then reads its table.
+func TestNodesBorrowFromEachOtherWhileTheyRead(t *testing.T) {
+	t.Parallel()
+	c := logConfig(t)
+	c.CacheBytes = smallCache
+	a, _ := newSet(t, c)
+	b, _ := newSet(t, c)
+	together(t, func(random *rand.Rand) error {
+		own, other := a, b
+		if random.IntN(2) == 0 {
+			own, other = b, a
+		}
+		own.BorrowFrom(peer{other}.lend)
+		if err := own.BorrowTestRows(t.Context()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return checkRandomSamples(t.Context(), own, random)
+	})
+}
+
+func TestBorrowedTestRowsAreNotDownloaded(t *testing.T) {
+	t.Parallel()
+	c := logConfig(t)
+	lender, _ := newSet(t, c)
+	must(t, lender.LoadAll(t.Context()))
+	store := holdRequests(c.Table)
+	close(store.open)
+	s, _ := newSet(t, c)
+	s.BorrowFrom(peer{lender}.lend)
+	together(t, func(random *rand.Rand) error {
+		return errors.Join(checkSample(t.Context(), s.Test, random.IntN(s.Test.Len())), s.BorrowTestRows(t.Context()))
+	})
+	if n := store.requests.Load(); n > 0 {
+		t.Errorf("%d requests to the table", n)
+	}
+}
