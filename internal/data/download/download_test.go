@@ -19,13 +19,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // content is what the files of the datasets in these tests hold.
@@ -197,21 +198,34 @@ func TestADeadMirrorIsAskedOnce(t *testing.T) {
 	}
 }
 
-func TestASlowMirrorIsNotGivenUp(t *testing.T) {
-	longtest.OnlyOrRaced(t)
-	t.Parallel()
-	slow, _ := mirror(t, func(w http.ResponseWriter, r *http.Request) {
+// A pacedTransport serves content without a network. It pauses before each chunk of a body.
+type pacedTransport struct{ pause time.Duration }
+
+func (p pacedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, w := io.Pipe()
+	go func() {
 		for chunk := range slices.Chunk(content[filepath.Base(r.URL.Path)], 80_000) {
-			_, _ = w.Write(chunk)
-			_ = http.NewResponseController(w).Flush()
-			time.Sleep(150 * time.Millisecond)
+			if !notify.Wait(r.Context(), nil, p.pause) {
+				break
+			}
+			_, _ = w.Write(chunk) // fails if the body is closed
 		}
+		w.CloseWithError(r.Context().Err())
+	}()
+	return &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: body, Request: r}, nil
+}
+
+// The large file takes seven times as long as the limit for silence, on a fake clock.
+func TestASlowMirrorIsNotGivenUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		slow, dir := newMirrorSource("http://127.0.0.1/toy", time.Second), t.TempDir()
+		slow.client.HTTP.Transport = pacedTransport{900 * time.Millisecond}
+		if err := toyDownloader(filepath.Join(dir, "toy"), slow).run(t.Context(), toyFiles()); err != nil {
+			t.Error(err)
+		}
+		wantCache(t, dir, "big.gz", "small.gz")
 	})
-	dir := t.TempDir()
-	if err := downloadToy(t.Context(), dir, time.Second, slow); err != nil { // takes 1.2 s
-		t.Error(err)
-	}
-	wantCache(t, dir, "big.gz", "small.gz")
 }
 
 // A server that calls a .gz file an encoding must not make us unpack it.
