@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
@@ -29,6 +30,7 @@ type entrance struct {
 	members int     // their number at that time
 	step    uint64  // of the members
 	version uint64  // of their state
+	heldAt  uint64  // the last version at which they were seen to wait for the copy of a new node; 0 if none
 
 	leftOut    string    // why the node is left out; "" if it is not
 	times      int       // how often it was left out since it last trained
@@ -85,6 +87,9 @@ func (n *Node) approach(now time.Time) bool {
 			n.leaveOut(now, why, 0)
 			return true
 		}
+		if e.awaitsStep() {
+			return false
+		}
 	}
 	e.leftOut = ""
 	if e.inView {
@@ -102,6 +107,9 @@ func (n *Node) observeMembers() []view.Fact {
 	for _, f := range members {
 		speed += float64(f.Speed)
 		e.step, e.version = max(e.step, f.Step), max(e.version, f.Transition)
+	}
+	if slices.ContainsFunc(members, func(f view.Fact) bool { return f.Transition == 0 }) {
+		e.heldAt = e.version
 	}
 	if members != nil {
 		for _, f := range n.views.Standbys() { // their shares have not passed to the members yet
@@ -131,6 +139,10 @@ func (n *Node) isWelcome() bool {
 	isAhead := n.gen == nil && n.state.Transition > n.entrance.version
 	return isAhead || onlyData || n.entrance.returns || sameMachine
 }
+
+// awaitsStep reports whether the members would wait for this node's copy, and have made no step since they waited for
+// that of another node. Nodes that arrive one after another could otherwise keep the members from making any step.
+func (e *entrance) awaitsStep() bool { return e.inView && e.heldAt > 0 && e.heldAt == e.version }
 
 // awaitsData reports whether the node's first steps would wait long for its copy of the data.
 func (n *Node) awaitsData() bool {
@@ -275,6 +287,8 @@ func (n *Node) waitsOutside() string {
 		return "a faster link, since " + n.entrance.leftOut
 	case n.awaitsData():
 		return "its copy of the data, before it joins"
+	case n.entrance.awaitsStep():
+		return "the next step of the other nodes, which have just waited for another joining node"
 	}
 	return ""
 }
