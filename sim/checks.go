@@ -39,6 +39,7 @@ import (
 //	admission   a joining node that a member cannot call ends no group
 //	left-out    a node that was not asked to leave exits with the final state; no node is left out without a cause
 //	pause       nodes that have not joined the run delay no step, and no exit of a member, beyond Options.MaxPause
+//	            each; the pauses between two steps have a bound on their sum, too
 //	safe        turning off a node that was declared safe loses no step that it had by then, while the node that it named lives
 //	silent      a node that has heard of a later state recomputes steps only after a warning
 //	stop        nodes that leave or stop exit in time; those that stop together have the same checkpoint

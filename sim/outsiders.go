@@ -42,13 +42,19 @@ func (c *Cluster) trains() bool {
 }
 
 // weightOf returns the bytes of a frame that take time on a slow link. With a bound on the pause, these are only its
-// elements: the rest is negligible in real models, but exceeds the gradient of these workloads.
+// elements and its rows of sparse tables: the rest is negligible in real models, but exceeds the gradient of these
+// workloads.
 func (c *Cluster) weightOf(pkt packet) int {
 	if c.opt.MaxPause == 0 {
 		return len(pkt.raw)
 	}
-	if f := parse(c, pkt.raw); f.Kind == allreduce.Reduce || f.Kind == allreduce.Gather || f.Kind == allreduce.Share {
+	switch f := parse(c, pkt.raw); {
+	case f.Kind == allreduce.Reduce, f.Kind == allreduce.Gather, f.Kind == allreduce.Share:
 		return len(f.Payload)
+	case f.Kind == allreduce.Header && f.Segment > 0: // a leading piece of a header, which only rows make so long
+		return len(f.Payload)
+	case f.Kind == allreduce.Header:
+		return step.AttachedRowBytes(c.workload.Task, f.Payload)
 	}
 	return 0
 }
@@ -84,7 +90,7 @@ func (c *Cluster) joinWithoutData() {
 // leftOut checks a node's report that its link is too slow.
 func (k *checks) leftOut(p *process, text string) {
 	if !p.wasLeftOut && p.generation > 0 { // the pause of another node may follow without a step in between
-		k.progress.at = k.c.now
+		k.progress.pausedAt = k.c.now
 	}
 	p.wasLeftOut, p.donorVersion = true, 0
 	if o := &k.c.opt; (o.NoFailures || o.MaxPause > 0) && len(k.c.linkRates) == 0 && !k.c.healed {
@@ -215,13 +221,17 @@ func (k *checks) explainsOutsider(p *process, err error) bool {
 
 // progress is the greatest version that any node has committed, and when that was.
 type progress struct {
-	version uint64
-	at      time.Duration
+	version  uint64
+	at       time.Duration
+	pausedAt time.Duration // when the pause for the current joining node began: at, or when the last one was left out
 }
+
+// pausesInARow bounds the sum of the pauses between two steps, in units of Options.MaxPause.
+const pausesInARow = 2
 
 func (g *progress) advance(now time.Duration, version uint64) {
 	if version > g.version {
-		*g = progress{version, now}
+		*g = progress{version, now, now}
 	}
 }
 
@@ -232,7 +242,8 @@ func (k *checks) pauses() {
 		return
 	}
 	for _, p := range c.runningThat((*process).hasTrained) {
-		if p.state().Next != step.Done && p.version == k.progress.version && c.now-k.progress.at > limit {
+		isLate := c.now-k.progress.pausedAt > limit || c.now-k.progress.at > pausesInARow*limit
+		if p.state().Next != step.Done && p.version == k.progress.version && isLate {
 			k.fail("pause", "no step for %s: %s", c.now-k.progress.at, c.status())
 		}
 		if p.state().Next == step.Done && p.endedAt == 0 {

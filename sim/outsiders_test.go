@@ -43,6 +43,45 @@ func TestASlowJoinerIsLeftOutUntilItsLinkIsFast(t *testing.T) {
 	}
 }
 
+// The state is large, so the members wait for each node until it has measured its link. By then the next has arrived.
+func TestSlowJoinersOneAfterAnotherDoNotStallTheMembers(t *testing.T) {
+	longtest.Only(t)
+	const joiners, interval = 12, 2500 * time.Millisecond
+	forSeeds(t, 3, func(t *testing.T, seed uint64) {
+		o := joinOptions(t, seed)
+		o.Nodes, o.Large, o.Compute = 2, true, 5*stepTime
+		mustStop(t, o, func(c *Cluster) {
+			c.begin(6)
+			for i := range joiners {
+				c.after(time.Duration(i)*interval, func() {
+					id := fmt.Sprint("late-", i)
+					c.limitLink(id, linkRate{down: c.rateFor(time.Minute)})
+					c.start(id, everyNode)
+				})
+			}
+			if _, pause := c.measureProgress(2 * joiners * interval); pause > pausesInARow*outsiderPause {
+				c.failf("the members have paused for %s: %s", pause, c.status())
+			}
+			c.killAll(nil)
+		})
+	})
+}
+
+// The model has no dense gradient, so only the rows in the headers can make a step slow.
+func TestSparseRowsTakeTimeWhereThePauseIsBounded(t *testing.T) {
+	t.Parallel()
+	o := quietOptions(1, tableWorkload(t), 2)
+	o.MaxPause = time.Minute
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(3)
+		c.slowLink("node-2", 50) // bytes per second
+		if _, pause := c.measureProgress(5 * time.Second); pause < time.Second || !c.trains() {
+			c.failf("the longest step took %s: %s", pause, c.status())
+		}
+		clear(c.linkRates)
+	})
+}
+
 // Each piece takes longer than the limit for silence, but the steps are slower still.
 func TestASlowJoinerCatchesUpWithSlowSteps(t *testing.T) {
 	forSeeds(t, 2, func(t *testing.T, seed uint64) {

@@ -42,16 +42,21 @@ func TestSparseTablesEndTheSameOnAnyNodesWithAKill(t *testing.T) {
 	}
 }
 
-func TestAModelOfOnlyATableSurvivesAKillAndAJoin(t *testing.T) {
-	t.Parallel()
-	w := workloadOfTestJob(t, testjobs.File{Name: "table", Text: []byte(`
+// tableWorkload returns a workload whose only parameters are a sparse table.
+func tableWorkload(t *testing.T) *Workload {
+	t.Helper()
+	return workloadOfTestJob(t, testjobs.File{Name: "table", Text: []byte(`
 data: {synthetic: {samples: 60, test_samples: 1, features: 4, classes: 3, vocabulary: 30}}
 model: [embedding: {input_dim: 30, output_dim: 3, sparse: true}, global_average_pooling1d, activation: softmax]
 loss: sparse_categorical_crossentropy
 optimizer: sgd
 batch: {global: 8, microbatch: 2}
 epochs: 9`)})
-	o := quietOptions(1, w, 3)
+}
+
+func TestAModelOfOnlyATableSurvivesAKillAndAJoin(t *testing.T) {
+	t.Parallel()
+	o := quietOptions(1, tableWorkload(t), 3)
 	o.Compute = 200 * time.Millisecond
 	mustRun(t, o, func(c *Cluster) {
 		c.begin(3)

@@ -120,6 +120,15 @@ func detach(b []byte) (header, encoded []byte) {
 	return b[start:end:end], b[:start]
 }
 
+// AttachedRowBytes returns how many bytes are rows of sparse tables in a result of [EncodeHeader], or in its last part.
+func AttachedRowBytes(t *Task, b []byte) int {
+	if len(t.tables()) == 0 {
+		return 0
+	}
+	_, encoded := detach(b)
+	return len(encoded)
+}
+
 // attachedLen returns the most bytes that attach adds to a header.
 func (t *Task) attachedLen() (n int64) {
 	for _, table := range t.tables() {
