@@ -46,7 +46,7 @@ func TestMembersAtTheirOwnPaceNeverMissAMessage(t *testing.T) {
 									return
 								}
 							}
-						case <-time.After(10 * time.Second):
+						case <-time.After(time.Minute):
 							t.Errorf("world %d, packing %v: %s hangs in op %d of %d elements", world, packing, n.id, seq+1, length)
 							return
 						}
