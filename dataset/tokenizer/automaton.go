@@ -30,6 +30,9 @@ type state struct {
 // A stateSet has a bit for each state. All sets of an automaton have the same length.
 type stateSet []uint64
 
+// setWords returns the length of the state sets of a program.
+func setWords(program *syntax.Prog) int { return (len(program.Inst) + 63) / 64 }
+
 func (s stateSet) add(i int)      { s[i/64] |= 1 << (i % 64) }
 func (s stateSet) remove(i int)   { s[i/64] &^= 1 << (i % 64) }
 func (s stateSet) has(i int) bool { return s[i/64]&(1<<(i%64)) != 0 }
@@ -45,7 +48,7 @@ func (s stateSet) each(f func(i int)) {
 
 // newAutomaton numbers the states as the program numbers its instructions. The other instructions are in no set.
 func newAutomaton(program *syntax.Prog) *automaton {
-	newSet := func() stateSet { return make(stateSet, (len(program.Inst)+63)/64) }
+	newSet := func() stateSet { return make(stateSet, setWords(program)) }
 	a := &automaton{states: make([]state, len(program.Inst)), starts: newSet(), ends: newSet()}
 	for i := range a.states {
 		a.states[i] = state{inst: &program.Inst[i], before: newSet()}

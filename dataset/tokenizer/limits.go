@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp/syntax"
 	"slices"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -106,6 +107,7 @@ func checkStages(section string, stages []any) error {
 	g.fill(1)
 	for _, stage := range slices.Backward(stages) {
 		g.precede(stage)
+		g.atLeast(markBytes(stage))
 		if g.largest() > maxGrowth {
 			return fmt.Errorf("%s: a text could grow to more than %d times its size, which is the limit",
 				section, maxGrowth)
@@ -124,6 +126,31 @@ func (g *growth) fill(n float64) {
 	for b := range g {
 		g[b] = n
 	}
+}
+
+// atLeast accounts for a stage that needs some bytes of memory for each byte of its input.
+func (g *growth) atLeast(n float64) {
+	for b := range g {
+		g[b] = max(g[b], n)
+	}
+}
+
+// markBytes returns the memory that the [automaton] of a stage needs for each byte of a text, or 0 if it has none.
+func markBytes(stage any) float64 {
+	var p pattern
+	switch s := stage.(type) {
+	case *replace:
+		p = s.Pattern
+	case *split:
+		p = s.Pattern
+	}
+	if p.Regex == nil || strings.Contains(*p.Regex, `\`) { // the known patterns with classes have their own code
+		return 0
+	}
+	if program, rereads, err := compileBounded(*p.Regex); err == nil && rereads { // matcher reports the error
+		return float64(8 * setWords(program))
+	}
+	return 0
 }
 
 // of returns the bytes that a text becomes.

@@ -25,6 +25,7 @@ func TestFilesWhoseWorkIsOutOfProportionAreRejected(t *testing.T) {
 	const grows = "a text could grow to more than 4096 times its size"
 	times := func(n int, parts ...string) []string { return slices.Repeat(parts, n) }
 	normalizer := func(parts ...string) string { return sequence("normalizer", "normalizers", parts...) }
+	const rereading = `{"type": "Replace", "pattern": {"Regex": "a+b"}, "content": ""}` // needs 8 bytes a byte
 	long := strings.Repeat("a", 5000)
 	var digits []string
 	for _, d := range strings.Split("0123456789", "") {
@@ -39,6 +40,8 @@ func TestFilesWhoseWorkIsOutOfProportionAreRejected(t *testing.T) {
 	}
 	for _, c := range []struct{ sections, want string }{
 		{normalizer(times(12, replacing("a", "aa"))...), ""},
+		{normalizer(append(times(9, replacing("a", "aa")), rereading)...), ""},
+		{normalizer(append(times(10, replacing("a", "aa")), rereading)...), grows},
 		{normalizer(digits...), ""}, // no replacement applies to the result of another
 		{normalizer(times(13, replacing("a", "aa"))...), grows},
 		{normalizer(times(7, replacing("a", "bb"), replacing("b", "aa"))...), grows},

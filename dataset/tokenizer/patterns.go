@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -83,7 +84,9 @@ func simple(expression string) (matcher, error) {
 		return nil, fmt.Errorf("pattern: %.100q is not supported: %w", expression, err)
 	}
 	if rereads {
-		return newAutomaton(program).finderFor, nil
+		// The automaton is built at its first use, so only for a file that is within its limits.
+		build := sync.OnceValue(func() *automaton { return newAutomaton(program) })
+		return func(text []byte) finder { return build().finderFor(text) }, nil
 	}
 	return always(func(text []byte, from int) (int, int) {
 		at := re.FindIndex(text[from:])
