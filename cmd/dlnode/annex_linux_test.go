@@ -76,7 +76,12 @@ func TestAnAnnexedRunIsResumedAndArchived(t *testing.T) {
 		t.Errorf("the journal does not continue the annexed one: %v\n%s", err, longer)
 	}
 	w.annex("sent")
+	writeFile(t, w.path("sent"), "nodes.json", "the addresses of this machine")
+	check(t, os.Symlink("nodes.json", w.path("sent/notes.txt")))
 	archive := w.mustKeepObjects("checkpoint tar --run sent")
+	if strings.Contains(archive, "the addresses of this machine") {
+		t.Error("a link has brought an omitted file into the archive")
+	}
 	if !strings.Contains(archive, "/model.safetensors\x00") || strings.Contains(archive, "SHA256-s") {
 		t.Errorf("the archive lacks the model, or has the name of an object (%d bytes)", len(archive))
 	}

@@ -53,7 +53,7 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 			return fs.SkipDir
 		case err == nil && path == filepath.Clean(dir.Checkpoints()) && e.Type() == fs.ModeSymlink:
 			return filepath.WalkDir(path+throughLink, visit) // the user has moved the checkpoints
-		case err != nil || skipped || !isArchived(path, e):
+		case err != nil || skipped || !isArchived(root, path, e):
 			return err
 		}
 		f, err := files.OpenStored(path)
@@ -81,12 +81,18 @@ type archivedFile struct {
 	path string // in the run; the file has another name if this path is a link
 }
 
-// isArchived reports whether an entry of a run is a regular file, or a link to a file that the run may read.
-func isArchived(path string, e fs.DirEntry) bool {
-	if e.Type() == fs.ModeSymlink {
-		return files.Exists(path) && files.CheckStored(path) == nil
+// isArchived reports whether an entry of a run is a regular file, or a link to a file outside the run that it may read.
+// A link within the run could lead to a file that the archive omits.
+func isArchived(root, path string, e fs.DirEntry) bool {
+	if e.Type() != fs.ModeSymlink {
+		return e.Type().IsRegular()
 	}
-	return e.Type().IsRegular()
+	root, errRoot := files.Resolve(root)
+	target, errTarget := files.Resolve(path)
+	if errRoot != nil || errTarget != nil { // the link leads to nothing
+		return false
+	}
+	return !strings.HasPrefix(target, root+string(filepath.Separator)) && files.CheckStored(path) == nil
 }
 
 // addFile adds a file below root with the size that it has now; a journal may grow.
