@@ -3,7 +3,9 @@
 package e2e
 
 import (
+	"os/exec"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -11,6 +13,31 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
+
+// A frozen node misses the stop of its run, and trains on when it continues. The advice of the command stops it.
+func TestAStopNamesAFrozenNode(t *testing.T) {
+	inParallel(t)
+	f := newRun(t, brief())
+	check(t, f.brakeFile().Slow(f.dir, 300*time.Millisecond))
+	nodes := f.launch(2, rig.Node{})
+	asked, frozen := nodes[0], nodes[1]
+	asked.awaitWorld(2)
+	frozen.signal(syscall.SIGSTOP)
+	asked.event("lost")
+	out, err := exec.Command(program, "stop", asked.ready().GRPC).CombinedOutput()
+	advice := "dlnode stop " + frozen.ready().GRPC
+	text := string(out)
+	if err != nil || !strings.Contains(text, "node-1: stopped") || !strings.Contains(text, advice) {
+		t.Fatalf("dlnode stop ends with %v:\n%s", err, out)
+	}
+
+	frozen.signal(syscall.SIGCONT)
+	frozen.awaitWorld(1)
+	text = dlnode(t, strings.Fields(advice)[1:]...)
+	if !strings.Contains(text, "node-2: stopped") || frozen.exit() != 0 {
+		t.Errorf("%s prints:\n%s", advice, text)
+	}
+}
 
 // The others continue without a frozen node within seconds, and it joins again by itself.
 func TestAFrozenNodeIsLeftBehindAndJoinsAgain(t *testing.T) {

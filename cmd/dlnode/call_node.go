@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -32,13 +33,16 @@ const (
 	asMember                  // only the secret: owning one node doesn't entitle a user to stop the others
 )
 
+// statusTimeout is how long a node may take to report its status. Users often ask a node because it is overloaded.
+const statusTimeout = 5 * time.Second
+
 // callNode asks the node at an address for its status.
 func callNode(ctx context.Context, addr string, c access.Credentials, as authority) (*calledNode, error) {
 	config, err := c.ClientConfig()
 	if err != nil {
 		return nil, err
 	}
-	config.TrustUser = as == asOwner
+	config.TrustUser, config.CallTimeout = as == asOwner, statusTimeout
 	client := access.Client{Client: rpc.NewClient(config)}
 	s, err := client.NodeStatus(ctx, addr)
 	if err != nil {

@@ -43,8 +43,8 @@ func newStopCommand(m *Main) *cobra.Command {
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
 			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +
-			"with them. Nodes that the others have lost in the last ten minutes are asked too, and named if they do not\n" +
-			"answer. A node that is cut off throughout continues the run, and has to be stopped separately.",
+			"with them. Nodes that the others have lost in the last ten minutes are asked too, and named if they\n" +
+			"do not answer. A node that is cut off throughout continues the run, and has to be stopped separately.",
 		RunE: does(cmd.run),
 	}
 	m.addAccessFlags(c, &cmd.access)
@@ -86,7 +86,7 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 			return !n.Self && wire.KindOf(n.err) == wire.Unreachable
 		})
 	}
-	missed := cmd.stillRunning(ctx, client, lostNodes(stops, nodes))
+	missed := cmd.stillRunning(ctx, client, s.Trajectory, lostNodes(stops, nodes))
 	return cmd.reportStops(append(stops, cmd.requestStops(ctx, client, [32]byte(run), missed)...))
 }
 
@@ -107,12 +107,14 @@ func (cmd *stopCommand) requestStops(
 	return stops
 }
 
-// lostNodes returns the nodes that the stopped nodes have lost, except those that were asked to stop.
+// lostNodes returns the nodes that the stopped nodes have lost, one for each address. It omits the nodes that were
+// asked to stop.
 func lostNodes(stops []nodeStop, asked []train.MemberStatus) (lost []train.MemberStatus) {
 	for _, stop := range stops {
 		for _, n := range stop.reply.Lost {
-			isSame := func(m train.MemberStatus) bool { return m.Node == n.Node }
-			if !slices.ContainsFunc(asked, isSame) && !slices.ContainsFunc(lost, isSame) {
+			hasName := func(m train.MemberStatus) bool { return m.Node == n.Node }
+			hasAddress := func(m train.MemberStatus) bool { return m.Addr == n.Addr }
+			if !slices.ContainsFunc(asked, hasName) && !slices.ContainsFunc(slices.Concat(asked, lost), hasAddress) {
 				lost = append(lost, n)
 			}
 		}
@@ -120,27 +122,30 @@ func lostNodes(stops []nodeStop, asked []train.MemberStatus) (lost []train.Membe
 	return lost
 }
 
-// stillRunning returns the lost nodes that answer this computer: they were only overloaded or cut off from the others.
-// It warns of each node that neither answers nor is known to have exited.
+// stillRunning returns the lost nodes at whose addresses a node of the run answers this computer. They were only
+// overloaded or cut off from the others, or have been restarted. It warns of each node that neither answers nor is
+// known to have exited.
 func (cmd *stopCommand) stillRunning(
-	ctx context.Context, client access.Client, lost []train.MemberStatus,
+	ctx context.Context, client access.Client, run string, lost []train.MemberStatus,
 ) (running []train.MemberStatus) {
 	statuses, errs := make([]*train.Status, len(lost)), make([]error, len(lost))
 	var calls sync.WaitGroup
 	for i, n := range lost {
+		cmd.notef("looking for %s at %s, which the other nodes have lost", ui.Clean(n.Node), ui.Clean(n.Addr))
 		calls.Go(func() { statuses[i], errs[i] = client.NodeStatus(ctx, n.Addr) })
 	}
 	calls.Wait()
 	for i, n := range lost {
-		switch err := errs[i]; {
-		case err == nil && statuses[i].Incarnation == n.Incarnation:
+		err := errs[i]
+		isForeign := err == nil || wire.KindOf(err) == wire.Refused
+		isClosed := wire.KindOf(err) == wire.Unreachable && strings.Contains(wire.Reason(err), "refused")
+		switch {
+		case err == nil && statuses[i].Trajectory == run:
 			running = append(running, n)
-		case err == nil, wire.KindOf(err) == wire.Rejected, wire.KindOf(err) == wire.Refused: // another process is there
-		case wire.KindOf(err) == wire.Unreachable && strings.Contains(err.Error(), "refused"): // no process is there
-		default:
-			cmd.notef("%s was lost before the stop, and does not answer (%s). If it is only cut off, it continues the run; "+
-				"when it answers again, stop it with: %s",
-				ui.Clean(n.Node), ui.Clean(wire.Reason(err)), advice.Dlnode("stop", n.Addr))
+		case !isForeign && !isClosed:
+			cmd.notef("warning: %s does not answer (%s). If it is only cut off, it continues the run. %s",
+				ui.Clean(n.Node), ui.Clean(wire.Reason(err)),
+				advice.To("To stop it when it answers again", advice.Dlnode("stop", n.Addr)))
 		}
 	}
 	return running

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -11,9 +12,10 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/testutil/ports"
 	"github.com/dlnode/dlnode/train"
-	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestAStopFailsUnlessEveryNodeHasTheLastStep(t *testing.T) {
@@ -39,51 +41,57 @@ func TestAStopFailsUnlessEveryNodeHasTheLastStep(t *testing.T) {
 	}
 }
 
-// serveStatus starts a node that only reports its incarnation, or never answers if that is 0. It returns its address.
-func serveStatus(t *testing.T, incarnation uint64) (addr string, stop func()) {
+// serveNode starts a server that acts as a node of a run with no other member, and has stopped with a reply.
+func serveNode(t *testing.T, name string, run byte, reply agent.StopReply) train.MemberStatus {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
-	status := func(ctx context.Context) ([]byte, error) {
-		if incarnation == 0 {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}
-		return json.Marshal(train.Status{Ready: report.Ready{Incarnation: incarnation}})
-	}
-	server := rpc.Serve(rpc.ServerConfig{Listener: l, Handlers: rpc.Handlers{Status: status}})
+	self := train.MemberStatus{Node: name, Addr: l.Addr().String(), Self: true}
+	status := train.Status{Job: "job", State: "training", Members: []train.MemberStatus{self}}
+	status.Trajectory = fmt.Sprintf("%x", [32]byte{run})
+	reply.Done, reply.Stays = true, true
+	server := rpc.Serve(rpc.ServerConfig{Listener: l, Handlers: rpc.Handlers{
+		Status:  func(context.Context) ([]byte, error) { return json.Marshal(status) },
+		Deliver: func(context.Context, wire.Envelope) ([]byte, error) { return json.Marshal(reply) },
+	}})
 	t.Cleanup(server.Close)
-	return server.Addr(), server.Close
+	return train.MemberStatus{Node: name, Addr: self.Addr}
 }
 
-func TestAStopLooksForTheNodesThatTheOthersHaveLost(t *testing.T) {
-	overloaded, _ := serveStatus(t, 7)
-	replaced, _ := serveStatus(t, 8)
-	cutOff, _ := serveStatus(t, 0)
-	killed, kill := serveStatus(t, 7)
-	kill()
-	lost := func(name, addr string) train.MemberStatus {
-		return train.MemberStatus{Node: name, Addr: addr, Incarnation: 7}
-	}
-	asked := []train.MemberStatus{lost("asked", overloaded)}
-	reply := agent.StopReply{Lost: append(asked, lost("overloaded", overloaded), lost("replaced", replaced), lost("killed", killed))}
+func TestAStopReachesTheNodesThatTheOthersHaveLost(t *testing.T) {
+	overloaded := serveNode(t, "overloaded", 1, agent.StopReply{Step: 13})
+	foreign := serveNode(t, "foreign", 2, agent.StopReply{Step: 99})
+	killed := train.MemberStatus{Node: "killed", Addr: ports.Reserve(t)}
+	lost := []train.MemberStatus{overloaded, overloaded, foreign, killed}
+	asked := serveNode(t, "asked", 1, agent.StopReply{Step: 3, Lost: lost})
 
-	var warnings strings.Builder
+	var out strings.Builder
 	cmd := &stopCommand{Main: quietMain()}
-	cmd.stderr = cmd.newPrinter(&warnings)
-	find := func(timeout time.Duration, stops ...nodeStop) []train.MemberStatus {
-		client := access.Client{Client: rpc.NewClient(rpc.ClientConfig{CallTimeout: timeout})}
-		defer client.Close()
-		return cmd.stillRunning(t.Context(), client, lostNodes(stops, asked))
+	cmd.stdout, cmd.stderr = cmd.newPrinter(&out), cmd.newPrinter(&out)
+	err := cmd.run(t.Context(), []string{asked.Addr})
+	const want = "asked has stopped at step 3, but overloaded at step 13; " +
+		"to lose no step, resume the run with overloaded"
+	if err == nil || err.Error() != want {
+		t.Errorf("got the error %v, want %q", err, want)
 	}
-	running := find(time.Minute, nodeStop{reply: reply}, nodeStop{reply: reply})
-	if len(running) != 1 || running[0].Node != "overloaded" || warnings.Len() > 0 {
-		t.Errorf("the nodes %v are still running, and the warnings are %q", running, &warnings)
+	if text := out.String(); strings.Count(text, "overloaded: stopped") != 1 || strings.Contains(text, "warning") {
+		t.Errorf("the output is:\n%s", text)
 	}
+}
 
-	reply.Lost = []train.MemberStatus{lost("cut-off", cutOff)}
-	running = find(time.Millisecond, nodeStop{reply: reply})
-	got := warnings.String()
-	if running != nil || !strings.Contains(got, "cut-off was lost before") || !strings.Contains(got, "dlnode stop "+cutOff) {
-		t.Errorf("the nodes %v are still running, and the warnings are %q", running, got)
+func TestAStopWarnsOfALostNodeThatDoesNotAnswer(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer silent.Close()
+	client := access.Client{Client: rpc.NewClient(rpc.ClientConfig{CallTimeout: time.Millisecond})}
+	defer client.Close()
+
+	var out strings.Builder
+	cmd := &stopCommand{Main: quietMain()}
+	cmd.stderr = cmd.newPrinter(&out)
+	b := train.MemberStatus{Node: "b", Addr: silent.Addr().String()}
+	running := cmd.stillRunning(t.Context(), client, "run", []train.MemberStatus{b})
+	warns := strings.Contains(out.String(), "warning: b does not answer")
+	if running != nil || !warns || !strings.Contains(out.String(), "dlnode stop "+b.Addr) {
+		t.Errorf("the nodes %v are still running, and the output is %q", running, &out)
 	}
 }
