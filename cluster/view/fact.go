@@ -92,6 +92,12 @@ const (
 	maxFailureBytes = maxNameBytes - len(failureMark)
 )
 
+// WithFailure returns the fact with which a node leaves because of an error.
+func (f Fact) WithFailure(message string) Fact {
+	f.Leaving, f.Failure = true, cutFailure(message)
+	return f
+}
+
 // cutFailure shortens an error message to maxFailureBytes. It keeps the end, which names the cause.
 func cutFailure(message string) string {
 	const ellipsis = "..."

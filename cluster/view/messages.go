@@ -260,7 +260,7 @@ func (f Fact) check() error {
 		}
 	}
 	if len(f.Failure) > maxFailureBytes {
-		return fmt.Errorf("the failure of %s has %d bytes, at most %d are allowed", f.ID, len(f.Failure), maxFailureBytes)
+		return fmt.Errorf("%s has a failure of %d bytes, the limit is %d", f.ID, len(f.Failure), maxFailureBytes)
 	}
 	return checkNames(f.ID, f.Addr, f.Zone)
 }

@@ -56,7 +56,8 @@ func TestAFactSurvivesItsEncodingAndFitsIntoGossip(t *testing.T) {
 // A release that knows no Failure reads the same bytes as a fact with a zone.
 func TestAFailureKeepsItsCauseAndTheEncodingOfOlderReleases(t *testing.T) {
 	failure := cutFailure("read " + strings.Repeat("/é", 100) + ": input/output error")
-	if !strings.HasPrefix(failure, "...") || !strings.HasSuffix(failure, "é: input/output error") || !utf8.ValidString(failure) {
+	isCut := strings.HasPrefix(failure, "...") && strings.HasSuffix(failure, "é: input/output error")
+	if !isCut || !utf8.ValidString(failure) {
 		t.Errorf("the failure is cut to %q", failure)
 	}
 	failed := Fact{ID: "a", Zone: "rack", Leaving: true, Failure: failure}

@@ -33,10 +33,6 @@ func (n *Node) fail(now time.Time, err error) {
 		n.planLastSave()
 	}
 	if !n.Saving() {
-		if n.gen != nil { // the exit message of gossip has the last fact
-			n.views.Abort(now, err.Error())
-			n.emit(view.Announce{Fact: n.views.Fact()})
-		}
 		n.exit(Exit{Err: err})
 		return
 	}
@@ -97,6 +93,9 @@ func (n *Node) exit(e Exit) {
 		return
 	}
 	n.over, e.Lost = true, n.lostSteps(e.Err)
+	if wasMember := cmp.Or(n.gen, n.previous) != nil; wasMember && e.Err != nil {
+		n.emit(view.Announce{Fact: n.views.Fact().WithFailure(e.Err.Error())}) // for gossip's exit message
+	}
 	if n.gen != nil {
 		n.emit(CloseGroup{n.gen.name, n.exitCause(e)})
 		n.cancelWork()

@@ -99,14 +99,15 @@ func (n *Node) failedMember(c view.Cause) view.Node {
 
 // learnFailure records the error that a member which is not in the next view has announced with its exit. That
 // announcement can overtake the member's closing note, or the note can be lost. A note that has arrived is kept, since
-// it has the whole message.
+// it has the whole message, and so is the cause of another member's loss.
 func (g *generation) learnFailure(next *view.View, failure func(view.Node) string) {
 	for _, m := range g.view.Members {
 		if failure(m.Node()) != "" && next.Rank(m.Node()) < 0 {
 			g.aborted = append(g.aborted, m.Node())
 		}
 	}
-	if g.aborted == nil || slices.Contains(g.aborted, g.cause.By) {
+	hasLostAnother := !g.failed.IsZero() && next.Rank(g.failed) < 0 && !slices.Contains(g.aborted, g.failed)
+	if g.aborted == nil || slices.Contains(g.aborted, g.cause.By) || hasLostAnother {
 		return
 	}
 	first := g.aborted[0]
