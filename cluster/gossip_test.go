@@ -86,7 +86,8 @@ func start(t *testing.T, cfg Config) *node {
 	t.Cleanup(func() {
 		if t.Failed() {
 			n.mu.Lock()
-			t.Logf("%s has the status %+v, and the last events %+v", cfg.Name, g.Status(), n.events[max(0, len(n.events)-8):])
+			last := n.events[max(0, len(n.events)-8):]
+			t.Logf("%s has the status %+v, and the last events %+v", cfg.Name, g.Status(), last)
 			n.mu.Unlock()
 		}
 		g.Close()
@@ -262,7 +263,10 @@ func TestASilentDeathIsNoticedWithinSeconds(t *testing.T) {
 	if limit := time.Duration(2+c.SuspicionMult*c.SuspicionMaxTimeoutMult) * c.ProbeInterval; limit > 5*time.Second {
 		t.Errorf("with the defaults, a silent death may go unnoticed for %v", limit)
 	}
-	eventually(t, "2 nodes live, and 1 is lost", func() bool { s := nodes[0].Status(); return s.Live == 2 && s.Lost == 1 })
+	eventually(t, "2 nodes live, and 1 is lost", func() bool {
+		s := nodes[0].Status()
+		return s.Live == 2 && s.Lost == 1
+	})
 }
 
 func TestARestartedNodeJoinsBeforeItsFormerProcessHasFailed(t *testing.T) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -60,8 +61,12 @@ func TestBothNodesSayWhichReleaseIsOlder(t *testing.T) {
 				}
 			}()
 			cfg = quick("b", l.Addr().String())
-			cfg.JoinTimeout = time.Second // for one answer, on a busy machine too
-			if _, err := Start(cfg, factOf(cfg), func(Event) {}); err == nil || !strings.Contains(err.Error(), c.says) {
+			cfg.Wait = true
+			b := start(t, cfg)
+			eventually(t, "b has an answer", func() bool { return len(b.Status().Failed) > 0 })
+			expired, cancel := context.WithCancel(t.Context())
+			cancel()
+			if err := b.Joined(expired); err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("joining a node with label %q: %v, want %q", c.label, err, c.says)
 			}
 		})

@@ -80,8 +80,8 @@ func (f *fleet) release() {
 	check(f.t, f.brakeFile().Release())
 }
 
-// clean kills the remaining processes and deletes the directory. If the test has failed, it prints the ends of the logs instead,
-// and the progress of each process.
+// clean kills the remaining processes and deletes the directory. If the test has failed, it prints the progress
+// of each process and the ends of the logs instead.
 func (f *fleet) clean() {
 	if f.t.Failed() {
 		for _, p := range f.procs {

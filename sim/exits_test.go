@@ -24,7 +24,8 @@ func TestNodesThatLoseEachOtherAtTheirExitSaveEveryStep(t *testing.T) {
 				})
 				for _, p := range c.processes {
 					if p.disk.durable != p.version || p.exit.Err != nil {
-						t.Errorf("%s has saved version %d of %d, and exits with %v", p.name(), p.disk.durable, p.version, p.exit.Err)
+						t.Errorf("%s has saved version %d of %d, and exits with %v",
+							p.name(), p.disk.durable, p.version, p.exit.Err)
 					}
 				}
 			})
@@ -46,7 +47,7 @@ func TestTheReasonOfAFailureTravelsWithTheLeave(t *testing.T) {
 			c.awaitView(2)
 		})
 		if count(r.Trace, ": bad sector; 2 nodes") == 0 || count(r.Trace, " left at step") > 0 {
-			t.Errorf("no node reports why the node is lost, or one says that it has left:\n%s", tail(r.Trace, *traceLines))
+			t.Errorf("no node names the error, or one says that the node has left:\n%s", tail(r.Trace, *traceLines))
 		}
 	})
 }

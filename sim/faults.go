@@ -35,7 +35,7 @@ type Options struct {
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
 	StateWait time.Duration // how long nodes wait for a later state; 0 means stateWait
-	MaxPause  time.Duration // time limit of a pause in the first phase, and see pausesInARow; 0 means none
+	MaxPause  time.Duration // time limit of one pause in the first phase; 0 means none
 	FormBound time.Duration // time limit from the last fault to a view of all nodes
 	EndBound  time.Duration // time limit from that view to the exit of the last node
 	Trace     bool          // record Result.Trace

@@ -223,7 +223,7 @@ func (k *checks) explainsOutsider(p *process, err error) bool {
 type progress struct {
 	version  uint64
 	at       time.Duration
-	pausedAt time.Duration // when the pause for the current joining node began: at, or when the last one was left out
+	pausedAt time.Duration // when the current pause began: at that commit, or when a joining node was left out
 }
 
 // pausesInARow bounds the sum of the pauses between two steps, in units of Options.MaxPause.

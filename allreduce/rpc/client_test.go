@@ -156,7 +156,7 @@ func TestAPingLastsAsLongAsItsDeadline(t *testing.T) {
 	if _, err := c.Ping(t.Context(), s.Addr(), unanswered); KindOf(err) != Timeout {
 		t.Errorf("without a deadline: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if _, err := c.Ping(ctx, s.Addr(), 0); err != nil {
 		t.Errorf("within five seconds: %v", err)

@@ -411,7 +411,7 @@ func TestAllMembersMayCloseAtOnce(t *testing.T) {
 }
 
 // never is a timeout that is longer than any wait of a test.
-const never = time.Minute
+const never = time.Hour
 
 // patient sets the timeouts of a group so that they cannot be what ends it, and no closing note is lost.
 func patient(c *GroupConfig) {

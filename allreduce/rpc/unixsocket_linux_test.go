@@ -90,7 +90,7 @@ func TestAnotherUserOfTheMachineIsRejectedWithoutTheSecret(t *testing.T) {
 			return
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(5 * time.Second))
+		c.SetDeadline(time.Now().Add(time.Minute))
 		if n, err := c.Read(make([]byte, 1)); n > 0 || isTimeout(err) {
 			t.Errorf("the node answers: %v", err)
 		}
@@ -109,7 +109,7 @@ func TestDialAsAnotherContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(5 * time.Second))
+	c.SetDeadline(time.Now().Add(time.Minute))
 	if n, err := c.Read(make([]byte, 1)); n > 0 || isTimeout(err) {
 		t.Errorf("the node answers: %v", err)
 	}

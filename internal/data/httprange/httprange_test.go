@@ -49,7 +49,8 @@ func get(t *testing.T, s *slowServer, from, n int64) (string, error) {
 func TestOnlyAPauseLongerThanTheLimitEndsARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const short, long = 59 * time.Second, 61 * time.Second
-		if body, err := get(t, &slowServer{pauses: []time.Duration{short, short, short}}, 0, 0); body != "xxx" || err != nil {
+		slow := &slowServer{pauses: []time.Duration{short, short, short}}
+		if body, err := get(t, slow, 0, 0); body != "xxx" || err != nil {
 			t.Errorf("a slow server gives %q and %v", body, err)
 		}
 		body, err := get(t, &slowServer{pauses: []time.Duration{short, long}}, 0, 0)

@@ -31,7 +31,8 @@ func TestANodeServesRowsWhileItReadsThroughASmallCache(t *testing.T) {
 	c.Table, c.Peers = nil, peer{host}
 	guest, _ := newSet(t, c)
 	together(t, func(random *rand.Rand) error {
-		return errors.Join(checkRandomSamples(t.Context(), guest, random), checkRandomSamples(t.Context(), host, random))
+		ctx := t.Context()
+		return errors.Join(checkRandomSamples(ctx, guest, random), checkRandomSamples(ctx, host, random))
 	})
 }
 

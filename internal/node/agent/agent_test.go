@@ -116,7 +116,8 @@ func TestANodeResumesOnlyFromIntactCheckpointsOfItsRun(t *testing.T) {
 	}
 
 	c.Task = changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Seed++ })
-	if _, err := f.runHere(t.Context(), c); !errors.As(err, new(*replica.OtherRunError)) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
+	_, err := f.runHere(t.Context(), c)
+	if !errors.As(err, new(*replica.OtherRunError)) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
 		t.Errorf("in the directory of another run: %v", err)
 	}
 }
@@ -133,7 +134,8 @@ func TestNodeWithAnotherJobIsRejected(t *testing.T) {
 		return nil, errors.New("it opened the data")
 	}
 	for _, c := range []Config{withData, without} {
-		if _, err := f.runHere(t.Context(), c); !errors.As(err, new(*replica.IncompatibleError)) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
+		_, err := f.runHere(t.Context(), c)
+		if !errors.As(err, new(*replica.IncompatibleError)) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
 			t.Errorf("%s: %v", c.Gossip.Name, err)
 		}
 	}
@@ -151,7 +153,8 @@ func TestPortsAndRunDirectoriesHaveOneProcess(t *testing.T) {
 	if _, err := f.runHere(t.Context(), gossip); err == nil || !strings.Contains(err.Error(), taken) {
 		t.Errorf("gossip: %v", err)
 	}
-	if _, err := f.runHere(t.Context(), f.config("a", "", 0)); !errors.As(err, new(*rundir.InUseError)) || !errors.As(err, new(*run.ConfigError)) {
+	_, err := f.runHere(t.Context(), f.config("a", "", 0))
+	if !errors.As(err, new(*rundir.InUseError)) || !errors.As(err, new(*run.ConfigError)) {
 		t.Errorf("run directory: %v", err)
 	}
 }

@@ -51,7 +51,7 @@ func newCluster(t *testing.T, task *step.Task) *testCluster {
 	return f
 }
 
-// config configures a node that waits for expect nodes, and never takes a slow node for dead. Dozens of nodes share
+// config configures a node that waits for expect nodes, and for a minute for a silent one. Dozens of nodes share
 // this process, so on a busy machine each can be silent for seconds. Package sim tests the real timeouts, on a clock
 // that it controls.
 func (f *testCluster) config(name, join string, expect int) Config {
@@ -192,7 +192,8 @@ func (f *testCluster) checkFinished(want string, names ...string) {
 	}
 	for _, name := range names {
 		if o := f.out[name]; o.err != nil || !o.Finished || o.StateSHA256 != want {
-			f.t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
+			f.t.Errorf("%s: finished %v, state %s, error %v; want state %s",
+				name, o.Finished, o.StateSHA256, o.err, want)
 		}
 	}
 }

@@ -58,7 +58,8 @@ func TestDataThatAreNotThoseOfTheRunAreRejected(t *testing.T) {
 	c.FromPeers.Open = func(context.Context, dataset.Source) (*step.Task, error) {
 		return step.NewTask(task.Job, dataset.Slice(task.Train, 0, task.Train.Len()-1), nil) // as if a had sent another index
 	}
-	if _, err := f.runHere(context.Background(), c); err == nil || !strings.Contains(err.Error(), "index of a different dataset") || !forgotten {
+	_, err := f.runHere(context.Background(), c)
+	if err == nil || !strings.Contains(err.Error(), "index of a different dataset") || !forgotten {
 		t.Errorf("got %v, forgotten %v", err, forgotten)
 	}
 }

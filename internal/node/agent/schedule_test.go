@@ -39,7 +39,7 @@ func TestEveryScheduleGivesTheModelOfOneProcess(t *testing.T) {
 						named.Send()
 					}
 				}
-				cfg.brake = func(ctx context.Context, completed uint64) { // the run must outlast an update of the status
+				cfg.brake = func(ctx context.Context, completed uint64) { // the run must outlast a status
 					if completed > 0 && !shown[i].Load() {
 						notify.Wait(ctx, named, 0)
 					}

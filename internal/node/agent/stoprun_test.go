@@ -126,8 +126,8 @@ func TestAStopReachesAllNodesAndLeavesThemOneCheckpoint(t *testing.T) {
 	if s := askStatus(t, r.status("a").GRPC); s.State != "stopped" || !a.Health.Live() {
 		t.Errorf("the node that stays is %s, live %v", s.State, a.Health.Live())
 	}
-	if disk.checkpoints.Load() < 2 || reply.Lost != nil {
-		t.Errorf("a has written %d checkpoints, want its own and a copy; it has lost %v", disk.checkpoints.Load(), reply.Lost)
+	if written := disk.checkpoints.Load(); written < 2 || reply.Lost != nil {
+		t.Errorf("a has written %d checkpoints, want its own and a copy; it has lost %v", written, reply.Lost)
 	}
 	cancel()
 	r.wg.Wait()
@@ -167,7 +167,8 @@ func TestAStoppedNodeWaitsForTheCallerThatHasAskedIt(t *testing.T) {
 	ctx, cancel := context.WithTimeout(r.dog.Context(), busy)
 	defer cancel()
 	var first StopReply
-	if err := json.Unmarshal(must(r.client.Deliver(ctx, r.status("a").GRPC, request))(t), &first); err != nil || first.Done {
+	receipt := must(r.client.Deliver(ctx, r.status("a").GRPC, request))(t)
+	if err := json.Unmarshal(receipt, &first); err != nil || first.Done {
 		t.Fatalf("the first reply is %+v (%v)", first, err)
 	}
 	r.until("the stop", func() bool { return r.status("a").State == "stopped" })

@@ -139,7 +139,8 @@ func TestWithoutASecretOtherMachinesCantReachTheServer(t *testing.T) {
 	for _, grpc := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
 		c := f.config("a", "", 1)
 		c.GRPC = grpc
-		if _, err := f.runHere(t.Context(), c); !errors.As(err, new(*run.ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
+		_, err := f.runHere(t.Context(), c)
+		if !errors.As(err, new(*run.ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
 			t.Errorf("gRPC server on %q without a secret: %v", grpc, err)
 		}
 		c.Gossip.Insecure = true

@@ -18,7 +18,8 @@ func goroutineStart(s source) (at token.Pos) {
 		case *ast.GoStmt:
 			at = n.Pos()
 		case *ast.CallExpr:
-			if f, ok := n.Fun.(*ast.SelectorExpr); ok && slices.Contains([]string{"Go", "TryGo", "AfterFunc"}, f.Sel.Name) {
+			f, ok := n.Fun.(*ast.SelectorExpr)
+			if ok && slices.Contains([]string{"Go", "TryGo", "AfterFunc"}, f.Sel.Name) {
 				at = n.Pos()
 			}
 		}
