@@ -114,8 +114,14 @@ func TestACheckpointWithoutItsContentIsNotTakenForCorrupt(t *testing.T) {
 		w.must(strings.Fields(command)...)
 	}
 
+	if list := w.must("checkpoint", "ls", "sent"); !strings.Contains(list, "\nmissing: ") {
+		t.Errorf("the list of checkpoints is:\n%s", list)
+	}
+
 	w.drop(filepath.Dir(models[len(models)-1]), "model.safetensors")
-	for _, command := range []string{"eval sent", "train longer.yaml --dir sent" + quickly} {
+	w.annex("sent/journal.jsonl")
+	w.drop(w.path("sent"), "journal.jsonl")
+	for _, command := range []string{"eval sent", "explain sent", "train longer.yaml --dir sent" + quickly} {
 		_, stderr, code := w.try(strings.Fields(command)...)
 		if code == codeDone || !strings.Contains(stderr, "git annex get") || !files.IsLink(models[len(models)-1]) {
 			t.Errorf("dlnode %s: exit code %d: %s", command, code, stderr)

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func newCheckpointCommand(m *Main) *cobra.Command {
@@ -99,6 +100,14 @@ func corruption(c *locate.Checkpoints, e checkpoint.Entry, quick bool) string {
 	return locate.Corruption(e.Path, err)
 }
 
+// damageLine labels what is wrong with a checkpoint. One whose content is in another clone of an annex is not corrupt.
+func damageLine(damage string) string {
+	if strings.Contains(damage, files.ErrDangling.Error()) {
+		return "missing: " + damage
+	}
+	return "corrupt: " + damage
+}
+
 // printCheckpoints prints a table of checkpoints, then a line for each corrupt one.
 func printCheckpoints(out *printer, rows []checkpointRow) {
 	t := table{{"RUN FINGERPRINT", "VERSION", "STEP", "EPOCH", "SIZE", "MODEL SHA-256"}}
@@ -110,7 +119,7 @@ func printCheckpoints(out *printer, rows []checkpointRow) {
 			t.add(r.Run[:16], r.Version, r.Step, r.Epoch, byteCount(r.Bytes), cmp.Or(r.ModelSHA256, "?"))
 		}
 		if r.Damage != "" {
-			corrupt = append(corrupt, "corrupt: "+r.Damage)
+			corrupt = append(corrupt, damageLine(r.Damage))
 		}
 	}
 	out.table(t)
@@ -137,7 +146,7 @@ func verifyCheckpoints(m *Main, dir string) error {
 	for _, e := range found.Entries {
 		if text := corruption(found, e, false); text != "" {
 			corrupt++
-			out.printf("corrupt: %s\n", text)
+			out.lines(damageLine(text))
 		} else {
 			out.printf("ok:      %s\n", e.Path)
 		}

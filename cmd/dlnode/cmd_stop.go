@@ -43,8 +43,9 @@ func newStopCommand(m *Main) *cobra.Command {
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
 			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +
-			"with them. Nodes that the others have lost in the last ten minutes are asked too, and named if they\n" +
-			"do not answer. A node that is cut off throughout continues the run, and has to be stopped separately.",
+			"with them. Nodes that the others have lost in the last ten minutes are asked too. If one does not\n" +
+			"answer, the command warns and still exits with 0, since its machine is usually gone. A node that is frozen\n" +
+			"or cut off throughout can continue the run, and has to be stopped separately.",
 		RunE: does(cmd.run),
 	}
 	m.addAccessFlags(c, &cmd.access)

@@ -71,6 +71,9 @@ func (r *Run) jobs(file string, load func(path string) (*job.Job, error)) (all [
 	case unusable != nil:
 		return nil, fmt.Errorf("the job file that started the run can't be used; specify another one with --job: %w", unusable)
 	}
+	if err := rundir.Of(r.Path).CheckFetched(); err != nil {
+		return nil, Invalid("%s %w, or a file with them is missing: %v", r.Path, ErrNoPaths, err)
+	}
 	return nil, Invalid("%s %w: specify the job file with --job", r.Path, ErrNoPaths)
 }
 

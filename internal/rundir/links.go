@@ -46,6 +46,17 @@ func (d Dir) CheckLinks() error {
 	return d.CheckCheckpoints()
 }
 
+// CheckFetched returns an error if a file in d is a link to nothing, as in a clone of an annex. It explains why d seems
+// to lack a file. d may be "".
+func (d Dir) CheckFetched() error {
+	for _, e := range entriesOf(string(d)) {
+		if path := d.path(e.Name()); e.Type() == fs.ModeSymlink && !files.Exists(path) {
+			return &fs.PathError{Op: "open", Path: path, Err: files.ErrDangling}
+		}
+	}
+	return nil
+}
+
 func (s Search) checkTrials() error {
 	for _, e := range entriesOf(s.Trials()) {
 		err := files.Root(s).CheckLinks(filepath.Join(TrialsName, e.Name()))

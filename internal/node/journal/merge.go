@@ -126,9 +126,15 @@ func (m *Merger) Lines() (torn, old int) {
 }
 
 // noRunError is fs.ErrNotExist for a directory without journals.
-type noRunError struct{ dir string }
+type noRunError struct {
+	dir       string
+	unfetched error // see rundir.Dir.CheckFetched
+}
 
 func (e noRunError) Error() string {
+	if e.unfetched != nil {
+		return fmt.Sprintf("cannot find a journal in %s: %v", e.dir, e.unfetched)
+	}
 	return fmt.Sprintf("%s is not a run directory: there is no %s in it or its subdirectories", e.dir, rundir.JournalName)
 }
 func (e noRunError) Unwrap() error { return fs.ErrNotExist }
@@ -149,7 +155,7 @@ func Paths(dir string) (found []string, err error) {
 		}
 	}
 	if len(found) == 0 {
-		return nil, noRunError{dir}
+		return nil, noRunError{dir, rundir.Dir(dir).CheckFetched()}
 	}
 	return found, nil
 }

@@ -13,7 +13,7 @@ import (
 
 // ErrDangling is the [Refusal] of a link to nothing, where a missing file would lead to a wrong conclusion.
 const ErrDangling = Refusal("the target of the symbolic link is missing " +
-	"(restore it, as with git annex get or dvc pull, or remove the link)")
+	"(restore it, as with git annex get or dvc pull)")
 
 // keptFree is the number of bytes that the copy of a linked file must leave free on its disk.
 const keptFree = 128 << 20
