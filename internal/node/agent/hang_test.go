@@ -116,7 +116,8 @@ func TestOthersContinueWhenDataOfANodeHang(t *testing.T) {
 		}
 	}
 	waits := "it is waiting for samples of " + data.Info().Name
-	if !f.reported("c lost at step") || !f.reported("it answers pings, but has made no progress for ") || !f.reported("s: "+waits+"; 2 nodes") { // 10s, or more if steps are slow
+	isStuck := f.reported("it answers pings, but has made no progress for ") // 10s, or more if steps are slow
+	if !f.reported("c lost at step") || !isStuck || !f.reported("s: "+waits+"; ") || !f.reported(waits+"; 2 nodes") {
 		t.Errorf("no event says that c is lost and what it waits for: %q", f.events)
 	}
 	if o := f.ends(t, "c", 2*replica.HangLimit+busy); o.err == nil || !strings.Contains(o.err.Error(), waits) {

@@ -25,7 +25,7 @@ func (n *Node) describeView() {
 	if old == nil || old.withdrew {
 		return
 	}
-	old.learnFailure(g.view, n.views.Failure)
+	old.learnFailures(g.view, n.views.Failure)
 	c := old.membersTo(g.view, n.views.StandsBy, n.views.Leaves)
 	withdrew := func(f *view.Fact) bool { return f.Following && f.Generation >= old.view.Generation }
 	if !old.reduced {
@@ -97,21 +97,23 @@ func (n *Node) failedMember(c view.Cause) view.Node {
 	return c.Blame
 }
 
-// learnFailure records the error that a member which is not in the next view has announced with its exit. That
-// announcement can overtake the member's closing note, or the note can be lost. A note that has arrived is kept, since
-// it has the whole message, and so is the cause of another member's loss.
-func (g *generation) learnFailure(next *view.View, failure func(view.Node) string) {
+// learnFailures records the errors that members which are not in the next view have announced with their exits. Such an
+// announcement can overtake the member's closing note, or the note can be lost.
+func (g *generation) learnFailures(next *view.View, failure func(view.Node) string) {
 	for _, m := range g.view.Members {
 		if failure(m.Node()) != "" && next.Rank(m.Node()) < 0 {
 			g.aborted = append(g.aborted, m.Node())
 		}
 	}
-	hasLostAnother := !g.failed.IsZero() && next.Rank(g.failed) < 0 && !slices.Contains(g.aborted, g.failed)
-	if g.aborted == nil || slices.Contains(g.aborted, g.cause.By) || hasLostAnother {
+	if g.aborted == nil || slices.Contains(g.aborted, g.cause.By) { // the note has arrived, with the whole message
 		return
 	}
 	first := g.aborted[0]
-	g.cause = view.Cause{Blame: first, By: first, Reason: failure(first)}
+	if g.cause.Reason == "" {
+		g.cause.Reason = failure(first)
+	} else {
+		g.cause.Reason += fmt.Sprintf("; %s has failed: %s", first.ID, failure(first))
+	}
 }
 
 // membersTo returns the difference between this view and the next.
