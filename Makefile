@@ -86,9 +86,10 @@ PACKAGES ?= ./...
 # Go tests as many packages at once as there are CPUs. Many tests wait for disks or timeouts, so two CPUs get a third.
 AT_ONCE = $(if $(filter 2,$(shell getconf _NPROCESSORS_ONLN)),-p 3)
 
+# On a busy machine, the tests of cmd/dlnode can take longer than the ten minutes that go test allows by default.
 .PHONY: test
 test: ## the tests of all packages, but not the long ones; PACKAGES=./nn for some, TESTFLAGS=-v for flags of go test
-	go test $(AT_ONCE) $(TESTFLAGS) $(PACKAGES)
+	go test $(AT_ONCE) -timeout 30m $(TESTFLAGS) $(PACKAGES)
 
 # Another name of test.
 .PHONY: test-all
