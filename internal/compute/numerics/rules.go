@@ -109,4 +109,14 @@ const (
 	OverflowingCodes Rule = 9 // A category such as `377e5019` or `inf` is unknown, unless its column also has numbers.
 
 	FilesByExtension Rule = 9 // The parts of a table are found by extension, without logs; `variant=test` is a split.
+
+	UncommittedFiles Rule = 10 // Lists of committed files and Delta's schema are ignored, and `**` matches one level.
+	SeparateCatalogs Rule = 10 // Parts must spell a column alike, and in place, held-out parts follow rules of their own.
+	ParquetAsLines   Rule = 10 // Rows of Parquet are skipped or invalid as lines of text are, also by ignored columns.
+	NarrowSample     Rule = 10 // The sample of a table in place comes from a few row groups at even distances.
+
+	LiteralParquet  Rule = 10 // Parquet's intervals, times of day, legacy lists, and NaN in lists are not numbers.
+	ZonesOfFiles    Rule = 10 // An instant is read in the time zone that its file shows, not in that of the model.
+	FirstClassNames Rule = 10 // The class names that the first part declares apply to all parts.
+	NumericStrings  Rule = 10 // Declared strings such as `1.1` and `1.10` are one number.
 )
