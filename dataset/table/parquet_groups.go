@@ -136,19 +136,14 @@ func (f *Footer) Read(
 	if err != nil {
 		return err
 	}
-	p := &parquetFile{file: f.file, features: all.features, categorical: map[int]bool{}, group: group + 1, wanted: wanted}
+	p := all.project(columns)
+	p.group, p.wanted = group+1, wanted
 	defer func() { err = errors.Join(err, p.close()) }()
 	for i, c := range columns {
-		column := &parquetColumn{constant: []byte(c.Constant)}
-		if c.Index >= 0 {
-			column, p.categorical[i] = all.columns[c.Index], all.categorical[c.Index]
+		for k, leaf := range p.columns[i].leaves {
 			off, _ := f.Extent(group, c.Index)
-			for k, leaf := range column.leaves {
-				leaf.chunk = p.chunkOf(group, f.leaves[c.Index]+k, leaf.column, shifted{c.Content, off})
-			}
+			leaf.chunk = p.chunkOf(group, f.leaves[c.Index]+k, leaf.column, shifted{c.Content, off})
 		}
-		p.names, p.columns = append(p.names, c.Name), append(p.columns, column)
-		p.builders = append(p.builders, &column.Builder)
 	}
 	if !slices.ContainsFunc(columns, func(c GroupColumn) bool { return c.Index >= 0 }) {
 		return errors.New("the file has none of the table's columns")
