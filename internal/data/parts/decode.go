@@ -112,15 +112,23 @@ func (d *decoder) add(ctx context.Context, t *reader.Table) error {
 	rows := source.Join([]source.Named{{Table: t, Path: d.table.pathOf(d.group.part), Name: d.group.part.Name}})
 	options := d.coding.Options
 	options.Given.Targets = d.coding.Targets()
-	return tabular.EncodeAll(ctx, rows, options, tabular.Output{
-		Ahead: func(i int) []byte { return recordOf(rowOf(i)) },
-		Sample: func(i int, values []float32) {
+	coder, err := tabular.GivenCoder(ctx, rows, options)
+	if err != nil {
+		return err
+	}
+	return coder.Encode(ctx, rows.Train, tabular.Output{
+		Compact: true,
+		Ahead:   func(i int) []byte { return recordOf(rowOf(i)) },
+		Sample: func(i int, s *tabular.Sample) error {
 			row := rowOf(i)
-			floats.AppendFloat32s(recordOf(row)[:0], values)
+			floats.AppendFloat32s(floats.AppendFloat32s(recordOf(row)[:0], s.Y), s.X)
 			d.seal(row)
+			for _, w := range s.Warnings {
+				d.warn(t.Line(i), w)
+			}
+			return nil
 		},
 		Invalid: func(i int, err error) error { return d.skip(t.Line(i), err) },
-		Warn:    func(i int, w column.Warning) { d.warn(t.Line(i), w) },
 	})
 }
 

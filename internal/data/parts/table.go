@@ -49,6 +49,10 @@ type Part struct {
 	Split     split.Split       `json:"split"`
 	Partition map[string]string `json:"partition,omitempty"`
 
+	// Content is the digest of some bytes of the first and the last page. It distinguishes parts with equal footers, and
+	// is 0 if the run began before that was stored.
+	Content record.Key `json:"content,omitempty"`
+
 	// Sampled holds the digests of the row groups from which the preprocessing was fitted, by their number in the part.
 	Sampled map[int]record.Key `json:"sampled,omitempty"`
 }

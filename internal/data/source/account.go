@@ -41,6 +41,8 @@ type Listing struct {
 	// file with the extension of a table is not opened.
 	Open func(name string) (io.ReadCloser, error)
 
+	Numerics int // the version of the rules; 0 means the newest
+
 	conversion *Conversion // may be nil
 }
 
@@ -50,6 +52,7 @@ type Part struct {
 	Parquet   bool              // its extension, its content or a log says so, and it is not compressed as a whole
 	Split     split.Split       // None for a part that is not named after a split, although the training parts are
 	Partition map[string]string // its value for each of Inventory.Partitions; a missing value is ""
+	Schema    []string          // the columns of its table, if a log declares them; any other column of the file is hidden
 }
 
 // An Unread file is neither a part nor a known by-product.

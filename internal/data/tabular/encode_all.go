@@ -6,21 +6,12 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
-// Output receives the rows of [EncodeAll], in their order.
-type Output struct {
-	Ahead   func(row int) []byte            // returns the memory to which a later call of Sample will write
-	Sample  func(row int, values []float32) // values is y, followed by the compact form of x
-	Invalid func(row int, err error) error  // an error ends the encoding
-	Warn    func(row int, w column.Warning)
-}
-
-// Columns returns those columns of a header that [EncodeAll] reads.
+// Columns returns those columns of a header that a [GivenCoder] reads.
 func Columns(header []string, o Options) map[string]bool {
 	used, find := map[string]bool{}, match.NewHeader(header)
 	for _, name := range slices.Concat(Fields(o.Given.Features), o.TargetNames()) {
@@ -31,38 +22,14 @@ func Columns(header []string, o Options) map[string]bool {
 	return used
 }
 
-// EncodeAll encodes the training rows of t with a preprocessing that is wholly given, and has no images. Unlike [Fit],
-// it reads the rows once, and treats each by itself.
-func EncodeAll(ctx context.Context, t *source.Records, o Options, out Output) error {
+// GivenCoder returns the coder of t for a preprocessing that is wholly given, and has no images. Unlike [Fit], it
+// treats each row by itself.
+func GivenCoder(ctx context.Context, t *source.Records, o Options) (*Coder, error) {
 	r, err := withGiven(ctx, t, o)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	coder := newBatchEncoder(r.encoder(), len(r.Header), r.target.places())
-	values := make([]float32, r.target.width()+coder.compact)
-	y, x := values[:r.target.width()], values[r.target.width():]
-	var row int
-	warn := func(w column.Warning) { out.Warn(row, w) }
-	return t.EachBatch(ctx, t.Train, coder.columns, func(b *source.Batch) error {
-		coder.start(b)
-		for i := range b.Rows {
-			const ahead = 8 // rows
-			if i+ahead < len(b.Rows) {
-				kernel.PrefetchNow(out.Ahead(b.Rows[i+ahead]))
-			}
-			row = b.Rows[i]
-			err := coder.row(i, x, warn)
-			if err == nil {
-				_, err = r.target.encode(coder.fields, y)
-			}
-			if err == nil {
-				out.Sample(row, values)
-			} else if err := out.Invalid(row, err); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return r.coder(), nil
 }
 
 // withGiven prepares the encoding of t, which needs only the [Columns].

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parallel"
@@ -42,7 +41,7 @@ type Sink interface {
 type recordWriter struct {
 	*Fitted
 	part  Sink
-	coder *Encoder
+	coder *Coder
 	done  func(rows int)
 
 	buffer   records
@@ -56,7 +55,7 @@ type recordWriter struct {
 func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
 	memory = cmp.Or(memory, int(min(max(minBuffer, bufferPerRow*int64(len(r.Train))), maxBuffer, memlimit.Bytes()/source.BufferShare)))
 	done := 0
-	e := &recordWriter{Fitted: r, coder: r.encoder(), warnings: warnings{}, done: func(rows int) {
+	e := &recordWriter{Fitted: r, coder: r.coder(), warnings: warnings{}, done: func(rows int) {
 		done += rows
 		progress(done, len(r.Train)+len(r.Test))
 	}}
@@ -92,7 +91,7 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	first, last := slices.Min(rows), slices.Max(rows)
 	some := &e.buffer
 	some.reset(first, last, rows, e.part.RecordSize())
-	size, chunk := e.part.RecordSize(), source.RowsPerTask(len(e.coder.places))
+	size, chunk := e.part.RecordSize(), source.RowsPerTask(len(e.coder.features.places))
 	if len(e.Pictures) > 0 {
 		chunk = imageRowsPerTask
 	} else if len(e.Transform.Texts) > 0 {
@@ -178,52 +177,23 @@ type chunkReport struct {
 // encode encodes some rows, which are in file order, to their positions in the buffer.
 func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, error) {
 	odd, size, some := &chunkReport{rows: len(rows), warnings: warnings{}}, e.part.RecordSize(), &e.buffer
-	coder := newBatchEncoder(e.coder, len(e.Header), e.target.places())
-	x, y := make([]float32, coder.length), make([]float32, e.target.width())
-	features := x[ImagesLen(e.images.columns):coder.compact]
-	expands := !e.part.TakesCompact() && HasCategories(e.Transform)
-	if !expands {
-		x = x[:coder.compact]
-	}
-	var doubts []column.Warning // of the current row
-	warn := func(w column.Warning) { doubts = append(doubts, w) }
-	sample := func(i, row int) (weight float32, err error) {
-		doubts = doubts[:0]
-		if err = coder.row(i, features, warn); err == nil {
-			weight, err = e.target.encode(coder.fields, y)
-		}
-		if err == nil && len(e.Pictures) > 0 {
-			_, err = e.images.values(ctx, e.ImageDir(e.Directory, row), coder.fields, x)
-		}
-		if err == nil && expands {
-			err = Expand(e.Transform, x, coder.compact)
-		}
-		return weight, err
-	}
-	return odd, e.EachBatch(ctx, rows, coder.columns, func(b *source.Batch) error {
-		coder.start(b)
-		for i, row := range b.Rows {
-			const ahead = 8 // rows
-			if i+ahead < len(b.Rows) {
-				kernel.PrefetchNow(some.payloads[some.placeOf(b.Rows[i+ahead])*size:][:size])
-			}
-			at := some.placeOf(row)
-			weight, err := sample(i, row)
-			if err != nil {
-				odd.broken, some.invalid[at] = append(odd.broken, rejected{row, err}), true
-				continue
-			}
+	recordOf := func(row int) []byte { return some.payloads[some.placeOf(row)*size:][:size] }
+	return odd, e.coder.Encode(ctx, rows, Output{
+		Compact: e.part.TakesCompact(),
+		Ahead:   recordOf,
+		Sample: func(row int, s *Sample) error {
 			if e.target.weight != nil {
-				some.weights[at] = weight
+				some.weights[some.placeOf(row)] = s.Weight
 			}
-			for order, w := range doubts {
+			for order, w := range s.Warnings {
 				odd.warnings.add(rowWarning{Warning: w, row: row, n: 1, order: order})
 			}
-			if err := e.part.Put(some.payloads[at*size:(at+1)*size], x, y); err != nil {
-				return err
-			}
-		}
-		return ctx.Err()
+			return e.part.Put(recordOf(row), s.X, s.Y)
+		},
+		Invalid: func(row int, cause error) error {
+			odd.broken, some.invalid[some.placeOf(row)] = append(odd.broken, rejected{row, cause}), true
+			return nil
+		},
 	})
 }
 
