@@ -3,13 +3,9 @@ package tabular
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/pages"
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -45,7 +41,7 @@ type recordWriter struct {
 	done  func(rows int)
 
 	buffer   records
-	warnings warnings
+	warnings Warnings
 	weights  []float32 // of the samples in part, if the table has sample weights
 	written  []int     // rows of the samples in part, if the table has a Grouping
 }
@@ -55,7 +51,7 @@ type recordWriter struct {
 func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
 	memory = cmp.Or(memory, int(min(max(minBuffer, bufferPerRow*int64(len(r.Train))), maxBuffer, memlimit.Bytes()/source.BufferShare)))
 	done := 0
-	e := &recordWriter{Fitted: r, coder: r.coder(), warnings: warnings{}, done: func(rows int) {
+	e := &recordWriter{Fitted: r, coder: r.coder(), warnings: Warnings{}, done: func(rows int) {
 		done += rows
 		progress(done, len(r.Train)+len(r.Test))
 	}}
@@ -100,9 +96,7 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	err := parallel.Chunks(ctx, source.InFileOrder(rows), chunk, func(rows []int) (*chunkReport, error) {
 		return e.encode(ctx, rows)
 	}, func(odd *chunkReport) error {
-		for _, w := range odd.warnings {
-			e.warnings.add(w)
-		}
+		e.warnings.Merge(odd.warnings.List()...)
 		for _, b := range odd.broken {
 			e.reject(b.row, b.err)
 		}
@@ -171,12 +165,12 @@ func resized[T any](s []T, n int) []T {
 type chunkReport struct {
 	rows     int // number of rows encoded
 	broken   []rejected
-	warnings warnings
+	warnings Warnings
 }
 
 // encode encodes some rows, which are in file order, to their positions in the buffer.
 func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, error) {
-	odd, size, some := &chunkReport{rows: len(rows), warnings: warnings{}}, e.part.RecordSize(), &e.buffer
+	odd, size, some := &chunkReport{rows: len(rows), warnings: Warnings{}}, e.part.RecordSize(), &e.buffer
 	recordOf := func(row int) []byte { return some.payloads[some.placeOf(row)*size:][:size] }
 	return odd, e.coder.Encode(ctx, rows, Output{
 		Compact: e.part.TakesCompact(),
@@ -185,9 +179,7 @@ func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, er
 			if e.target.weight != nil {
 				some.weights[some.placeOf(row)] = s.Weight
 			}
-			for order, w := range s.Warnings {
-				odd.warnings.add(rowWarning{Warning: w, row: row, n: 1, order: order})
-			}
+			odd.warnings.Add(row, s.Warnings)
 			return e.part.Put(recordOf(row), s.X, s.Y)
 		},
 		Invalid: func(row int, cause error) error {
@@ -196,57 +188,3 @@ func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, er
 		},
 	})
 }
-
-// rowWarning is a warning of the encoder, with the number of its kind in its column.
-type rowWarning struct {
-	column.Warning
-	row, n int
-	order  int // among the warnings of its row
-}
-
-// warnings holds the first warning, in file order, of each kind in each column.
-type warnings map[warningKey]rowWarning
-
-type warningKey struct {
-	kind   column.WarningKind
-	column string
-}
-
-func (all warnings) add(w rowWarning) {
-	key := warningKey{w.Kind, w.Column}
-	first, seen := all[key]
-	n := first.n + w.n
-	if !seen || w.row < first.row {
-		first = w
-	}
-	first.n = n
-	all[key] = first
-}
-
-// report logs the warnings in file order.
-func (r *Fitted) report(found warnings) {
-	all := slices.SortedFunc(maps.Values(found), func(a, b rowWarning) int {
-		return cmp.Or(a.row-b.row, a.order-b.order)
-	})
-	remedy := ""
-	if r.Given.Features != nil && !r.Given.Evaluation {
-		remedy = "; to learn them, use weights: {from: RUN, refit: true, skip_mismatch: true}, which initializes the first layer randomly"
-	}
-	for _, w := range all {
-		text := fmt.Sprintf("%s (%s; such rows: %d)", w.Warning, r.Origin(w.row), w.n)
-		if w.Kind == column.UnseenCategory {
-			text = fmt.Sprintf("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros%s", w.Column, w.n, w.Value, r.Where(w.row), remedy)
-		} else if r.InFirstFile(w.row) {
-			text = fmt.Sprintf("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
-		}
-		if r.Given.Features == nil && IsUsualOddity(w.n, len(r.Test)) {
-			r.log.Detail("%s", text)
-		} else {
-			*r.log = append(*r.log, diag.Note{Warning: true, Topic: fmt.Sprint("values ", w.Kind), Text: text})
-		}
-	}
-}
-
-// IsUsualOddity reports whether so few test samples have values that the training samples lack that the split alone
-// may explain it.
-func IsUsualOddity(odd, samples int) bool { return 20*odd <= samples }
