@@ -19,6 +19,7 @@ var eastAsian = strings.NewReplacer("年", "-", "月", "-", "日", "", "년 ", "
 
 // ParseDate parses a trimmed field as a date with an optional time. Ambiguous dates such as 1/2/2024 are parsed in the given
 // order. If only one order is possible, as in 31/1/2024, read is that order; otherwise it is AnyOrder.
+// The result is the wall-clock time, whatever the [Offset] of the date is.
 func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 	if len(b) < 6 || len(b) > 40 || !hasDigit(b) {
 		return t, 0, false

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/zone"
 )
 
 // Reading specifies how the fields of a column are converted to numbers. It is stored with the model, so that inference parses
@@ -28,6 +29,11 @@ type Reading struct {
 	Fill   *float64 `json:"fill,omitempty"`   // value imputed for missing values; if nil, they are an error
 
 	Separator string `json:"separator,omitempty"` // between the labels of a multi-label target
+
+	// Zone is the time zone to which a date with an [Offset] is converted, such as Asia/Tokyo, UTC or +09:00. A date
+	// without an offset is local time in that zone. If Zone is empty, offsets are ignored.
+	Zone  string `json:"zone,omitempty"`
+	Naive bool   `json:"naive,omitempty"` // the training rows had times of day, but no offsets
 }
 
 // Parts lists the date components that can be extracted.
@@ -79,7 +85,8 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 		if read != AnyOrder && read != order {
 			return 0, false, fmt.Errorf("%q is not a date with the %s first", Short(b), first)
 		}
-		return partOf(t, r.Date), false, nil
+		t, err = r.inZone(t, b)
+		return partOf(t, r.Date), false, err
 	}
 	n, ok := Parse(b)
 	if !ok && infinite(b) {
@@ -131,7 +138,8 @@ func (r *Reading) Validate() error {
 	if r.Fill != nil && math.Abs(*r.Fill) > math.MaxFloat64 {
 		return fmt.Errorf("the fill value for missing values is %v, but must be finite", *r.Fill)
 	}
-	return nil
+	_, err := zone.Load(r.Zone)
+	return err
 }
 
 // Short truncates a field for use in a message.

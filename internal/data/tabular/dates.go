@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
@@ -26,10 +27,12 @@ func (g Table) AdaptDates(ctx context.Context, rows []int, columns []Column) ([]
 		if at != scanned {
 			scanned = at
 			clear(shown[:])
-			err := g.Each(ctx, source.InFileOrder(rows), func(_ int, fields [][]byte) error {
-				_, order, _ := column.ParseDate(column.Trim(fields[at]), column.DayFirst) // AnyOrder if it is no date
+			err := g.eachValue(ctx, rows, at, func(value []byte) {
+				if startsWithYear(value) { // fast path
+					return
+				}
+				_, order, _ := column.ParseDate(value, column.DayFirst) // AnyOrder if it is no date
 				shown[order] = true
-				return nil
 			})
 			if err != nil {
 				return nil, err
@@ -42,4 +45,23 @@ func (g Table) AdaptDates(ctx context.Context, rows []int, columns []Column) ([]
 		}
 	}
 	return columns, nil
+}
+
+// startsWithYear reports whether a value begins with four digits. Such a date has only one order.
+func startsWithYear(value []byte) bool {
+	return len(value) >= 4 && max(value[0]-'0', value[1]-'0', value[2]-'0', value[3]-'0') <= 9
+}
+
+// eachValue calls use at least once with each trimmed value that a column has in some rows.
+func (g Table) eachValue(ctx context.Context, rows []int, at int, use func(value []byte)) error {
+	var occurrences []columnar.Occurrence
+	return g.EachBatch(ctx, source.InFileOrder(rows), []int{at}, func(b *source.Batch) error {
+		occurrences = b.Columns[0].Occurrences(occurrences)
+		for _, o := range occurrences {
+			if o.Count > 0 {
+				use(column.Trim(b.Columns[0].Field(int(o.First))))
+			}
+		}
+		return nil
+	})
 }

@@ -94,6 +94,8 @@ func (c *Column) kind() (kind, name string) {
 		return "missing-value indicator", c.Name
 	case r.Truth:
 		return "boolean", c.Name
+	case r.Zone != "":
+		return "date", fmt.Sprintf("%s (%s)", c.Name, r.Zone)
 	case r.Date != "":
 		return "date", c.Name
 	case r.Comma && !r.Open:

@@ -54,6 +54,8 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 		case excluded[name]:
 		case categories[name]:
 			plans = append(plans, r.planned(i, column.Name))
+		case numbers[name] && r.hasOnlyBooleans(i):
+			plans = append(plans, r.planned(i, column.Truth))
 		case numbers[name]:
 			plans = append(plans, r.planned(i, column.Number))
 		case !r.Listed() && !r.hasRole(name) && !ids[name]:
@@ -68,7 +70,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 				continue
 			}
 			if r.surveys[i].Kind() == column.Date {
-				parts, err := r.dateParts(i)
+				parts, err := r.dateParts(ctx, i)
 				plans, errs = append(plans, parts...), append(errs, err)
 				continue
 			}
@@ -108,6 +110,11 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
 	}
 	return plans, errors.Join(errs...)
+}
+
+// hasOnlyBooleans reports whether a column has words such as true and false, and no numbers.
+func (r *Fitted) hasOnlyBooleans(at int) bool {
+	return r.surveys[at].Kind() == column.Truth && r.surveys[at].Numbers() == 0
 }
 
 // kindOf returns the type of a feature that the job does not name. It warns if the declared type cannot be kept.
@@ -188,7 +195,12 @@ func (r *Fitted) monthFirst(at int, s *column.Survey) (bool, error) {
 }
 
 // dateParts returns the features of a date column.
-func (r *Fitted) dateParts(at int) (plans []featurePlan, err error) {
+func (r *Fitted) dateParts(ctx context.Context, at int) (plans []featurePlan, err error) {
+	zones, err := r.zonesOf(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	r.noteZone(at, zones)
 	months, err := r.monthFirst(at, &r.surveys[at])
 	day, month, _ := r.surveys[at].Orders()
 	open := !numerics.AssumedDateOrder.In(r.Numerics) && r.DateOrder == "auto" && day.N+month.N == 0
@@ -199,6 +211,7 @@ func (r *Fitted) dateParts(at int) (plans []featurePlan, err error) {
 	for _, part := range parts {
 		p := r.planned(at, column.Date)
 		p.read.Date, p.read.Months, p.read.Open = part, months, open
+		p.read.Zone, p.read.Naive = zones.name(), zones.naive()
 		plans = append(plans, p)
 	}
 	return plans, err

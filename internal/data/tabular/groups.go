@@ -151,7 +151,11 @@ func (r *Fitted) timeReading(ctx context.Context, at int) (read column.Reading, 
 	switch s.Kind() {
 	case column.Number:
 	case column.Date:
-		read.Date = "days"
+		var zones zoneSurvey
+		if zones, err = r.zonesOf(ctx, at); err != nil {
+			return read, err
+		}
+		read.Date, read.Zone = "days", zones.fixed() // in a named zone, an hour repeats in autumn
 		read.Months, err = r.monthFirst(at, s)
 	default:
 		err = fmt.Errorf("column %s has neither dates nor numbers (to keep rows with equal values together, set split_by_group instead)", r.Header[at])
