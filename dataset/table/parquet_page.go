@@ -35,6 +35,7 @@ type parquetPage struct {
 
 	// The values that are not null are read from a reader, or else are entries of the dictionary.
 	reader     parquet.ValueReader
+	data       []byte // the values of reader, if they have a fixed size; a page is read from one of the two
 	indices    []int32
 	dictionary parquet.Dictionary // it stays from page to page
 }
@@ -119,6 +120,7 @@ func (c *chunkReader) decodePage(h pageHeader, levels, content []byte, reserve f
 		var values encoding.Values
 		if values, err = c.decodeValues(t, h.encoding, n, content, reserve); err == nil {
 			c.reader = t.NewPage(0, n, values).Values()
+			c.data, _ = values.Data()
 		}
 	}
 	if err == nil {
