@@ -36,6 +36,9 @@ type Transform struct {
 
 	Nested []nested.Shape `json:"nested,omitempty"` // columns of vectors or objects, whose parts are features
 
+	// Classes holds, by column, the names that the training files declare for its values 0, 1, 2 and so on.
+	Classes map[string][]string `json:"classes,omitempty"`
+
 	Impute bool `json:"-"` // set by Preprocessing.Imputing
 }
 
