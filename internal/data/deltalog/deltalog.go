@@ -6,6 +6,7 @@
 package deltalog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,6 +29,7 @@ var ErrUnsupported = errors.New("which dlnode does not read")
 // A Snapshot is the latest version of a table.
 type Snapshot struct {
 	Version    int64
+	Columns    []string // names of all columns, in order; a file may lack some, and may store others
 	Partitions []string // names of the partition columns
 	Files      []File   // sorted by path
 }
@@ -79,6 +81,18 @@ type metadata struct {
 	Configuration Strings  `json:"configuration"`
 }
 
+// columns returns the names of the schema's outermost fields, or nil if there is no schema.
+func (m *metadata) columns() (names []string, err error) {
+	var schema struct{ Fields []struct{ Name string } }
+	if err := json.Unmarshal([]byte(cmp.Or(m.Schema, "{}")), &schema); err != nil {
+		return nil, fmt.Errorf("its schema is invalid: %w", err)
+	}
+	for _, field := range schema.Fields {
+		names = append(names, field.Name)
+	}
+	return names, nil
+}
+
 type protocol struct {
 	ReaderVersion  int      `json:"minReaderVersion"`
 	ReaderFeatures []string `json:"readerFeatures"`
@@ -116,8 +130,12 @@ func Read(ctx context.Context, names []string, open func(name string) (io.ReadCl
 	if err := s.check(); err != nil {
 		return nil, err
 	}
+	columns, err := s.metadata.columns()
+	if err != nil {
+		return nil, err
+	}
 	files := slices.SortedFunc(maps.Values(s.files), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
-	return &Snapshot{Version: plan.version, Partitions: s.metadata.Partitions, Files: files}, nil
+	return &Snapshot{Version: plan.version, Columns: columns, Partitions: s.metadata.Partitions, Files: files}, nil
 }
 
 func (s *state) replay(ctx context.Context, names []string) error {

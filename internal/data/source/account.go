@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
@@ -21,7 +22,7 @@ import (
 // This file decides what each file of a folder is. It does no I/O of its own, so a directory, a zip file and a bucket
 // follow the same rules:
 //
-//	listing ─► logs of Delta tables ─► a verdict on each file ─► the preferred format ─► partitions, splits
+//	listing ─► Delta logs ─► a verdict on each file ─► lists of commits ─► the preferred format ─► partitions, splits
 
 // An Entry is a file of a [Listing].
 type Entry struct {
@@ -36,15 +37,20 @@ const NotRegular = -1
 type Listing struct {
 	Entries []Entry // its files at any depth, in any order, including those whose names begin with . or _
 	// Pattern, as in [path.Match], selects files, and directories with all below them. "" selects everything.
+	// The element ** matches any number of directories.
 	Pattern string
-	// Open opens an entry. It is called concurrently. Only the logs of Delta tables are read to their end, and a large
+	// Open opens an entry. It is called concurrently. Only logs and lists of commits are read to their end, and a large
 	// file with the extension of a table is not opened.
 	Open func(name string) (io.ReadCloser, error)
 
 	Numerics int // the version of the rules; 0 means the newest
 
 	conversion *Conversion // may be nil
+	local      bool        // the files are on this machine, so a failure to open one is not transient
 }
+
+// hasOldRules reports whether lists of commits, Delta's schema and ** have no meaning.
+func (l *Listing) hasOldRules() bool { return numerics.UncommittedFiles.In(l.Numerics) }
 
 // A Part is a file that holds rows of a table. It may be empty, even without a header or a footer.
 type Part struct {
@@ -87,6 +93,9 @@ func Account(ctx context.Context, l Listing) (*Inventory, error) {
 	if err := l.examineAll(ctx, files); err != nil {
 		return nil, err
 	}
+	if err := l.followCommits(ctx, files, &inv.Notes); err != nil {
+		return nil, err
+	}
 	markCopies(files)
 	preferred := notTable
 	for _, f := range files {
@@ -123,38 +132,63 @@ type candidate struct {
 	verdict
 	logged     bool        // a log has given the verdict and the partitions
 	partitions []partition // outermost first
-}
-
-// selects reports whether the pattern matches a file or a directory above it, and whether it matches the file itself.
-func (l *Listing) selects(name string) (selected, named bool) {
-	if l.Pattern == "" {
-		return true, false
-	}
-	elements, depth := strings.Split(name, "/"), strings.Count(l.Pattern, "/")+1
-	if len(elements) < depth {
-		return false, false
-	}
-	selected, err := path.Match(l.Pattern, strings.Join(elements[:depth], "/"))
-	return selected && err == nil, selected && len(elements) == depth
+	schema     []string    // as in Part
 }
 
 // examineAll gives a verdict on the files that no log accounts for.
 func (l *Listing) examineAll(ctx context.Context, files []*candidate) error {
+	return requestEach(ctx, len(files), func(i int) (err error) {
+		if f := files[i]; !f.logged {
+			f.verdict, err = l.examine(f.Entry)
+		}
+		return err
+	})
+}
+
+// requestEach calls request concurrently for 0 to n-1, until one call fails.
+func requestEach(ctx context.Context, n int, request func(i int) error) error {
 	const requests = 16 // at once, which hides the latency of a bucket
 	group, ctx := errgroup.WithContext(ctx)
-	for first := range min(requests, len(files)) {
-		group.Go(func() (err error) {
-			for i := first; i < len(files) && ctx.Err() == nil; i += requests {
-				if f := files[i]; !f.logged {
-					if f.verdict, err = l.examine(f.Entry); err != nil {
-						return err
-					}
+	for first := range min(requests, n) {
+		group.Go(func() error {
+			for i := first; i < n && ctx.Err() == nil; i += requests {
+				if err := request(i); err != nil {
+					return err
 				}
 			}
 			return ctx.Err()
 		})
 	}
 	return group.Wait()
+}
+
+// read passes the content of an entry to use. A failed read is an error, even if use takes it for invalid content.
+func (l *Listing) read(name string, use func(io.Reader) error) error {
+	file, err := l.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close() // only read from
+	in := &watchedReader{in: file}
+	err = use(in)
+	if err := cmp.Or(in.failure, err); err != nil {
+		return &fs.PathError{Op: "read", Path: name, Err: err}
+	}
+	return nil
+}
+
+// A watchedReader keeps its first error other than io.EOF.
+type watchedReader struct {
+	in      io.Reader
+	failure error
+}
+
+func (w *watchedReader) Read(p []byte) (int, error) {
+	n, err := w.in.Read(p)
+	if err != io.EOF && w.failure == nil {
+		w.failure = err
+	}
+	return n, err
 }
 
 // markCopies excludes a compressed file that has another form beside it. zstd, for one, keeps its input.
@@ -176,7 +210,7 @@ func markCopies(files []*candidate) {
 func (inv *Inventory) noTables() error {
 	inv.noteUnread()
 	for _, n := range inv.Notes {
-		if n.Warning {
+		if n.Warning || strings.Contains(n.Text, notInTransaction) {
 			return fmt.Errorf("%w; %s", ErrNoTables, n.Text)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/commits"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 )
 
@@ -50,13 +51,12 @@ var (
 	byProductName = regexp.MustCompile(`^(` + strings.Join([]string{
 		`(readme|licen[cs]e|notice|citation|changelog|copying)(\.(md|txt|rst|cff))?`,
 		`(dataset_infos?|dataset_dict|dataset-metadata|datapackage|croissant)\.json`,
-		`manifest|.*_\$folder\$`, // Redshift, EMR
-		`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}-manifest\.csv|.*\.metadata`, // Athena, with the ID of a query
+		`.*_\$folder\$|.*\.metadata`, // EMR, Athena
 		`.*\.(crc|md5|sha1|sha256)|(md5|sha1|sha256)sums(\.txt)?`,
 		`~\$.*`, // Excel's lock
 	}, "|") + `)$`)
 	// engineDirs hold the unfinished output and the state of Spark and Hadoop.
-	engineDirs = []string{"_temporary", "_spark_metadata", "_logs", "_symlink_format_manifest"}
+	engineDirs = []string{"_temporary", commits.StreamDir, "_logs", "_symlink_format_manifest"}
 	// enginePart matches the names that Hadoop, Hive and Athena give to parts.
 	enginePart = regexp.MustCompile(`^(part-([mr]-)?\d+|\d{6}_\d+|\d{8}_\d{6}_\d{5}_)`)
 	// unfinishedName matches the extensions of backups and of files that are being written.
@@ -72,17 +72,6 @@ func isUnderscored(element string) bool {
 	return strings.HasPrefix(element, "_") && !strings.Contains(element, "=")
 }
 
-// unasked returns the elements of a path, except those that the pattern spells out.
-func (l *Listing) unasked(name string) (elements []string) {
-	asked := strings.Split(l.Pattern, "/")
-	for i, element := range strings.Split(name, "/") {
-		if i >= len(asked) || asked[i] != element {
-			elements = append(elements, element)
-		}
-	}
-	return elements
-}
-
 // examine gives the verdict on a file. It opens the file only if the name leaves a doubt.
 func (l *Listing) examine(e Entry) (verdict, error) {
 	name, elements := strings.ToLower(path.Base(e.Name)), l.unasked(e.Name)
@@ -90,7 +79,7 @@ func (l *Listing) examine(e Entry) (verdict, error) {
 	byName := l.verdictByName(e.Name)
 	switch {
 	case elements == nil:
-	case slices.ContainsFunc(elements, isSkipped), byProductName.MatchString(name):
+	case slices.ContainsFunc(elements, isSkipped), byProductName.MatchString(name), commits.IsManifest(name):
 		return verdict{byProduct: true}, nil
 	case hidden && !IsTable(name), l.isImage(e.Name):
 		return verdict{byProduct: true}, nil
@@ -108,11 +97,22 @@ func (l *Listing) examine(e Entry) (verdict, error) {
 	case byName.rank == notTable && KindOf(name) == Text: // there may be millions
 		return byName, nil
 	}
-	v, err := l.verdictByContent(e.Name, byName)
-	if byName.rank == notTable && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
+	var v verdict
+	err := l.read(e.Name, func(in io.Reader) error {
+		v = verdictByContent(e.Name, in, byName)
+		return nil
+	})
+	if byName.rank == notTable && l.isLockedStray(name, err) {
 		return verdict{reason: "they cannot be opened", rows: true}, nil
 	}
 	return v, err
+}
+
+// isLockedStray reports whether a table can be read without a file that is not named like a table, and that cannot be
+// opened. In a bucket, expired credentials give the same error.
+func (l *Listing) isLockedStray(name string, err error) bool {
+	locked := errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
+	return locked && (l.hasOldRules() || l.local && !enginePart.MatchString(name))
 }
 
 // isImage reports whether a file is an image, to which a column of the table may refer.
@@ -139,17 +139,9 @@ func (l *Listing) verdictByName(name string) verdict {
 }
 
 // verdictByContent corrects a verdict by the first bytes of a file.
-func (l *Listing) verdictByContent(name string, v verdict) (verdict, error) {
+func verdictByContent(name string, file io.Reader, v verdict) verdict {
 	const headBytes = 4 << 10
-	file, err := l.Open(name)
-	if err != nil {
-		return v, err
-	}
-	defer file.Close() // only read from
 	stored := bufio.NewReaderSize(file, headBytes)
-	if _, err := stored.Peek(compressed.HeadBytes); err != nil && err != io.EOF {
-		return v, &fs.PathError{Op: "read", Path: name, Err: err}
-	}
 	var head []byte
 	in, err := compressed.NewReader(stored)
 	if err == nil {
@@ -159,13 +151,13 @@ func (l *Listing) verdictByContent(name string, v verdict) (verdict, error) {
 		if v.rank == notTable { // the parser reports the error of a part
 			v = verdict{reason: "reading them fails with " + err.Error(), rows: true}
 		}
-		return v, nil
+		return v
 	}
 	bare, numbered := plainExtension(name) == "", enginePart.MatchString(path.Base(name))
 	v.rows = objectLines.Match(head)
 	switch {
 	case bytes.HasPrefix(head, []byte("PAR1")) && bytes.IndexByte(head, 0) >= 0: // a header may begin so too
-		return verdict{rank: surelyTable, parquet: in == stored}, nil
+		return verdict{rank: surelyTable, parquet: in == stored}
 	case v.rank == notTable && bare && (objectStart.Match(head) || numbered):
 		v = verdict{rank: likelyTable, rows: true}
 	case v.rank == notTable && v.rows:
@@ -173,7 +165,7 @@ func (l *Listing) verdictByContent(name string, v verdict) (verdict, error) {
 	}
 	if f := foreignFormat(name, head, in); f != nil {
 		hasRows := f.sure || HasRecords(strings.TrimSuffix(name, path.Ext(name)))
-		return verdict{reason: f.reason(), rows: hasRows, foreign: f}, nil
+		return verdict{reason: f.reason(), rows: hasRows, foreign: f}
 	}
-	return v, nil
+	return v
 }

@@ -57,7 +57,7 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 			}
 			logs[table][log] = append(logs[table][log], rest)
 		}
-		if selected, _ := l.selects(e.Name); selected && !strings.HasSuffix(e.Name, "/") {
+		if (l.Selects(e.Name) || l.hidesMatches(e)) && !strings.HasSuffix(e.Name, "/") {
 			files = append(files, &candidate{Entry: e})
 		}
 	}
@@ -135,8 +135,8 @@ func (l *Listing) applySnapshot(snapshot *deltalog.Snapshot, table string, files
 	for _, logged := range snapshot.Files {
 		name := table + logged.Path
 		f := byName[name]
-		switch selected, _ := l.selects(name); {
-		case !selected:
+		switch {
+		case !l.Selects(name):
 			continue
 		case f == nil:
 			return fmt.Errorf("its file %s is absent (copy the whole table)", printable(logged.Path))
@@ -147,6 +147,9 @@ func (l *Listing) applySnapshot(snapshot *deltalog.Snapshot, table string, files
 		f.verdict, f.partitions = verdict{rank: surelyTable, parquet: true}, partitionsOf(table)
 		for _, key := range snapshot.Partitions {
 			f.partitions = append(f.partitions, partition{key, logged.Partition[key]})
+		}
+		if !l.hasOldRules() {
+			f.schema = snapshot.Columns
 		}
 		current++
 	}

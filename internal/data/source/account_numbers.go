@@ -57,7 +57,7 @@ func (l *Listing) absent(s *series) (names []string) {
 	}
 	for n := first; n < first+total; n++ {
 		name := s.nameOf(n)
-		if selected, _ := l.selects(name); selected && !s.have[n] {
+		if l.Selects(name) && !s.have[n] {
 			names = append(names, name)
 		}
 	}

@@ -49,7 +49,7 @@ func (inv *Inventory) arrange(files []*candidate, c *Conversion) {
 		if !f.logged {
 			f.partitions = partitionsOf(f.Name)
 		}
-		part := Part{Entry: f.Entry, Parquet: f.parquet, Partition: map[string]string{}}
+		part := Part{Entry: f.Entry, Parquet: f.parquet, Partition: map[string]string{}, Schema: f.schema}
 		for _, p := range f.partitions {
 			if values[p.key] == nil {
 				inv.Partitions = append(inv.Partitions, p.key)

@@ -17,6 +17,8 @@ func FuzzAccount(f *testing.F) {
 	f.Add("day=1/city=a%20b/part-0.parquet\nday=2/city=c/000000_0\n_SUCCESS", "PAR1")
 	f.Add("a.parquet\n_delta_log/00000000000000000000.json", `{"add": {"path": "a.parquet", "size": 41}}`)
 	f.Add(".hoodie/1.commit\nx_0-1-2_1.parquet\ndata-00000-of-00001.arrow\nstate.json", `{"_data_files": []}`)
+	f.Add("a.csv\nb.csv\n_spark_metadata/0", streamBatch("a.csv"))
+	f.Add("a-tid-1-.csv\nb.csv\n_committed_1\nmanifest", `{"added": ["s3://t/b.csv"], "removed": ["a"]}`)
 	f.Add("rows.csv", "version https://git-lfs.github.com/spec/v1\n")
 	fuzz.Run(f, func(t *testing.T, listed, content string) {
 		names := slices.Compact(slices.Sorted(strings.SplitSeq(listed, "\n")))

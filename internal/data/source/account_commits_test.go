@@ -1,0 +1,175 @@
+package source
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/iotest"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+)
+
+// streamBatch returns the list of a batch that Spark has written to another place.
+func streamBatch(names ...string) string {
+	text := "v1"
+	for _, name := range names {
+		text += fmt.Sprintf("\n"+`{"path":"s3a://old/app=1/%s","size":8,"isDir":false,"action":"add"}`, name)
+	}
+	return text
+}
+
+// with returns the files and some small tables.
+func (files tree) with(names ...string) tree {
+	all := maps.Clone(files)
+	for _, name := range names {
+		all[name] = delimited
+	}
+	return all
+}
+
+// inFolder lists a pattern in a directory of the files on a disk.
+func (files tree) inFolder(t *testing.T, dir, pattern string, version int) (Listing, error) {
+	root, all := t.TempDir(), fstest.MapFS{}
+	for name, content := range files {
+		all[name] = &fstest.MapFile{Data: []byte(content)}
+	}
+	if err := os.CopyFS(root, all); err != nil {
+		t.Fatal(err)
+	}
+	root, pattern = widenToLog(filepath.Join(root, dir), cmp.Or(pattern, "."), version)
+	return listTree(os.DirFS(root), pattern, version)
+}
+
+// inBucket is like inFolder, but lists by prefixes.
+func (files tree) inBucket(_ *testing.T, dir, pattern string, version int) (Listing, error) {
+	dirs := strings.Split(path.Join("bucket", dir), "/")
+	below := func(n int, prefix string) Listing {
+		some := tree{}
+		for name, content := range files {
+			if rest, ok := strings.CutPrefix("bucket/"+name, path.Join(dirs[:n]...)+"/"+prefix); ok {
+				some[prefix+rest] = content
+			}
+		}
+		return some.listing(pattern)
+	}
+	prefix, _, _ := strings.Cut(pattern, "*")
+	l := below(len(dirs), prefix)
+	l.Numerics = version
+	l, root, err := l.WidenToLog(dirs, func(n int, prefix string) ([]Entry, error) { return below(n, prefix).Entries, nil })
+	l.Open = below(root, "").Open
+	return l, err
+}
+
+// outcome returns the base names of the parts without .csv, and the notes or the error.
+func outcome(t *testing.T, l Listing) (parts, said string) {
+	inv, err := Account(t.Context(), l)
+	if err != nil {
+		return "", err.Error()
+	}
+	for _, p := range inv.Parts {
+		parts += " " + strings.TrimSuffix(path.Base(p.Name), ".csv")
+	}
+	for _, n := range inv.Notes {
+		said += n.Text
+	}
+	return parts[1:], said
+}
+
+func TestOnlyCommittedFilesAreParts(t *testing.T) {
+	t.Parallel()
+	stream := tree{
+		"_spark_metadata/8":         "not needed",
+		"_spark_metadata/9.compact": streamBatch("k=x%20y/a.csv", "k=z%252F/c.csv"),
+		"_spark_metadata/10":        streamBatch("k=z%252F/d.csv"),
+		"_spark_metadata/.11.tmp":   streamBatch("k=x%20y/b.csv"),
+	}.with("k=x y/a.csv", "k=x y/b.csv", "k=z%2F/c.csv")
+	transactions := tree{
+		"_committed_2": `{"added": ["p-tid-2-a.csv"], "removed": ["p-tid-1-a.csv"]}`, "_started_2": "", "_started_3": "",
+	}.with("p-tid-0-a.csv", "p-tid-1-a.csv", "p-tid-2-a.csv", "p-tid-2-b.csv", "p-tid-3-a.csv")
+	deep := tree{}.with("a.csv", "x/b.csv", "x/y/c.csv", "x/y/_temporary/d.csv", "x/y/z/e.tsv")
+	for name, c := range map[string]struct {
+		files        tree
+		dir, pattern string
+		parts, said  string
+		old          string // the parts in numerics version 10
+	}{
+		"stream":                 {files: stream.with("k=z%2F/d.csv"), parts: "a c d", old: "a b c d", said: "metadata: k=x y/b.csv"},
+		"partition of a stream":  {files: stream, dir: "k=x y", parts: "a", old: "a b", said: "not committed"},
+		"pattern in a stream":    {files: stream, pattern: "k*/c*", parts: "c", old: "c"},
+		"lost part":              {files: stream, parts: "a c", old: "a b c", said: "on purpose): k=z%2F/d.csv"},
+		"only uncommitted parts": {files: stream, pattern: "k*/b*", old: "b", said: "lists none of these"},
+
+		"lost batch": {files: tree{"_spark_metadata/1": "v1"}.with("a.csv"), old: "a", said: "lacks batch 0"},
+		"newer log":  {files: tree{"_spark_metadata/0": "v2"}.with("a.csv"), old: "a", said: `version "v1"`},
+		"transactions": {files: transactions, pattern: "p*", parts: "p-tid-0-a p-tid-2-a", said: "Databricks",
+			old: "p-tid-0-a p-tid-1-a p-tid-2-a p-tid-2-b p-tid-3-a"},
+		"manifest": {files: tree{"manifest": `{"entries": [{"url":"s3://b/t/a.csv"}]}`}.with("a.csv", "b.csv"),
+			parts: "a b", old: "a b", said: "the manifest): b.csv"},
+		"hashed directory of Iceberg": {files: tree{"metadata/v1.metadata.json": "{}"}.with("data/01/10/k=1/a.csv"),
+			dir: "data/01/10", old: "a", said: "an Iceberg table"},
+
+		"any depth":             {files: deep, pattern: "**/*.csv", parts: "a b c", old: "b"},
+		"any depth, twice":      {files: deep, pattern: "**/y/**/*sv", parts: "c e.tsv", old: "e.tsv"},
+		"all below":             {files: deep, pattern: "x/**", parts: "b c e.tsv", old: "b c e.tsv"},
+		"hidden, but asked for": {files: deep, pattern: "**/_temporary", parts: "d"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, list := range []func(*testing.T, string, string, int) (Listing, error){c.files.inFolder, c.files.inBucket} {
+				for version, want := range map[int]string{10: c.old, numerics.Newest: c.parts} {
+					l, err := list(t, c.dir, c.pattern, version)
+					parts, said := outcome(t, l)
+					isSaid := version == 10 || strings.Contains(said, c.said) && (said == "") == (c.said == "")
+					if err != nil || parts != want || !isSaid {
+						t.Errorf("numerics %d, local %v: got %q (%s, %v), want %q", version, l.local, parts, said, err, want)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestAPartHasTheSchemaOfItsDeltaTable(t *testing.T) {
+	t.Parallel()
+	schema := fmt.Sprintf(`{"metaData": {"schemaString": %q}}`, `{"fields": [{"name": "b"}, {"name": "a"}]}`)
+	l := tree{commit0: deltaCommit("+a.parquet"), commit1: schema, "a.parquet": parquetHead}.listing("")
+	for version, want := range map[int][]string{10: nil, numerics.Newest: {"b", "a"}} {
+		l.Numerics = version
+		if inv, err := Account(t.Context(), l); err != nil || !slices.Equal(inv.Parts[0].Schema, want) {
+			t.Errorf("numerics %d: got %+v, %v", version, inv, err)
+		}
+	}
+}
+
+func TestAReadThatFailsAtAnyByteIsNoVerdict(t *testing.T) {
+	t.Parallel()
+	files := tree{
+		"a": parquetHead + strings.Repeat("?", 30), "b.zst": zstdOf(jsonLines), "manifest": "s3://t/a",
+		"_spark_metadata/0": streamBatch("a", "b.zst"), "_committed_1": `{"added": []}`,
+	}
+	for cut, content := range files {
+		for at := range len(content) {
+			failure := []error{io.ErrUnexpectedEOF, fs.ErrPermission}[at%2]
+			l := files.listing("")
+			whole := l.Open
+			l.Open = func(name string) (io.ReadCloser, error) {
+				if name != cut {
+					return whole(name)
+				}
+				return io.NopCloser(io.MultiReader(strings.NewReader(content[:at]), iotest.ErrReader(failure))), nil
+			}
+			if _, err := Account(t.Context(), l); !errors.Is(err, failure) {
+				t.Errorf("%s, cut after %d bytes: got %v", cut, at, err)
+			}
+		}
+	}
+}
