@@ -21,7 +21,7 @@ const inPlaceRows = 2_000_000
 // local data, also if it is invalid.
 func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 	inBucket := urls.IsBucket(p.path)
-	isPlain := p.Input == "" && p.Where == "" && p.Prompt == "" && p.Encoding == "" &&
+	isPlain := p.Input == "" && p.Prompt == "" && p.Encoding == "" &&
 		(p.Task == "" || p.Task == guess.Classification || p.Task == guess.Regression)
 	switch {
 	case inBucket && !isPlain:
@@ -30,7 +30,7 @@ func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 		return nil, nil
 	}
 	rows := tableDefaults()
-	rows.Path, rows.Partitions, rows.OnBroken = p.path, true, "skip"
+	rows.Path, rows.Partitions, rows.OnBroken, rows.Where = p.path, true, "skip", p.Where
 	table, err := rows.openParts(ctx, p.env, p.Target)
 	fewestRows := cmp.Or(p.env.inPlaceRows, inPlaceRows)
 	switch {
@@ -45,7 +45,10 @@ func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 	if table.Len(split.Test) == 0 {
 		rows.TestSplit = guess.TestSplit(table.Len(split.Train))
 	}
-	t, err := p.surveyParts(ctx, rows, table)
+	t, selected, err := p.surveyParts(ctx, rows, table)
+	if !inBucket && p.Where != "" && selected < fewestRows {
+		return nil, ctx.Err()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -65,29 +68,31 @@ func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 // mayHaveParts reports whether a local path is a table, and not one of several in a folder.
 func (p *probe) mayHaveParts() bool {
 	if p.info != nil && p.info.IsDir() {
-		return source.TableIn(p.file) == "."
+		files, err := source.FindFiles(p.file)
+		only := source.TableIn(p.file)
+		return err == nil && (only == "" || only == "." || len(files.All())+len(files.Unused) == 1)
 	}
 	return p.info == nil || p.isFile() && source.IsTable(p.path)
 }
 
-// surveyParts guesses the task from a sample of a table.
-func (p *probe) surveyParts(ctx context.Context, rows Table, table *parts.Table) (*labeledRows, error) {
+// surveyParts guesses the task from a sample of a table, and estimates the training rows that where selects.
+func (p *probe) surveyParts(ctx context.Context, rows Table, table *parts.Table) (*labeledRows, int, error) {
 	if p.Target == "" {
 		if err := guess.CheckColumns(table.Columns, rows.Path); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
 	sample, err := table.Sample(ctx, rows.TestSplit)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	known := guess.Known{
-		Header: true, Target: p.Target, IDs: p.IDs, Task: p.Task,
-		Rows: table.Len(split.Train), RandomSplit: urls.IsBucket(p.path),
+		Header: true, Target: p.Target, IDs: p.IDs, Task: p.Task, RandomSplit: urls.IsBucket(p.path),
+		Rows: int(table.Selected(sample) * float64(table.Len(split.Train))),
 	}
 	t := &labeledRows{rows: rows}
 	t.Task, err = guess.Table(ctx, sample, rows.Path, known)
-	return t, err
+	return t, known.Rows, err
 }
 
 // notInPlace returns the error for data in a bucket that cannot be read there.

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -46,12 +47,10 @@ func (c *CSV) checkInPlace() error {
 		isSet bool
 	}{
 		{"test", c.Test, c.Test != ""},
-		{"where", c.Where, c.Where != ""},
 		{"shuffle", c.Shuffle, c.Shuffle != 0},
 		{"keep_order", c.KeepOrder, c.KeepOrder},
 		{"split_by_time", c.SplitByTime, c.SplitByTime != ""},
 		{"split_by_group", c.SplitByGroup, c.SplitByGroup != ""},
-		{"sample_weight", c.SampleWeight, c.SampleWeight != ""},
 		{"pictures", c.Pictures, len(c.Pictures) > 0},
 	} {
 		errs = append(errs, field.Check(!f.isSet, f.name, f.value, "no such field for a table that is read in_place"))
@@ -70,11 +69,14 @@ func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.T
 
 // partsOptions returns the options with which openParts opens a table.
 func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
+	filter, err := schema.ParseFilter(t.Where)
 	o := parts.Options{
 		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
-		Kept: env.sampled, Log: env.Log, SampleRows: env.sampleRows,
+		Kept: env.sampled, Log: env.Log, SampleRows: env.sampleRows, Filter: filter,
 	}
 	switch {
+	case err != nil:
+		return o, err
 	case numerics.FilesByExtension.In(env.Numerics):
 		return o, fmt.Errorf("in_place: not supported by runs with numerics: %d (start a new run)", env.Numerics)
 	case !urls.IsBucket(t.Path):
@@ -93,11 +95,25 @@ func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
 	return o, nil
 }
 
+// openPartsFor lists the parts of the table, with the columns that the job or an evaluation uses. other may be nil.
+func (c *CSV) openPartsFor(ctx context.Context, env Env, other *Other) (*parts.Table, error) {
+	rows := c.Table
+	if other != nil {
+		rows.Where = cmp.Or(other.Where, rows.Where)
+	}
+	o, err := rows.partsOptions(env, c.ToPredict()[0])
+	if err != nil {
+		return nil, err
+	}
+	o.Needs, o.Format.Select, o.Format.Lenient = c.needs(env, other), c.selection(env, other, o.Filter), other != nil
+	return parts.Open(ctx, o)
+}
+
 // openTable is open for a table that is read in place. other is nil unless the rows are read for an evaluation.
 func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test Dataset, err error) {
 	env.sampled = cmp.Or(env.sampled, new(parts.Kept))
 	defer env.sampled.Release()
-	table, err := c.openParts(ctx, env, c.ToPredict()[0])
+	table, err := c.openPartsFor(ctx, env, other)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -218,6 +234,7 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	if len(r.Transform.Pictures) > 0 {
 		return errors.New("in_place: the model reads images, and a table with images cannot be read in place")
 	}
+	r.AddCategories(table.Values)
 	r.Account()
 	w.account(sample.Usage)
 	m.Fields, m.Table = w.manifest.Fields, &manifestTable{Binding: table.Binding, Info: tableInfo(r)}

@@ -312,7 +312,9 @@ func (c *CSV) fittingOptions(env Env) tabular.Options {
 
 func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
 	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names, c.IDs)
-	return c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
+	src, err := c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
+	src.Needs, src.Format.Select = c.needs(env, other), c.selection(env, other, src.Filter)
+	return src, err
 }
 
 func (*CSV) accepts(steps *Preprocess) bool { return steps.Table != nil }

@@ -73,14 +73,22 @@ func (t Table) sourceFor(use tableUse, env Env, other *Other) (*source.Table, er
 
 // modelColumns returns the features of the trained model for which a table is read, if there is one. other may be nil.
 func modelColumns(other *Other, env Env) []string {
+	if features := modelFeatures(other, env); features != nil {
+		return tabular.Fields(features)
+	}
+	return nil
+}
+
+// modelFeatures returns the preprocessing of these features, or nil.
+func modelFeatures(other *Other, env Env) *tabular.Transform {
 	steps := cmp.Or(env.Fitted, &Preprocessing{}).Preprocess
 	if other != nil {
 		steps = other.Like.Preprocess
 	}
-	if steps == nil || steps.Table == nil {
+	if steps == nil {
 		return nil
 	}
-	return tabular.Fields(steps.Table)
+	return steps.Table
 }
 
 // decodeRecords calls fill to pack the records of a spec, unless their samples are cached. If the samples of a table depend on more than
@@ -153,6 +161,10 @@ func OriginsAndFields(ctx context.Context, spec Spec, env Env, columns []string)
 	}
 	defer src.Close() // only read from
 	defer env.reading(spec.Kind())()
+	if table, ok := src.(*source.Table); ok && table.Format.Select != nil {
+		skips := table.Format.Select.Skips
+		table.Format.Select.Skips = func(name string) bool { return skips(name) && match.Column(columns, name) < 0 }
+	}
 	names = map[uint64]string{}
 	err = src.With(ctx, func(r *source.Records) error {
 		rows := split.Permutation(0, 0, r.Len())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
@@ -64,10 +65,13 @@ type parquetFile struct {
 	columns  []*parquetColumn
 	builders []*columnar.Builder // those of the columns
 
-	features    map[string]feature // as in Table
+	types       []columnar.Type    // as in Table
+	features    map[string]feature // likewise
 	categorical map[int]bool       // likewise
 
-	wanted func(line int) bool // selects the rows; nil selects all
+	sources []GroupColumn       // where each column is read from
+	asLines bool                // the rule numerics.ParquetAsLines applies
+	wanted  func(line int) bool // selects the rows; nil selects all
 
 	group int   // the number of row groups that have been started
 	left  int64 // the rows of the last of them that have not been read
@@ -78,7 +82,35 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newParquetFile(f, o)
+	all, err := newParquetFile(f, o)
+	if err != nil {
+		return nil, err
+	}
+	columns := make([]GroupColumn, len(all.names))
+	for i, name := range all.names {
+		columns[i] = GroupColumn{Name: name, Index: i, From: f}
+		if o.Skips(name) {
+			columns[i].Index = -1
+		}
+	}
+	return all.scan(columns, o), nil
+}
+
+// scan returns a reader of some columns. It takes the place of p.
+func (p *parquetFile) scan(columns []GroupColumn, o Options) *parquetFile {
+	some := p.project(columns)
+	some.sources, some.asLines = columns, o.asLines()
+	return some
+}
+
+// asLines reports whether the rows of a Parquet file are skipped or malformed as the lines of a text are.
+func (o Options) asLines() bool {
+	return numerics.ParquetAsLines.In(o.Numerics) && (o.Select == nil || !o.Select.AllRows)
+}
+
+// Skips reports whether a column of a Parquet file is not decoded.
+func (o Options) Skips(column string) bool {
+	return o.Select != nil && o.Select.Skips != nil && !o.asLines() && o.Select.Skips(column)
 }
 
 // openParquetFile reads the footer of a file.
@@ -139,14 +171,13 @@ func (p *parquetFile) nextGroup() error {
 	}
 	group := p.file.RowGroups()[p.group]
 	p.group, p.left = p.group+1, group.NumRows()
-	next := 0 // the index of a leaf among all
-	for _, c := range p.columns {
-		if next+len(c.leaves) > len(group.ColumnChunks()) {
-			return fmt.Errorf("the Parquet file is corrupt: row group %d lacks column %s", p.group, c.root.Name())
-		}
+	for i, c := range p.columns {
 		for _, leaf := range c.leaves {
-			leaf.chunk = p.chunkOf(p.group-1, next, leaf.column, p.file)
-			next++
+			at := leaf.column.Index()
+			if at < 0 || at >= len(group.ColumnChunks()) {
+				return fmt.Errorf("the Parquet file is corrupt: row group %d lacks column %s", p.group, c.root.Name())
+			}
+			leaf.chunk = p.chunkOf(p.group-1, at, leaf.column, p.sources[i].From)
 		}
 	}
 	return nil
@@ -184,8 +215,8 @@ func (p *parquetFile) readBlock(ctx context.Context, t *Table, before, rows int)
 		all.add(some)
 		return nil
 	})
-	if err == nil && (all.odd || !all.filled || p.wanted != nil) {
-		err = t.dropInvalid(p.builders, before, rows, all.odd, p.wanted)
+	if err == nil && (all.odd || p.asLines && !all.filled || p.wanted != nil) {
+		err = p.dropInvalid(t, before, rows, all.odd)
 	}
 	return err
 }

@@ -1,14 +1,15 @@
 package table
 
 import (
+	"fmt"
 	"slices"
 	"sort"
+	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/internal/data/columnar"
 )
 
-// This file holds the rows of a table that is stored by column, as a Parquet file is. They are valid, malformed or
-// empty by the same rules as the lines of a text.
+// This file holds the rows of a table that is stored by column, as a Parquet file is.
 
 // Block returns the block that has row i, or nil if the table is not stored by column.
 func (t *Table) Block(i int) *columnar.Block {
@@ -38,66 +39,59 @@ func isWord(field []byte, width int) bool {
 	return n > 0 && int64(2*n+4)*int64(width) <= MaxRow && (field[n-1]-'0' <= 9 || (field[n-1]|0x20)-'a' < 26)
 }
 
-// dropInvalid removes the malformed and the empty rows of a block, which follows first valid rows. Unless odd is set,
-// no row is malformed. Unless wanted is nil, the rows whose lines it rejects are removed too.
-func (t *Table) dropInvalid(columns []*columnar.Builder, first, rows int, odd bool, wanted func(line int) bool) error {
+// dropInvalid removes the malformed and the unwanted rows of the block, which follows first valid rows of t. Unless odd
+// is set, no row is malformed.
+func (p *parquetFile) dropInvalid(t *Table, first, rows int, odd bool) (err error) {
 	var valid []int
 	asText := Table{format: cellFormat, width: t.width}
 	for i := range rows {
-		if before := first + len(valid); wanted != nil && !wanted(t.before+before+len(t.dropped)+1) {
-			t.dropped = append(t.dropped, uint32(before))
-			continue
-		}
-		hasContent := func(c *columnar.Builder) bool { return !mayBeSkipped(c.Field(i)) }
-		if !odd && slices.ContainsFunc(columns, hasContent) {
-			valid = append(valid, i)
-			continue
-		}
 		before := first + len(valid)
-		f, err := asText.scanRow(columns, i)
-		if err != nil {
-			return err
+		line := t.before + before + len(t.dropped) + 1
+		var fault error
+		switch {
+		case p.wanted != nil && !p.wanted(line):
+			fault = errEmptyRow
+		case p.asLines:
+			if fault, err = asText.faultAsLine(p.builders, i, odd); err != nil {
+				return err
+			}
+		case odd:
+			fault = p.faultOf(i)
 		}
-		if f.starts != nil {
+		if fault == nil {
 			valid = append(valid, i)
 			continue
 		}
 		t.dropped = append(t.dropped, uint32(before))
-		if f.broken == nil {
+		if fault == errEmptyRow {
 			continue
 		}
 		if t.listAll || len(t.broken) < maxBroken {
-			line := t.before + before + len(t.dropped)
-			t.broken = append(t.broken, Broken{Number: before + len(t.gaps), Line: line, Err: f.broken[0].Err})
+			t.broken = append(t.broken, Broken{Number: before + len(t.gaps), Line: line, Err: fault})
 		}
 		t.gaps = append(t.gaps, uint32(before))
 	}
-	for _, c := range columns {
+	for _, c := range p.builders {
 		c.Keep(valid)
 	}
 	return nil
 }
 
-// scanRow makes row i of a block the text of t, and scans it. It does not copy a row that is too long, since each row
-// may refer to the same long values.
-func (t *Table) scanRow(columns []*columnar.Builder, i int) (found, error) {
-	size := len(columns) - 1 // the separators
-	for _, c := range columns {
+// faultOf returns why row i of the block is malformed, or nil.
+func (p *parquetFile) faultOf(i int) error {
+	size := len(p.columns) - 1 // as in a line with separators
+	for _, c := range p.columns {
 		size += len(c.Field(i))
 	}
 	if size > MaxRow {
-		return found{broken: []Broken{{Err: longRow(size)}}}, nil
+		return longRow(size)
 	}
-	row := cells{text: t.text[:0]}
-	for _, c := range columns {
-		row.add(c.Field(i))
+	for k, c := range p.columns {
+		if c.odd && !utf8.Valid(c.Field(i)) {
+			return fmt.Errorf("column %s: the string is not UTF-8", p.names[k])
+		}
 	}
-	row.endRow()
-	t.text = row.text
-	if row.err != nil {
-		return found{}, row.err
-	}
-	return t.scanPart(0, len(t.text)), nil
+	return nil
 }
 
 // warnGarbledBlock is warnGarbled for a table that is stored by column. It searches the first rows.

@@ -118,12 +118,35 @@ func (f *Footer) Bounds(group, column int) (low, high string, ok bool) {
 	return string(write(nil, least)), string(write(nil, greatest)), true
 }
 
+// Nulls returns the number of nulls that the footer states for a column in a row group. It is 0 for a nested column.
+func (f *Footer) Nulls(group, column int) int {
+	if !f.file.Root().Columns()[column].Leaf() {
+		return 0
+	}
+	chunk := f.file.RowGroups()[group].ColumnChunks()[f.leaves[column]].(*parquet.FileColumnChunk)
+	return int(max(0, min(chunk.NullCount(), maxRows)))
+}
+
 // A GroupColumn is a column for [Footer.Read].
 type GroupColumn struct {
 	Name     string
 	Index    int    // in [Footer.Columns], or -1 if the file lacks the column
 	Content  []byte // the bytes of its [Footer.Extent]
 	Constant string // the value in every row, if the file lacks the column
+
+	From io.ReaderAt // the whole file, from which the pages are read instead of Content; may be nil
+}
+
+// withReaders returns a copy of some columns of a row group, in which From is set.
+func (f *Footer) withReaders(group int, columns []GroupColumn) []GroupColumn {
+	columns = slices.Clone(columns)
+	for i, c := range columns {
+		if c.From == nil && c.Index >= 0 {
+			off, _ := f.Extent(group, c.Index)
+			columns[i].From = shifted{c.Content, off}
+		}
+	}
+	return columns
 }
 
 // Read decodes some columns of a row group, at least one of which must be in the file. It calls use with consecutive
@@ -136,14 +159,11 @@ func (f *Footer) Read(
 	if err != nil {
 		return err
 	}
-	p := all.project(columns)
-	p.group, p.wanted = group+1, wanted
+	p := all.scan(f.withReaders(group, columns), f.options)
+	p.group, p.wanted = group, wanted
 	defer func() { err = errors.Join(err, p.close()) }()
-	for i, c := range columns {
-		for k, leaf := range p.columns[i].leaves {
-			off, _ := f.Extent(group, c.Index)
-			leaf.chunk = p.chunkOf(group, f.leaves[c.Index]+k, leaf.column, shifted{c.Content, off})
-		}
+	if err := p.nextGroup(); err != nil {
+		return err
 	}
 	if !slices.ContainsFunc(columns, func(c GroupColumn) bool { return c.Index >= 0 }) {
 		return errors.New("the file has none of the table's columns")
@@ -153,7 +173,7 @@ func (f *Footer) Read(
 	for _, n := range rows[:group] {
 		before += n
 	}
-	for p.left = int64(rows[group]); p.left > 0; {
+	for p.left > 0 {
 		t := &Table{name: f.name, version: f.options.Numerics, before: before, listAll: true}
 		p.describe(t)
 		n := p.blockRows(blockBytes)

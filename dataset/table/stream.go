@@ -7,9 +7,11 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/columnar"
 )
@@ -118,6 +120,7 @@ func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
 		return nil, err
 	}
 	if t.format == cellFormat {
+		t.version, t.columns = s.options.Numerics, s.keys()
 		return t, t.parseJSON(ctx, s.options)
 	}
 	if err := t.findRows(ctx); err != nil {
@@ -125,6 +128,18 @@ func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
 	}
 	t.warnTotals(s.eof)
 	return t, nil
+}
+
+// keys returns the columns of a later block of JSON.
+func (s *Stream) keys() []string {
+	keys := slices.Clip(s.first.columns)
+	for i := 0; s.options.Select != nil && i < len(s.options.Select.Keys); i++ {
+		key := s.options.Select.Keys[i]
+		if !slices.ContainsFunc(s.first.columns, func(name string) bool { return column.Fold(name) == column.Fold(key) }) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // fill appends a block of input to s.rest.

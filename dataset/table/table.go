@@ -31,6 +31,9 @@ type Options struct {
 	// fields of delimited text and of workbooks are strings.
 	JSONFields bool
 
+	// Select is set by dlnode's own packages. nil reads everything.
+	Select *columnar.Selection
+
 	listAll bool // list every malformed row, not only the first maxBroken
 }
 
@@ -58,6 +61,7 @@ type Table struct {
 	first   string // first line of the text
 	notes   diag.Log
 
+	types       []columnar.Type    // what a Parquet file declares about each column
 	hasNulls    bool               // the file is JSON or Parquet
 	features    map[string]feature // the metadata of Hugging Face in a Parquet file
 	categorical map[int]bool       // the columns of a Parquet file that Arrow declares as such

@@ -115,8 +115,12 @@ const (
 	ParquetAsLines   Rule = 10 // Rows of Parquet are skipped or invalid as lines of text are, also by ignored columns.
 	NarrowSample     Rule = 10 // The sample of a table in place comes from a few row groups at even distances.
 
-	LiteralParquet  Rule = 10 // Parquet's intervals, times of day, legacy lists, and NaN in lists are not numbers.
+	LiteralParquet  Rule = 10 // Parquet's intervals, legacy lists, NaN in lists and unknown types are read as stored.
 	ZonesOfFiles    Rule = 10 // An instant is read in the time zone that its file shows, not in that of the model.
 	FirstClassNames Rule = 10 // The class names that the first part declares apply to all parts.
 	NumericStrings  Rule = 10 // Declared strings such as `1.1` and `1.10` are one number.
+
+	NoGapShares      Rule = 10 // A model stores neither the share of gaps in a column, nor whether IDs were integers.
+	UnstoredFit      Rule = 10 // Checkpoints lack the fit of a table in place, so a new cache reads the sample again.
+	AllSampledGroups Rule = 10 // In place, a target's spread and the baselines come from all row groups of the sample.
 )

@@ -13,14 +13,25 @@ import (
 // Ordered calls produce concurrently for 0 to n-1, and use for each result in order while later ones are produced. It stops at the
 // first error in that order. produce runs inside [Guard].
 func Ordered[T any](ctx context.Context, n int, produce func(i int) (T, error), use func(i int, v T) error) error {
+	workers := runtime.GOMAXPROCS(0)
+	return ordered(ctx, n, workers, min(64, max(16, 4*workers)), produce, use)
+}
+
+// Ahead is like [Ordered] for work that waits, such as requests. At most window results are produced or in use at once.
+func Ahead[T any](ctx context.Context, n, window int, produce func(i int) (T, error), use func(int, T) error) error {
+	return ordered(ctx, n, window, window, produce, use)
+}
+
+func ordered[T any](
+	ctx context.Context, n, workers, window int, produce func(i int) (T, error), use func(i int, v T) error,
+) error {
 	type result struct {
 		v   T
 		err error
 	}
-	workers := min(n, runtime.GOMAXPROCS(0))
 	// A result can be megabytes, so only a window of them is in memory. A slot gets its next index once its result has been used, so a
 	// worker never blocks on delivery.
-	slots := make([]chan result, min(n, 64, max(16, 4*workers)))
+	slots := make([]chan result, min(n, window))
 	todo := make(chan int, len(slots))
 	for k := range slots {
 		slots[k] = make(chan result, 1)
@@ -31,7 +42,7 @@ func Ordered[T any](ctx context.Context, n int, produce func(i int) (T, error), 
 	defer all.Wait()
 	defer close(todo)
 	defer cancel()
-	for range workers {
+	for range min(n, workers) {
 		all.Go(func() {
 			for i := range todo {
 				var r result

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -30,24 +31,19 @@ func (s *Set) Probe() *Probe {
 // repeats no request. Only o.Bucket is used.
 func (p Probe) Check(ctx context.Context, o Options) error {
 	o.Path = p.Address
-	at, err := locate(o)
+	at, err := o.location().Root()
 	if err != nil {
 		return err
 	}
-	if _, err := at.store.Objects(ctx, p.Part.Name); err != nil {
+	if _, err := at.Store.Objects(ctx, p.Part.Name); err != nil {
 		return err
 	}
-	t := &Table{options: o, store: at.store, footers: map[string]*footer{}}
+	t := &Table{options: o, store: at.Store, footers: map[string]*footer{}}
 	if _, err = t.readFooter(ctx, &p.Part); errors.As(err, new(PartError)) {
 		return errors.New(t.pathOf(&p.Part) + " is absent or different there, so the endpoint may be another service")
 	}
 	return err
 }
-
-// An unavailableError is a transient failure that has outlasted a few attempts.
-type unavailableError struct{ error }
-
-func (e unavailableError) Unwrap() error { return e.error }
 
 // Await is like [Open], but waits for as long as the store has transient failures. It is for a node that no user
 // would start again.
@@ -55,7 +51,7 @@ func Await(ctx context.Context, o Options) (*Table, error) {
 	const pause = 2 * time.Second
 	for warned := false; ; warned = true {
 		t, err := Open(ctx, o)
-		if !errors.As(err, new(unavailableError)) || !notify.Wait(ctx, nil, pause) {
+		if !errors.As(err, new(source.UnavailableError)) || !notify.Wait(ctx, nil, pause) {
 			return t, err
 		}
 		if !warned && o.Log != nil {

@@ -1,28 +1,22 @@
 package parts
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 	"strings"
-	"time"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
-	"github.com/dlnode/dlnode/internal/sys/retry"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // A PartError reports a part that has changed, is gone or is corrupt. Reading it again would not help.
-type PartError struct{ error }
-
-// Unwrap returns the cause.
-func (e PartError) Unwrap() error { return e.error }
+type PartError = source.PartError
 
 // changed returns the error for a part that is no longer what it was.
 func (t *Table) changed(p *Part, how string) error { return changed(t.pathOf(p), how) }
@@ -30,32 +24,14 @@ func (t *Table) changed(p *Part, how string) error { return changed(t.pathOf(p),
 func changed(path, how string) error {
 	const text = "%s %s since the run began (restore it, or train on the parts as they are now with " +
 		"'dlnode train DATA --from RUN --output NAME.yaml')"
-	return PartError{fmt.Errorf(text, path, how)}
+	return PartError{Err: fmt.Errorf(text, path, how)}
 }
 
 func (t *Table) corrupt(p *Part, err error) error {
-	return PartError{fmt.Errorf("%s: %w", t.pathOf(p), err)}
+	return PartError{Err: fmt.Errorf("%s: %w", t.pathOf(p), err)}
 }
 
-// isFinal reports whether repeating a request would give the same error.
-func isFinal(err error) bool {
-	return errors.As(err, new(PartError)) || buffer.IsShortage(err) ||
-		errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
-}
-
-// withRetries repeats a request a few times after transient failures. It is for opening a table, which a user awaits.
-func withRetries[T any](ctx context.Context, request func() (T, error)) (result T, err error) {
-	err = retry.Do(ctx, 500*time.Millisecond, func() (err error) {
-		if result, err = request(); isFinal(err) {
-			return retry.Final(err)
-		}
-		return err
-	})
-	if err != nil && !isFinal(err) {
-		err = unavailableError{err}
-	}
-	return result, err
-}
+func isFinal(err error) bool { return source.IsFinal(err) }
 
 // readAt fills dst with the bytes of a part from off on, and returns the version of the part that they are from.
 func (t *Table) readAt(ctx context.Context, p *Part, dst []byte, off int64) (version string, err error) {
@@ -80,13 +56,16 @@ func (t *Table) readAt(ctx context.Context, p *Part, dst []byte, off int64) (ver
 // A footer is that of one version of a part.
 type footer struct {
 	*reader.Footer
-	digest  record.Key
-	version string
+	digest   record.Key
+	lastPage record.Key // the digest of the bytes before the footer
+	size     int
+	version  string
 }
 
 const (
-	keptFooters = 64
-	trailerSize = 8 // the length of the footer, and "PAR1"
+	keptFooters     = 64      // at least
+	keptFooterBytes = 2 << 20 // as they are stored
+	contentBytes    = 256     // at each end of a part's pages, which [Part.Content] covers
 )
 
 // footerOf returns the footer of a part, which it reads unless it has done so lately.
@@ -102,52 +81,56 @@ func (t *Table) footerOf(ctx context.Context, p *Part) (*footer, error) {
 
 // readFooter reads the footer of a part. If the part is known, the footer must not have changed.
 func (t *Table) readFooter(ctx context.Context, p *Part) (*footer, error) {
-	isKnown := p.Rows != nil
-	invalid := func(err error) error {
-		if isKnown {
-			return t.changed(p, "has changed")
-		}
-		return t.corrupt(p, err)
+	isKnown, f := p.Rows != nil, &footer{}
+	var margin int64
+	if !isKnown {
+		margin = contentBytes
 	}
-	noFooter := ErrNotParquet
-	if strings.HasSuffix(p.Name, ".parquet") {
-		noFooter = errors.New("it may be cut off (write or upload it again)")
-	}
-	noFooter = fmt.Errorf("it does not end with the footer of a Parquet file; %w", noFooter)
-	if p.Size <= trailerSize {
-		return nil, invalid(noFooter)
-	}
-	trailer := make([]byte, trailerSize)
-	if _, err := t.readAt(ctx, p, trailer, p.Size-trailerSize); err != nil {
-		return nil, err
-	}
-	length := trailerSize + int64(binary.LittleEndian.Uint32(trailer))
-	if string(trailer[4:]) != "PAR1" || length > p.Size {
-		return nil, invalid(noFooter)
-	}
-	if err := buffer.Check(length); err != nil {
+	before, tail, err := source.ReadFooter(func(dst []byte, off int64) (err error) {
+		f.version, err = t.readAt(ctx, p, dst, off)
+		return err
+	}, p.Size, margin)
+	switch noFooter := errors.Is(err, source.ErrNoFooter); {
+	case noFooter && isKnown:
+		return nil, t.changed(p, "has changed")
+	case noFooter && strings.HasSuffix(p.Name, ".parquet"):
+		return nil, t.corrupt(p, fmt.Errorf("%w; it may be cut off (write or upload it again)", err))
+	case noFooter:
+		return nil, t.corrupt(p, fmt.Errorf("%w; %w", err, ErrNotParquet))
+	case buffer.IsShortage(err):
 		return nil, t.corrupt(p, err)
-	}
-	tail, f := make([]byte, length), &footer{}
-	var err error
-	if f.version, err = t.readAt(ctx, p, tail, p.Size-length); err != nil {
+	case err != nil:
 		return nil, err
 	}
-	if f.digest = record.OfBytes(tail); isKnown && f.digest != p.Footer {
+	f.digest, f.size = record.OfBytes(tail), len(tail)
+	if isKnown && f.digest != p.Footer {
 		return nil, t.changed(p, "has changed")
 	}
 	if f.Footer, err = reader.ParseFooter(t.pathOf(p), p.Size, tail, t.options.Format); err != nil {
 		return nil, t.corrupt(p, err)
 	}
+	f.lastPage = record.OfBytes(before)
+	t.keepFooter(p, f)
+	return f, nil
+}
+
+func (t *Table) keepFooter(p *Part, f *footer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range t.footers {
-		if len(t.footers) >= keptFooters {
-			delete(t.footers, name)
+		if len(t.footers) < max(keptFooters, keptFooterBytes/f.size) {
+			break
 		}
+		delete(t.footers, name)
 	}
 	t.footers[p.Name] = f
-	return f, nil
+}
+
+// contentOf returns [Part.Content].
+func (t *Table) contentOf(ctx context.Context, p *Part, f *footer) (record.Key, error) {
+	first := make([]byte, min(contentBytes, p.Size))
+	_, err := t.readAt(ctx, p, first, 0)
+	return record.OfBytes(first).With(f.lastPage) | 1, err
 }
 
 // A download holds the bytes of some columns of a row group.
@@ -176,66 +159,23 @@ func (t *Table) download(ctx context.Context, g *group, columns []string, memory
 	if err != nil {
 		return nil, err
 	}
-	d := &download{footer: f}
+	d, places := &download{footer: f}, match.Index(t.Columns)
+	all := source.Project(f.Footer, t.Columns, g.part.Partition)
 	for _, name := range columns {
-		index := slices.Index(f.Columns(), name)
-		d.columns = append(d.columns, reader.GroupColumn{Name: name, Index: index, Constant: g.part.Partition[name]})
+		d.columns = append(d.columns, all[places[name]])
 	}
-	requests, size := d.plan(g.number)
-	if int64(cap(*memory)) < size {
-		if err := buffer.Check(size); err != nil {
-			return nil, fmt.Errorf("%s: %w", t.pathOf(g.part), err)
-		}
-		*memory = make([]byte, size+size/8) // the next row group is a little larger, half of the time
-	}
-	free := (*memory)[:size]
-	for _, r := range requests {
-		version, err := t.readAt(ctx, g.part, free[:r.n], r.off)
+	err = source.Download(func(dst []byte, off int64) error {
+		version, err := t.readAt(ctx, g.part, dst, off)
 		if err == nil && version != f.version {
 			f, err = t.readFooter(ctx, g.part)
-		}
-		if err != nil {
-			return nil, err
 		}
 		if version != t.versions[g.part.Name] {
 			d.version = version
 		}
-		for _, c := range r.columns {
-			off, n := f.Extent(g.number, c.Index)
-			c.Content = free[off-r.off:][:n]
-		}
-		free = free[r.n:]
+		return err
+	}, d.footer.Footer, g.number, d.columns, memory)
+	if buffer.IsShortage(err) {
+		err = fmt.Errorf("%s: %w", t.pathOf(g.part), err)
 	}
-	return d, nil
-}
-
-// A request is for n bytes of a part, from off on, which hold some columns.
-type request struct {
-	off, n  int64
-	columns []*reader.GroupColumn
-}
-
-// plan returns the requests for the columns of a row group, and their total size.
-func (d *download) plan(number int) (requests []request, size int64) {
-	const gap = 256 << 10 // so many bytes take about as long as another request
-	var all []request
-	for i := range d.columns {
-		if c := &d.columns[i]; c.Index >= 0 {
-			off, n := d.footer.Extent(number, c.Index)
-			all = append(all, request{off, n, []*reader.GroupColumn{c}})
-		}
-	}
-	slices.SortFunc(all, func(a, b request) int { return cmp.Compare(a.off, b.off) })
-	for _, r := range all {
-		if k := len(requests) - 1; k >= 0 && r.off <= requests[k].off+requests[k].n+gap {
-			last := &requests[k]
-			last.n, last.columns = max(last.n, r.off+r.n-last.off), append(last.columns, r.columns...)
-		} else if r.n > 0 {
-			requests = append(requests, r)
-		}
-	}
-	for _, r := range requests {
-		size += r.n
-	}
-	return requests, size
+	return d, err
 }

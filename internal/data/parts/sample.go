@@ -3,181 +3,146 @@ package parts
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
-	"strconv"
 	"sync"
+	"sync/atomic"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
-
-// The size of the sample. It determines the preprocessing, so it is part of the numerics.
-const (
-	sampleRows  = 200_000 // that are used
-	readPerUsed = 4       // their row groups have at most so many times as many rows, unless two of those have more
-	sampleShare = 32      // within these limits, one of so many row groups is read
-	mostClasses = 20      // values of the target for which further row groups are read
-)
-
-// A span is the least and the greatest value of the target in a row group.
-type span struct {
-	low, high string
-	known     bool
-}
-
-func (t *Table) noteBounds(p *Part, f *footer) {
-	spans, at := make([]span, len(p.Rows)), match.Column(f.Columns(), t.options.Target)
-	for number := range spans {
-		if s := &spans[number]; at >= 0 {
-			s.low, s.high, s.known = f.Bounds(number, at)
-		} else if value, ok := p.Partition[t.options.Target]; ok {
-			*s = span{value, value, true}
-		}
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.bounds[p.Name] = spans
-}
 
 func (t *Table) trainingGroups() []group {
 	return slices.DeleteFunc(t.groups(), func(g group) bool { return g.part.Split != split.Train })
 }
 
-// An Order is what the footers tell about the order of a table's target.
-type Order string
-
-// The orders.
-const (
-	Mixed   Order = "mixed"  // the values of all row groups overlap
-	Sorted  Order = "sorted" // some row groups have no value in common
-	Unknown Order = ""       // the footers have no statistics
-)
-
-// Order returns the order of [Options.Target] in the training rows.
-func (t *Table) Order() Order {
-	var lows, highs []string
-	for _, g := range t.trainingGroups() {
-		if s := t.bounds[g.part.Name][g.number]; s.known {
-			lows, highs = append(lows, s.low), append(highs, s.high)
-		}
-	}
-	if lows == nil {
-		return Unknown
-	}
-	lowest, highest := slices.MinFunc(lows, compareValues), slices.MaxFunc(highs, compareValues)
-	constant := 0
-	for i := range lows {
-		if lows[i] == highs[i] && lowest != highest {
-			constant++
-		}
-	}
-	areApart := compareValues(slices.MinFunc(highs, compareValues), slices.MaxFunc(lows, compareValues)) < 0
-	if areApart || 2*constant > len(lows) { // a rare class that is sorted to the end need not fill a row group
-		return Sorted
-	}
-	return Mixed
-}
-
-// compareValues compares two fields, as numbers if they are.
-func compareValues(a, b string) int {
-	x, errA := strconv.ParseFloat(a, 64)
-	y, errB := strconv.ParseFloat(b, 64)
-	if errA != nil || errB != nil {
-		return cmp.Compare(a, b)
-	}
-	return cmp.Compare(x, y)
-}
-
 // sampleSize returns the most rows that the sample has.
 func (t *Table) sampleSize() int { return cmp.Or(t.options.SampleRows, sampleRows) }
 
-// sampledGroups returns the row groups that the sample is drawn from: the first, the last, others at even distances,
-// and one for each class that the footers show in none of these.
-func (t *Table) sampledGroups() (chosen []group) {
-	all := t.trainingGroups()
-	each := max(1, t.Len(split.Train)/len(all))
-	size := t.sampleSize()
-	n := max(2, (size+each-1)/each, min(len(all)/sampleShare, readPerUsed*size/each))
-	n = min(n, len(all))
-	isChosen, seen, first := make([]bool, len(all)), map[string]bool{}, map[string]int{}
-	for k := range n {
-		isChosen[k*(len(all)-1)/max(1, n-1)] = true
+// isNarrow reports whether the rule numerics.NarrowSample applies.
+func (t *Table) isNarrow() bool { return numerics.NarrowSample.In(t.options.Format.Numerics) }
+
+// Values returns some values that the partitions and the footers show in a column of the training parts. The sample may
+// lack them.
+func (t *Table) Values(column string) []string {
+	if t.isNarrow() {
+		return nil
 	}
-	for i, g := range slices.Backward(all) {
-		if s := t.bounds[g.part.Name][g.number]; s.known {
-			for _, value := range [...]string{s.low, s.high} {
-				first[value], seen[value] = i, seen[value] || isChosen[i]
-			}
-		}
-	}
-	for value, i := range first {
-		isChosen[i] = isChosen[i] || !seen[value] && len(first) <= mostClasses
-	}
-	for i, g := range all {
-		if isChosen[i] {
-			chosen = append(chosen, g)
-		}
-	}
-	return chosen
+	isRejected := func(value string) bool { return t.options.Filter.Rejects(column, value) }
+	return slices.DeleteFunc(slices.Clone(t.statistics.of(column).values), isRejected)
 }
 
-// Sample returns a fixed sample of the training rows, as the training rows of the records. It has none of the rows
-// that testSplit holds out. Sample sets [Part.Sampled], or checks it if the table is bound. It must not be called
+// Selected estimates the share of the training rows that the filter selects, from a result of [Table.Sample].
+func (t *Table) Selected(sample *source.Records) float64 {
+	rows := 0
+	for _, g := range t.selectableGroups() {
+		rows += g.rows
+	}
+	return float64(rows) / float64(t.Len(split.Train)) * float64(len(sample.Train)) / float64(sample.Len())
+}
+
+// sampledColumns returns the columns that are read for the sample. The others are empty in it.
+func (t *Table) sampledColumns() []string {
+	return slices.DeleteFunc(slices.Clone(t.Columns), t.options.Format.Skips)
+}
+
+// Sample returns a fixed sample of the selected training rows, as the training rows of the records. It has none of the
+// rows that testSplit holds out. Sample sets [Part.Sampled], or checks it if the table is bound. It must not be called
 // concurrently with other methods.
 func (t *Table) Sample(ctx context.Context, testSplit float64) (*source.Records, error) {
-	groups, read := t.sampledGroups(), 0
-	for _, g := range groups {
-		read += g.rows
+	picks, columns := t.picks(testSplit), t.sampledColumns()
+	var tables []source.Named
+	err := parallel.Ahead(ctx, len(picks), downloadsAtOnce(picks), func(i int) (*download, error) {
+		g := &picks[i].group
+		return source.WithRetries(ctx, func() (*download, error) { return t.download(ctx, g, columns, new([]byte)) })
+	}, func(i int, d *download) error {
+		some, err := t.decodePick(ctx, &picks[i], d)
+		tables = append(tables, some...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	sample := source.Join(tables)
+	if err := sample.Restrict(ctx, t.options.Filter, false); err != nil {
+		return nil, err
+	}
+	if len(sample.Train) == 0 && sample.Omitted > 0 {
+		const text = "%s: where selects none of the %d rows in the sample (change where, or remove in_place)"
+		return nil, fmt.Errorf(text, t.options.Path, sample.Omitted)
+	}
+	return sample, nil
+}
+
+// picks returns the row groups of the sample. Their quotas leave out the test rows.
+func (t *Table) picks(testSplit float64) []pick {
+	choose := t.choose
+	if t.isNarrow() {
+		choose = t.chooseNarrowly
 	}
 	held := map[int]int{} // by group.first
 	training := t.trainingGroups()
 	for i, n := range draw(training, make([]int, len(training)), testSplit, t.Order()) {
 		held[training[i].first] = n
 	}
-	var tables []source.Named
-	for _, g := range groups {
-		d, err := t.downloadSampled(ctx, &g)
-		if err != nil {
-			return nil, err
-		}
-		positions, line := g.positions(), g.line()
-		least := max(held[g.first], g.rows-int(int64(g.rows)*int64(t.sampleSize())/int64(read)))
-		isWanted := func(at int) bool { return positions[at-line] >= least }
-		err = d.footer.Read(ctx, g.number, d.columns, isWanted, func(some *reader.Table) error {
-			tables = append(tables, source.Named{Table: some, Path: t.pathOf(g.part), Name: g.part.Name})
-			return nil
-		})
-		if err != nil {
-			return nil, t.corrupt(g.part, cmp.Or(ctx.Err(), err))
-		}
+	picks := choose()
+	for i, p := range picks {
+		picks[i].quota = min(p.quota, p.rows-held[p.first])
 	}
-	return source.Join(tables), nil
+	return picks
 }
 
-// downloadSampled downloads all columns of a row group of the sample.
-func (t *Table) downloadSampled(ctx context.Context, g *group) (*download, error) {
-	d, err := withRetries(ctx, func() (*download, error) { return t.download(ctx, g, t.Columns, new([]byte)) })
-	if err != nil {
-		return nil, err
+// sampleBytes bounds the row groups that are being downloaded, and also those that are kept.
+func sampleBytes() int64 { return min(256<<20, memlimit.Bytes()/16) }
+
+func downloadsAtOnce(picks []pick) int {
+	largest := int64(1)
+	for _, p := range picks {
+		largest = max(largest, p.part.Size/int64(len(p.part.Rows)))
 	}
+	return int(max(1, min(requests, sampleBytes()/largest)))
+}
+
+// decodePick records the digest of a row group of the sample, and returns the rows that it gives.
+func (t *Table) decodePick(ctx context.Context, p *pick, d *download) (tables []source.Named, _ error) {
 	digest := d.digest()
-	if known := g.part.Sampled[g.number]; known != 0 && known != digest {
-		return nil, t.changed(g.part, "has changed")
+	if known := p.part.Sampled[p.number]; known != 0 && known != digest {
+		return nil, t.changed(p.part, "has changed")
 	}
-	if g.part.Sampled == nil {
-		g.part.Sampled = map[int]record.Key{}
+	if p.part.Sampled == nil {
+		p.part.Sampled = map[int]record.Key{}
 	}
-	g.part.Sampled[g.number] = digest
-	t.options.Kept.put(t, g, d)
-	return d, nil
+	p.part.Sampled[p.number] = digest
+	t.options.Kept.put(t, &p.group, d)
+	columns, read := make([]reader.GroupColumn, len(t.Columns)), d.columns
+	for i, name := range t.Columns {
+		if columns[i] = (reader.GroupColumn{Name: name, Index: -1}); len(read) > 0 && read[0].Name == name {
+			columns[i], read = read[0], read[1:]
+		}
+	}
+	positions, line := p.positions(), p.line()
+	isWanted := func(at int) bool { return positions[at-line] >= p.rows-p.quota }
+	err := d.footer.Read(ctx, p.number, columns, isWanted, func(some *reader.Table) error {
+		tables = append(tables, source.Named{Table: some, Path: t.pathOf(p.part), Name: p.part.Name})
+		return nil
+	})
+	if err != nil {
+		return nil, t.corrupt(p.part, cmp.Or(ctx.Err(), err))
+	}
+	return tables, nil
 }
 
 // Kept holds the row groups of the sample in memory, so that detecting a table, fitting its preprocessing and training
-// on it download them once. A nil Kept keeps nothing.
-type Kept struct{ groups sync.Map }
+// on it download them once, as far as they fit. A nil Kept keeps nothing.
+type Kept struct {
+	groups sync.Map
+	bytes  atomic.Int64
+}
 
 type keptKey struct {
 	path, version string
@@ -185,8 +150,13 @@ type keptKey struct {
 }
 
 func (k *Kept) put(t *Table, g *group, d *download) {
-	if k != nil {
-		k.groups.Store(keptKey{t.pathOf(g.part), t.versions[g.part.Name], g.key()}, d)
+	if k == nil || k.bytes.Load() >= sampleBytes() {
+		return
+	}
+	if _, isKept := k.groups.LoadOrStore(keptKey{t.pathOf(g.part), t.versions[g.part.Name], g.key()}, d); !isKept {
+		for _, c := range d.columns {
+			k.bytes.Add(int64(len(c.Content)))
+		}
 	}
 }
 
@@ -215,5 +185,6 @@ func (k *Kept) take(t *Table, g *group, columns []string) *download {
 func (k *Kept) Release() {
 	if k != nil {
 		k.groups.Clear()
+		k.bytes.Store(0)
 	}
 }

@@ -1,7 +1,7 @@
 // Package parts reads a table of Parquet parts where it lies, in a folder or a bucket, one row group at a time. Opening
 // it reads only the footers and a sample, so the table may be larger than any node's memory and disk.
 //
-//	listing ─► footers ─► Table ─► a sample ─► the preprocessing ─┐
+//	catalog ─► footers ─► Table ─► a sample ─► the preprocessing ─┐
 //	                        └─► row group ─► records, shuffled ───┴─► Set ─► cache ─► Rows ─► Batch
 //	                                 another node's Set ──────────────┘
 //
@@ -10,10 +10,11 @@
 //
 // # Files
 //
-//	table.go, location.go   the parts to which a run is bound; finding them in a folder or a bucket
+//	table.go, bind.go       the parts to which a run is bound; taking them from the catalog
 //	download.go             reading their bytes, and noticing changes
 //	access.go               checking that a machine can read them, and waiting until it can
-//	sample.go               the rows from which the preprocessing is fitted
+//	statistics.go           what their footers say about the values
+//	sample.go, choice.go    the rows from which the preprocessing is fitted; their row groups
 //	rows.go, batch.go       the splits, and the samples in them
 //	set.go, decode.go       loading a row group; its records
 //	cache.go, peers.go      the records on this node, and on others
@@ -22,19 +23,17 @@ package parts
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/objects"
@@ -87,7 +86,7 @@ func (b *Binding) Len(s split.Split) (n int) {
 func (b *Binding) validate() error {
 	for _, p := range b.Parts {
 		isInvalid := func(rows int) bool { return rows < 0 || rows > maxGroupRows }
-		if !isLocal(p.Name) || slices.ContainsFunc(p.Rows, isInvalid) {
+		if !filepath.IsLocal(filepath.FromSlash(p.Name)) || slices.ContainsFunc(p.Rows, isInvalid) {
 			return fmt.Errorf("the list of parts is invalid at %q", p.Name)
 		}
 	}
@@ -144,10 +143,16 @@ type Options struct {
 	Bound      []byte                                      // a Binding as JSON; nil takes the parts that are there
 	Partitions bool                                        // partitions are columns
 	Target     string                                      // the column whose order is of interest; may be empty
+	Needs      source.Needs                                // of a trained model
+	Filter     schema.Filter                               // selects the rows
 	Format     reader.Options
 	Kept       *Kept // may be nil
 	Log        *slog.Logger
 	SampleRows int // for tests: replaces sampleRows, unless it is 0
+}
+
+func (o Options) location() source.Location {
+	return source.Location{Path: o.Path, Bucket: o.Bucket, Numerics: o.Format.Numerics}
 }
 
 // A Table is a [Binding] whose parts can be read. It is safe for concurrent use.
@@ -157,10 +162,11 @@ type Table struct {
 	Partitions []string // the keys of the partitions, whether or not they are columns
 	Others     []string // Parquet files that are there, but not in Options.Bound
 
-	options  Options
-	store    objects.Store
-	versions map[string]string // of the parts when they were listed, by name
-	bounds   map[string][]span // of the target in each row group, by the name of the part
+	options    Options
+	store      objects.Store
+	versions   map[string]string // of the parts when they were listed, by name
+	bounds     map[string][]span // of the target in each row group, by the name of the part
+	statistics statistics
 
 	mu      sync.Mutex
 	footers map[string]*footer // of some parts, by name
@@ -172,20 +178,11 @@ var ErrNotParquet = errors.New("only Parquet files are read in place")
 // Open lists the parts of a table, and reads their footers.
 func Open(ctx context.Context, o Options) (*Table, error) {
 	t := &Table{options: o, versions: map[string]string{}, bounds: map[string][]span{}, footers: map[string]*footer{}}
-	at, err := locate(o)
-	if err != nil {
-		return nil, err
-	}
-	t.store = at.store
+	bind := t.bindAgain
 	if o.Bound == nil {
-		err = t.find(ctx, at)
-	} else {
-		err = t.findBound(ctx, at)
+		bind = t.bind
 	}
-	if err != nil {
-		return nil, err
-	}
-	if err := t.readFooters(ctx); err != nil {
+	if err := bind(ctx); err != nil {
 		return nil, err
 	}
 	if err := t.validate(); err != nil {
@@ -194,145 +191,14 @@ func Open(ctx context.Context, o Options) (*Table, error) {
 	return t, nil
 }
 
-// findBound takes the parts of Options.Bound, which must all be there.
-func (t *Table) findBound(ctx context.Context, at location) error {
-	if err := json.Unmarshal(t.options.Bound, &t.Binding); err != nil {
-		return fmt.Errorf("the run's list of parts: %w", err)
-	}
-	if err := t.validate(); err != nil {
-		return err
-	}
-	listed, err := at.list(ctx)
-	if err != nil {
-		return err
-	}
-	for i := range t.Parts {
-		p := &t.Parts[i]
-		switch o, found := listed[p.Name]; {
-		case !found:
-			return t.changed(p, "was removed")
-		case o.Size != p.Size:
-			return t.changed(p, fmt.Sprintf("has %d bytes instead of %d", o.Size, p.Size))
-		default:
-			t.versions[p.Name] = o.Version
-			delete(listed, p.Name)
-		}
-	}
-	t.Others = slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool { return !at.mayBePart(name) })
-	return nil
-}
-
-// readFooters completes the parts and the columns. Those of a bound table are only checked.
-func (t *Table) readFooters(ctx context.Context) error {
-	const requests = 16 // at once, which hides the latency of a bucket
-	columns := make([][]string, len(t.Parts))
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(requests)
-	for i := range t.Parts {
-		all.Go(func() error {
-			p := &t.Parts[i]
-			f, err := withRetries(ctx, func() (*footer, error) { return t.footerOf(ctx, p) })
-			if err != nil {
-				return err
-			}
-			p.Footer, p.Rows, columns[i] = f.digest, f.Rows(), f.Columns()
-			if rows := slices.Max(append(p.Rows, 0)); rows > maxGroupRows {
-				return fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
-			}
-			t.noteBounds(p, f)
-			return nil
-		})
-	}
-	err := all.Wait()
-	if err != nil || t.options.Bound != nil {
-		return err
-	}
-	if columns, err = t.selectParts(columns); err == nil {
-		t.joinColumns(columns)
-	}
-	return err
-}
-
-// selectParts takes the columns of each part, and returns an error if the parts are different tables. It drops the test
-// parts if they lack a column that all training parts have, since those of competitions have no labels. It returns the
-// columns of the remaining parts.
-func (t *Table) selectParts(ofParts [][]string) ([][]string, error) {
-	first := -1
-	var inAll []string // of the training parts
-	for i, p := range t.Parts {
-		switch {
-		case p.Split != split.Train || !p.hasRows():
-		case first < 0:
-			first, inAll = i, slices.DeleteFunc(slices.Clone(ofParts[i]), func(name string) bool { return name == "" })
-		default:
-			inAll = slices.DeleteFunc(inAll, func(name string) bool { return !slices.Contains(ofParts[i], name) })
-		}
-	}
-	dropsTest := false
-	for i, p := range t.Parts {
-		if first < 0 || !p.hasRows() {
-			continue
-		}
-		at := slices.IndexFunc(inAll, func(name string) bool { return !slices.Contains(ofParts[i], name) })
-		switch {
-		case p.Split == split.Test && at >= 0 && !dropsTest:
-			dropsTest = true
-			t.Notes.Warn("the test files are not used: %s lacks column %s", p.Name, inAll[at])
-		case p.Split != split.Test && !source.ShareMostColumns(ofParts[first], ofParts[i]):
-			const text = "%s has the columns %s, but %s has the columns %s (the files of a table must share most of them)"
-			own, others := diag.List(ofParts[i]), diag.List(ofParts[first])
-			return nil, fmt.Errorf(text, t.pathOf(&p), own, t.Parts[first].Name, others)
-		}
-	}
-	for i, p := range slices.Backward(slices.Clone(t.Parts)) {
-		if dropsTest && p.Split == split.Test {
-			t.Parts, ofParts = slices.Delete(t.Parts, i, i+1), slices.Delete(ofParts, i, i+1)
-		}
-	}
-	return ofParts, nil
+// AreAt reports whether a local path names a table of Parquet files.
+func AreAt(path string) bool {
+	_, err := Open(context.Background(), Options{Path: path})
+	return err == nil
 }
 
 func (p *Part) hasRows() bool {
 	return slices.ContainsFunc(p.Rows, func(rows int) bool { return rows > 0 })
-}
-
-// joinColumns sets the columns from those of each part. A part may lack some, which are then missing in its rows.
-func (t *Table) joinColumns(ofParts [][]string) {
-	var keys []string
-	if t.options.Partitions {
-		keys = t.Partitions
-	}
-	for i, columns := range ofParts {
-		if !t.options.Partitions {
-			t.Parts[i].Partition = nil
-		}
-		if !t.Parts[i].hasRows() {
-			ofParts[i] = nil
-			continue
-		}
-		for _, name := range columns {
-			if !slices.Contains(t.Columns, name) {
-				t.Columns = append(t.Columns, name)
-			}
-		}
-	}
-	const index = "" // of pandas, which stores it only in the parts where it is not a range
-	for _, name := range slices.Clone(t.Columns) {
-		lacks := func(columns []string) bool { return columns != nil && !slices.Contains(columns, name) }
-		switch i := slices.IndexFunc(ofParts, lacks); {
-		case i < 0 || slices.Contains(keys, name):
-		case name == index:
-			t.Columns = slices.DeleteFunc(t.Columns, func(c string) bool { return c == index })
-		default:
-			t.Notes.Warn("column %s is missing in the rows of some parts, such as %s", name, t.Parts[i].Name)
-		}
-	}
-	isColumn := func(key string) bool { return slices.Contains(t.Columns, key) }
-	t.Columns = append(slices.DeleteFunc(slices.Clone(keys), isColumn), t.Columns...)
-	if len(t.Partitions) > 0 && !t.options.Partitions {
-		const text = "partitions that are not read as columns: %s (set partitions: true to read them)"
-		t.Notes.Warn(text, diag.List(t.Partitions))
-	}
 }
 
 // String returns the path or the URL of the folder.
@@ -346,5 +212,6 @@ func (t *Table) Version() [sha256.Size]byte {
 	for _, p := range t.Parts {
 		fmt.Fprintf(h, "%q %d %q %d %q\n", p.Name, p.Footer, t.versions[p.Name], p.Split, p.Partition)
 	}
+	fmt.Fprintf(h, "%q\n", t.Columns)
 	return [sha256.Size]byte(h.Sum(nil))
 }

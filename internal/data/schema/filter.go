@@ -53,6 +53,13 @@ func (f Filter) Names(column string) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool { return match.SameColumn(c.Field, column) })
 }
 
+// Rejects reports whether the filter keeps no row that has a value in a column.
+func (f Filter) Rejects(column, value string) bool {
+	return slices.ContainsFunc(f, func(c Condition) bool {
+		return match.Column([]string{column}, c.Field) == 0 && !c.accepts([]byte(value))
+	})
+}
+
 // In binds the filter to the columns of a table, and records the filter's fields in usage. If lenient is set, the
 // filter was written for another table, and a condition on a missing column is dropped with a note instead of being an
 // error.

@@ -2,13 +2,13 @@ package source
 
 import (
 	"archive/zip"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,8 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
-// This file finds the files of a table. A path names a file, a directory, a zip file or a pattern, and may continue inside a zip
-// file, as in data.zip/train-*.csv.
+// This file presents the catalog of a local table by split, and opens its files.
 
 // Files lists the files of a table by split, each list in the order of its rows. [OpenFile] opens them.
 type Files struct {
@@ -30,9 +29,9 @@ type Files struct {
 	Partitions              []string // as in Inventory
 	Notes                   diag.Log // likewise
 
-	partitions map[string]map[string]string // the values of the partitions, by path
-	replaced   []string                     // test files in whose place a job has another test set
-	listing    [sha256.Size]byte            // digest of the names of all files that were found; zero for a single file
+	byPath   map[string]*File
+	replaced []string          // test files in whose place a job has another test set
+	listing  [sha256.Size]byte // digest of the names of all files that were found; zero for a single file
 }
 
 // FindFiles returns the files of the table at path, as [Account] finds them. They are all training files, unless their
@@ -42,71 +41,29 @@ func FindFiles(path string) (Files, error) { return (*Conversion)(nil).FindFiles
 // FindFiles is like the function, and also finds the files that c converts.
 func (c *Conversion) FindFiles(path string) (Files, error) { return c.findFiles(path, numerics.Newest) }
 
-func (c *Conversion) findFiles(path string, version int) (f Files, err error) {
-	root, pattern, info, err := cutPath(path)
+func (c *Conversion) findFiles(path string, version int) (Files, error) {
+	catalog, err := Location{Path: path, Numerics: version, Conversion: c}.listLocal(context.Background())
 	if err != nil {
 		return Files{}, err
 	}
-	find := c.findByContent
-	if numerics.FilesByExtension.In(version) {
-		find = c.findByExtension
-	}
-	switch {
-	case isZip(info):
-		var z *zip.ReadCloser
-		if z, err = zip.OpenReader(root); err != nil {
-			return Files{}, fmt.Errorf("%s: %w", root, err)
-		}
-		defer z.Close() // only read from
-		f, err = find(z, root, pattern)
-	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, "*?["): // opening the file reports any error
-		return Files{Train: []string{path}}, nil
-	case numerics.FilesByExtension.In(version):
-		f, err = find(os.DirFS(root), root, pattern)
-	default:
-		root, pattern = widenToLog(root, pattern)
-		f, err = find(os.DirFS(root), root, pattern)
-	}
-	if err != nil {
-		return Files{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return f, nil
-}
-
-// findByContent finds the files that a pattern selects in a tree, which is at the path root.
-func (c *Conversion) findByContent(tree fs.FS, root, pattern string) (Files, error) {
-	listing, err := listTree(tree, pattern)
-	if err != nil {
-		return Files{}, err
-	}
-	listing.conversion = c
-	inv, err := Account(context.Background(), listing)
-	if err != nil {
-		return Files{}, err
-	}
-	f := Files{Partitions: inv.Partitions, Notes: inv.Notes, partitions: map[string]map[string]string{}}
+	f := Files{Others: catalog.others, Partitions: catalog.Partitions, Notes: catalog.Notes, byPath: map[string]*File{}}
 	lists := [...]*[]string{
 		split.None: &f.Unused, split.Train: &f.Train, split.Validation: &f.Validation, split.Test: &f.Test,
 	}
 	var names []string
-	for _, p := range inv.Parts {
-		path := filepath.Join(root, filepath.FromSlash(p.Name))
-		*lists[p.Split] = append(*lists[p.Split], path)
-		names, f.partitions[path] = append(names, p.Name), p.Partition
+	for _, p := range catalog.Parts {
+		*lists[p.Split] = append(*lists[p.Split], p.Path)
+		names, f.byPath[p.Path] = append(names, p.Name), p
 	}
-	f.listing = digestNames(names)
+	if !catalog.single {
+		f.listing = digestNames(names)
+	}
 	return f, nil
 }
 
-// PartitionsOf returns the values of the partition columns in one of the files. They include those that only the path
-// of the table names, as in sales/year=2024.
+// PartitionsOf is [File.Values].
 func (f Files) PartitionsOf(path string) map[string]string {
-	values := map[string]string{}
-	for _, p := range partitionsOf(filepath.ToSlash(path)) {
-		values[p.key] = p.value
-	}
-	maps.Copy(values, f.partitions[path])
-	return values
+	return cmp.Or(f.byPath[path], &File{Path: path}).Values()
 }
 
 func digestNames(names []string) [sha256.Size]byte {

@@ -9,37 +9,31 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/artifact"
-	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // This file keeps the rule numerics.FilesByExtension, for the runs that began with it.
 
-// findByExtension is like findByContent.
-func (c *Conversion) findByExtension(tree fs.FS, root, pattern string) (Files, error) {
+// findByExtension lists the parts that a pattern selects in a tree, which is at the path root.
+func (c *Conversion) findByExtension(tree fs.FS, root, pattern string) (*Catalog, error) {
 	names, others, err := matchTables(tree, pattern, c)
 	if err != nil {
-		return Files{}, err
+		return nil, err
 	}
 	if len(names) == 0 {
-		return Files{}, ErrNoTables
+		return nil, ErrNoTables
 	}
 	sortNaturally(names, func(name string) string { return name })
-	by := map[split.Split][]string{}
+	var parts []Part
 	for _, name := range names {
-		s := c.splitOf(name)
-		by[s] = append(by[s], filepath.Join(root, filepath.FromSlash(name)))
+		parts = append(parts, Part{Entry: Entry{Name: name}, Split: c.splitOf(name)})
 	}
-	f := Files{listing: digestNames(names)}
+	chooseTraining(parts)
+	f := &Catalog{}
+	for _, p := range parts {
+		f.Parts = append(f.Parts, &File{Part: p})
+	}
 	for _, name := range others {
-		f.Others = append(f.Others, filepath.Join(root, filepath.FromSlash(name)))
-	}
-	switch {
-	case len(by) == 1:
-		f.Train = by[c.splitOf(names[0])]
-	case by[split.Train] == nil:
-		f.Train, f.Validation, f.Test = by[split.None], by[split.Validation], by[split.Test]
-	default:
-		f.Train, f.Validation, f.Test, f.Unused = by[split.Train], by[split.Validation], by[split.Test], by[split.None]
+		f.others = append(f.others, filepath.Join(root, filepath.FromSlash(name)))
 	}
 	if log := logIn(tree, "."); log != "" {
 		f.Notes.Warn("this run reads every file of the table, also those that its log %s has removed "+
@@ -95,8 +89,8 @@ func (g *openTable) joinEqualColumns(files []*tableFile) error {
 	}
 	for _, f := range withRows(files) {
 		added := without(f.Columns(), header)
-		if !g.anyKeys && (len(f.Columns()) != len(header) || len(added) > 0) {
-			return otherColumns(f, f.Columns(), first, header)
+		if !g.columns.AnyKeys && (len(f.Columns()) != len(header) || len(added) > 0) {
+			return otherColumns(f.path, f.Columns(), first.path, header)
 		}
 		header = slices.Concat(header, added)
 	}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
+	"slices"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 )
@@ -18,7 +19,8 @@ type Kept struct {
 
 type keptFile struct {
 	*reader.Table
-	info fs.FileInfo // from before it was opened
+	info    fs.FileInfo // from before it was opened
+	partial bool        // some columns were not decoded
 }
 
 // NewKept returns an empty Kept. If it is not closed, the garbage collector closes its files.
@@ -49,14 +51,16 @@ func closeAll(files map[string]keptFile) (err error) {
 func (k *Kept) take(path string, format reader.Options, open func() (*reader.Table, error)) (keptFile, error) {
 	var f keptFile
 	var err error
-	if k != nil && k.format != format {
-		k.format, err = format, k.Close()
+	whole := format
+	whole.Select = nil
+	if k != nil && k.format != whole {
+		k.format, err = whole, k.Close()
 	}
 	if k != nil {
 		f.info, _ = os.Stat(path) // a member of a zip file has none, and open reports any other error
 		old := k.files[path]
 		delete(k.files, path)
-		if old.Table != nil && isSameVersion(old.info, f.info) {
+		if old.Table != nil && isSameVersion(old.info, f.info) && old.serves(format) {
 			return old, nil
 		}
 		if old.Table != nil {
@@ -66,7 +70,19 @@ func (k *Kept) take(path string, format reader.Options, open func() (*reader.Tab
 	if err == nil {
 		f.Table, err = open()
 	}
+	f.partial = err == nil && f.skipsIn(format)
 	return f, err
+}
+
+// skipsIn reports whether a format leaves some columns of the file unread.
+func (f keptFile) skipsIn(format reader.Options) bool {
+	return (f.Len() == 0 || f.Block(0) != nil) && slices.ContainsFunc(f.Columns(), format.Skips)
+}
+
+// serves reports whether the file has the rows and columns that it would have if it were opened again in a format.
+func (f keptFile) serves(format reader.Options) bool {
+	_, broken := f.Broken() // a column that is skipped now may be the cause
+	return !f.partial && (broken == 0 || !f.skipsIn(format))
 }
 
 func isSameVersion(a, b fs.FileInfo) bool {

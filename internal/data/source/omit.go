@@ -63,15 +63,15 @@ func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]in
 	return nil
 }
 
-func (g *openTable) omitFiltered(ctx context.Context, rows []int) error {
+func (r *Records) omitFiltered(ctx context.Context, rows []int) error {
 	const rowsPerTask = 512
-	whole := g.Records
+	whole := *r
 	whole.filter = nil
 	others, err := whole.Filter(ctx, rows, rowsPerTask, func() func(int, [][]byte) bool {
-		return func(_ int, fields [][]byte) bool { return !g.filter.Apply(fields) }
+		return func(_ int, fields [][]byte) bool { return !r.filter.Apply(fields) }
 	})
 	for _, row := range others {
-		g.Omit(row, schema.NotSelected)
+		r.Omit(row, schema.NotSelected)
 	}
 	return err
 }
@@ -89,4 +89,14 @@ func (r *Records) Observe(ctx context.Context) error {
 		r.Usage.Observe(r.Header, fields)
 		return nil
 	})
+}
+
+// Restrict removes the training rows that a filter does not select. lenient is as in [schema.Filter.In].
+func (r *Records) Restrict(ctx context.Context, filter schema.Filter, lenient bool) (err error) {
+	if r.filter, err = filter.In(r.Header, lenient, r.Usage, &r.Notes); r.filter == nil {
+		return err
+	}
+	err = r.omitFiltered(ctx, InFileOrder(r.Train))
+	r.Train = slices.DeleteFunc(r.Train, r.isOmitted)
+	return err
 }

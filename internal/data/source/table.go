@@ -35,6 +35,7 @@ type Table struct {
 	Partitions   bool          // the directories key=value are columns
 	SplitColumns []string      // the columns that may name the split of each row
 	Filter       schema.Filter // selects the rows; a Conversion applies it itself
+	Needs        Needs         // of a trained model
 	TempDir      string
 	Conversion   *Conversion // may be nil
 	Kept         *Kept       // may be nil
@@ -73,10 +74,7 @@ func (s *Table) files() (Files, error) {
 				f.Notes = append(f.Notes, n)
 			}
 		}
-		if f.partitions == nil {
-			f.partitions = other.partitions
-		}
-		maps.Copy(f.partitions, other.partitions)
+		maps.Copy(f.byPath, other.byPath)
 		used := func(path string) bool { return slices.Contains(f.Test, path) }
 		f.Unused, f.replaced = slices.DeleteFunc(f.Unused, used), slices.DeleteFunc(f.replaced, used)
 		return f, err
@@ -118,6 +116,9 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 		if path != s.Path && path != s.Test || zipped { // the names determine the splits and the members
 			fmt.Fprintf(h, "%q %d %d\n", strings.TrimPrefix(path, filepath.Dir(s.Path)), len(f.Train), len(f.Validation))
 		}
+		if schema := f.byPath[path].Schema; schema != nil {
+			fmt.Fprintf(h, "%q\n", schema)
+		}
 		for _, p := range s.partitionsIn(f, path) {
 			fmt.Fprintf(h, "%q=%q\n", p.key, p.value)
 		}
@@ -150,7 +151,8 @@ func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) 
 			return err
 		}
 	}
-	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Usage: &schema.Usage{}}, anyKeys: s.AnyKeys}
+	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Usage: &schema.Usage{}}}
+	g.columns = Columns{AnyKeys: s.AnyKeys, Numerics: s.Format.Numerics}
 	g.batchReaders = newBatchReaders()
 	defer func() {
 		for _, f := range g.files {
@@ -181,7 +183,7 @@ func Of(t *reader.Table) *Records {
 type openTable struct {
 	Records
 	files   []*tableFile
-	anyKeys bool // as in Table
+	columns Columns
 }
 
 // open opens the files and divides their rows into splits.
@@ -192,17 +194,17 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	}
 	s.announce(files.All())
 	g.several = len(files.All()) > 2 || len(files.All()) == 2 && s.Test == ""
-	if g.Train, err = g.addSplit(ctx, s, files, files.Train); err != nil {
+	if g.Train, err = g.addSplit(ctx, s, files, split.Train); err != nil {
 		return err
 	}
 	if files.Validation != nil {
 		g.ValidationID = uint64(g.Failures.Total)
 	}
-	held, err := g.addSplit(ctx, s, files, files.Validation)
+	held, err := g.addSplit(ctx, s, files, split.Validation)
 	if err != nil {
 		return err
 	}
-	if g.Test, err = g.addSplit(ctx, s, files, files.Test); errors.Is(err, errOtherColumns) && s.Test == "" {
+	if g.Test, err = g.addSplit(ctx, s, files, split.Test); errors.Is(err, ErrOtherColumns) && s.Test == "" {
 		g.Notes.Warn("the test files are not used: %v", err) // those of competitions have no labels
 		files.Test = nil
 	} else if err != nil {
@@ -212,9 +214,9 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 		f.name = g.shortName(f.path)
 	}
 	if !s.byExtension() {
-		g.noteAbsentColumns()
+		g.Header = g.columns.Header(s.Needs.Optional, g.shortName, &g.Notes)
 	}
-	g.alignParts()
+	g.alignParts(s.Format)
 	if s.Conversion == nil {
 		g.Usage.List(g.Header...)
 	}
@@ -268,7 +270,8 @@ func (s *Table) announce(paths []string) {
 func (s *Table) byExtension() bool { return numerics.FilesByExtension.In(s.Format.Numerics) }
 
 // addSplit opens the files of a split, which are among all, and returns its rows in sample order.
-func (g *openTable) addSplit(ctx context.Context, s *Table, all Files, paths []string) ([]int, error) {
+func (g *openTable) addSplit(ctx context.Context, s *Table, all Files, which split.Split) ([]int, error) {
+	paths := [...][]string{split.Train: all.Train, split.Validation: all.Validation, split.Test: all.Test}[which]
 	if paths == nil {
 		return nil, nil
 	}
@@ -278,7 +281,7 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, all Files, paths []s
 	case s.byExtension():
 		err = g.joinEqualColumns(files)
 	default:
-		err = g.joinColumns(files)
+		err = g.joinColumns(which, files)
 	}
 	if err != nil {
 		for _, f := range files {
@@ -310,7 +313,7 @@ func (s *Table) openFiles(ctx context.Context, all Files, paths []string, r *Rec
 		if err != nil {
 			return files, err
 		}
-		f := &tableFile{keptFile: open, path: path}
+		f := &tableFile{keptFile: open, path: path, schema: all.byPath[path].Schema}
 		files = append(files, f)
 		for _, p := range s.partitionsIn(all, path) {
 			if err := f.addPartition(p.key, p.value, s.Format.JSONFields); err != nil {
@@ -345,21 +348,20 @@ func IsEmpty(path string) bool {
 	return err == io.EOF && (content == "" || content == "[]")
 }
 
-// partitionsIn returns the partitions that are columns of one of the files. A trained model may also need those that
-// are the same in the whole table.
+// partitionsIn returns the partitions that are columns of one of the files.
 func (s *Table) partitionsIn(all Files, path string) (columns []partition) {
-	if !s.Partitions {
-		return nil
+	var keys []string
+	f, needed := all.byPath[path], s.Needs.Columns
+	values := f.Values()
+	if s.Partitions {
+		keys = all.Partitions
 	}
-	keys, values := all.Partitions, all.PartitionsOf(path)
-	if s.Format.Lenient {
-		for _, key := range without(slices.Sorted(maps.Keys(values)), keys) {
-			if match.Column(s.SplitColumns, key) < 0 {
-				keys = append(slices.Clip(keys), key)
-			}
+	for key := range values { // a model of another kind does not name its columns
+		if s.Partitions && s.Format.Lenient && match.Column(s.SplitColumns, key) < 0 {
+			needed = append(slices.Clip(needed), key)
 		}
 	}
-	for _, key := range keys {
+	for _, key := range f.Keys(keys, needed) {
 		if value, ok := values[key]; ok || slices.Contains(all.Train, path) {
 			columns = append(columns, partition{key, value})
 		}
@@ -406,8 +408,8 @@ func (g *openTable) add(f *tableFile) {
 // noteFiles reports which files were chosen for each split.
 func (g *openTable) noteFiles(s *Table, f Files) {
 	g.Notes = append(g.Notes, f.Notes...)
-	if unread := without(f.Partitions, g.Header); len(unread) > 0 && !s.Partitions && !s.Format.Lenient {
-		g.Notes.Warn("partitions that are not read as columns: %s (set partitions: true to read them)", diag.List(unread))
+	if !s.Partitions && !s.Format.Lenient {
+		WarnOfUnreadPartitions(f.Partitions, g.Header, &g.Notes)
 	}
 	if !g.several && f.Unused == nil && f.replaced == nil && f.Others == nil {
 		return

@@ -1,0 +1,49 @@
+package dataset
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/columnar"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/schema"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+)
+
+// This file tells the readers of a table which of its columns a job uses, however the table is read.
+
+// needs returns the columns of the trained model for which the table is read, if there is one. other may be nil.
+func (c *CSV) needs(env Env, other *Other) source.Needs {
+	features := modelFeatures(other, env)
+	if features == nil {
+		return source.Needs{}
+	}
+	needs := tabular.Needs(features)
+	needs.Columns = append(needs.Columns, c.ToPredict()...)
+	return needs
+}
+
+// selection returns the columns that are not decoded: the ignored ones, and in an evaluation all that the model does
+// not use.
+func (c *CSV) selection(env Env, other *Other, filter schema.Filter) *columnar.Selection {
+	time := c.SplitByTime
+	if other != nil {
+		time = cmp.Or(time, other.time)
+	}
+	used := slices.Concat(c.needs(env, other).Columns, c.ToPredict(), source.SplitColumns)
+	used = slices.Concat(used, c.Numeric, c.Categorical, c.Names, c.Pictures, c.Texts, c.IDs)
+	used = append(used, time, c.SplitByGroup, c.SampleWeight)
+	for _, condition := range filter {
+		used = append(used, condition.Field, strings.TrimSuffix(condition.Field, path.Ext(condition.Field))) // COLUMN.KEY
+	}
+	isUsed, isIgnored := match.Set(mapped(used, column.Fold)), match.Set(c.Ignore)
+	skips := func(name string) bool { return (other != nil || isIgnored[name]) && !isUsed[column.Fold(name)] }
+	if time != "" { // any column may tell the time series apart
+		return nil
+	}
+	return &columnar.Selection{Skips: skips}
+}

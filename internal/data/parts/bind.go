@@ -1,0 +1,211 @@
+package parts
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/urls"
+)
+
+// bind takes the parts and the columns of the catalog.
+func (t *Table) bind(ctx context.Context) error {
+	catalog, err := source.OpenCatalog(ctx, t.options.location())
+	if err != nil {
+		return err
+	}
+	files, err := t.takeParts(catalog)
+	if err != nil {
+		return err
+	}
+	layouts := make([]*source.Layout, len(files))
+	if err := t.readFooters(ctx, func(i int, f *footer) { layouts[i] = t.layoutOf(files[i], f) }); err != nil {
+		return err
+	}
+	join := t.join
+	if numerics.SeparateCatalogs.In(t.options.Format.Numerics) {
+		join = t.joinSeparately
+	}
+	if err := join(layouts); err != nil {
+		return err
+	}
+	if !t.options.Partitions && !t.options.Format.Lenient {
+		source.WarnOfUnreadPartitions(t.Partitions, t.Columns, &t.Notes)
+	}
+	return t.dropUnselected()
+}
+
+// takeParts sets the parts, and returns their files.
+func (t *Table) takeParts(c *source.Catalog) (taken []*source.File, _ error) {
+	t.store, t.Notes, t.Partitions = c.Store, c.Notes, c.Partitions
+	var unused []string
+	inBucket := urls.IsBucket(t.options.Path)
+	for _, f := range c.Parts {
+		switch {
+		case f.Split == split.None:
+			unused = append(unused, f.Name)
+		case f.Size == 0:
+		case f.Size == source.NotRegular:
+			_, err := os.Stat(f.Path)
+			return nil, cmp.Or(err, fmt.Errorf("%s: %w", f.Path, ErrNotParquet))
+		case c.Store == nil, inBucket && !f.Parquet: // the footer of a local file tells
+			return nil, fmt.Errorf("%s: %w", f.Path, ErrNotParquet)
+		default:
+			taken = append(taken, f)
+		}
+	}
+	if !inBucket { // the fingerprint of a run covers this order
+		slices.SortStableFunc(taken, func(a, b *source.File) int { return cmp.Compare(a.Split, b.Split) })
+	}
+	for _, f := range taken {
+		values, keys := f.Values(), t.keysOf(f)
+		maps.DeleteFunc(values, func(key, _ string) bool { return !slices.Contains(keys, key) })
+		t.Parts = append(t.Parts, Part{Name: f.Name, Size: f.Size, Split: f.Split, Partition: values})
+		t.versions[f.Name] = f.Version
+	}
+	if unused != nil {
+		t.Notes.Warn("files that are not used because they are not named after a split: %s", diag.List(unused))
+	}
+	return taken, nil
+}
+
+// keysOf returns the partitions that are columns of a file.
+func (t *Table) keysOf(f *source.File) []string {
+	if !t.options.Partitions {
+		return f.Keys(nil, t.options.Needs.Columns)
+	}
+	return f.Keys(t.Partitions, t.options.Needs.Columns)
+}
+
+func (t *Table) layoutOf(file *source.File, f *footer) *source.Layout {
+	l := &source.Layout{Path: file.Path, Stored: source.Visible(f.Columns(), file.Schema), HasNulls: true}
+	values := file.Values()
+	for _, key := range t.keysOf(file) {
+		if _, has := values[key]; match.Column(l.Stored, key) < 0 && (has || file.Split == split.Train) {
+			l.Keys = append(l.Keys, key)
+		}
+	}
+	l.LacksValue = func(name string) bool { return t.statistics.hasGaps(file.Name, name) }
+	return l
+}
+
+// join sets the columns from the layout of each part. It drops the test parts if they don't fit.
+func (t *Table) join(layouts []*source.Layout) error {
+	bySplit, names := map[split.Split][]*source.Layout{}, map[string]string{}
+	for i, p := range t.Parts {
+		if p.hasRows() {
+			bySplit[p.Split], names[layouts[i].Path] = append(bySplit[p.Split], layouts[i]), p.Name
+		}
+	}
+	if bySplit[split.Train] == nil {
+		return nil // validate reports it
+	}
+	columns := source.Columns{Numerics: t.options.Format.Numerics}
+	for _, s := range slices.Sorted(maps.Keys(bySplit)) {
+		switch err := columns.Join(s, bySplit[s]); {
+		case err != nil && s == split.Test:
+			t.Notes.Warn("the test files are not used: %v", err)
+			t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return p.Split == split.Test })
+		case err != nil:
+			return err
+		}
+	}
+	t.Columns = columns.Header(t.options.Needs.Optional, func(path string) string { return names[path] }, &t.Notes)
+	return nil
+}
+
+// dropUnselected drops the parts in whose partitions the filter selects no row.
+func (t *Table) dropUnselected() error {
+	all := len(t.Parts)
+	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return !t.maySelect(p.Partition) })
+	switch {
+	case len(t.Parts) == all:
+	case t.Len(split.Train) == 0:
+		return fmt.Errorf("%s: where selects no partition with training rows", t.options.Path)
+	default:
+		t.Notes.Note("where selects the partitions of %d of %d parts", len(t.Parts), all)
+	}
+	return nil
+}
+
+// maySelect reports whether the filter may select a row that has the given values in some columns.
+func (t *Table) maySelect(values map[string]string) bool {
+	for column, value := range values {
+		if t.options.Filter.Rejects(column, value) {
+			return false
+		}
+	}
+	return true
+}
+
+// bindAgain takes the parts of Options.Bound, which must all be there.
+func (t *Table) bindAgain(ctx context.Context) error {
+	if err := json.Unmarshal(t.options.Bound, &t.Binding); err != nil {
+		return fmt.Errorf("the run's list of parts: %w", err)
+	}
+	if err := t.validate(); err != nil {
+		return err
+	}
+	root, err := t.options.location().Root()
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, p := range t.Parts {
+		names = append(names, p.Name)
+	}
+	found, others, err := root.Find(ctx, names)
+	if err != nil {
+		return err
+	}
+	t.store = root.Store
+	t.Others = slices.DeleteFunc(others, func(name string) bool { return !t.maySelect((&source.File{Path: name}).Values()) })
+	for i := range t.Parts {
+		p := &t.Parts[i]
+		switch o, exists := found[p.Name]; {
+		case !exists:
+			return t.changed(p, "was removed")
+		case o.Size != p.Size:
+			return t.changed(p, fmt.Sprintf("has %d bytes instead of %d", o.Size, p.Size))
+		default:
+			t.versions[p.Name] = o.Version
+		}
+	}
+	return t.readFooters(ctx, func(int, *footer) {})
+}
+
+// requests is the number of requests at once, which hides the latency of a bucket.
+const requests = 16
+
+// readFooters completes the parts, and calls use with their footers in order. Bound parts are only checked.
+func (t *Table) readFooters(ctx context.Context, use func(part int, f *footer)) error {
+	return parallel.Ahead(ctx, len(t.Parts), requests, func(i int) (*footer, error) {
+		return source.WithRetries(ctx, func() (*footer, error) {
+			f, err := t.footerOf(ctx, &t.Parts[i])
+			if err == nil && t.options.Bound == nil {
+				t.Parts[i].Content, err = t.contentOf(ctx, &t.Parts[i], f)
+			}
+			return f, err
+		})
+	}, func(i int, f *footer) error {
+		p := &t.Parts[i]
+		p.Footer, p.Rows = f.digest, f.Rows()
+		if rows := slices.Max(append(p.Rows, 0)); rows > maxGroupRows {
+			return fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
+		}
+		t.noteBounds(p, f)
+		t.statistics.add(p, f, t.maySelect(p.Partition))
+		use(i, f)
+		return nil
+	})
+}

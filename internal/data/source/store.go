@@ -1,0 +1,201 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/format/objects"
+	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/retry"
+)
+
+// This file finds the store that a path lies in, and repeats the requests that fail there.
+
+// A Root is a folder or a prefix of a bucket, and the rest of a path, which selects files in it.
+type Root struct {
+	Store objects.Store
+
+	pattern  string   // as in Listing; it may be the name of one file
+	isFolder bool     // the pattern is known to be the name of a folder
+	dirs     []string // the bucket and the directories that lead to the store; nil for a local folder
+}
+
+// Root returns the root to which the names of the parts are relative. It lists nothing.
+func (at Location) Root() (*Root, error) {
+	if !urls.IsBucket(at.Path) {
+		return localRoot(at.Path)
+	}
+	if at.Bucket == nil {
+		return nil, fmt.Errorf("%s: cannot read from object storage because Env.Buckets is nil", at.Path)
+	}
+	r, elements := &Root{}, strings.Split(strings.TrimRight(at.Path[len(urls.BucketScheme):], "/"), "/")
+	n := slices.IndexFunc(elements, func(e string) bool { return strings.ContainsAny(e, wildcards) })
+	if n < 0 {
+		n = len(elements)
+	}
+	if n == len(elements) && n > 1 && HasRecords(elements[n-1]) { // a file, or a folder of Spark
+		n, r.isFolder = n-1, strings.HasSuffix(at.Path, "/")
+	}
+	var err error
+	r.dirs, r.pattern = elements[:n], strings.Join(elements[n:], "/")
+	r.Store, err = at.Bucket(urls.BucketScheme + strings.Join(r.dirs, "/"))
+	return r, err
+}
+
+// localRoot returns the longest prefix of a path that is a directory, and the rest.
+func localRoot(name string) (*Root, error) {
+	if _, err := os.Stat(name); err != nil && !files.IsPattern(name) {
+		return nil, err
+	}
+	dir, pattern := filepath.Clean(name), ""
+	for {
+		if info, err := os.Stat(dir); err == nil && info.IsDir() || dir == filepath.Dir(dir) {
+			return &Root{Store: directory(dir), pattern: pattern}, nil
+		}
+		dir, pattern = filepath.Dir(dir), path.Join(filepath.Base(dir), pattern)
+	}
+}
+
+// list returns the files that the pattern may select, by name.
+func (r *Root) list(ctx context.Context) (map[string]objects.Object, error) {
+	prefix := r.pattern
+	if i := strings.IndexAny(prefix, wildcards); i >= 0 {
+		prefix = prefix[:i]
+	} else if r.isFolder {
+		prefix += "/"
+	}
+	all, err := WithRetries(ctx, func() ([]objects.Object, error) { return r.Store.Objects(ctx, prefix) })
+	if errors.Is(err, fs.ErrPermission) && prefix == r.pattern && prefix != "" { // the credentials may be for the folder
+		r.isFolder = true
+		return r.list(ctx)
+	}
+	listed := map[string]objects.Object{}
+	for _, o := range all {
+		listed[o.Name] = o
+	}
+	return listed, err
+}
+
+// Find returns those of the named files that exist, and the names of the other Parquet files that the path selects.
+func (r *Root) Find(ctx context.Context, names []string) (found map[string]objects.Object, others []string, _ error) {
+	listed, err := r.list(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	found = map[string]objects.Object{}
+	for _, name := range names {
+		o, exists := listed[name]
+		if dir, isLocal := r.Store.(directory); isLocal && !exists { // a pattern may have led through a link
+			o, exists = objectAt(filepath.Join(string(dir), filepath.FromSlash(name)))
+		}
+		if exists {
+			found[name] = o
+		}
+		delete(listed, name)
+	}
+	l := Listing{Pattern: r.pattern}
+	return found, slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool {
+		selected, _ := l.selects(name)
+		return !selected || path.Ext(name) != ".parquet" || slices.ContainsFunc(strings.Split(name, "/"), isHidden)
+	}), nil
+}
+
+// A PartError reports a part that has changed, is gone or is corrupt. Reading it again would not help.
+type PartError struct{ Err error }
+
+func (e PartError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e PartError) Unwrap() error { return e.Err }
+
+// IsFinal reports whether repeating a request would give the same error.
+func IsFinal(err error) bool {
+	return errors.As(err, new(PartError)) || buffer.IsShortage(err) ||
+		errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
+}
+
+// An UnavailableError is a transient failure that has outlasted a few attempts.
+type UnavailableError struct{ error }
+
+// Unwrap returns the last failure.
+func (e UnavailableError) Unwrap() error { return e.error }
+
+// WithRetries repeats a request a few times after transient failures. It is for work that a user awaits.
+func WithRetries[T any](ctx context.Context, request func() (T, error)) (result T, err error) {
+	err = retry.Do(ctx, 500*time.Millisecond, func() (err error) {
+		if result, err = request(); IsFinal(err) {
+			return retry.Final(err)
+		}
+		return err
+	})
+	if err != nil && !IsFinal(err) {
+		err = UnavailableError{err}
+	}
+	return result, err
+}
+
+// An objectReader reads a range of one version of a file. If an answer is cut off, it requests the rest.
+type objectReader struct {
+	ctx      context.Context
+	store    objects.Store
+	name     string
+	version  string // "" takes that of the first answer
+	off, end int64
+	body     io.ReadCloser // nil between two requests
+}
+
+func (r *objectReader) Read(dst []byte) (int, error) {
+	if r.off >= r.end {
+		return 0, io.EOF
+	}
+	return WithRetries(r.ctx, func() (int, error) {
+		if err := r.request(); err != nil {
+			return 0, err
+		}
+		n, err := r.body.Read(dst[:min(int64(len(dst)), r.end-r.off)])
+		if r.off += int64(n); n > 0 || err == nil { // an error recurs in the next call
+			return n, nil
+		}
+		// The cause is not wrapped, so that no parser takes it for the end of the file.
+		return 0, errors.Join(fmt.Errorf("the answer for %s was cut off: %v", r.name, err), r.Close())
+	})
+}
+
+// request sets the body, unless there is one.
+func (r *objectReader) request() error {
+	if r.body != nil {
+		return nil
+	}
+	body, version, err := r.store.Range(r.ctx, r.name, r.off, r.end-r.off)
+	if err != nil {
+		return err
+	}
+	if r.version = cmp.Or(r.version, version); version != r.version {
+		return errors.Join(errModified, body.Close())
+	}
+	r.body = body
+	return nil
+}
+
+var errModified = PartError{errors.New("it was modified while it was being read (try again once it is complete)")}
+
+func (r *objectReader) Close() (err error) {
+	if r.body != nil {
+		err = r.body.Close()
+	}
+	r.body = nil
+	return err
+}
