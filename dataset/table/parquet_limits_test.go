@@ -15,7 +15,6 @@ import (
 	"github.com/parquet-go/parquet-go/encoding"
 	spec "github.com/parquet-go/parquet-go/format"
 
-	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
@@ -158,18 +157,21 @@ func TestAPageCannotHaveMoreValuesThanItDeclares(t *testing.T) {
 
 func TestRowsThatShareALongEntryAreNotCopied(t *testing.T) {
 	const rows = 5000
-	columns := []*columnar.Builder{{}, {}}
-	for _, c := range columns {
-		c.Reset()
-		_, err := c.AddValue(bytes.Repeat([]byte("a"), MaxRow/2))
-		check(t, err)
-		c.AddRows(make([]uint16, rows)...)
-	}
-	tb := &Table{width: len(columns)}
-	used := allocatedBy(func() { check(t, tb.dropInvalid(columns, 0, rows, true, nil)) })
-	want := longRow(MaxRow + 1).Error()
-	if len(tb.gaps) != rows || tb.broken[0].Err.Error() != want || used > MaxRow/2 {
-		t.Errorf("%d malformed rows, such as %v, after allocating %d bytes", len(tb.gaps), tb.broken[0], used)
+	for _, asLines := range []bool{false, true} {
+		p := &parquetFile{columns: []*parquetColumn{{}, {}}, asLines: asLines}
+		for _, c := range p.columns {
+			c.Reset()
+			_, err := c.AddValue(bytes.Repeat([]byte("a"), MaxRow/2))
+			check(t, err)
+			c.AddRows(make([]uint16, rows)...)
+			p.builders = append(p.builders, &c.Builder)
+		}
+		tb := &Table{width: len(p.columns)}
+		used := allocatedBy(func() { check(t, p.dropInvalid(tb, 0, rows, true)) })
+		want := longRow(MaxRow + 1).Error()
+		if len(tb.gaps) != rows || tb.broken[0].Err.Error() != want || used > MaxRow/2 {
+			t.Errorf("%d malformed rows, such as %v, after allocating %d bytes", len(tb.gaps), tb.broken[0], used)
+		}
 	}
 }
 
