@@ -50,7 +50,7 @@ func FuzzJSON(f *testing.F) {
 
 // addParquetSeeds adds files whose pages have no checksums.
 func addParquetSeeds(f *testing.F) {
-	for _, name := range append(pageFiles(f), "typed.parquet") {
+	for _, name := range append(pageFiles(f), "typed.parquet", "wide-deltas.parquet", "padded.parquet") {
 		f.Add(seed(f, name))
 	}
 }

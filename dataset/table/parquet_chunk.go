@@ -38,6 +38,7 @@ type pageBuffers struct {
 	stored, plain, decoded []byte
 	offsets                []uint32
 	indexBuffer            []int32
+	sums                   []int64
 	levelBuffers           [2][]byte
 	size                   int64 // bytes of the largest page so far
 }

@@ -3,6 +3,7 @@ package table
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 )
 
@@ -37,8 +38,8 @@ func runsOf(content []byte, bits, n int) ([]byte, error) {
 	return content[:min(end, uint64(len(content)))], nil
 }
 
-// skipDeltas returns what follows a list in the encoding DELTA_BINARY_PACKED, which may have n values.
-func skipDeltas(content []byte, n int) (rest []byte, err error) {
+// skipDeltas returns what follows a list in the encoding DELTA_BINARY_PACKED, which may have n values of some bits.
+func skipDeltas(content []byte, n int, bits byte) (rest []byte, err error) {
 	const maxBlock = 1 << 16 // values, as in the library
 	w := thriftWalker{rest: content}
 	block, miniblocks, count := w.unsigned(), w.unsigned(), w.unsigned()
@@ -55,7 +56,12 @@ func skipDeltas(content []byte, n int) (rest []byte, err error) {
 		widths := w.rest[:min(miniblocks, uint64(len(w.rest)))]
 		w.skip(uint64(len(widths)))
 		for i := 0; i < len(widths) && done < count; i, done = i+1, done+each {
-			w.skip(min(each*uint64(widths[i])/8, uint64(len(w.rest)))) // the last one may lack its padding
+			if widths[i] > bits {
+				return nil, fmt.Errorf("its deltas have %d bits, but at most %d are valid", widths[i], bits)
+			}
+			width := uint64(widths[i])
+			needed := (min(each, count-done)*width + 7) / 8 // the last one may lack its padding
+			w.skip(max(needed, min(each*width/8, uint64(len(w.rest)))))
 		}
 	}
 	return w.rest, w.err

@@ -12,7 +12,6 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
-	"github.com/parquet-go/parquet-go/encoding/bitpacked"
 	"github.com/parquet-go/parquet-go/encoding/rle"
 	spec "github.com/parquet-go/parquet-go/format"
 )
@@ -102,10 +101,10 @@ func (c *chunkReader) decodePage(h pageHeader, levels, content []byte, reserve f
 			continue
 		}
 		if h.kind == spec.DataPage {
-			if encoded, content, err = cutPrefixed(content); err != nil {
+			scheme = h.levelEncodings[kind]
+			if encoded, content, err = cutLevels(content, scheme, greatest, h.values); err != nil {
 				return err
 			}
-			scheme = h.levelEncodings[kind]
 		}
 		if c.levelBuffers[kind], err = decodeLevels(c.levelBuffers[kind], encoded, scheme, greatest, h.values); err != nil {
 			return err
@@ -138,6 +137,27 @@ func cutPrefixed(b []byte) (first, rest []byte, err error) {
 	return b[4:end], b[end:], nil
 }
 
+// cutLevels splits the content of a page of version 1 after n levels. Only those in RLE begin with their length.
+func cutLevels(content []byte, scheme spec.Encoding, greatest, n int) (encoded, rest []byte, err error) {
+	if scheme != spec.BitPacked {
+		return cutPrefixed(content)
+	}
+	size := (int64(n)*int64(bits.Len(uint(greatest))) + 7) / 8
+	if size > int64(len(content)) {
+		return nil, nil, io.ErrUnexpectedEOF
+	}
+	return content[:size], content[size:], nil
+}
+
+// unpackLevels fills dst from levels in the encoding BIT_PACKED, which begins with the highest bit of each byte.
+func unpackLevels(dst, packed []byte, width int) {
+	clear(dst)
+	for bit := range len(dst) * width {
+		level := &dst[bit/width]
+		*level = *level<<1 | packed[bit/8]>>(7-bit%8)&1
+	}
+}
+
 // decodeLevels returns n levels in the memory of dst.
 func decodeLevels(dst, encoded []byte, scheme spec.Encoding, greatest, n int) (_ []byte, err error) {
 	width := bits.Len(uint(greatest))
@@ -148,7 +168,7 @@ func decodeLevels(dst, encoded []byte, scheme spec.Encoding, greatest, n int) (_
 			dst, err = (&rle.Encoding{BitWidth: width}).DecodeLevels(dst, encoded)
 		}
 	case spec.BitPacked:
-		dst, err = (&bitpacked.Encoding{BitWidth: width}).DecodeLevels(dst, encoded[:min(len(encoded), n)])
+		unpackLevels(dst, encoded, width)
 	default:
 		err = fmt.Errorf("its levels have the encoding %v", scheme)
 	}
@@ -192,16 +212,22 @@ func (b *pageBuffers) decodeValues(
 	if err := checkCounts(t, scheme, n, content, reserve); err != nil {
 		return values, err
 	}
-	decoder, dst := parquet.LookupEncoding(scheme), content
+	decoder := parquet.LookupEncoding(scheme)
+	switch {
+	case scheme == spec.Plain && t.Kind() == parquet.ByteArray:
+		content = slices.Clip(content) // the library would let the last string extend into the spare capacity
+	case scheme == spec.Plain: // fastparquet appends eight zeros, which need not be a whole number of values
+		content = content[:min(int64(len(content)), (valueBits(t)*int64(n)+7)/8)]
+	case scheme == spec.DeltaBinaryPacked && t.Kind() == parquet.Int32:
+		return b.decodeDeltas32(n, content, reserve)
+	}
+	dst := content
 	if !decoder.CanDecodeInPlace() {
 		b.decoded = padded(b.decoded, t.EstimateDecodeSize(n, content, decoder))
 		dst = b.decoded
 	}
 	if t.Kind() == parquet.ByteArray {
 		b.offsets = slices.Grow(b.offsets[:0], n+1)
-		if scheme == spec.Plain {
-			content = slices.Clip(content) // the library would let the last string extend into the spare capacity
-		}
 	}
 	if values, err = t.Decode(t.NewValues(dst, b.offsets), content, decoder); err != nil {
 		return values, err
@@ -216,10 +242,31 @@ func (b *pageBuffers) decodeValues(
 	return values, nil
 }
 
+// decodeDeltas32 decodes n values of the type INT32. Their deltas should wrap around at 32 bits, but those of DuckDB
+// have up to 33. Sums of 64 bits have the right lower half in both cases.
+func (b *pageBuffers) decodeDeltas32(n int, content []byte, reserve func(int) error) (_ encoding.Values, err error) {
+	if err := reserve(8 * n); err != nil {
+		return encoding.Values{}, err
+	}
+	if b.sums, err = parquet.DeltaBinaryPacked.DecodeInt64(b.sums[:0], content); err != nil || len(b.sums) < n {
+		return encoding.Values{}, cmp.Or(err, errFewValues)
+	}
+	b.decoded = padded(b.decoded, 4*n)
+	for i, sum := range b.sums {
+		binary.NativeEndian.PutUint32(b.decoded[4*i:], uint32(sum))
+	}
+	return encoding.Int32ValuesFromBytes(b.decoded), nil
+}
+
 // checkCounts returns an error if the content of a page would decode to far more than n values.
 func checkCounts(t parquet.Type, scheme spec.Encoding, n int, content []byte, reserve func(more int) error) error {
 	switch scheme {
-	case spec.Plain, spec.ByteStreamSplit:
+	case spec.Plain:
+		return nil
+	case spec.ByteStreamSplit: // the length of the page gives that of its streams, so padding would shift them
+		if 8*int64(len(content)) > valueBits(t)*int64(n) {
+			return errManyValues
+		}
 		return nil
 	case spec.RLE:
 		runs, _, err := cutPrefixed(content)
@@ -229,13 +276,16 @@ func checkCounts(t parquet.Type, scheme spec.Encoding, n int, content []byte, re
 		runs, err = runsOf(runs, 1, n)
 		binary.LittleEndian.PutUint32(content, uint32(len(runs))) // hides any further runs
 		return err
-	case spec.DeltaBinaryPacked, spec.DeltaLengthByteArray:
-		_, err := skipDeltas(content, n)
+	case spec.DeltaBinaryPacked:
+		_, err := skipDeltas(content, n, 64)
+		return err
+	case spec.DeltaLengthByteArray:
+		_, err := skipDeltas(content, n, 32)
 		return err
 	case spec.DeltaByteArray: // each string may repeat the one before it
-		suffixes, err := skipDeltas(content, n)
+		suffixes, err := skipDeltas(content, n, 32)
 		if err == nil {
-			_, err = skipDeltas(suffixes, n)
+			_, err = skipDeltas(suffixes, n, 32)
 		}
 		if err != nil {
 			return err

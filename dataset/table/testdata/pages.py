@@ -1,6 +1,12 @@
-"""Writes pages/*.parquet: the same table with each codec, encoding and version of pages. It needs pyarrow."""
+"""Writes pages/*.parquet: the same table with each codec, encoding and version of pages, and from several writers.
+
+It also writes two files that stretch the specification. It needs pyarrow, DuckDB, Polars, pandas and fastparquet.
+"""
 import pathlib
 
+import duckdb
+import pandas as pd
+import polars as pl
 import pyarrow as pa
 import pyarrow.parquet as pq
 
@@ -24,3 +30,18 @@ for codec, version, encodings in [
         use_dictionary=not encodings, column_encoding=encodings, data_page_size=1, write_batch_size=200,
         write_statistics=False, store_schema=False,
     )
+pl.DataFrame(table).write_parquet(folder / "polars.parquet", statistics=False)
+duckdb.register("rows", table)
+DELTAS = "PARQUET_VERSION V2, DICTIONARY_SIZE_LIMIT 1"
+duckdb.sql(f"COPY rows TO '{folder}/duckdb-1.parquet'")
+duckdb.sql(f"COPY rows TO '{folder}/duckdb-2.parquet' ({DELTAS})")
+
+hashes = [(i + 1) ** 3 * 0x9E3779B97F4A7C15 % 2**64 for i in range(40)]
+u32, u64 = pa.array([h >> 32 for h in hashes], pa.uint32()), pa.array(hashes, pa.uint64())
+duckdb.register("hashes", pa.table({"i32": u32.view(pa.int32()), "u32": u32, "i64": u64.view(pa.int64()), "u64": u64}))
+duckdb.sql(f"COPY hashes TO '{folder.parent}/wide-deltas.parquet' ({DELTAS})")
+
+times = pd.to_datetime(["2024-01-31 12:30:00", "1969-07-20 20:17:40"]).as_unit("ns")
+pd.DataFrame({"time": times, "code": pd.Series(["abc", "def"], dtype=object)}).to_parquet(
+    folder.parent / "padded.parquet", engine="fastparquet", times="int96", fixed_text={"code": 3}, compression=None,
+)
