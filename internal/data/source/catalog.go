@@ -79,7 +79,7 @@ func (at Location) listLocal(ctx context.Context) (*Catalog, error) {
 	}
 	wide := root
 	if !numerics.FilesByExtension.In(at.Numerics) {
-		wide, pattern = widenToLog(root, pattern)
+		wide, pattern = widenToLog(root, pattern, at.Numerics)
 	}
 	c, err := at.listTree(ctx, os.DirFS(wide), wide, pattern)
 	if err != nil {
@@ -96,7 +96,7 @@ func (at Location) listTree(ctx context.Context, tree fs.FS, root, pattern strin
 		c, err = at.Conversion.findByExtension(tree, root, pattern)
 	} else {
 		var l Listing
-		if l, err = listTree(tree, pattern); err == nil {
+		if l, err = listTree(tree, pattern, at.Numerics); err == nil {
 			c, err = at.account(ctx, l)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/deltalog"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/format/urls"
@@ -61,7 +62,9 @@ func (at Location) withLog(
 		}
 		found, err := WithRetries(ctx, func() ([]objects.Object, error) { return store.Objects(ctx, prefix) })
 		if errors.Is(err, fs.ErrPermission) { // credentials may be limited to the prefix of the data
-			denied = store.String()
+			if prefix == deltalog.Dir+"/" { // a mere directory named data further above is no reason to warn
+				denied = store.String()
+			}
 			return nil, nil
 		}
 		return entriesOf(found), err

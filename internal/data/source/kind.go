@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -90,7 +91,7 @@ func TableIn(dir string) (name string) {
 	if err != nil {
 		return "" // not a directory, or the reader will report the error
 	}
-	if root, _ := widenToLog(dir, "."); logIn(os.DirFS(root), ".") != "" {
+	if root, _ := widenToLog(dir, ".", numerics.Newest); firstLog(os.DirFS(root), ".", new(Listing).logs()) != "" {
 		return "."
 	}
 	artifacts := artifact.In(os.DirFS(dir))

@@ -26,10 +26,10 @@ type lister struct {
 
 // listTree lists what a pattern selects in a tree, and the logs of the tables that contain it. The pattern "." selects
 // everything.
-func listTree(tree fs.FS, pattern string, version ...int) (Listing, error) {
+func listTree(tree fs.FS, pattern string, version int) (Listing, error) {
 	l := &lister{tree: tree, artifacts: artifact.In(tree), listed: map[string]bool{}}
 	l.Open = func(name string) (io.ReadCloser, error) { return tree.Open(name) }
-	l.Numerics, l.local = cmp.Or(version...), true
+	l.Numerics, l.local = version, true
 	if pattern != "." {
 		l.Pattern = pattern
 	}

@@ -1,7 +1,6 @@
 package source
 
 import (
-	"cmp"
 	"io/fs"
 	"os"
 	"path"
@@ -101,8 +100,8 @@ func (l Listing) seenFromAbove(at string, others []Entry) Listing {
 }
 
 // widenToLog moves the root of a pattern up to the table with a log that contains it, if there is one.
-func widenToLog(root, pattern string, version ...int) (string, string) {
-	l, dir := Listing{Numerics: cmp.Or(version...)}, root
+func widenToLog(root, pattern string, version int) (string, string) {
+	l, dir := Listing{Numerics: version}, root
 	if info, err := os.Lstat(filepath.Clean(root)); err == nil && info.Mode()&fs.ModeSymlink != 0 {
 		if target, err := filepath.EvalSymlinks(root); err == nil && firstLog(os.DirFS(root), ".", l.logs()) == "" {
 			dir = target // a link such as latest may name a partition

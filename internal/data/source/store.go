@@ -29,6 +29,7 @@ type Root struct {
 	Store objects.Store
 
 	pattern  string   // as in Listing; it may be the name of one file
+	numerics int      // as in Listing
 	isFolder bool     // the pattern is known to be the name of a folder
 	dirs     []string // the bucket and the directories that lead to the store; nil for a local folder
 }
@@ -36,12 +37,13 @@ type Root struct {
 // Root returns the root to which the names of the parts are relative. It lists nothing.
 func (at Location) Root() (*Root, error) {
 	if !urls.IsBucket(at.Path) {
-		return localRoot(at.Path)
+		return localRoot(at.Path, at.Numerics)
 	}
 	if at.Bucket == nil {
 		return nil, fmt.Errorf("%s: cannot read from object storage because Env.Buckets is nil", at.Path)
 	}
-	r, elements := &Root{}, strings.Split(strings.TrimRight(at.Path[len(urls.BucketScheme):], "/"), "/")
+	r := &Root{numerics: at.Numerics}
+	elements := strings.Split(strings.TrimRight(at.Path[len(urls.BucketScheme):], "/"), "/")
 	n := slices.IndexFunc(elements, func(e string) bool { return strings.ContainsAny(e, wildcards) })
 	if n < 0 {
 		n = len(elements)
@@ -56,14 +58,14 @@ func (at Location) Root() (*Root, error) {
 }
 
 // localRoot returns the longest prefix of a path that is a directory, and the rest.
-func localRoot(name string) (*Root, error) {
+func localRoot(name string, version int) (*Root, error) {
 	if _, err := os.Stat(name); err != nil && !files.IsPattern(name) {
 		return nil, err
 	}
 	dir, pattern := filepath.Clean(name), ""
 	for {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() || dir == filepath.Dir(dir) {
-			return &Root{Store: directory(dir), pattern: pattern}, nil
+			return &Root{Store: directory(dir), pattern: pattern, numerics: version}, nil
 		}
 		dir, pattern = filepath.Dir(dir), path.Join(filepath.Base(dir), pattern)
 	}
@@ -106,10 +108,9 @@ func (r *Root) Find(ctx context.Context, names []string) (found map[string]objec
 		}
 		delete(listed, name)
 	}
-	l := Listing{Pattern: r.pattern}
+	l := Listing{Pattern: r.pattern, Numerics: r.numerics}
 	return found, slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool {
-		selected, _ := l.selects(name)
-		return !selected || path.Ext(name) != ".parquet" || slices.ContainsFunc(strings.Split(name, "/"), isHidden)
+		return !l.Selects(name) || path.Ext(name) != ".parquet" || slices.ContainsFunc(strings.Split(name, "/"), isHidden)
 	}), nil
 }
 
