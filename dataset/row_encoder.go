@@ -29,6 +29,9 @@ const (
 	AmbiguousValue = column.AmbiguousValue
 	MissingValue   = column.MissingValue
 	SpecialToken   = column.SpecialToken
+	AlteredID      = column.AlteredID
+	EmptyColumn    = column.EmptyColumn
+	SmallerScale   = column.SmallerScale
 )
 
 // RowEncoder fills x, of length [Preprocessing.InputLen], from the fields of a table row. It calls warn, unless that is nil, for each

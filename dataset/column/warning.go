@@ -14,6 +14,9 @@ const (
 	AmbiguousValue                    // the training rows did not show the decimal separator or the order of day and month
 	MissingValue                      // the field is missing and was imputed, although training imputed nothing in its column
 	SpecialToken                      // the text spells a special token of the tokenizer
+	AlteredID                         // the ID has lost digits, or has another form than all IDs of the training rows
+	EmptyColumn                       // none of many rows has a value, unlike the training rows
+	SmallerScale                      // the numbers of many rows are far smaller than those of the training rows
 )
 
 // Warning describes a field that was encoded, but for which the model's prediction may be wrong.

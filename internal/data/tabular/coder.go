@@ -33,9 +33,17 @@ type Output struct {
 	Sample  func(row int, s *Sample) error
 	Invalid func(row int, cause error) error
 	Ahead   func(row int) []byte // returns the memory to which a later call of Sample will write; may be nil
+	Drift   *Drift               // the valid rows are added to it; may be nil
 }
 
-func (r *Fitted) coder() *Coder { return &Coder{r.Table, r.encoder(), &r.target, r.Directory} }
+func (r *Fitted) coder() *Coder { return newCoder(r.Table, r.encoder(), &r.target, r.Directory) }
+
+func newCoder(t Table, features *Encoder, target *target, imageDir string) *Coder {
+	for k, at := range features.idPlaces() {
+		features.idFloats[k] = t.Type(at).FloatBits
+	}
+	return &Coder{t, features, target, imageDir}
+}
 
 // FeatureCoder returns a coder that reads no targets. It fails if t lacks a feature, and adds the parts of the nested
 // columns to t.
@@ -51,12 +59,15 @@ func FeatureCoder(ctx context.Context, t *source.Records, features *Transform, i
 	if err != nil {
 		return nil, err
 	}
-	return &Coder{table: Table{t}, features: newEncoder(features, places, &imagefile.Budget{}), imageDir: imageDir}, nil
+	return newCoder(Table{t}, newEncoder(features, places, &imagefile.Budget{}), nil, imageDir), nil
 }
 
 // Encode encodes some rows, which must be in file order.
 func (c *Coder) Encode(ctx context.Context, rows []int, out Output) error {
 	e := c.newPass(out.Compact)
+	if out.Drift != nil {
+		e.watcher = newWatcher(e.batch, out.Drift)
+	}
 	return c.table.EachBatch(ctx, rows, e.batch.columns, func(b *source.Batch) error {
 		e.batch.start(b)
 		for i, row := range b.Rows {
@@ -82,6 +93,7 @@ func (c *Coder) Encode(ctx context.Context, rows []int, out Output) error {
 type pass struct {
 	*Coder
 	batch   *batchEncoder
+	watcher *watcher // may be nil
 	sample  Sample
 	values  []float32 // the part of sample.X that follows the images, in its compact form
 	expands bool
@@ -114,6 +126,9 @@ func (e *pass) encode(ctx context.Context, i, row int) error {
 	}
 	if err == nil && len(e.features.Pictures) > 0 {
 		_, err = e.features.images.values(ctx, e.table.ImageDir(e.imageDir, row), e.batch.fields, s.X)
+	}
+	if err == nil && e.watcher != nil {
+		e.watcher.add(i, e.values)
 	}
 	if err == nil && e.expands {
 		err = Expand(e.features.Transform, s.X, e.features.compact)

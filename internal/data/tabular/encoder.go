@@ -21,6 +21,8 @@ type Encoder struct {
 	images   rowImages
 	spreader spreader
 
+	idFloats []int // for each ID column, the size in bits of the floats in which it is stored, or 0
+
 	length, compact int // of the two forms of x
 
 	ownTexts bool // the vocabulary was built from this table, whose texts Fitted.TextStats reports on
@@ -38,6 +40,7 @@ func NewEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 func newEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 	c := &Encoder{Transform: t, places: places, images: rowImages{t.Pictures, places[len(t.Columns):], budget}}
 	c.length, c.compact = t.Len(), CompactLen(t)
+	c.idFloats = make([]int, len(t.IDs))
 	for _, col := range t.Columns {
 		c.alike = append(c.alike, sync.OnceValue(col.foldedNames))
 	}
@@ -78,8 +81,13 @@ func (c *Encoder) texts(fields [][]byte, x []float32, warn func(column.Warning))
 // features fills x with the compact form of the values that follow the images.
 func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warning)) error {
 	x = c.texts(fields, x, warn)
-	for k, at := range c.places[len(c.places)-len(c.IDs):] {
-		x[k] = c.IDs[k].index(fields[at], c.IDBins)
+	for k, at := range c.idPlaces() {
+		v, doubt := c.id(k, fields[at])
+		if doubt != nil && warn != nil {
+			doubt.Column, doubt.Value = c.IDs[k].Name, column.Short(fields[at])
+			warn(*doubt)
+		}
+		x[k] = v
 	}
 	x = x[len(c.IDs):]
 	for k := range c.Columns {
@@ -95,6 +103,15 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 		x[k] = v
 	}
 	return nil
+}
+
+// idPlaces returns the index in a row of each ID column.
+func (c *Encoder) idPlaces() []int { return c.places[len(c.places)-len(c.IDs):] }
+
+// id is like feature for ID column k.
+func (c *Encoder) id(k int, field []byte) (x float32, doubt *column.Warning) {
+	col := &c.IDs[k]
+	return col.index(field, c.IDBins), col.check(field, c.idFloats[k])
 }
 
 // feature returns the compact form of feature k. The warning, if any, lacks the column and the value.
@@ -130,6 +147,11 @@ func warning(kind column.WarningKind, format string, args ...any) *column.Warnin
 // check returns a warning if a field, which was read as v, is ambiguous or unlike the numbers of the training rows.
 func (c *Column) check(v float64, field []byte) *column.Warning {
 	if c.Read.Date != "" {
+		if c.Read.IgnoresOffset(field) {
+			const text = "the offset of %q is ignored, because the training rows had no time zone " +
+				"(write times as they did, without an offset)"
+			return warning(column.AmbiguousValue, text, column.Short(field))
+		}
 		if c.Read.Open && column.TwoOrders(column.Trim(field)) {
 			return warning(column.AmbiguousValue, "the date %q is ambiguous and is read with the day first (write dates as 2024-01-31)", column.Short(field))
 		}
@@ -153,6 +175,9 @@ func (c *Encoder) categorical(k int, field []byte) (float32, *column.Warning, er
 		return -1, warning(column.MissingValue, "the category is missing and is encoded as all zeros"), nil
 	case err != nil:
 		return 0, nil, err
+	case i < 0 && c.Columns[k].lacks(field):
+		const text = "the category is missing and is encoded as all zeros, but no training row lacked it"
+		return -1, warning(column.MissingValue, text), nil
 	case i < 0:
 		const text = "the category %q was not seen in training and is encoded as all zeros"
 		return -1, warning(column.UnseenCategory, text, column.Short(field)), nil
@@ -164,7 +189,7 @@ func (c *Encoder) categorical(k int, field []byte) (float32, *column.Warning, er
 // category returns the index of a category, or -1 if it is unseen.
 func (c *Encoder) category(k int, b []byte) (int, error) {
 	col := &c.Columns[k]
-	if len(b) == 0 || col.Read.Marks && column.IsMissing(b) || col.Read.NA.Has(b, col.Read.Comma) {
+	if col.lacks(b) {
 		if col.Read.Fill == nil {
 			return 0, column.ErrMissing
 		}
@@ -177,4 +202,11 @@ func (c *Encoder) category(k int, b []byte) (int, error) {
 		return i, nil
 	}
 	return -1, nil
+}
+
+// lacks reports whether a field has no value.
+func (c *Column) lacks(field []byte) bool {
+	b := column.Trim(field)
+	hasMarks := c.Read.Marks || len(c.Names) == 0
+	return len(b) == 0 || hasMarks && column.IsMissing(b) || c.Read.NA.Has(b, c.Read.Comma)
 }

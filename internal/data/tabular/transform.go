@@ -52,6 +52,8 @@ type Column struct {
 	Log1p  bool            `json:"log1p,omitempty"` // log(1 + |value|), with the value's sign, is normalized
 	Read   *column.Reading `json:"read,omitempty"`  // how fields are parsed; nil selects the rules of numerics version 2
 	Seen   *column.Range   `json:"seen,omitempty"`  // values of a numeric feature in the training rows; nil before numerics version 4
+
+	Gaps float64 `json:"gaps,omitempty"` // share of the training rows without a value; 0 before numerics version 11
 }
 
 // Fields returns the table column that each feature is read from, followed by the image, text and ID columns.
