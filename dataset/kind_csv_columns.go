@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -28,22 +27,18 @@ func (c *CSV) needs(env Env, other *Other) source.Needs {
 }
 
 // selection returns the columns that are not decoded: the ignored ones, and in an evaluation all that the model does
-// not use.
+// not use. A table that is split by time has none, since the baseline looks for its time series in all columns.
 func (c *CSV) selection(env Env, other *Other, filter schema.Filter) *columnar.Selection {
-	time := c.SplitByTime
-	if other != nil {
-		time = cmp.Or(time, other.time)
+	if c.SplitByTime != "" || other != nil && other.time != "" {
+		return nil
 	}
 	used := slices.Concat(c.needs(env, other).Columns, c.ToPredict(), source.SplitColumns)
 	used = slices.Concat(used, c.Numeric, c.Categorical, c.Names, c.Pictures, c.Texts, c.IDs)
-	used = append(used, time, c.SplitByGroup, c.SampleWeight)
+	used = append(used, c.SplitByGroup, c.SampleWeight)
 	for _, condition := range filter {
 		used = append(used, condition.Field, strings.TrimSuffix(condition.Field, path.Ext(condition.Field))) // COLUMN.KEY
 	}
 	isUsed, isIgnored := match.Set(mapped(used, column.Fold)), match.Set(c.Ignore)
 	skips := func(name string) bool { return (other != nil || isIgnored[name]) && !isUsed[column.Fold(name)] }
-	if time != "" { // any column may tell the time series apart
-		return nil
-	}
 	return &columnar.Selection{Skips: skips}
 }

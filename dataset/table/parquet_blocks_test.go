@@ -17,7 +17,7 @@ import (
 )
 
 // The oracle is the scanner of texts, which reads the same fields as lines.
-func TestParquetRowsAreThoseOfTheSameText(t *testing.T) {
+func TestParquetRowsOfNumerics10AreThoseOfTheSameText(t *testing.T) {
 	t.Parallel()
 	type row struct {
 		A *string `parquet:"a,optional,dict"`
@@ -44,7 +44,7 @@ func TestParquetRowsAreThoseOfTheSameText(t *testing.T) {
 		group := rapid.Int64Range(1, 50).Draw(t, "group")
 		check(t, parquet.Write(&file, rows, parquet.MaxRowsPerRowGroup(group), parquet.PageBufferSize(16)))
 		check(t, want.findRows(t.Context()))
-		p, err := openParquet(bytes.NewReader(file.Bytes()), int64(file.Len()), Options{})
+		p, err := openParquet(bytes.NewReader(file.Bytes()), int64(file.Len()), Options{Numerics: 10})
 		check(t, err)
 		got, heap := &Table{}, rapid.SampledFrom([]int{1, 50, math.MaxInt}).Draw(t, "heap")
 		check(t, p.read(t.Context(), got, &columnar.Store{Dir: dir, HeapBytes: heap}, math.MaxInt))
@@ -107,5 +107,22 @@ func TestGarbledCharactersOfAParquetFileAreReported(t *testing.T) {
 	tb, _ := read(t, file.String(), Options{})
 	if notes := fmt.Sprint(tb.Notes()); !strings.Contains(notes, `"M?nchen" in line 3`) {
 		t.Errorf("got %s", notes)
+	}
+}
+
+func TestParquetHasNoBlankRows(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		A *string `parquet:"a,optional"`
+	}
+	var file bytes.Buffer
+	check(t, parquet.Write(&file, []row{{}, {new("---")}, {new("x\x00")}, {new("\xff")}, {}}))
+	for _, o := range []Options{{}, {Numerics: 10, Select: &columnar.Selection{AllRows: true}}} {
+		got, err := Read(t.Context(), bytes.NewReader(file.Bytes()), "", t.TempDir(), o)
+		check(t, err)
+		broken, n := got.Broken()
+		if got.Len() != 4 || n != 1 || broken[0].Line != 4 || broken[0].Err.Error() != "column a: the string is not UTF-8" {
+			t.Errorf("version %d: %q", o.Numerics, describeRows(t, got))
+		}
 	}
 }

@@ -29,7 +29,7 @@ func pageFiles(t testing.TB) (names []string) {
 func TestAllCodecsAndEncodingsGiveTheSameRows(t *testing.T) {
 	t.Parallel()
 	want := [][]string{{"number", "text", "flag", "list"}}
-	for i := 1; i < 300; i++ { // row 0 has only nulls
+	for i := range 300 { // row 0 has only nulls
 		list := []string{"[]", "[null]", "[null,1]", "[null,1,2]"}[i%4]
 		row := []string{strconv.Itoa(i * i % 101), fmt.Sprint("word ", i/9), strconv.FormatBool(i%50 < 30), list}
 		for column, every := range []int{7, 5, 11, 13} {
