@@ -3,11 +3,10 @@ package table
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"regexp"
-	"strconv"
 
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 )
 
 // cellFormat is the text format that workbooks and JSON files are converted to, one line per row, so that the rest of
@@ -98,25 +97,9 @@ func padRows(text []byte, width int) ([]byte, error) {
 }
 
 // appendFloat appends a number.
-func appendFloat(b []byte, v float64, bits int) []byte {
-	if math.IsNaN(v) {
-		return b
-	}
-	at := len(b)
-	b = strconv.AppendFloat(b, v, 'f', -1, bits)
-	if len(b)-at > 40 {
-		b = strconv.AppendFloat(b[:at], v, 'g', -1, bits)
-	}
-	return markDecimals(b, at)
-}
+func appendFloat(b []byte, v float64, bits int) []byte { return columnar.AppendFloat(b, v, bits) }
 
 // markedDecimals matches the end of a number that markDecimals has changed.
 var markedDecimals = regexp.MustCompile(`(\.\d{3})0$`)
 
-// markDecimals appends a zero if the number b[at:] has three decimals, since 1.234 could also be parsed as 1234.
-func markDecimals(b []byte, at int) []byte {
-	if i := bytes.IndexByte(b[at:], '.'); i >= 0 && len(b)-at-i == 4 {
-		b = append(b, '0')
-	}
-	return b
-}
+func markDecimals(b []byte, at int) []byte { return columnar.MarkDecimals(b, at) }

@@ -20,6 +20,7 @@ type parquetColumn struct {
 	leaves   []*parquetLeaf
 	json     bool // as Options.JSONFields
 	strings  bool // it is a leaf whose fields are the bytes of its values, if these are text
+	numeric  bool // it is a flat leaf whose fields are its floats or signed integers
 
 	odd, blank bool // whether mayBeMalformed and mayBeSkipped are true of some value of the block
 	entry      [1]parquet.Value
@@ -69,6 +70,9 @@ func (p *parquetColumn) read(rows, width int, last bool) (err error) {
 	p.numbers, p.odd, p.blank = p.numbers[:0], false, false
 	if p.root == nil {
 		return p.repeat(rows)
+	}
+	if p.numeric && p.leaves[0].flat {
+		rows, err = 0, p.readNumbers(rows, width)
 	}
 	for rows > 0 && err == nil {
 		if err = p.checkLeaves(true); err != nil {
@@ -127,10 +131,6 @@ const entriesAtOnce = 2048
 // addEntries adds the next n rows of a flat column, which refer to its dictionary.
 func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 	dictionary := leaf.chunk.dictionary
-	if len(p.numbers) == 0 {
-		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
-		clear(p.numbers)
-	}
 	var text []byte // of all entries, if they are strings
 	var offsets []uint32
 	if data := dictionary.Page().Data(); p.strings && data.Kind() == encoding.ByteArray {
@@ -138,7 +138,7 @@ func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 	}
 	var rows [entriesAtOnce]uint16
 	var added [entriesAtOnce]int32
-	for _, entry := range numberEntries(rows[:], added[:], leaf.entries[:n], p.numbers, p.NumValues()) {
+	for _, entry := range numberEntries(rows[:], added[:], leaf.entries[:n], p.numbersOf(dictionary), p.NumValues()) {
 		var err error
 		if offsets != nil && entry >= 0 && isWord(text[offsets[entry]:offsets[entry+1]], width) { // fast path
 			_, err = p.AddValue(text[offsets[entry]:offsets[entry+1]])
@@ -152,6 +152,15 @@ func (p *parquetColumn) addEntries(leaf *parquetLeaf, n, width int) error {
 	p.AddRows(rows[:n]...)
 	leaf.entries = leaf.entries[n:]
 	return nil
+}
+
+// numbersOf returns p.numbers, with room for the entries of a dictionary.
+func (p *parquetColumn) numbersOf(dictionary parquet.Dictionary) []uint16 {
+	if len(p.numbers) == 0 {
+		p.numbers = slices.Grow(p.numbers, dictionary.Len()+1)[:dictionary.Len()+1]
+		clear(p.numbers)
+	}
+	return p.numbers
 }
 
 // numberEntries stores the number of each entry's value in rows. numbers is as in columnBuffers, for a block that has

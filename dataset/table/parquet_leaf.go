@@ -8,15 +8,17 @@ import (
 
 // parquetLeaf reads the pages of a leaf column in one row group.
 type parquetLeaf struct {
-	column *parquet.Column
-	flat   bool // it is a top-level column with one value in each row
-	chunk  *chunkReader
-	err    error // io.EOF after the last page
+	column  *parquet.Column
+	flat    bool // it is a top-level column with one value in each row
+	numeric bool // it is flat, and a page without a dictionary is read as indices into its own data
+	chunk   *chunkReader
+	err     error // io.EOF after the last page
 
 	// A page of a flat column that refers to a dictionary is read as indices, and any other page as values.
 	entries []int32         // the indices that have not been read; -1 for null
 	values  []parquet.Value // those that have been taken from the page, but not skipped
 
+	counting    []int32 // 0, 1, 2 and so on
 	entryBuffer []int32
 	valueBuffer []parquet.Value
 }
@@ -27,7 +29,10 @@ func (l *parquetLeaf) fill() bool {
 		switch c := l.chunk; {
 		case c.left == 0:
 			l.err = c.nextPage()
-		case l.flat && c.reader == nil:
+		case l.flat && c.reader == nil, l.numeric:
+			if c.reader != nil {
+				c.indices = l.countTo(c.present(c.left))
+			}
 			l.entries = c.indices
 			if len(c.indices) < c.left {
 				l.entryBuffer = withNulls(l.entryBuffer, c.indices, c.levels[definition])
@@ -42,6 +47,15 @@ func (l *parquetLeaf) fill() bool {
 		}
 	}
 	return len(l.entries)+len(l.values) > 0
+}
+
+// countTo returns the integers below n.
+func (l *parquetLeaf) countTo(n int) []int32 {
+	l.counting = slices.Grow(l.counting, max(0, n-len(l.counting)))
+	for i := len(l.counting); i < n; i++ {
+		l.counting = append(l.counting, int32(i))
+	}
+	return l.counting[:n]
 }
 
 // withNulls returns an entry for each definition level: -1 for level 0, and otherwise the next of entries. It reuses

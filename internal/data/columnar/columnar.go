@@ -4,7 +4,8 @@
 //	pages of a Parquet file ─► Builder ─► Store ─► Block ─► Gatherer ─┐
 //	rows of a text file ─► Interner ──────────────────────────────────┴─► Column, of a batch of rows
 //
-// A value is the text of a field, so that all formats are parsed by the same rules.
+// A value is the text of a field, so that all formats are parsed by the same rules. Printing and parsing take
+// long, so a column of a Parquet file may hold numbers instead, which are printed only if their text is asked for.
 package columnar
 
 import "slices"
@@ -12,32 +13,82 @@ import "slices"
 // MaxRows is the maximum number of rows in a [Block] or a [Column], so that an index has 16 bits.
 const MaxRows = 1<<16 - 1
 
-// A Column holds the fields of some rows. The field of row i is Values[Index[i]]. Two values may be equal.
+// A Column holds the fields of some rows. The field of row i is value number Index[i]. Two values may be equal.
 // If there are at most half as many values as rows, some may be in no row. Otherwise they are in the order of their
-// first rows.
+// first rows. A Column is not safe for concurrent use.
 type Column struct {
-	Values [][]byte
-	Index  []uint16
+	Index []uint16
+	// Numbers has what parsing each value gives: a finite number, or NaN for an empty field. It is nil for text.
+	Numbers []float64
+
+	values  [][]byte // of numbers, none until the first is printed, and then nil for those that are not
+	printed []byte   // the memory of such values
 }
 
+// NumValues returns the number of values.
+func (c *Column) NumValues() int { return max(len(c.values), len(c.Numbers)) }
+
 // Field returns the field of row i.
-func (c *Column) Field(i int) []byte { return c.Values[c.Index[i]] }
+func (c *Column) Field(i int) []byte { return c.Value(int(c.Index[i])) }
+
+// Value returns the text of value k.
+func (c *Column) Value(k int) []byte {
+	if c.Numbers != nil {
+		c.print(k)
+	}
+	return c.values[k]
+}
+
+// Values returns the text of all values.
+func (c *Column) Values() [][]byte {
+	for k := range c.Numbers {
+		c.print(k)
+	}
+	return c.values
+}
+
+// print sets the text of number k.
+func (c *Column) print(k int) {
+	if len(c.values) == 0 {
+		c.values, c.printed = resized(c.values, len(c.Numbers)), c.printed[:0]
+		clear(c.values)
+	}
+	if c.values[k] == nil {
+		c.printed, c.values[k] = appendNumber(c.printed, c.Numbers[k])
+	}
+}
+
+// Replace replaces the text of each value. The column then has no Numbers.
+func (c *Column) Replace(with func(value []byte) []byte) {
+	for k, value := range c.Values() {
+		c.values[k] = with(value)
+	}
+	c.Numbers = nil
+}
+
+// resized returns s with the length n, and undefined content.
+func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
 // Repeat sets the column to n rows with one value.
 func (c *Column) Repeat(value []byte, n int) {
-	c.Values, c.Index = append(c.Values[:0], value), slices.Grow(c.Index[:0], n)[:n]
+	c.values, c.Numbers, c.Index = append(c.values[:0], value), nil, resized(c.Index, n)
 	clear(c.Index)
 }
 
 // Mark sets marked[i] for each row i whose field matches.
 func (c *Column) Mark(marked []bool, matches func(value []byte) bool) {
+	c.MarkValues(marked, func(k int) bool { return matches(c.Value(k)) })
+}
+
+// MarkValues is like Mark, but matches gets the index of a value.
+func (c *Column) MarkValues(marked []bool, matches func(k int) bool) {
 	var found []bool
-	for k, value := range c.Values {
-		if !matches(value) {
+	for k := range c.NumValues() {
+		if !matches(k) {
 			continue
 		}
 		if found == nil {
-			found = make([]bool, len(c.Values))
+			found = make([]bool, c.NumValues())
 		}
 		found[k] = true
 	}
@@ -51,7 +102,7 @@ type Occurrence struct{ First, Count int32 }
 
 // Occurrences returns the occurrence of each value. It reuses dst.
 func (c *Column) Occurrences(dst []Occurrence) []Occurrence {
-	dst = slices.Grow(dst[:0], len(c.Values))[:len(c.Values)]
+	dst = resized(dst, c.NumValues())
 	clear(dst)
 	for i, k := range slices.Backward(c.Index) {
 		dst[k] = Occurrence{int32(i), dst[k].Count + 1}

@@ -47,8 +47,8 @@ func TestEqualFieldsAreInternedAsOneValue(t *testing.T) {
 			distinct[string(field)] = true
 		}
 		wantFields(t, &c, fields)
-		if len(c.Values) != len(distinct) {
-			t.Errorf("%d values, want %d", len(c.Values), len(distinct))
+		if c.NumValues() != len(distinct) {
+			t.Errorf("%d values, want %d", c.NumValues(), len(distinct))
 		}
 	})
 }

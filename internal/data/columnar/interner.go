@@ -20,7 +20,7 @@ type Interner struct {
 // Reset empties c, and prepares to add at most so many rows to it.
 func (in *Interner) Reset(c *Column, rows int) {
 	size := 2 << bits.Len(uint(rows-1))
-	c.Values, c.Index = c.Values[:0], c.Index[:0]
+	c.values, c.Numbers, c.Index = c.values[:0], nil, c.Index[:0]
 	in.column, in.keys, in.slots = c, in.keys[:0], slices.Grow(in.slots[:0], size)[:size]
 	in.seed = maphash.MakeSeed()
 	in.multiplier = maphash.String(in.seed, "") | 1
@@ -55,10 +55,10 @@ func (in *Interner) Add(field []byte) {
 	for at := (high ^ low>>32) & mask; ; at = (at + 1) & mask {
 		k := in.slots[at]
 		if k == 0 {
-			c.Values, in.keys = append(c.Values, field), append(in.keys, key)
-			k = uint16(len(c.Values))
+			c.values, in.keys = append(c.values, field), append(in.keys, key)
+			k = uint16(len(c.values))
 			in.slots[at] = k
-		} else if in.keys[k-1] != key || key < hashedKeys && !bytes.Equal(c.Values[k-1], field) {
+		} else if in.keys[k-1] != key || key < hashedKeys && !bytes.Equal(c.values[k-1], field) {
 			continue
 		}
 		c.Index = append(c.Index, k-1)

@@ -23,8 +23,8 @@ type Mapped struct {
 
 // Fill sets the text of each value to what appendText appends for it. The result is valid as long as c is.
 func (m *Mapped) Fill(c *Column, appendText func(dst, value []byte) []byte) {
-	m.index, m.slots, m.long = c.Index, slices.Grow(m.slots[:0], len(c.Values))[:len(c.Values)], m.long[:0]
-	for k, value := range c.Values {
+	m.index, m.slots, m.long = c.Index, resized(m.slots, c.NumValues()), m.long[:0]
+	for k, value := range c.Values() {
 		s, begin := &m.slots[k], len(m.long)
 		m.long = appendText(m.long, value)
 		text := m.long[begin:]

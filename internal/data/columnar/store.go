@@ -20,7 +20,7 @@ type Store struct {
 	freeSpace func(dir string) (bytes int64, known bool) // replaces [disk.Free] in tests
 
 	blocks  []Block
-	lengths []int  // of the index, the offsets and the text of each chunk
+	lengths []int  // of the index, the offsets, the text and the numbers of each chunk
 	pending []byte // what follows the content of file
 	file    *os.File
 	written int
@@ -69,14 +69,14 @@ func (s *Store) Add(columns []*Builder) (err error) {
 	}
 	var size int64
 	for _, c := range columns {
-		size += int64(len(c.index) + len(c.offsets) + len(c.text))
+		size += int64(len(c.index) + len(c.offsets) + len(c.text) + len(c.numbers))
 	}
 	if err := s.Reserve(size); err != nil {
 		return err
 	}
 	s.blocks = append(s.blocks, Block{First: s.Rows(), Rows: rows, Chunks: make([]Chunk, len(columns))})
 	for _, c := range columns {
-		for _, part := range [...][]byte{c.index, c.offsets, c.text} {
+		for _, part := range [...][]byte{c.index, c.offsets, c.text, c.numbers} {
 			s.lengths = append(s.lengths, len(part))
 			if err := s.write(part); err != nil {
 				return err
@@ -133,7 +133,7 @@ func (s *Store) Blocks() (_ []Block, err error) {
 	}
 	for _, b := range s.blocks {
 		for i := range b.Chunks {
-			b.Chunks[i] = Chunk{index: next(), offsets: next(), text: next()}
+			b.Chunks[i] = Chunk{index: next(), offsets: next(), text: next(), numbers: next()}
 		}
 	}
 	return s.blocks, nil

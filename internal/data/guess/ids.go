@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -39,6 +40,9 @@ var (
 func (l *evidence) guessIDs(ctx context.Context, given string, target int) error {
 	ids, err := l.givenIDs(given)
 	if err != nil {
+		return err
+	}
+	if err := l.countFractions(ctx, ids); err != nil {
 		return err
 	}
 	named := l.unused(func(i int) bool { return !slices.Contains(ids, i) && l.isNamedID(i) })
@@ -79,6 +83,18 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 	return nil
 }
 
+// countFractions completes the number of distinct values in the columns that have fractions and may still be IDs.
+func (l *evidence) countFractions(ctx context.Context, given []int) (err error) {
+	mayHaveFloats := func(i int) bool { return l.surveys[i].Parts(false).N > 0 && l.Type(i).HasNulls }
+	for _, i := range l.unused(mayHaveFloats) {
+		isNamed := tabular.IsID(l.Header[i]) || l.isSubject(i) || userColumn.MatchString(plainName(l.Header[i]))
+		if err == nil && (isNamed || slices.Contains(given, i) || l.hasCategories(i)) {
+			l.surveys[i], err = l.SurveyText(ctx, l.Train, i)
+		}
+	}
+	return err
+}
+
 // givenIDs returns the columns that the user has named.
 func (l *evidence) givenIDs(names string) ([]int, error) {
 	if names == "" {
@@ -99,26 +115,17 @@ func (l *evidence) givenIDs(names string) ([]int, error) {
 // columnsNamed returns the columns that the value of a flag names, alone or in a comma-separated list.
 func (l *evidence) columnsNamed(flag, value string) (all []int, err error) {
 	names := []string{value}
-	if l.columnNamed(value) < 0 {
+	if match.Column(l.Header, value) < 0 {
 		names = strings.Split(value, ",")
 	}
 	for _, name := range names {
-		at := l.columnNamed(name)
+		at := match.Column(l.Header, name)
 		if at < 0 {
 			return nil, field.OneOf(flag, name, l.Header...)
 		}
 		all = append(all, at)
 	}
 	return all, nil
-}
-
-// columnNamed returns the index of a column, or -1. A space may stand for a line break, which is hard to type.
-func (l *evidence) columnNamed(name string) int {
-	if at := slices.Index(l.Header, name); at >= 0 {
-		return at
-	}
-	unwrap := strings.NewReplacer("\r\n", " ", "\n", " ")
-	return slices.IndexFunc(l.Header, func(column string) bool { return unwrap.Replace(column) == name })
 }
 
 // unused returns the columns that have no role yet and meet a condition.
@@ -219,7 +226,7 @@ func (l *evidence) variesWithin(ctx context.Context, group int, columns []int) (
 	}
 	first := map[string]uint64{} // the hash of the columns in the first row of each group
 	repeated, changed := 0, 0
-	err := l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+	err := l.EachOf(ctx, l.sample, append([]int{group}, columns...), func(_ int, fields [][]byte) error {
 		if id := column.Trim(fields[group]); len(id) == 0 || column.IsMissing(id) {
 			return nil
 		}

@@ -52,7 +52,7 @@ func (l *evidence) effects(ctx context.Context, target int, columns []int) ([][]
 	for k := range effects {
 		effects[k] = map[float64]effect{}
 	}
-	err = l.Each(ctx, rows, func(_ int, fields [][]byte) error {
+	err = l.EachOf(ctx, rows, append([]int{target}, columns...), func(_ int, fields [][]byte) error {
 		rank := ranks[string(column.Trim(fields[target]))]
 		for k, i := range columns {
 			if n, ok := column.Parse(column.Trim(fields[i])); ok {
@@ -75,7 +75,7 @@ func (l *evidence) effects(ctx context.Context, target int, columns []int) ([][]
 // as texts. Ranks give classes and numbers one scale, on which outliers don't dominate.
 func (l *evidence) ranks(ctx context.Context, rows []int, at int) (map[string]float64, error) {
 	counts, numbers := map[string]int{}, map[string]float64{}
-	err := l.Each(ctx, rows, func(_ int, fields [][]byte) error {
+	err := l.EachOf(ctx, rows, []int{at}, func(_ int, fields [][]byte) error {
 		value := column.Trim(fields[at])
 		counts[string(value)]++
 		if n, ok := column.Parse(value); ok {

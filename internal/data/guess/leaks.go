@@ -69,7 +69,7 @@ func dateOrder(s *column.Survey) (order column.Order, known bool) {
 func (l *evidence) isSorted(ctx context.Context, i int, order column.Order) (bool, error) {
 	var last time.Time
 	rows, largest, changes := map[time.Time]int{}, 0, map[int]int{}
-	err := l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+	err := l.EachOf(ctx, l.sample, []int{i}, func(_ int, fields [][]byte) error {
 		if t, _, ok := column.ParseDate(column.Trim(fields[i]), order); ok {
 			changes[t.Compare(last)]++
 			rows[t]++

@@ -70,7 +70,8 @@ func (l *evidence) guessLogarithm(ctx context.Context, targets []int) error {
 		return nil
 	}
 	var values []float64
-	err := l.Each(ctx, source.InFileOrder(slices.Concat(l.Train, l.Test)), func(_ int, fields [][]byte) error {
+	rows := source.InFileOrder(slices.Concat(l.Train, l.Test))
+	err := l.EachOf(ctx, rows, targets, func(_ int, fields [][]byte) error {
 		if v, _, err := read.Number(fields[at]); err == nil { // the reader reports the other rows
 			values = append(values, v)
 		}

@@ -134,7 +134,7 @@ func countWords(field []byte) int {
 // distinct returns the distinct values of a column in the sample.
 func (l *evidence) distinct(ctx context.Context, i int) (map[string]bool, error) {
 	values := map[string]bool{}
-	return values, l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+	return values, l.EachOf(ctx, l.sample, []int{i}, func(_ int, fields [][]byte) error {
 		values[string(column.Trim(fields[i]))] = true
 		return nil
 	})

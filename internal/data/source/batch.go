@@ -55,15 +55,45 @@ func (r *Records) EachBatch(ctx context.Context, rows, columns []int, use func(*
 			}
 		}
 		for k := 0; r.Clean != nil && k < len(columns); k++ {
-			for i, value := range b.Columns[k].Values {
-				b.Columns[k].Values[i] = r.Clean(columns[k], value)
-			}
+			r.clean(columns[k], &b.Columns[k])
 		}
 		if err := use(&b.Batch); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// clean applies r.Clean to the values of column at.
+func (r *Records) clean(at int, c *columnar.Column) {
+	c.Replace(func(value []byte) []byte { return r.Clean(at, value) })
+}
+
+// EachOf is like [Records.Each] for a caller that reads only the fields of some columns. It saves printing the numbers
+// of the others, if the rows are in file order.
+func (r *Records) EachOf(ctx context.Context, rows, columns []int, use func(row int, fields [][]byte) error) error {
+	if len(rows) == 0 || !r.isByColumn(rows[0]) || !slices.IsSorted(rows) {
+		return r.Each(ctx, rows, use)
+	}
+	fields := make([][]byte, len(r.Header))
+	return r.EachBatch(ctx, rows, columns, func(b *Batch) error {
+		for i, row := range b.Rows {
+			for k, at := range columns {
+				fields[at] = b.Columns[k].Field(i)
+			}
+			if err := use(row, fields); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// isByColumn reports whether a row is in a file that is stored by column.
+func (r *Records) isByColumn(row int) bool {
+	p, at := r.locate(row)
+	file, isTable := p.rowReader.(*tableFile)
+	return isTable && file.Block(at) != nil
 }
 
 // gather fills the batch with the first rows, if they are stored by column. It reports whether they are.

@@ -133,18 +133,46 @@ func (r *Records) fieldReader(ctx context.Context, columns []int) inputReader {
 	raw.Clean = nil // it depends on the job
 	return func(rows []int, use func(row int, content []byte)) error {
 		var content []byte
-		inputs := make([]columnar.Mapped, len(columns))
+		inputs := batchInputs{texts: make([]columnar.Mapped, len(columns))}
 		return raw.EachBatch(ctx, rows, columns, func(b *Batch) error {
-			for k := range inputs {
-				inputs[k].Fill(&b.Columns[k], record.AppendField)
-			}
+			inputs.start(b)
 			for i, row := range b.Rows {
-				content = columnar.AppendRow(content[:0], inputs, i)
+				content = inputs.appendRow(content[:0], i)
 				use(row, content)
 			}
 			return nil
 		})
 	}
+}
+
+// batchInputs applies [record.AppendField] to the rows of a batch.
+type batchInputs struct {
+	columns []columnar.Column
+	numeric []int             // the indices of the columns that hold numbers
+	texts   []columnar.Mapped // by column; filled for the others
+}
+
+func (in *batchInputs) start(b *Batch) {
+	in.columns, in.numeric = b.Columns, in.numeric[:0]
+	for k := range b.Columns {
+		if c := &b.Columns[k]; c.Numbers != nil {
+			in.numeric = append(in.numeric, k)
+		} else {
+			in.texts[k].Fill(c, record.AppendField)
+		}
+	}
+}
+
+func (in *batchInputs) appendRow(dst []byte, i int) []byte {
+	next := 0
+	for _, k := range in.numeric {
+		if next < k {
+			dst = columnar.AppendRow(dst, in.texts[next:k], i)
+		}
+		c := &in.columns[k]
+		dst, next = record.AppendNumber(dst, c.Numbers[c.Index[i]]), k+1
+	}
+	return columnar.AppendRow(dst, in.texts[next:], i)
 }
 
 // Arrange shuffles the rows of the training files by their keys, and cuts off the test set again. The splits keep their sizes, unless that

@@ -54,23 +54,41 @@ func (e *batchEncoder) start(b *source.Batch) {
 	e.batch, e.first = b, -tileRows
 	fill := func(l *lookup, at int, encode func(value []byte) float32) {
 		c := &b.Columns[e.inBatch(at)]
-		l.index, l.encoded = c.Index, slices.Grow(l.encoded[:0], len(c.Values))
-		for _, value := range c.Values {
+		l.index, l.encoded = c.Index, slices.Grow(l.encoded[:0], c.NumValues())
+		for _, value := range c.Values() {
 			l.encoded = append(l.encoded, encode(value))
 		}
 	}
 	for k, at := range e.places[len(e.places)-len(e.IDs):] {
-		fill(&e.lookups[k], at, func(value []byte) float32 { return e.IDs[k].index(value, e.IDBins) })
+		fill(&e.lookups[k], at, func(value []byte) float32 { return e.usualID(k, value) })
 	}
 	for k, at := range e.places[:len(e.Columns)] {
-		fill(&e.lookups[len(e.IDs)+k], at, func(value []byte) float32 {
-			v, doubt, err := e.feature(k, value)
-			if doubt != nil || err != nil {
-				return float32(math.NaN())
-			}
-			return v
-		})
+		l, c := &e.lookups[len(e.IDs)+k], &b.Columns[e.inBatch(at)]
+		if c.Numbers == nil || !e.Columns[k].takesNumbers() {
+			fill(l, at, func(value []byte) float32 { return e.usualFeature(k, value) })
+			continue
+		}
+		l.index, l.encoded = c.Index, resized(l.encoded, len(c.Numbers))
+		e.Columns[k].encodeNumbers(l.encoded, c.Numbers, e.usualFeature(k, nil))
 	}
+}
+
+// usualID returns the index of a field of ID column k, or NaN if the field is doubtful.
+func (e *batchEncoder) usualID(k int, field []byte) float32 {
+	v, doubt := e.id(k, field)
+	if doubt != nil {
+		return float32(math.NaN())
+	}
+	return v
+}
+
+// usualFeature returns feature k, or NaN if the field is invalid or doubtful.
+func (e *batchEncoder) usualFeature(k int, field []byte) float32 {
+	v, doubt, err := e.feature(k, field)
+	if doubt != nil || err != nil {
+		return float32(math.NaN())
+	}
+	return v
 }
 
 // lookUp fills the tile with the rows from first on.

@@ -383,7 +383,7 @@ func (r *Fitted) keepValid(ctx context.Context, rows []int, plans []featurePlan)
 	err = r.EachBatch(ctx, rows, append(placesOf(plans), labels...), func(b *source.Batch) error {
 		invalid := make([]bool, len(b.Rows))
 		for k := range plans {
-			b.Columns[k].Mark(invalid, func(value []byte) bool { return !plans[k].accepts(value) })
+			plans[k].markInvalid(invalid, &b.Columns[k])
 		}
 		for i, row := range b.Rows {
 			for k, at := range labels {

@@ -144,7 +144,7 @@ type idCounts struct{ gaps, texts int }
 func (n *idCounts) add(o idCounts) { n.gaps, n.texts = n.gaps+o.gaps, n.texts+o.texts }
 
 func (c *IDColumn) count(fields *columnar.Column) (n idCounts) {
-	values := fields.Values
+	values := fields.Values()
 	rows := make([]int32, len(values))
 	for _, at := range fields.Index {
 		rows[at]++

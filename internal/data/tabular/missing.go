@@ -136,11 +136,11 @@ type mark struct {
 // marksIn returns the minimum and the maximum if they are extreme outliers, or lesser outliers that repeat and are commonly used
 // as missing-value markers.
 func marksIn(values []float64) (marks []mark) {
-	slices.Sort(values)
 	n := len(values)
-	if n < 5 {
+	if n < 5 || hasCloseEnds(values) {
 		return nil
 	}
+	slices.Sort(values)
 	low, _ := slices.BinarySearch(values, math.Nextafter(values[0], math.Inf(1))) // occurrences of the minimum
 	high, _ := slices.BinarySearch(values, values[n-1])
 	if low >= high {
@@ -164,6 +164,22 @@ func marksIn(values []float64) (marks []mark) {
 	return marks
 }
 
+// widthPerGap is the greatest ratio of the range of the other values to their distance from a marker.
+const widthPerGap = 5
+
+// hasCloseEnds reports whether the minimum and the maximum are too close to the other values to be markers. That is
+// true of most columns, which then need not be sorted.
+func hasCloseEnds(values []float64) bool {
+	least, greatest := slices.Min(values), slices.Max(values)
+	low, high := greatest, least // of the other values
+	for _, v := range values {
+		if (v < low || v > high) && v != least && v != greatest {
+			low, high = min(low, v), max(high, v)
+		}
+	}
+	return max(low-least, greatest-high) < (high-low)/widthPerGap
+}
+
 // isMark decides whether v, which occurs n times, is a marker. next is the nearest of the other values.
 func isMark(v float64, n int, next float64, others []float64, rows int) bool {
 	s := column.Stats{}
@@ -184,7 +200,7 @@ func isMark(v float64, n int, next float64, others []float64, rows int) bool {
 		return rows > many && (gap > 30*width || nines(v) && gap > 3*width)
 	case gap > 3*width && z > 20*deviation:
 		return true
-	case n < 3 || n <= nexts || gap < width/5, v == -1 && next < 0: // -1 may be the end of a scale
+	case n < 3 || n <= nexts || gap < width/widthPerGap, v == -1 && next < 0: // -1 may be the end of a scale
 		return false
 	case nines(v):
 		return z > 3*deviation

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
@@ -35,6 +34,17 @@ func (g Table) SurveyAll(ctx context.Context, rows []int) ([]column.Survey, erro
 		all[k].Merge(&rest[k])
 	}
 	return all, err
+}
+
+// SurveyText surveys the text of a column. In other surveys, [column.Survey.Distinct] misses the fractions that a file
+// stores as numbers, unless it declares them categorical.
+func (g Table) SurveyText(ctx context.Context, rows []int, at int) (s column.Survey, err error) {
+	var w surveyor
+	err = g.EachBatch(ctx, source.InFileOrder(rows), []int{at}, func(b *source.Batch) error {
+		w.add(&s, &b.Columns[0], b.Rows, true)
+		return nil
+	})
+	return s, err
 }
 
 // survey collects the statistics of some columns in the given rows. fresh returns an empty survey for the k-th of the columns.
@@ -75,18 +85,16 @@ func (g Table) surveyInChunks(
 		}
 		return all
 	}
-	total := empty()
+	total, asText := empty(), make([]bool, len(columns))
+	for k, at := range columns {
+		asText[k] = g.Type(at).Categorical // its number of values decides its type
+	}
 	err := parallel.Chunks(ctx, rows, chunk, func(rows []int) ([]column.Survey, error) {
 		part := empty()
-		var occurrences []columnar.Occurrence
+		var w surveyor
 		return part, g.EachBatch(ctx, rows, columns, func(b *source.Batch) error {
-			for k, c := range b.Columns {
-				occurrences = c.Occurrences(occurrences)
-				for i, o := range occurrences {
-					if o.Count > 0 {
-						part[k].AddCopies(b.Rows[o.First], c.Values[i], int(o.Count))
-					}
-				}
+			for k := range b.Columns {
+				w.add(&part[k], &b.Columns[k], b.Rows, asText[k])
 			}
 			return nil
 		})
