@@ -98,7 +98,7 @@ func FuzzArrowSchema(f *testing.F) {
 	f.Add([]byte(arrowSchemaOf(metadata)))
 	fuzz.Run(f, func(t *testing.T, schema []byte) {
 		for i := range file.Root().Columns() {
-			if got, _ := flatBuffer(schema).typeOf(i); got.zone != nil && got.perSecond != 0 {
+			if got := flatBuffer(schema).hints(i, 1)[0]; got.zone != "" && got.unit != 0 {
 				t.Errorf("column %d is both a timestamp and a duration", i)
 			}
 		}

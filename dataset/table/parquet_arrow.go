@@ -3,22 +3,21 @@ package table
 import (
 	"bytes"
 	"encoding/base64"
-	"math"
 	"slices"
 	"time"
-	_ "time/tzdata" // for machines and containers without a time zone database
 )
 
-// Parquet has no types for time zones, durations and categories. Arrow-based programs, such as pandas and Polars,
-// record them in the metadata ARROW:schema, a FlatBuffers message that is defined in Arrow's Message.fbs and
-// Schema.fbs. This file reads just these facts.
+// This file reads the hints in the metadata ARROW:schema, a FlatBuffers message that is defined in Arrow's Message.fbs
+// and Schema.fbs.
 
-// arrowType is what Arrow's schema adds to the type of a column.
-type arrowType struct {
-	zone        *time.Location // of a timestamp; may be nil
-	perSecond   float64        // units per second of a duration; 0 for other types
-	categorical bool           // the column is dictionary-encoded in Arrow, as pandas' categories are
-}
+// The numbers of the fields and types in these definitions.
+const (
+	arrowHeader, arrowFields                = 2, 1
+	arrowTypeID, arrowType, arrowDictionary = 2, 3, 4
+	arrowChildren                           = 5
+	arrowTimestampID, arrowZone             = 10, 1
+	arrowDurationID, arrowUnit              = 18, 0
+)
 
 // flatBuffer is a FlatBuffers message. Its methods take and return offsets, where -1 stands for an absent value. Reading outside
 // the message returns 0, so a corrupt schema is like an absent one.
@@ -32,43 +31,47 @@ func arrowSchemaOf(metadata string) flatBuffer {
 	return b[4:] // after the length
 }
 
-// typeOf returns the type of column i.
-func (b flatBuffer) typeOf(i int) (t arrowType, err error) {
-	const (
-		messageHeader, schemaFields, fieldTypeID, fieldType = 2, 1, 2, 3
-		fieldDictionary                                     = 4
-		timestampID, timestampZone                          = 10, 1
-		durationID, durationUnit                            = 18, 0
-	)
-	fields := b.follow(b.field(b.follow(b.field(b.follow(0), messageHeader)), schemaFields))
+// hints returns a hint for each of the n leaves of column i.
+func (b flatBuffer) hints(i, n int) []hint {
+	fields := b.child(b.child(b.follow(0), arrowHeader), arrowFields)
 	if i >= b.int(fields, 4) {
-		return t, nil
+		return make([]hint, n)
 	}
-	field := b.follow(fields + 4 + 4*i)
-	t.categorical = b.field(field, fieldDictionary) >= 0
-	details := b.follow(b.field(field, fieldType))
-	switch b.int(b.field(field, fieldTypeID), 1) {
-	case timestampID:
-		t.zone, err = timeZone(b.string(b.follow(b.field(details, timestampZone))))
-	case durationID:
-		t.perSecond = 1e3
-		if b.field(details, durationUnit) >= 0 {
-			t.perSecond = math.Pow10(3 * b.int(b.field(details, durationUnit), 2))
-		}
+	if hints := b.appendHints(nil, b.element(fields, i), n, 0); len(hints) == n {
+		return hints
 	}
-	return t, err
+	return make([]hint, n)
 }
 
-// timeZone returns the zone with a name such as Asia/Tokyo or +09:00, or nil if the name is empty.
-func timeZone(name string) (*time.Location, error) {
-	if name == "" {
-		return nil, nil
+// appendHints appends the hint of each leaf of a field, until there are more than n. References may form a cycle.
+func (b flatBuffer) appendHints(hints []hint, field, n, depth int) []hint {
+	const deepest = 32
+	children := b.child(field, arrowChildren)
+	if b.int(children, 4) <= 0 || depth == deepest {
+		return append(hints, b.hintOf(field))
 	}
-	if t, err := time.Parse("-07:00", name); err == nil {
-		_, offset := t.Zone()
-		return time.FixedZone(name, offset), nil
+	for k := 0; k < b.int(children, 4) && len(hints) <= n; k++ {
+		hints = b.appendHints(hints, b.element(children, k), n, depth+1)
 	}
-	return time.LoadLocation(name)
+	return hints
+}
+
+// hintOf returns the hint of a field without children.
+func (b flatBuffer) hintOf(field int) hint {
+	h := hint{categorical: b.field(field, arrowDictionary) >= 0}
+	details := b.child(field, arrowType)
+	switch b.int(b.field(field, arrowTypeID), 1) {
+	case arrowTimestampID:
+		h.zone = b.name(b.child(details, arrowZone))
+		h.naive = h.zone == ""
+	case arrowDurationID:
+		units := []time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}
+		h.unit = time.Millisecond
+		if at := b.field(details, arrowUnit); at >= 0 && b.int(at, 2) < len(units) {
+			h.unit = units[b.int(at, 2)]
+		}
+	}
+	return h
 }
 
 // int returns the little-endian integer of size bytes at an offset. One of 4 bytes is signed.
@@ -95,9 +98,24 @@ func (b flatBuffer) field(table, i int) int {
 	return table + b.int(vtable+entry, 2)
 }
 
-func (b flatBuffer) string(at int) string {
+// child returns the target of the reference in field i of a table.
+func (b flatBuffer) child(table, i int) int { return b.follow(b.field(table, i)) }
+
+// element returns the target of reference i in a vector.
+func (b flatBuffer) element(vector, i int) int { return b.follow(vector + 4 + 4*i) }
+
+// name is like string, but truncates a long one, to which many fields could refer.
+func (b flatBuffer) name(at int) string {
+	const longest = 64
+	text := b.bytes(at)
+	return string(text[:min(len(text), longest)])
+}
+
+func (b flatBuffer) string(at int) string { return string(b.bytes(at)) }
+
+func (b flatBuffer) bytes(at int) []byte {
 	if n := b.int(at, 4); n > 0 && n <= len(b)-at-4 {
-		return string(b[at+4:][:n])
+		return b[at+4:][:n]
 	}
-	return ""
+	return nil
 }

@@ -36,28 +36,6 @@ type columnBuffers struct {
 	cell    []byte
 }
 
-// parquetNode is a column, or a part of a nested one.
-type parquetNode struct {
-	*parquet.Column
-	children []*parquetNode
-	leaves   []*parquetLeaf
-	write    valueWriter // of a leaf
-}
-
-// newNode returns the tree of a column, and adds its leaves to p.leaves.
-func (p *parquetColumn) newNode(c *parquet.Column, writerOf func(parquet.Type) valueWriter) *parquetNode {
-	node, first := &parquetNode{Column: c}, len(p.leaves)
-	if c.Leaf() {
-		node.write = writerOf(c.Type())
-		p.leaves = append(p.leaves, &parquetLeaf{column: c, flat: len(c.Path()) == 1 && !c.Repeated()})
-	}
-	for _, child := range c.Columns() {
-		node.children = append(node.children, p.newNode(child, writerOf))
-	}
-	node.leaves = p.leaves[first:]
-	return node
-}
-
 // read replaces the block by the next rows of the row group. The table has width columns. last says that
 // the row group ends with these rows.
 func (p *parquetColumn) read(rows, width int, last bool) (err error) {

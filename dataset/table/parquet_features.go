@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -13,6 +14,14 @@ import (
 type feature struct {
 	Names   []string                 // of a ClassLabel
 	Feature struct{ Names []string } // the same for the elements of a list
+}
+
+// classes returns the names of the IDs in the column or in its lists.
+func (f feature) classes() []string {
+	if f.Names != nil {
+		return f.Names
+	}
+	return f.Feature.Names
 }
 
 // featuresOf decodes that metadata. It ignores what it does not understand.
@@ -45,17 +54,21 @@ func withoutLabel(write valueWriter) valueWriter {
 
 // ClassNames returns the names of the classes whose IDs are in the lists of a column. Hugging Face's datasets stores
 // them in a Parquet file. The result is nil for any other table.
-func (t *Table) ClassNames(column string) []string { return t.features[column].Feature.Names }
+func (t *Table) ClassNames(column string) []string {
+	if i := slices.Index(t.columns, column); i >= 0 && t.types != nil && !t.types[i].Categorical {
+		return t.types[i].Classes
+	}
+	return nil
+}
 
 // Type returns what the file declares about column i.
-func (t *Table) Type(i int) columnar.Type {
+func (t *Table) Type(i int) (declared columnar.Type) {
+	if t.types != nil {
+		declared = t.types[i]
+	}
 	if numerics.UndeclaredTypes.In(t.version) {
-		return columnar.Type{}
+		return columnar.Type{Unsupported: declared.Unsupported}
 	}
-	f := t.features[t.columns[i]]
-	declared := columnar.Type{HasNulls: t.hasNulls, Categorical: f.Names != nil || t.categorical[i], Classes: f.Names}
-	if f.Names == nil {
-		declared.Classes = f.Feature.Names
-	}
+	declared.HasNulls = t.hasNulls
 	return declared
 }

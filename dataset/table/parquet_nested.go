@@ -25,10 +25,26 @@ func (c *parquetNode) skip() {
 	}
 }
 
+// skipNull is skip for a column that is null. For a list of a fixed size, DuckDB stores a null for each element.
+func (c *parquetNode) skipNull() {
+	continues := func(v parquet.Value) bool {
+		return v.RepetitionLevel() > c.MaxRepetitionLevel() && v.DefinitionLevel() < c.MaxDefinitionLevel()
+	}
+	for _, leaf := range c.leaves {
+		leaf.skip()
+		for !leaf.flat && continues(leaf.peek()) {
+			leaf.skip()
+		}
+	}
+}
+
 // appendCell appends the next field of a top-level column. A struct {bytes, path}, which is how Hugging Face stores a
 // file, becomes a data URL, or the path if the bytes are missing. Other nested values become JSON.
 func (p *parquetColumn) appendCell(b []byte, c *parquetNode) []byte {
 	switch v := c.peek(); {
+	case p.json && c.nanIsNull && !c.Repeated() && !v.IsNull() && len(c.write(nil, v)) == 0: // a missing value
+		c.skip()
+		return b
 	case p.json && (c.Repeated() || v.DefinitionLevel() >= c.MaxDefinitionLevel()):
 	case c.isFile() && !v.IsNull():
 		b = appendDataURL(b, shortened(v).ByteArray())
@@ -39,7 +55,7 @@ func (p *parquetColumn) appendCell(b []byte, c *parquetNode) []byte {
 		c.children[0].skip()
 		return p.appendCell(b, c.children[1])
 	case !c.Repeated() && v.DefinitionLevel() < c.MaxDefinitionLevel():
-		c.skip()
+		c.skipNull()
 		return b
 	case c.Leaf() && !c.Repeated():
 		c.skip()
@@ -61,7 +77,7 @@ func (p *parquetColumn) appendJSON(b []byte, c *parquetNode) []byte {
 		c.skip()
 		return append(b, "[]"...)
 	case absent:
-		c.skip()
+		c.skipNull()
 		return append(b, "null"...)
 	case !c.Repeated():
 		return p.appendElement(b, c)
@@ -104,21 +120,24 @@ func (p *parquetColumn) appendElement(b []byte, c *parquetNode) []byte {
 			return append(b, "null"...)
 		}
 		text := c.write(nil, shortened(v))
+		if c.nanIsNull && len(text) == 0 {
+			return append(b, "null"...)
+		}
 		if v.Kind() != parquet.ByteArray && json.Valid(text) {
 			return append(b, text...)
 		}
 		return jsonlite.AppendQuote(b, string(text))
 	}
-	if len(c.children) == 1 && (c.children[0].Repeated() || c.Repeated() && c.Name() == "list") { // the groups that wrap a list
+	if c.wrapper {
 		return p.appendJSON(b, c.children[0])
 	}
 	b = append(b, '{')
 	for _, child := range c.children {
 		if p.json && !child.Repeated() && child.peek().DefinitionLevel() < child.MaxDefinitionLevel() { // a field of other rows
-			child.skip()
+			child.skipNull()
 			continue
 		}
-		b = p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child)
+		b = p.appendJSON(append(jsonlite.AppendQuote(b, child.key), ':'), child)
 		b = append(p.truncate(b), ',')
 	}
 	return append(bytes.TrimSuffix(b, []byte{','}), '}')

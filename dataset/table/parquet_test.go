@@ -37,8 +37,8 @@ func TestParquetFilesHaveTheirValues(t *testing.T) {
 	_, got := read(t, b.String(), Options{})
 	want := [][]string{
 		{"name", "size", "small", "count", "day", "at", "price", "is", ""},
-		{name, "1.5", "0.1", "7", "2024-01-31", "2024-01-31 12:30:00", "12.5", "true", "0"},
-		{"", "1.2340", "2", "-7", "1970-01-01", "1964-01-31 12:30:00", "-0.05", "false", "1"},
+		{name, "1.5", "0.1", "7", "2024-01-31", "2024-01-31 12:30:00+00:00", "12.5", "true", "0"},
+		{"", "1.2340", "2", "-7", "1970-01-01", "1964-01-31 12:30:00+00:00", "-0.05", "false", "1"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -57,7 +57,7 @@ func TestParquetFilesMayHaveUnsignedNumbersAndTimesOfSpark(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, got := read(t, b.String(), Options{})
-	want := [][]string{{"id", "hash", "at"}, {"4294967295", "18446744073709551615", "1970-01-01 00:00:03"}, {"1", "2", "1969-12-31 00:00:00"}}
+	want := [][]string{{"id", "hash", "at"}, {"4294967295", "18446744073709551615", "1970-01-01 00:00:03+00:00"}, {"1", "2", "1969-12-31 00:00:00+00:00"}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
@@ -163,9 +163,9 @@ func TestACorruptArrowSchemaDoesNotPanic(t *testing.T) {
 	schema := arrowSchemaOf(metadata)
 	for i := range schema {
 		schema[i] ^= 0xff
-		_, _ = schema.typeOf(0) // any result is acceptable
+		schema.hints(0, 1) // any result is acceptable
 		schema[i] ^= 0xff
-		_, _ = schema[:i].typeOf(6)
+		schema[:i].hints(6, 1)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestACorruptParquetPageIsAnError(t *testing.T) {
 }
 
 func TestATimestampOfSparkHasItsTimeZone(t *testing.T) {
-	write := typedWriterOf(parquet.Int96Type, arrowType{zone: time.FixedZone("", 9*3600)})
+	write := instantWriter(1e9, time.FixedZone("", 9*3600))
 	if got, want := string(write(nil, parquet.Int96Value(deprecated.Int96{25e7, 0, 2440589}))), "1970-01-02 09:00:00.25+09:00"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -1,7 +1,9 @@
 package table
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"math"
 	"math/big"
@@ -13,6 +15,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	types "github.com/parquet-go/parquet-go/format"
 
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -21,51 +24,95 @@ import (
 // valueWriter appends a value as text.
 type valueWriter func(b []byte, v parquet.Value) []byte
 
-// typedWriterOf returns how the values of a type are written since numerics version 4. Timestamps and times of day are written as
-// pandas writes them to CSV, durations in seconds, and binary data as data URLs.
-func typedWriterOf(t parquet.Type, arrow arrowType) valueWriter {
-	zone, layout := time.UTC, "2006-01-02 15:04:05.999999999"
-	if arrow.zone != nil {
-		zone, layout = arrow.zone, layout+"-07:00"
-	}
+// typedWriterOf returns how the values of a type are written since numerics version 4. Durations are written in seconds,
+// and binary data as data URLs. Timestamps are left to the caller.
+func typedWriterOf(t parquet.Type, h hint) valueWriter {
 	if l := t.LogicalType(); l != nil {
 		switch l := l.Value.(type) {
-		case *types.TimestampType:
-			return timeWriter(unitOf(l.Unit), zone, layout)
 		case *types.TimeType:
+			if h.elapsed {
+				return durationWriter(time.Second / time.Duration(unitOf(l.Unit)))
+			}
 			return timeWriter(unitOf(l.Unit), time.UTC, "15:04:05.999999999")
 		case *types.UUIDType:
-			return func(b []byte, v parquet.Value) []byte {
-				id := append(make([]byte, 0, 16), v.ByteArray()...)
-				return fmt.Appendf(b, "%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
-			}
+			return appendUUID
 		case *types.StringType, *types.DecimalType, *types.Float16Type:
 			return valueWriterOf(t)
 		}
 	}
-	switch kind := t.Kind(); {
-	case kind == parquet.Int96:
-		return timeWriter(1e9, zone, layout)
-	case kind == parquet.Int64 && arrow.perSecond > 0:
-		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, float64(v.Int64())/arrow.perSecond, 64) }
-	case kind == parquet.ByteArray, kind == parquet.FixedLenByteArray:
-		return func(b []byte, v parquet.Value) []byte {
-			if isText(v.ByteArray()) { // some programs don't mark their strings
-				return append(b, v.ByteArray()...)
-			}
-			return appendDataURL(b, v.ByteArray())
-		}
+	switch {
+	case isSigned(t) && h.unit > 0:
+		return durationWriter(h.unit)
+	case t.Kind() == parquet.ByteArray, t.Kind() == parquet.FixedLenByteArray:
+		return func(b []byte, v parquet.Value) []byte { return columnar.AppendBytes(b, v.ByteArray()) }
 	}
 	return valueWriterOf(t)
 }
 
 // isString reports whether a type is declared as text.
 func isString(t parquet.Type) bool {
-	if l := t.LogicalType(); l != nil && t.Kind() == parquet.ByteArray {
-		_, is := l.Value.(*types.StringType)
-		return is
+	return t.Kind() == parquet.ByteArray && isLogical[*types.StringType](t)
+}
+
+// isSigned reports whether a type is a signed integer.
+func isSigned(t parquet.Type) bool {
+	if l, ok := logical[*types.IntType](t); ok {
+		return l.IsSigned
 	}
-	return false
+	return t.LogicalType() == nil && (t.Kind() == parquet.Int32 || t.Kind() == parquet.Int64)
+}
+
+// floatBits returns the size of the types FLOAT and DOUBLE, and 0 for others.
+func floatBits(t parquet.Type) int {
+	if t.Kind() == parquet.Float || t.Kind() == parquet.Double {
+		return t.Length()
+	}
+	return 0
+}
+
+func appendUUID(b []byte, v parquet.Value) []byte {
+	id := append(make([]byte, 0, 16), v.ByteArray()...)
+	return fmt.Appendf(b, "%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
+}
+
+// durationWriter writes multiples of a unit in seconds.
+func durationWriter(unit time.Duration) valueWriter {
+	seconds, perSecond := float64(max(1, unit/time.Second)), float64(max(1, time.Second/unit))
+	return func(b []byte, v parquet.Value) []byte {
+		n := v.Int64()
+		if v.Kind() == parquet.Int32 {
+			n = int64(v.Int32())
+		}
+		return appendFloat(b, float64(n)*seconds/perSecond, 64)
+	}
+}
+
+// appendInterval appends the seconds of an INTERVAL, which consists of unsigned months, days and milliseconds.
+func appendInterval(b []byte, v parquet.Value) []byte {
+	var milliseconds uint64
+	for i, unit := range [...]time.Duration{month, 24 * time.Hour, time.Millisecond} {
+		milliseconds += uint64(binary.LittleEndian.Uint32(v.ByteArray()[4*i:])) * uint64(unit.Milliseconds())
+	}
+	return appendFloat(b, float64(milliseconds)/1e3, 64)
+}
+
+// timestampOf returns the units per second of a timestamp, or 0 for another type. Spark stores instants as INT96.
+func timestampOf(t parquet.Type) (perSecond int64, isInstant bool) {
+	if l, ok := logical[*types.TimestampType](t); ok {
+		return unitOf(l.Unit), l.IsAdjustedToUTC
+	}
+	if t.Kind() == parquet.Int96 {
+		return 1e9, true
+	}
+	return 0, false
+}
+
+const timestampLayout = "2006-01-02 15:04:05.999999999"
+
+// instantWriter writes local times with their offsets. An offset has seconds only before its zone was standardized.
+func instantWriter(perSecond int64, zone *time.Location) valueWriter {
+	write := timeWriter(perSecond, zone, timestampLayout+"-07:00:00")
+	return func(b []byte, v parquet.Value) []byte { return bytes.TrimSuffix(write(b, v), []byte(":00")) }
 }
 
 // timeWriter writes times that are stored as units since 1970, where a second has perSecond units. The type Int96 of
@@ -140,18 +187,6 @@ func unitOf(u types.TimeUnit) int64 {
 		return 1e6
 	}
 	return 1e9
-}
-
-// withExactDecimals returns a function like writerOf, whose writers keep all digits of decimals.
-func withExactDecimals(writerOf func(parquet.Type) valueWriter) func(parquet.Type) valueWriter {
-	return func(t parquet.Type) valueWriter {
-		if l := t.LogicalType(); l != nil {
-			if decimal, is := l.Value.(*types.DecimalType); is {
-				return decimalWriter(int(decimal.Scale))
-			}
-		}
-		return writerOf(t)
-	}
 }
 
 // decimalWriter writes decimals exactly, without the zeros at the end of their fractions.

@@ -93,7 +93,10 @@ type Known struct {
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
-	if l.surveys, err = l.SurveyAll(ctx, l.Train); err != nil {
+	if l.surveys, err = l.SurveyAll(ctx, l.Train); err == nil {
+		err = l.FindCodes(ctx, l.surveys)
+	}
+	if err != nil {
 		return err
 	}
 	const run, runs = 1 << 10, 64
@@ -116,6 +119,7 @@ func (l *evidence) look(ctx context.Context) (err error) {
 		return nil
 	})
 	for i, s := range paths {
+		l.used[i] = l.IsRowIndex(i, &l.surveys[i])
 		l.words[i] /= float64(max(1, len(some)))
 		if s.Rows > 0 { // 0001.png is not a number with a unit
 			l.surveys[i], l.surveys[i].Many = s, true

@@ -110,7 +110,7 @@ func (b *batchReader) gather(r *Records, rows, columns []int) bool {
 	b.gatherer.Select(b.Rows, first)
 	for k, i := range columns {
 		switch own := p.column(i); {
-		case i >= r.OwnColumns():
+		case i >= r.OwnColumns(), p.renumber[i] != nil:
 			return false
 		case own < 0:
 			b.Columns[k].Repeat(nil, len(b.Rows))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/nested"
 )
@@ -50,19 +49,6 @@ func (r *Records) Spread(at int, shape nested.Shape) {
 
 // OwnColumns returns the number of columns that are not parts of others. They come first.
 func (r *Records) OwnColumns() int { return len(r.Header) - r.spreadParts }
-
-// Type returns what is declared about a column by the first file that has it.
-func (r *Records) Type(at int) columnar.Type {
-	if at >= r.OwnColumns() {
-		return columnar.Type{HasNulls: true}
-	}
-	for _, p := range r.parts {
-		if own := p.column(at); own >= 0 && p.Len() > 0 {
-			return p.rowReader.(*tableFile).Type(own)
-		}
-	}
-	return columnar.Type{}
-}
 
 // column returns the index in a file of a column of the header, or -1 if the file lacks it.
 func (p *part) column(at int) int {

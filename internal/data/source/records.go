@@ -20,6 +20,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
@@ -80,6 +81,7 @@ type Records struct {
 	inputs  []int        // the columns from which Keys were computed
 	several bool         // the path of a table matched several files
 
+	types        map[int]columnar.Type // by column; see SetType
 	spread       []spreadColumn
 	spreadParts  int        // their number of parts
 	batchReaders *sync.Pool // nil for a folder
@@ -91,6 +93,8 @@ type part struct {
 	firstID  uint64 // ID of its first row, valid or not
 	firstRow int    // number of its first valid row
 	order    []int  // for each column of the header, its index in this part or -1; nil if the order is the same
+
+	renumber map[int]func(field []byte) []byte // by column; see [Records.NumberClasses]
 }
 
 // rowReader reads the rows of a part, as a table of package dataset/table does. The line of a row that is a whole file is 0.
@@ -158,6 +162,11 @@ func (r *Records) rawFields(row int, dst [][]byte) ([][]byte, error) {
 	}
 	for err == nil && len(all) < r.OwnColumns() { // the keys of later files
 		all = append(all, nil)
+	}
+	if err == nil {
+		for at, renumber := range p.renumber {
+			all[at] = renumber(all[at])
+		}
 	}
 	if err == nil && r.filter.Prunes() {
 		r.filter.Apply(all)

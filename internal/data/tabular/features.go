@@ -117,19 +117,24 @@ func (r *Fitted) hasOnlyBooleans(at int) bool {
 	return r.surveys[at].Kind() == column.Truth && r.surveys[at].Numbers() == 0
 }
 
+// maxDeclaredCategories limits the numbers that are read as categories. It leaves room for the error of their count.
+const maxDeclaredCategories = column.MaxNames * 9 / 10
+
 // kindOf returns the type of a feature that the job does not name. It warns if the declared type cannot be kept.
 func (r *Fitted) kindOf(at int) column.Kind {
 	s := &r.surveys[at]
-	const estimated = column.MaxNames * 9 / 10 // leaves room for the error of Distinct
 	if s.Kind() != column.Number || !r.Type(at).Categorical {
 		return s.Kind()
 	}
-	if s.Distinct() <= estimated {
+	if r.Type(at).Codes {
+		r.log.Note("column %s is categorical, because some of its strings would be equal as numbers", r.Header[at])
+	}
+	if s.Distinct() <= maxDeclaredCategories {
 		return column.Name
 	}
 	const text = "column %s is declared categorical, but is read as numeric because it has about %d categories and " +
 		"the limit is %d (set %s to embed them)"
-	r.log.Warn(text, r.Header[at], s.Distinct(), estimated, advice.Set("ids", []string{r.Header[at]}))
+	r.log.Warn(text, r.Header[at], s.Distinct(), maxDeclaredCategories, advice.Set("ids", []string{r.Header[at]}))
 	return column.Number
 }
 
@@ -238,6 +243,10 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 	s, name := &r.surveys[at], r.Header[at]
 	stats := s.Stats(r.comma[at])
 	switch kind := s.Kind(); {
+	case r.Type(at).Unsupported != "":
+		return fmt.Sprintf("the type %s is not supported", r.Type(at).Unsupported), nil
+	case r.IsRowIndex(at, s):
+		return "it is the index of a DataFrame", nil
 	case kind == column.Nothing:
 		return "it is empty", nil
 	case kind == column.Date && r.Dates == "ignore":
@@ -258,6 +267,7 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 			r.example(s.Others), advice.Set("texts", []string{name}), advice.Set("names", []string{name})), nil
 	case kind == column.Name && len(s.Names()) == 1 && s.Numbers()+s.Missing.N == 0 && !r.hasOverflows(s):
 		return fmt.Sprintf("it is always %q", s.Others.Field), nil
+	case r.Type(at).Codes: // the statistics of its numbers say nothing
 	case kind == column.Number && stats.N > 1 && stats.Low == stats.High && s.Others.N+s.Missing.N == 0:
 		return fmt.Sprintf("it is always %v", stats.Low), nil
 	case kind == column.Number && s.Parts(r.comma[at]).N == 0 && s.Others.N+s.Missing.N == 0:
@@ -333,6 +343,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 	if r.Given.Features != nil {
 		given := *r.Given.Features
 		given.Targets = r.storedTargets()
+		r.storeClasses(&given)
 		return &given, nil
 	}
 	tokenizer, err := r.fitTokenizer(ctx, usable)
@@ -371,7 +382,11 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 			cols.Columns = append(cols.Columns, Column{Name: r.Header[p.at], Scale: 1, Read: &column.Reading{Absent: true, NA: p.read.NA}})
 		}
 	}
+	if err := r.addGapShares(ctx, cols, usable); err != nil {
+		return nil, err
+	}
 	addNested(cols, r.nested, r.log)
+	r.storeClasses(cols)
 	if imputed != nil {
 		r.log.Note("missing values that are imputed with the %s: %s", r.Missing, diag.List(imputed))
 	}

@@ -15,8 +15,13 @@ import (
 // that it encodes need only the nested column.
 
 // spreadNested adds the parts of the nested columns to a table, and replaces these columns by their parts in the
-// options. It leaves out the columns that the options read in another way.
+// options. It leaves out the columns that the options read in another way. It first checks the declared types and
+// numbers the classes, on which the values of the parts depend.
 func spreadNested(ctx context.Context, t *source.Records, o *Options) ([]nested.Shape, error) {
+	if err := checkTypes(t, o); err != nil {
+		return nil, err
+	}
+	numberClasses(t, o)
 	if o.Given.Features != nil {
 		for _, shape := range o.Given.Features.Nested {
 			if at := match.Column(t.Header, shape.Name); at >= 0 { // a missing feature is reported later

@@ -182,6 +182,9 @@ func (r *Fitted) mayHaveClasses() bool {
 
 // findTarget decides how each target column and the sample weights are read.
 func (r *Fitted) findTarget(ctx context.Context) (err error) {
+	if err := r.FindCodes(ctx, r.surveys); err != nil {
+		return err
+	}
 	r.target = target{marks: r.Missing == "drop"}
 	for k, name := range r.TargetNames() {
 		l := labelColumn{name: name, at: slices.Index(r.Header, name), seen: r.labels[k]}
