@@ -65,9 +65,7 @@ type parquetFile struct {
 	columns  []*parquetColumn
 	builders []*columnar.Builder // those of the columns
 
-	types       []columnar.Type    // as in Table
-	features    map[string]feature // likewise
-	categorical map[int]bool       // likewise
+	types []columnar.Type // as in Table
 
 	sources []GroupColumn       // where each column is read from
 	asLines bool                // the rule numerics.ParquetAsLines applies

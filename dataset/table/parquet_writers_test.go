@@ -1,6 +1,7 @@
 package table
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"math/big"
 	"slices"
@@ -107,4 +108,33 @@ func TestNumerics10ReadsParquetLiterally(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOlderListsAndMapsFollowTheSpecification(t *testing.T) {
+	t.Parallel()
+	const pairs = `[{"key":"k","value":0.5}]`
+	for _, c := range []struct{ name, writer, old, new, column, want string }{
+		{"Thrift's tuples", "spark-legacy", "\x05array", "\x12full_singles_tuple", "full_singles", `[{"a":1}]`},
+		{"other names", "spark-legacy", "\x05array", "\x04item", "full_singles", "[1]"},
+		{"a repeated element", "spark-legacy", "\x05array", "\x04item", "full_grid", "[[1,2],[3]]"},
+		{"a key of another name", "duckdb-v1", "\x03key", "\x03str", "map", pairs},
+		{"MAP_KEY_VALUE", "duckdb-v1", "\x03map\x15\x02\x15\x02", "\x03map\x15\x02\x15\x04", "map", pairs},
+	} {
+		_, rows := read(t, editFooter(t, fixture(t, "writers/"+c.writer+".parquet"), c.old, c.new), Options{})
+		if got := byColumn(rows)[c.column][0]; got != c.want {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+// editFooter replaces some bytes wherever they occur in the footer of a file.
+func editFooter(t *testing.T, file, from, to string) string {
+	t.Helper()
+	end := len(file) - 8
+	begin := end - int(binary.LittleEndian.Uint32([]byte(file[end:])))
+	footer := strings.ReplaceAll(file[begin:end], from, to)
+	if footer == file[begin:end] {
+		t.Fatalf("the footer lacks %q", from)
+	}
+	return file[:begin] + footer + string(binary.LittleEndian.AppendUint32(nil, uint32(len(footer)))) + parquetMagic
 }

@@ -61,10 +61,8 @@ type Table struct {
 	first   string // first line of the text
 	notes   diag.Log
 
-	types       []columnar.Type    // what a Parquet file declares about each column
-	hasNulls    bool               // the file is JSON or Parquet
-	features    map[string]feature // the metadata of Hugging Face in a Parquet file
-	categorical map[int]bool       // the columns of a Parquet file that Arrow declares as such
+	types    []columnar.Type // what a Parquet file declares about each column
+	hasNulls bool            // the file is JSON or Parquet
 
 	text      []byte // in UTF-8
 	release   func() error

@@ -115,7 +115,7 @@ const (
 	ParquetAsLines   Rule = 10 // Rows of Parquet are skipped or invalid as lines of text are, also by ignored columns.
 	NarrowSample     Rule = 10 // The sample of a table in place comes from a few row groups at even distances.
 
-	LiteralParquet  Rule = 10 // Parquet's intervals, legacy lists, NaN in lists and unknown types are read as stored.
+	LiteralParquet  Rule = 10 // Parquet's intervals, instants, lists, indexes and unknown types are read as stored.
 	ZonesOfFiles    Rule = 10 // An instant is read in the time zone that its file shows, not in that of the model.
 	FirstClassNames Rule = 10 // The class names that the first part declares apply to all parts.
 	NumericStrings  Rule = 10 // Declared strings such as `1.1` and `1.10` are one number.

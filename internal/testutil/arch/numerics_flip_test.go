@@ -20,6 +20,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/old_numerics", "UncheckedChats ApproximateTemplates SameRecordKeys RecordsAsText NoDefaultEndToken DistantTestCut"},
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "Transcripts/types", "StoredOneHot UndeclaredTypes NestedAsText OverflowingCodes"},
+	{"dataset", "Transcripts/meanings", "ZonesOfFiles FirstClassNames NumericStrings"},
+	{"dataset/table", "ReadsParquetLiterally", "LiteralParquet"},
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
 	{"dataset", "Transcripts/signs", "LiteralSigns"},
