@@ -11,7 +11,7 @@ func TestIDsOfAnyTypeAndUnseenIDsArePredicted(t *testing.T) {
 	m := load("visits")
 	price := func(rooms, town any) float64 {
 		p := must(m.Predict(t.Context(), infer.Row{"rooms": rooms, "town": town}))
-		if len(p.Warnings) > 0 {
+		if (len(p.Warnings) > 0) != (rooms == nil) { // no training row lacked the ID
 			t.Errorf("%v, %v: warnings %q", rooms, town, p.Warnings)
 		}
 		return float64(p.Values[0])

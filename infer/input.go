@@ -6,11 +6,6 @@ import (
 	"fmt"
 	"image"
 	"image/png"
-	"maps"
-	"reflect"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
@@ -113,54 +108,4 @@ func Values(x []float32, shape ...int) Input {
 		}
 		return s, nil
 	})
-}
-
-// A Row is an input for a model that was trained on a table, including a model with several inputs. It maps column names to
-// values. Every feature column of the training table must be present; other columns, such as the target, are ignored.
-//
-// A value is a number, a bool, nil for a missing value, or a string, which is parsed like a field of the training table (with the
-// same decimal separator and date format). An unseen category is encoded as all zeros and reported in [Prediction.Warnings].
-//
-// The value of an image column is the path of an image file, which Predict opens. A server must not let its clients choose it.
-type Row map[string]any
-
-func (r Row) sample(_ context.Context, m *Model) (samples.Sample, error) {
-	table := m.preprocess().Table
-	return m.raw(table != nil, "a table row", func(x []float32, warn func(dataset.Warning)) error {
-		header := slices.Sorted(maps.Keys(r))
-		encode, err := m.pre.RowEncoder(header, "")
-		if err != nil {
-			return err
-		}
-		decimalComma := map[int]bool{} // by index in header
-		for _, c := range table.Columns {
-			if c.Read != nil && c.Read.Comma {
-				decimalComma[dataset.ColumnNamed(header, c.Name)] = true
-			}
-		}
-		fields := make([]string, len(header))
-		for i, name := range header {
-			fields[i] = formatField(r[name], decimalComma[i])
-		}
-		return encode(fields, x, warn)
-	})
-}
-
-// formatField formats a value as the training table would have.
-func formatField(value any, decimalComma bool) string {
-	v := reflect.Indirect(reflect.ValueOf(value))
-	if !v.IsValid() {
-		return ""
-	}
-	if n, ok := value.(interface{ Float64() (float64, error) }); ok && decimalComma { // a json.Number
-		return strings.Replace(fmt.Sprint(n), ".", ",", 1)
-	}
-	if !v.CanFloat() {
-		return fmt.Sprint(v.Interface())
-	}
-	text := strconv.FormatFloat(v.Float(), 'f', -1, v.Type().Bits())
-	if decimalComma {
-		return strings.Replace(text, ".", ",", 1)
-	}
-	return text
 }

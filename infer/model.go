@@ -64,6 +64,8 @@ type Model struct {
 	job *job.Maths
 	pre *dataset.Preprocessing // nil if the checkpoint has none
 
+	rows rowReader // initialized by the first Row
+
 	options Options
 	plain   *Model // the model without options, if this is a result of With
 
