@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/bench/allreduce"
 	"github.com/dlnode/dlnode/bench/cluster"
 	"github.com/dlnode/dlnode/bench/cores"
+	"github.com/dlnode/dlnode/bench/latency"
 	"github.com/dlnode/dlnode/bench/lora"
 	"github.com/dlnode/dlnode/bench/memory"
 	"github.com/dlnode/dlnode/bench/nodes"
@@ -33,7 +34,7 @@ type command interface {
 
 var commands = []command{
 	results.Command,
-	training.Command, lora.Command, memory.Command, cores.Command,
+	training.Command, lora.Command, memory.Command, cores.Command, latency.Command,
 	cluster.Command, cluster.Torch, cluster.AllReduce, cluster.Steps, nodes.Command, nodes.Recovery,
 	allreduce.Command, allreduce.Schedules,
 	pretrained.Probabilities, pretrained.Answers, pretrained.Sample,
