@@ -318,6 +318,16 @@ tensorboard: build ## event files of nodes that are killed, read by TensorBoard 
 	python3 -m venv "$$env"; "$$env/bin/pip" install --quiet --disable-pip-version-check --no-compile --no-deps tensorboard==2.22.0 numpy protobuf absl-py packaging; \
 	"$$env/bin/python" observe/tensorboard/check/check.py bin/dlnode
 
+.PHONY: onnx
+onnx: build ## the manual's Python program, run by ONNX Runtime and compared with predict (needs python3 with venv)
+	@env=$$(mktemp -d); trap 'rm -rf "$$env"' EXIT; \
+	python3 -m venv "$$env"; \
+	"$$env/bin/pip" install --quiet --disable-pip-version-check --no-compile --no-deps \
+		onnxruntime==1.32.0 numpy xxhash tzdata; \
+	export GOWORK=$$env/go.work; \
+	go work init '$(CURDIR)' '$(CURDIR)/bench'; \
+	go test ./bench/onnx -count=1 -run '^TestThePythonProgram' -python "$$env/bin/python" -dlnode '$(CURDIR)/bin/dlnode'
+
 .PHONY: ways
 ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks
 	DLNODE_LONG_TESTS=1 go test ./internal/engine/step -count=1 -v -run '^TestEveryAllReduceGivesTheSameState$$' -variants

@@ -2,6 +2,7 @@ package onnx
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -25,34 +26,51 @@ const newClicks = `user_id,ad_id,views,device
 ,ad5,,phone
 `
 
-func TestThePythonProgramForIDsAgreesWithPredict(t *testing.T) {
+var built = flag.String("dlnode", "", "absolute `path` of the program (default: build it)")
+
+// A guide runs the Python program of the manual beside dlnode.
+type guide struct{ dlnode, program string }
+
+func newGuide(t *testing.T) guide {
 	if *python == "" {
 		t.Skip("needs -python")
 	}
-	guide, err := os.ReadFile("../../docs/guides/tables-of-ids.md")
+	page, err := os.ReadFile("../../docs/guides/tables-of-ids.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	snippet := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(guide)
+	snippet := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
 	if snippet == nil {
 		t.Fatal("the guide has no Python program")
 	}
-	var program harness.Program
+	program := harness.Program(*built)
 	if err := program.Build(t.Context(), "dlnode"); err != nil {
 		t.Fatal(err)
 	}
+	return guide{string(program), string(snippet[1])}
+}
+
+// compare trains runs/clicks with some arguments, in a directory with some files. The program must then predict for
+// new.csv what dlnode predicts for data.
+func (g guide) compare(t *testing.T, files map[string]string, data string, train ...string) {
+	dir := t.TempDir()
+	for file, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	linesOf(t, dir, g.dlnode, append([]string{"train", "--threads", "1", "--http", "off"}, train...)...)
+	linesOf(t, dir, g.dlnode, "export", "runs/clicks", "clicks.onnx")
+	want := linesOf(t, dir, g.dlnode, "predict", "runs/clicks", data, "--json")
+	comparePredictions(t, linesOf(t, dir, *python, "-c", g.program), want, strings.Count(files["new.csv"], "\n")-1)
+}
+
+func TestThePythonProgramForIDsAgreesWithPredict(t *testing.T) {
+	g := newGuide(t)
 	for name, columns := range map[string]int{"only IDs": 2, "IDs and other columns": 4} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			for file, text := range map[string]string{"clicks.csv": clicks(t, columns), "new.csv": newClicks} {
-				if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			linesOf(t, dir, string(program), "train", "clicks.csv", "--epochs", "2", "--threads", "1")
-			linesOf(t, dir, string(program), "export", "runs/clicks", "clicks.onnx")
-			want := linesOf(t, dir, string(program), "predict", "runs/clicks", "new.csv", "--json")
-			comparePredictions(t, linesOf(t, dir, *python, "-c", string(snippet[1])), want)
+			files := map[string]string{"clicks.csv": clicks(t, columns), "new.csv": newClicks}
+			g.compare(t, files, "new.csv", "clicks.csv", "--epochs", "2")
 		})
 	}
 }
@@ -90,10 +108,10 @@ func linesOf(t *testing.T, dir, program string, args ...string) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
-// comparePredictions compares printed probabilities with the JSON lines of dlnode predict.
-func comparePredictions(t *testing.T, got, want []string) {
+// comparePredictions compares printed outputs with the JSON lines of dlnode predict.
+func comparePredictions(t *testing.T, got, want []string, rows int) {
 	t.Helper()
-	if rows := strings.Count(newClicks, "\n") - 1; len(got) != rows || len(want) != rows {
+	if len(got) != rows || len(want) != rows {
 		t.Fatalf("got %d predictions of Python and %d of dlnode, want %d", len(got), len(want), rows)
 	}
 	for i := range want {
@@ -101,8 +119,8 @@ func comparePredictions(t *testing.T, got, want []string) {
 		if err := json.Unmarshal([]byte(want[i]), &predicted); err != nil {
 			t.Fatal(err)
 		}
-		probability, err := strconv.ParseFloat(got[i], 64)
-		if err != nil || !(math.Abs(probability-predicted.Output[0]) < 1e-5) {
+		output, err := strconv.ParseFloat(got[i], 64)
+		if err != nil || !(math.Abs(output-predicted.Output[0]) < 1e-5*max(1, math.Abs(output))) {
 			t.Errorf("row %d: Python printed %s, and dlnode %s", i+1, got[i], want[i])
 		}
 	}

@@ -75,10 +75,7 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 	if prep.Preprocess != nil {
 		text, windows := prep.Preprocess.Text, prep.Preprocess.Windows
 		if t := prep.Preprocess.Table; t != nil {
-			props["columns"] = encoded(columnsOf(t))
-			if len(t.IDs) > 0 {
-				props["id_columns"], props["id_bins"] = encoded(t.IDs), strconv.Itoa(t.IDBins)
-			}
+			describeTable(props, t)
 			text = t.Tokenizer
 		}
 		switch {
@@ -94,36 +91,6 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 	props["step"] = strconv.FormatUint(snap.Step, 10)
 	maps.Copy(props, provenance(snap))
 	m.file.MetadataProps = props
-}
-
-// columnInfo describes a table column in the metadata.
-type columnInfo struct {
-	Name  string   `json:"name"`
-	Is    string   `json:"is,omitempty"`    // meaning of the value, if it is derived from the column
-	Names []string `json:"names,omitempty"` // the categories; the input value is an index into them
-}
-
-func columnsOf(t *dataset.Columns) []columnInfo {
-	var all []columnInfo
-	if len(t.IDs) > 0 {
-		all = []columnInfo{} // a list even without columns; other models keep the bytes of their earlier exports
-	}
-	for _, c := range t.Columns {
-		one := columnInfo{Name: c.Name, Names: c.Names}
-		switch r := c.Read; {
-		case r == nil:
-		case r.Absent:
-			one.Is = "1 if the value is missing, else 0"
-		case r.Truth:
-			one.Is = "1 for yes, 0 for no"
-		case r.Date == "days":
-			one.Is = "days since 1970-01-01"
-		case r.Date != "":
-			one.Is = "the " + r.Date + " of the date"
-		}
-		all = append(all, one)
-	}
-	return all
 }
 
 // encoded returns the JSON encoding of a value that can always be encoded.

@@ -210,3 +210,11 @@ func (c *Column) lacks(field []byte) bool {
 	hasMarks := c.Read.Marks || len(c.Names) == 0
 	return len(b) == 0 || hasMarks && column.IsMissing(b) || c.Read.NA.Has(b, c.Read.Comma)
 }
+
+// FoldedNames returns the index that a category gets by its folded form, if the column lacks its exact spelling.
+func FoldedNames(c *Column) map[string]int {
+	if c.Read == nil { // numerics version 2
+		return nil
+	}
+	return c.foldedNames()
+}

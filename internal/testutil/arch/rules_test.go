@@ -36,7 +36,7 @@ var layers = map[string]string{
 
 	"job":             bottom + "nn optim dataset",
 	"internal/recipe": bottom + "nn dataset job internal/data",
-	"exchange":        bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/family",
+	"exchange":        bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/data/tabular internal/family",
 	"internal/family": bottom + "nn checkpoint dataset job internal/recipe exchange/weights internal/data",
 	"tune":            bottom + "nn job",
 	"gonumblas":       bottom + "allreduce/packing",
