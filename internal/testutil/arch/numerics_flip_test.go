@@ -24,6 +24,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset/table", "ReadsParquetLiterally", "LiteralParquet"},
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
+	{"internal/data/source", "OnlyCommittedFilesAreParts", "UncommittedFiles"},
+	{"internal/data/tabular", "ChangedDataIsNamed", "NoGapShares"},
 	{"dataset", "Transcripts/signs", "LiteralSigns"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},
