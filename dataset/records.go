@@ -176,7 +176,7 @@ func OriginsAndFields(ctx context.Context, spec Spec, env Env, columns []string)
 			return nil
 		}
 		fields = map[uint64][]string{}
-		return r.Each(ctx, rows, func(row int, all [][]byte) error {
+		return r.EachOf(ctx, rows, places, func(row int, all [][]byte) error {
 			fields[r.ID(row)] = mapped(places, func(at int) string { return string(all[at]) })
 			return nil
 		})

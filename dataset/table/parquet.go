@@ -87,7 +87,7 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 	columns := make([]GroupColumn, len(all.names))
 	for i, name := range all.names {
 		columns[i] = GroupColumn{Name: name, Index: i, From: f}
-		if o.Skips(name) {
+		if o.Skips(name) || o.Select != nil && o.Select.NoFloats && all.types[i].FloatBits > 0 {
 			columns[i].Index = -1
 		}
 	}

@@ -126,11 +126,7 @@ func (t *Table) warnGarbledBlock() {
 // blockRow is Row for a table that is stored by column.
 func (t *Table) blockRow(i int, dst [][]byte) [][]byte {
 	b := t.Block(i)
-	dst = dst[:0]
-	for k := range b.Chunks {
-		dst = append(dst, b.Chunks[k].Field(i-b.First))
-	}
-	return dst
+	return b.Row(i-b.First, dst)
 }
 
 // countUpTo returns how many of the sorted numbers are at most i.

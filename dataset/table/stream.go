@@ -26,6 +26,7 @@ const streamBytes = 4 << 20
 // numerics versions 2 and 3, whose results depend on the whole file.
 type Stream struct {
 	in      io.Reader
+	section *io.SectionReader // all of in, if it has random access
 	tmp     string
 	options Options
 	size    int // of a block, in bytes
@@ -39,9 +40,11 @@ type Stream struct {
 }
 
 // NewStream returns a stream that reads from r until ctx is done. Temporary files are created in the directory tmp.
+// A Parquet file is copied there, unless it is the whole of an [io.SectionReader].
 func NewStream(ctx context.Context, r io.Reader, tmp string, o Options) *Stream {
 	o.listAll = true
-	return &Stream{in: archive.Interruptible(ctx, r), tmp: tmp, options: o, size: streamBytes}
+	section, _ := r.(*io.SectionReader)
+	return &Stream{in: archive.Interruptible(ctx, r), section: section, tmp: tmp, options: o, size: streamBytes}
 }
 
 // Next returns the next block, or io.EOF after the last. A block may have no rows. Its line numbers refer to the whole input, and
@@ -180,10 +183,21 @@ func (f format) completeRows(b []byte) (end int) {
 	return end
 }
 
-// openParquet copies the input to a temporary file and returns its first block.
+// canSeek reports whether s.section holds the input, from its first byte on.
+func (s *Stream) canSeek() bool {
+	if s.section == nil {
+		return false
+	}
+	at, err := s.section.Seek(0, io.SeekCurrent)
+	return err == nil && at == int64(len(s.rest))
+}
+
+// openParquet returns the first block. It copies the input to a temporary file, if it needs that for random access.
 func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 	in, size := io.ReaderAt(bytes.NewReader(s.rest)), int64(len(s.rest))
-	if !s.eof {
+	if s.canSeek() {
+		in, size = s.section, s.section.Size()
+	} else if !s.eof {
 		whole := io.MultiReader(bytes.NewReader(s.rest), s.in)
 		if s.spool, size, err = buffer.Spool(ctx, whole, s.tmp); err != nil {
 			return nil, err

@@ -85,7 +85,7 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 
 // countFractions completes the number of distinct values in the columns that have fractions and may still be IDs.
 func (l *evidence) countFractions(ctx context.Context, given []int) (err error) {
-	mayHaveFloats := func(i int) bool { return l.surveys[i].Parts(false).N > 0 && l.Type(i).HasNulls }
+	mayHaveFloats := func(i int) bool { return l.surveys[i].Parts(false).N > 0 && l.Type(i).FloatBits > 0 }
 	for _, i := range l.unused(mayHaveFloats) {
 		isNamed := tabular.IsID(l.Header[i]) || l.isSubject(i) || userColumn.MatchString(plainName(l.Header[i]))
 		if err == nil && (isNamed || slices.Contains(given, i) || l.hasCategories(i)) {

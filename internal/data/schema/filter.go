@@ -136,6 +136,14 @@ func (f Filter) Apply(fields [][]byte) (kept bool) {
 	return true
 }
 
+// Columns returns the indices of the fields that Apply reads.
+func (f Filter) Columns() (all []int) {
+	for _, c := range f {
+		all = append(all, c.column)
+	}
+	return all
+}
+
 // Prunes reports whether Apply may change the fields of a row.
 func (f Filter) Prunes() bool {
 	return slices.ContainsFunc(f, func(c Condition) bool { return c.key != "" })

@@ -66,6 +66,10 @@ func (r *Records) EachBatch(ctx context.Context, rows, columns []int, use func(*
 
 // clean applies r.Clean to the values of column at.
 func (r *Records) clean(at int, c *columnar.Column) {
+	if c.Numbers != nil && r.CleanNumbers != nil {
+		r.CleanNumbers(at, c.Numbers)
+		return
+	}
 	c.Replace(func(value []byte) []byte { return r.Clean(at, value) })
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
@@ -67,8 +68,18 @@ func (r *Records) omitFiltered(ctx context.Context, rows []int) error {
 	const rowsPerTask = 512
 	whole := *r
 	whole.filter = nil
-	others, err := whole.Filter(ctx, rows, rowsPerTask, func() func(int, [][]byte) bool {
-		return func(_ int, fields [][]byte) bool { return !r.filter.Apply(fields) }
+	var others []int
+	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (some []int, err error) {
+		err = whole.EachOf(ctx, rows, r.filter.Columns(), func(row int, fields [][]byte) error {
+			if !r.filter.Apply(fields) {
+				some = append(some, row)
+			}
+			return nil
+		})
+		return some, err
+	}, func(some []int) error {
+		others = append(others, some...)
+		return nil
 	})
 	for _, row := range others {
 		r.Omit(row, schema.NotSelected)

@@ -69,6 +69,8 @@ type Records struct {
 
 	// Clean, if set, replaces each field before it is returned. It must be safe for concurrent use.
 	Clean func(column int, field []byte) []byte
+	// CleanNumbers, if set, does in place to the numbers of a batch what Clean does to their text.
+	CleanNumbers func(column int, numbers []float64)
 	// Dereference, if set, returns the text by which [Records.IdentifyBy] finds copies of a field that names a file, and any other
 	// field as it is. It must be safe for concurrent use.
 	Dereference func(row, column int, field []byte) []byte

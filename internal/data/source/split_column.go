@@ -52,7 +52,7 @@ func (g *openTable) obeySplitColumn(ctx context.Context, names []string, held []
 // rowsBySplit groups the training rows by the split that a column names. A missing value means the training set.
 func (g *openTable) rowsBySplit(ctx context.Context, at int) (map[split.Split][]int, error) {
 	of, known := make([]split.Split, g.Len()), map[string]split.Split{}
-	err := g.Each(ctx, InFileOrder(g.Train), func(row int, fields [][]byte) error {
+	err := g.EachOf(ctx, InFileOrder(g.Train), []int{at}, func(row int, fields [][]byte) error {
 		value := bytes.Trim(column.Trim(fields[at]), `"`) // it may be JSON
 		s, seen := known[string(value)]
 		if !seen {

@@ -70,7 +70,7 @@ type leakTest struct {
 // warnOfLeaks checks the rows of the validation and test files, which keep the split that their files give them.
 func (r *Fitted) warnOfLeaks(ctx context.Context, rows []int, at int, leaks leakTest) error {
 	var found column.Tally
-	err := r.Each(ctx, source.InFileOrder(rows), func(row int, fields [][]byte) error {
+	err := r.EachOf(ctx, source.InFileOrder(rows), []int{at}, func(row int, fields [][]byte) error {
 		if leaks.matches(fields[at]) {
 			if found.N++; found.N == 1 {
 				found.Row, found.Field = row, string(fields[at])
@@ -99,7 +99,7 @@ func (r *Fitted) groupsOf(rows []int) (groups split.Groups) {
 func (r *Fitted) readKeys(ctx context.Context, at int, key func(field []byte) (float64, error)) error {
 	r.keys = make([]float64, slices.Max(r.Train)+1)
 	invalid := make([]bool, len(r.keys))
-	err := r.Each(ctx, source.InFileOrder(r.Train), func(row int, fields [][]byte) (err error) {
+	err := r.EachOf(ctx, source.InFileOrder(r.Train), []int{at}, func(row int, fields [][]byte) (err error) {
 		if r.keys[row], err = key(fields[at]); err != nil {
 			invalid[row] = true
 			r.Failures.Add(r.Errorf(row, "split column %s: %w", r.Header[at], err))

@@ -42,6 +42,7 @@ func (r *Fitted) applyMarkers() error {
 			marks[i] = r.marksOf(name)
 		}
 	}
+	r.CleanNumbers = func(i int, numbers []float64) { markersOf(marks[i]).blank(numbers) }
 	r.Clean = func(i int, field []byte) []byte {
 		if marks[i].Has(column.Trim(field), r.comma != nil && r.comma[i]) {
 			return nil

@@ -43,7 +43,8 @@ func (r *Fitted) FindSeries(ctx context.Context) error {
 	}
 	r.log.Detail("the rows of one time differ in %s, so the baseline follows several series", diag.List(names))
 	r.Series = make([]record.Key, len(r.Keys))
-	return r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
+	rows := source.InFileOrder(slices.Concat(r.Train, r.Test))
+	return r.EachOf(ctx, rows, places, func(row int, fields [][]byte) error {
 		key := &r.Series[r.ID(row)]
 		for _, i := range places {
 			*key = key.With(record.OfBytes(column.Trim(fields[i])))
@@ -60,7 +61,8 @@ func (r *Fitted) rankTimes(ctx context.Context, at int) error {
 		return ctx.Err()
 	}
 	times, previous := make([]float64, len(r.Keys)), math.Inf(-1)
-	err = r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
+	rows := source.InFileOrder(slices.Concat(r.Train, r.Test))
+	err = r.EachOf(ctx, rows, []int{at}, func(row int, fields [][]byte) error {
 		if v, _, err := read.Number(fields[at]); err == nil { // a row without a time stays after its predecessor
 			previous = v
 		}

@@ -17,7 +17,7 @@ func (r *Fitted) fitTokenizer(ctx context.Context, rows []int) (*text.Tokenizer,
 		return nil, nil
 	}
 	places, counter := r.places(r.Texts), text.NewCounter(r.TextOptions)
-	err := r.Each(ctx, source.InFileOrder(rows), func(_ int, fields [][]byte) error {
+	err := r.EachOf(ctx, source.InFileOrder(rows), places, func(_ int, fields [][]byte) error {
 		for _, at := range places {
 			counter.Add(string(fields[at]))
 		}

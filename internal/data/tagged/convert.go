@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
@@ -148,7 +150,20 @@ func (o Options) detectFile(ctx context.Context, name string) *Found {
 	return o.detect(ctx, file)
 }
 
-func (o Options) detect(ctx context.Context, file io.Reader) *Found {
+// rewound returns a reader of the content of a file, which consists of head and rest. It has random access if the file
+// has, and is not compressed.
+func rewound(file fs.File, head []byte, rest io.Reader) io.Reader {
+	at, hasAccess := file.(io.ReaderAt)
+	if info, err := file.Stat(); hasAccess && err == nil {
+		stored := make([]byte, len(head))
+		if _, err := at.ReadAt(stored, 0); err == nil && bytes.Equal(stored, head) {
+			return io.NewSectionReader(at, 0, info.Size())
+		}
+	}
+	return io.MultiReader(bytes.NewReader(head), rest)
+}
+
+func (o Options) detect(ctx context.Context, file fs.File) *Found {
 	const headBytes = 1 << 18
 	in, err := compressed.NewReader(bufio.NewReader(file))
 	if err != nil {
@@ -165,8 +180,8 @@ func (o Options) detect(ctx context.Context, file io.Reader) *Found {
 	if c := o.asCoNLL(lines); c != nil && (c.census.clear() || c.sentences > 1 && c.census.outsides() > 0) {
 		return &Found{Text: strconv.Itoa(c.word + 1), Tags: cmp.Or(o.Tags, strconv.Itoa(c.tag+1))}
 	}
-	o.Format.JSONFields = true
-	stream := table.NewStream(ctx, io.MultiReader(bytes.NewReader(head), in), o.TempDir, o.Format)
+	o.Format.JSONFields, o.Format.Select = true, &columnar.Selection{NoFloats: true}
+	stream := table.NewStream(ctx, rewound(file, head, in), o.TempDir, o.Format)
 	defer stream.Close() // only read from
 	t, err := stream.Next(ctx)
 	if err != nil {
