@@ -1,0 +1,101 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/parquetout"
+)
+
+// This file reads the values of a Parquet column as they are stored, to copy them to another file.
+
+// StoredType returns the type in which a column is stored, or nil if it can only hold nulls.
+func (f *Footer) StoredType(column int) *parquetout.Type {
+	metadata, _ := f.file.Lookup("ARROW:schema")
+	columns := f.file.Root().Columns()
+	return parquetout.TypeOf(columns[column], copyArrowField(arrowSchemaOf(metadata), column, len(columns)))
+}
+
+// Copy returns the values of a column in a row group, as those of a type that includes its [Footer.StoredType].
+func (f *Footer) Copy(group int, c GroupColumn, as *parquetout.Type) parquetout.Source {
+	root := f.file.Root().Columns()[c.Index]
+	r := &columnCopier{name: c.Name, packer: as.PackerOf(root), left: f.file.Metadata().RowGroups[group].NumRows}
+	file := &parquetFile{file: f.file}
+	in := f.withReaders(group, []GroupColumn{c})[0].From
+	for _, leaf := range leafColumns(root) {
+		chunk := file.chunkOf(group, leaf.Index(), leaf, in)
+		r.leaves = append(r.leaves, &parquetLeaf{column: leaf, chunk: chunk})
+	}
+	return r
+}
+
+func leafColumns(c *parquet.Column) (leaves []*parquet.Column) {
+	if c.Leaf() {
+		return []*parquet.Column{c}
+	}
+	for _, child := range c.Columns() {
+		leaves = append(leaves, leafColumns(child)...)
+	}
+	return leaves
+}
+
+// columnCopier is the result of [Footer.Copy].
+type columnCopier struct {
+	name   string
+	packer parquetout.Packer
+	leaves []*parquetLeaf
+	left   int64 // rows
+}
+
+var errMisfit = errors.New("the Parquet file is corrupt: the values do not fit the row group")
+
+func (r *columnCopier) AppendRow(b []byte) (_ []byte, err error) {
+	defer func() {
+		if cause := recover(); cause != nil { // the library does not validate all pages
+			err = fmt.Errorf("the Parquet file is corrupt: %v", cause)
+		}
+	}()
+	r.left--
+	for i := range r.leaves {
+		if b, err = r.appendLeaf(b, i); err != nil {
+			return nil, fmt.Errorf("column %s: %w", r.name, err)
+		}
+	}
+	return b, nil
+}
+
+// appendLeaf appends the values that leaf i has in the next row.
+func (r *columnCopier) appendLeaf(b []byte, i int) (_ []byte, err error) {
+	leaf, n := r.leaves[i], 0
+	for ; leaf.fill() && (n == 0) == (leaf.values[0].RepetitionLevel() == 0); n++ {
+		v, c := leaf.values[0], leaf.column
+		switch {
+		case n == maxRowValues:
+			return nil, errLongList
+		case v.RepetitionLevel() > c.MaxRepetitionLevel(), v.DefinitionLevel() > c.MaxDefinitionLevel():
+			return nil, errMisfit
+		}
+		if b, err = buffer.Grow(b, parquetout.PackedBytes(v)); err != nil {
+			return nil, err
+		}
+		b, leaf.values = r.packer.Append(b, i, v), leaf.values[1:]
+	}
+	switch {
+	case leaf.err != nil && leaf.err != io.EOF:
+		return nil, leaf.err
+	case n == 0, r.left == 0 && len(leaf.values) > 0:
+		return nil, errMisfit
+	}
+	return b, nil
+}
+
+func (r *columnCopier) Close() (err error) {
+	for _, leaf := range r.leaves {
+		err = errors.Join(err, leaf.close())
+	}
+	return err
+}

@@ -1,0 +1,129 @@
+package parquetout
+
+import (
+	"context"
+	"io"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/dlnode/dlnode/internal/data/parallel"
+)
+
+// The limits of a row group, which is held in memory until it is complete.
+const groupRows, groupBytes = 1 << 17, 32 << 20
+
+// A Column is a top-level column of a file.
+type Column struct {
+	Name string
+	Type *Type
+}
+
+// A Writer writes a file, a batch of rows at a time.
+type Writer struct {
+	Batch []Values // the next rows of each column
+
+	file        *parquet.Writer
+	rows, bytes int // of the current row group
+}
+
+// Values holds some rows of a column. Each method adds one, which must fit the column's type.
+type Values struct {
+	leaves  [][]parquet.Value
+	writers []*parquet.ColumnWriter // one for each leaf
+	bytes   int                     // of the strings
+}
+
+// NewWriter returns a writer of columns, whose names must be distinct.
+func NewWriter(out io.Writer, columns []Column) *Writer {
+	root := &node{Node: parquet.Group{}, typ: parquet.Group{}.Type()}
+	for _, c := range columns {
+		field := c.Type.root
+		field.name = c.Name
+		root.fields = append(root.fields, &field)
+	}
+	schema := parquet.NewSchema("schema", root)
+	w := &Writer{file: parquet.NewWriter(out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))}
+	if metadata, ok := arrowSchema(columns); ok {
+		w.file.SetKeyValueMetadata("ARROW:schema", metadata)
+	}
+	writers := w.file.ColumnWriters()
+	for _, field := range root.fields {
+		n := countLeaves(field)
+		w.Batch = append(w.Batch, Values{leaves: make([][]parquet.Value, n), writers: writers[:n]})
+		writers = writers[n:]
+	}
+	return w
+}
+
+func countLeaves(of parquet.Node) (n int) {
+	if of.Leaf() {
+		return 1
+	}
+	for _, field := range of.Fields() {
+		n += countLeaves(field)
+	}
+	return n
+}
+
+// WriteBatch writes and empties w.Batch, which has so many rows in each column.
+func (w *Writer) WriteBatch(ctx context.Context, rows int) error {
+	write := func(i int) (int, error) { return w.Batch[i].write() }
+	err := parallel.Ordered(ctx, len(w.Batch), write, func(_, bytes int) error {
+		w.bytes += bytes
+		return nil
+	})
+	if w.rows += rows; err != nil || w.rows < groupRows && w.bytes < groupBytes {
+		return err
+	}
+	w.rows, w.bytes = 0, 0
+	return w.file.Flush()
+}
+
+// Close completes the file.
+func (w *Writer) Close() error { return w.file.Close() }
+
+// write moves the rows to the row group, and estimates their size.
+func (v *Values) write() (bytes int, err error) {
+	bytes, v.bytes = v.bytes, 0
+	for i, values := range v.leaves {
+		if _, err := v.writers[i].WriteRowValues(values); err != nil {
+			return 0, err
+		}
+		bytes += 4 * len(values)
+		v.leaves[i] = values[:0]
+	}
+	return bytes, nil
+}
+
+func (v *Values) add(value parquet.Value) { v.leaves[0] = append(v.leaves[0], value.Level(0, 1, 0)) }
+
+// AddInt adds an integer.
+func (v *Values) AddInt(n int) { v.add(parquet.Int64Value(int64(n))) }
+
+// AddFloat adds a floating-point number.
+func (v *Values) AddFloat(x float32) { v.add(parquet.FloatValue(x)) }
+
+// AddString adds a string.
+func (v *Values) AddString(s string) {
+	v.add(parquet.ByteArrayValue(bytesOf(s)))
+	v.bytes += len(s)
+}
+
+// AddNull adds a null.
+func (v *Values) AddNull() {
+	for i := range v.leaves {
+		v.leaves[i] = append(v.leaves[i], parquet.Value{})
+	}
+}
+
+// AddPacked adds a packed value.
+func (v *Values) AddPacked(packed string) {
+	if packed == "" {
+		v.AddNull()
+	}
+	for b := bytesOf(packed); len(b) > 0; {
+		leaf, value, rest := unpack(b)
+		v.leaves[leaf], b = append(v.leaves[leaf], value), rest
+	}
+	v.bytes += len(packed)
+}
