@@ -1,18 +1,15 @@
 package infer
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"runtime"
 	"slices"
 	"sync/atomic"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -65,19 +62,14 @@ func (b *batcher) flush(ctx context.Context) error {
 	}
 	pending := b.pending
 	b.pending = b.pending[:0]
-	y, err := b.network.Predict(ctx, x)
+	y, err := b.network.PredictValid(ctx, x, runtime.GOMAXPROCS(0))
 	if err != nil {
 		return err
 	}
-	steps := b.model.preprocess()
-	width, names := b.network.Model.OutputLen(), steps.TargetNames()
-	if len(names) != width || b.network.Whole().Classes() > 0 { // they name a column of classes
-		names = nil
-	}
+	results := b.model.newResultReader(b.network, y, b.topK)
 	for i := range batch {
 		if pending[i].Decode != nil && batch[i].Err == nil {
-			b.postprocess(&batch[i], y[:width:width], names)
-			y = y[width:]
+			results.next(&batch[i])
 		}
 	}
 	return b.emit(batch)
@@ -88,17 +80,14 @@ func (b *batcher) decode(ctx context.Context) (batch []Prediction, valid []float
 	width := b.network.Model.InputLen()
 	b.x = slices.Grow(b.x[:0], len(b.pending)*width)[:len(b.pending)*width]
 	batch = make([]Prediction, len(b.pending))
-	g, ctx := errgroup.WithContext(ctx)
 	var taken atomic.Int64
-	for range min(runtime.GOMAXPROCS(0), len(batch)) {
-		g.Go(func() error {
-			for i := int(taken.Add(1)) - 1; i < len(batch) && ctx.Err() == nil; i = int(taken.Add(1)) - 1 {
-				b.decodeSample(&b.pending[i], &batch[i], b.x[i*width:(i+1)*width])
-			}
-			return ctx.Err()
-		})
-	}
-	if err := g.Wait(); err != nil {
+	err = parallel.Workers(ctx, min(runtime.GOMAXPROCS(0), len(batch)), func(ctx context.Context, _ int) error {
+		for i := int(taken.Add(1)) - 1; i < len(batch) && ctx.Err() == nil; i = int(taken.Add(1)) - 1 {
+			b.decodeSample(&b.pending[i], &batch[i], b.x[i*width:(i+1)*width])
+		}
+		return ctx.Err()
+	})
+	if err != nil {
 		return nil, nil, err
 	}
 	valid = b.x[:0]
@@ -120,60 +109,29 @@ func (b *batcher) decodeSample(s *samples.Sample, p *Prediction, x []float32) {
 	if s.Decode == nil {
 		return
 	}
-	var rejected error
-	err := s.Decode(x, func(w dataset.Warning) {
-		if w.Kind == dataset.MissingValue && b.model.options.Missing == "error" && rejected == nil {
-			rejected = fmt.Errorf("column %s: %w", w.Column, column.ErrMissing)
-		}
-		p.Causes, p.Warnings = append(p.Causes, w), append(p.Warnings, s.Prefix()+w.String())
-	})
-	if err = cmp.Or(err, rejected); err == nil {
+	var warnings []dataset.Warning
+	err := s.Decode(x, func(w dataset.Warning) { warnings = append(warnings, w) })
+	if err == nil {
 		err = b.network.Model.CheckInput(x)
 	}
-	if err != nil {
-		p.Err, p.Causes, p.Warnings = fmt.Errorf("%s%w", s.Prefix(), err), nil, nil
+	if err != nil || warnings != nil {
+		b.model.judge(p, s.Prefix(), warnings, err)
 	}
 }
 
-// postprocess sets the results of p from the network's output y, which it converts in place to the units of the targets. names
-// are those of the values of a single output.
-func (b *batcher) postprocess(p *Prediction, y []float32, names []string) {
-	outputs := b.network.Outputs()
-	if outputs == nil {
-		b.model.pre.Restore(y)
-		p.Output = b.output(b.network.Whole(), y, names)
+// judge sets the error of a prediction, or else its warnings. prefix is the origin of the sample.
+func (m *Model) judge(p *Prediction, prefix string, warnings []dataset.Warning, err error) {
+	for _, w := range warnings {
+		if err == nil && w.Kind == dataset.MissingValue && m.options.Missing == "error" {
+			err = fmt.Errorf("column %s: %w", w.Column, column.ErrMissing)
+		}
+	}
+	if err != nil {
+		p.Err = fmt.Errorf("%s%w", prefix, err)
 		return
 	}
-	p.Values = y
-	for _, o := range outputs {
-		b.model.pre.RestoreLabel(o.Label.Name, o.Of(y))
-		p.Outputs = append(p.Outputs, b.output(o, y, nil))
+	p.Causes = warnings
+	for _, w := range warnings {
+		p.Warnings = append(p.Warnings, prefix+w.String())
 	}
-}
-
-// output returns the result of one output layer.
-func (b *batcher) output(o recipe.Output, y []float32, names []string) Output {
-	o.Decision.Threshold = b.model.options.Threshold
-	answer := o.Decode(y, cmp.Or(b.topK, math.MaxInt))
-	return Output{
-		Layer: o.Name, Values: o.Of(y), Names: names,
-		Classes: named(answer.Classes, o.Label.ClassNames),
-		Labels:  named(answer.Labels, names),
-		Steps:   named(answer.Steps, o.Label.ClassNames),
-	}
-}
-
-func named(choices []recipe.Choice, names []string) []Class {
-	if choices == nil {
-		return nil
-	}
-	classes := make([]Class, 0, len(choices))
-	for _, c := range choices {
-		class := Class{ID: c.Class, Probability: c.Probability}
-		if c.Class < len(names) {
-			class.Name = names[c.Class]
-		}
-		classes = append(classes, class)
-	}
-	return classes
 }

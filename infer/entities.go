@@ -90,9 +90,9 @@ func (q *windowQueue) flush(ctx context.Context) error {
 	}
 	o := q.network.Whole()
 	for i, t := range q.texts {
-		steps := named(o.Decode(y[i*o.Units:], 0).Steps, o.Label.ClassNames)
+		steps := o.Decode(y[i*o.Units:], 0).Steps
 		for _, at := range q.positions[i] {
-			t.tags = append(t.tags, steps[at])
+			t.tags = append(t.tags, classOf(steps[at], o.Label.ClassNames))
 		}
 	}
 	*q = windowQueue{network: q.network}

@@ -75,7 +75,12 @@ type Class struct {
 }
 
 // String returns the name of the class, or its ID if it has no name.
-func (c Class) String() string { return cmp.Or(c.Name, strconv.Itoa(c.ID)) }
+func (c Class) String() string {
+	if c.Name != "" {
+		return c.Name
+	}
+	return strconv.Itoa(c.ID)
+}
 
 // Predict returns the prediction for one input. It fails if the input is invalid; the error matches [ErrIncompatible] if the
 // model doesn't accept its type or shape.
@@ -159,13 +164,28 @@ type FileOptions struct {
 	Sampling Sampling
 	// Answered, if not nil, is called after each answer with the numbers of prompts that have been answered and read so far.
 	Answered func(answered, read int)
+	// Progress, if not nil, is called after each batch with the number of predictions so far. total is the number of
+	// rows if all files are Parquet files, and otherwise 0.
+	Progress func(done, total int)
+	// Warn, if not nil, is called at the end with what only many rows show, such as a column that has become empty.
+	Warn func(dataset.Warning)
+	// Buckets opens tables in object storage, as [dataset.Env.Buckets] does. If it is nil, they are unreadable.
+	Buckets func(address string) (dataset.Source, error)
+	// Parquet, if not nil, receives a Parquet file with a row for each prediction. The file is complete if the iteration
+	// runs to its end without an error. The columns of Keep are copied to it with their types, and not to
+	// [Prediction.Kept]. TopK must be 0.
+	Parquet io.Writer
 }
+
+// ErrUnreadable is matched by [Prediction.Err] if it stands for an unknown number of samples: those of a file, or of
+// the rest of a file.
+var ErrUnreadable = samples.ErrUnreadable
 
 // errStopped ends reading when the caller breaks out of the loop.
 var errStopped = errors.New("stopped")
 
 // PredictFiles predicts every sample in the given files and directory trees. It yields the predictions batch by batch, in input
-// order, and keeps only one batch of decoded samples in memory.
+// order, and keeps only a few batches of decoded samples in memory.
 //
 // A language model answers prompts, as in [Model.ChatBatch]: the lines of a text file, or the records of a table of chats, whose last
 // answers are optional and ignored. It continues them as plain text if it has no chat template or was trained on a corpus.
@@ -188,14 +208,62 @@ func (m *Model) PredictFiles(ctx context.Context, paths []string, opts FileOptio
 	}
 }
 
-func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptions, emit func([]Prediction) error) error {
+func (o *FileOptions) check() error {
+	return errors.Join(
+		field.OneOf("FileOptions.Kind", cmp.Or(o.Kind, samples.Kinds[0]), samples.Kinds...),
+		field.OneOf("FileOptions.Decimal", cmp.Or(o.Decimal, "auto"), "auto", "point", "comma"),
+		field.AtLeast("FileOptions.TopK", o.TopK, 0),
+		field.Check(o.TopK == 0 || o.Parquet == nil, "FileOptions.TopK", o.TopK, "0 when Parquet is set"))
+}
+
+// An emitter receives batches of predictions in their order.
+type emitter = func([]Prediction) error
+
+func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptions, emit emitter) (err error) {
+	if err := opts.check(); err != nil {
+		return err
+	}
 	r := m.reader(opts)
-	err := errors.Join(field.OneOf("FileOptions.Kind", cmp.Or(r.Kind, samples.Kinds[0]), samples.Kinds...),
-		field.OneOf("FileOptions.Decimal", r.Decimal, "auto", "point", "comma"), field.AtLeast("FileOptions.TopK", opts.TopK, 0))
+	var plan *samples.Plan
+	if opts.Progress != nil || opts.Parquet != nil {
+		if plan, err = r.Plan(ctx, paths); err != nil {
+			return err
+		}
+	}
+	if opts.Progress != nil {
+		emit = withProgress(emit, plan.Rows(), opts.Progress)
+	}
+	if opts.Parquet == nil {
+		return m.predictPaths(ctx, r, paths, opts, emit)
+	}
+	r.Pack(plan)
+	w := &parquetWriter{model: m, out: opts.Parquet, reader: r}
+	err = m.predictPaths(ctx, r, paths, opts, func(batch []Prediction) error {
+		if err := w.write(ctx, batch); err != nil {
+			return err
+		}
+		return emit(batch)
+	})
 	if err != nil {
 		return err
 	}
+	return w.close(ctx)
+}
+
+func withProgress(emit emitter, total int, progress func(done, total int)) emitter {
+	done := 0
+	return func(batch []Prediction) error {
+		done += len(batch)
+		progress(done, total)
+		return emit(batch)
+	}
+}
+
+func (m *Model) predictPaths(
+	ctx context.Context, r *samples.Reader, paths []string, opts FileOptions, emit emitter,
+) error {
 	b := &promptBatcher{batcher: &batcher{model: m, topK: opts.TopK, emit: emit}, options: opts}
+	r.Process = b.predictRows
 	r.Use = func(s samples.Sample) error {
 		if s.Err != nil && ctx.Err() != nil { // the cancellation may have caused it
 			return context.Cause(ctx)
@@ -207,7 +275,13 @@ func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptio
 			return cmp.Or(b.flush(ctx), err)
 		}
 	}
-	return b.flush(ctx)
+	if err := b.flush(ctx); err != nil || opts.Warn == nil {
+		return err
+	}
+	for _, w := range r.Warnings() {
+		opts.Warn(w)
+	}
+	return nil
 }
 
 // reader returns a reader whose Use function the caller sets.
@@ -216,6 +290,7 @@ func (m *Model) reader(o FileOptions) *samples.Reader {
 		ModelName: m.name(), Job: m.job, Preprocessing: m.pre,
 		Kind: o.Kind, Column: o.Column, Decimal: cmp.Or(o.Decimal, "auto"), ImageDir: o.ImageDir, Stdin: o.Stdin, Note: o.Note,
 		Keep: o.Keep, BlankLines: o.BlankLines, Chat: dataset.ChatOptions{Tools: m.options.Tools, NoThinking: m.options.NoThinking},
+		Buckets: o.Buckets,
 	}
 	if r.Note == nil {
 		r.Note = func(string, string) {}

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
+	"github.com/dlnode/dlnode/internal/format/cell"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
@@ -24,12 +25,15 @@ import (
 type predictCommand struct {
 	*Main
 	format string
+	output string
 	pair   []string
 	tools  string
 	infer.Options
 	infer.FileOptions
 	given func(flag string) bool
 
+	progress *progressMeter
+	file     string // of the latest prediction
 	warnings warningSummary
 	skipped  int  // files and samples that could not be read
 	missing  bool // a row was skipped for a missing value
@@ -42,7 +46,7 @@ func newPredictCommand(m *Main) *cobra.Command {
 		SuggestFor: []string{"infer", "classify"},
 		Short:      "Run inference on images, texts, tables, numeric arrays or prompts",
 		Long: "Run inference with the model in a checkpoint, which also stores the preprocessing and the class\n" +
-			"names. FILE is a file, a directory, or - for standard input. Kinds of files:\n\n" +
+			"names. FILE is a file, a directory, a table in a bucket, or - for standard input. Kinds of files:\n\n" +
 			"  image  one image, EXIF-rotated and resized as in training\n" +
 			"  text   one text\n" +
 			"  lines  one text per line\n" +
@@ -55,11 +59,14 @@ func newPredictCommand(m *Main) *cobra.Command {
 			"of chats as for training. A record's last answer is optional and is ignored.\n\n" +
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
 			"output, they and blank lines keep their place as rows without a prediction.\n\n" +
+			"The file of --output has a row for each input row, also for an invalid one. It is written whole or not\n" +
+			"at all. In Parquet, the columns of --keep have the types and the values of the input.\n\n" +
 			modelHelp,
 		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
+	fl.StringVarP(&cmd.output, "output", "o", "", "`file` to write, with the extension .parquet, .csv or .jsonl")
 	fl.StringSliceVar(&cmd.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
 	fl.Float64Var(&cmd.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
 	fl.StringVar(&cmd.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
@@ -88,10 +95,20 @@ const maxReported = 20
 var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOptions.Decimal", "--decimal",
 	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing", "Options.Pair", "--pair")
 
-func (cmd *predictCommand) check() error {
-	if cmd.TopK > 1 && cmd.format == "csv" {
-		return usage("--top-k doesn't apply to --csv, which has the probabilities of all classes")
+// isFlat reports whether the format has a column for each class.
+func (cmd *predictCommand) isFlat() bool { return cmd.format == "csv" || cmd.format == "parquet" }
+
+func (cmd *predictCommand) check(inputs []string) error {
+	if err := cmp.Or(cmd.checkValues(), cmd.checkOutput(inputs)); err != nil {
+		return err
 	}
+	if cmd.TopK > 1 && cmd.isFlat() {
+		return usage("--top-k doesn't apply to %s, which has the probabilities of all classes", cmp.Or(cmd.output, "--csv"))
+	}
+	return nil
+}
+
+func (cmd *predictCommand) checkValues() error {
 	return invalid(
 		checkThreshold(cmd.Threshold, cmd.given("threshold")),
 		field.OneOf("--format", cmd.format, "table", "csv", "json"),
@@ -106,7 +123,7 @@ func (cmd *predictCommand) check() error {
 }
 
 func (cmd *predictCommand) run(ctx context.Context, args []string) error {
-	if err := cmd.check(); err != nil {
+	if err := cmd.check(args[1:]); err != nil {
 		return err
 	}
 	model, err := cmd.openModel(ctx, args[0])
@@ -117,12 +134,8 @@ func (cmd *predictCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	copy(cmd.Pair[:], cmd.pair)
-	if cmd.format == "csv" {
-		cmd.TopK = 0
-	}
-	cmd.Stdin, cmd.BlankLines = cmd.stdin, cmd.format != "json" // the line field of JSON shows the gaps
-	cmd.Note = func(file, text string) { cmd.notef("%s: %s", file, text) }
-	err = cmd.printAll(ctx, model, args[1:])
+	cmd.setFileOptions()
+	err = cmd.predict(ctx, model, args[1:])
 	cmd.warnings.print(cmd.notef)
 	if errors.Is(err, infer.ErrIncompatible) {
 		return exit(codeForeign, errors.New(commandTerms.Replace(err.Error())))
@@ -130,23 +143,50 @@ func (cmd *predictCommand) run(ctx context.Context, args []string) error {
 	return cmp.Or(err, cmd.skippedError())
 }
 
-// printAll prints predictions to standard output, and their errors to standard error.
-func (cmd *predictCommand) printAll(ctx context.Context, model *infer.Model, files []string) error {
+// setFileOptions sets the options that are not flags.
+func (cmd *predictCommand) setFileOptions() {
+	if cmd.isFlat() {
+		cmd.TopK = 0
+	}
+	cmd.Stdin, cmd.Buckets = cmd.stdin, cmd.dataEnv().Buckets
+	cmd.BlankLines = cmd.format != "json" // the line field of JSON shows the gaps
+	cmd.progress = &progressMeter{out: cmd.stderr}
+	cmd.Note = func(file, text string) {
+		cmd.progress.end()
+		cmd.notef("%s: %s", file, text)
+	}
+	cmd.Warn = func(w dataset.Warning) { cmd.warnings.add(w, place{}, w.String) }
+	cmd.Answered = func(answered, read int) {
+		cmd.progress.show(dataset.Progress{Doing: "answering", File: "prompts", Done: int64(answered), Total: int64(read)})
+	}
+}
+
+func (cmd *predictCommand) predict(ctx context.Context, model *infer.Model, files []string) error {
 	model, err := model.With(cmd.Options)
 	if err != nil {
 		return err
 	}
-	out := predictionWriters[cmd.format](cmd.stdout, cmd.Keep)
-	meter := &progressMeter{out: cmd.stderr}
-	cmd.Answered = func(answered, read int) {
-		meter.show(dataset.Progress{Doing: "answering", File: "prompts", Done: int64(answered), Total: int64(read)})
+	if cmd.output != "" {
+		return cmd.writeOutput(ctx, model, files)
 	}
+	return cmd.writeAll(ctx, model, files, predictionWriters[cmd.format](cmd.stdout, cmd.Keep))
+}
+
+// writeAll writes the predictions to out, and prints their errors to standard error.
+func (cmd *predictCommand) writeAll(
+	ctx context.Context, model *infer.Model, files []string, out predictionWriter,
+) error {
 	for batch, err := range model.PredictFiles(ctx, files, cmd.FileOptions) {
-		meter.end()
+		if cmd.output == "" {
+			cmd.progress.end()
+		}
 		if err != nil {
 			return err
 		}
 		for i := range batch {
+			if err := cmd.checkOrigin(&batch[i], files); err != nil {
+				return err
+			}
 			cmd.report(&batch[i], files)
 			if err := out.write(&batch[i]); err != nil {
 				return err
@@ -165,10 +205,14 @@ func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 	for i, w := range one.Causes {
 		cmd.warnings.add(dataset.Warning{Kind: w.Kind, Column: w.Column}, at, func() string { return one.Warnings[i] })
 	}
+	if cmd.format == "csv" {
+		cmd.reportFormulas(one)
+	}
 	switch {
 	case one.Err != nil:
 		cmd.missing = cmd.missing || errors.Is(one.Err, column.ErrMissing)
 		if cmd.skipped++; cmd.skipped <= maxReported {
+			cmd.progress.end()
 			cmd.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", files).Error()))
 		}
 	case one.Completion != nil && one.Completion.Reason == infer.FinishLength:
@@ -179,6 +223,21 @@ func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 	case !hasResult(one) && cmd.format == "table":
 		cmd.warnings.add("blank", at, func() string {
 			return fmt.Sprintf("%s: line %d has no sample and is skipped (--csv keeps its place)", one.File, one.Line)
+		})
+	}
+}
+
+// reportFormulas counts a warning for each kept field that CSV output changes.
+func (cmd *predictCommand) reportFormulas(one *infer.Prediction) {
+	type formulaIn int // a kind of warning for each column
+	for i, text := range one.Kept {
+		if !cell.IsFormula(text) {
+			continue
+		}
+		cmd.warnings.add(formulaIn(i), place{one.File, one.Line}, func() string {
+			return fmt.Sprintf("%scolumn %s: %q gets a leading apostrophe, so that spreadsheets do not evaluate it "+
+				"(for exact keys, use --json or --output with a .parquet file)",
+				samples.Sample{File: one.File, Line: one.Line}.Prefix(), cmd.Keep[i], column.Short([]byte(text)))
 		})
 	}
 }

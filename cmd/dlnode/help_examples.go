@@ -64,6 +64,7 @@ var exampleArguments = map[string][]string{
 	"predict": {
 		"runs/photos cat.jpg --top-k 3",
 		"runs/houses new.csv --csv --keep id",
+		"runs/clicks s3://logs/clicks --output scores.parquet --keep id,dt",
 		"runs/chats questions.txt --json",
 	},
 	"generate": {

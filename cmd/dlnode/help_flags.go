@@ -22,7 +22,7 @@ var usualFlags = map[string]string{
 	"service":         "listen join name dir threads",
 	"service join":    "stay resume name dir threads",
 	"eval":            "split on against json threads",
-	"predict":         "csv json keep top-k threshold threads",
+	"predict":         "output csv json keep top-k threshold threads",
 	"generate":        "chat prompt json threads",
 	"bench allreduce": "nodes workers sizes all-reduce json threads",
 }

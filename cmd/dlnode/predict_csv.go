@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -22,31 +21,24 @@ type csvWriter struct {
 	held    [][]byte // the origins of the rows that wait for the header
 	text    []byte   // rows that are not yet written to out
 
-	results []byte // the result cells of the current row, each after a comma
-	cells   int    // their number
+	cells []infer.Cell // of the current row
 }
 
 // maxHeld limits the rows that wait for the header.
 const maxHeld = 100_000
 
 func (w *csvWriter) write(p *infer.Prediction) error {
-	w.results, w.cells = w.results[:0], 0
-	for _, o := range p.Outputs {
-		w.addResults(o)
+	w.cells = p.AppendCells(w.cells[:0])
+	for i := 0; !w.started && i < len(w.cells); i++ {
+		w.columns = append(w.columns, w.cells[i].Column())
 	}
-	if c := p.Completion; c != nil {
-		w.results = cell.AppendCell(w.cell("predicted_text"), c.Text)
-		w.results = cell.AppendCell(w.cell("finish_reason"), string(c.Reason))
-	} else if p.Outputs == nil {
-		w.addResults(p.Output)
-	}
-	switch {
-	case w.cells > 0 && w.cells != len(w.columns):
+	switch n := len(w.cells); {
+	case n > 0 && n != len(w.columns):
 		return exit(codeData, fmt.Errorf("%s: the predictions have %d columns, "+
-			"but the previous ones have %d (use --json)", p.File, w.cells, len(w.columns)))
-	case w.cells > 0:
+			"but the previous ones have %d (use --json)", p.File, n, len(w.columns)))
+	case n > 0:
 		w.start()
-		w.text = append(append(w.appendOrigin(w.text, p), w.results...), '\n')
+		w.text = append(appendResults(w.appendOrigin(w.text, p), w.cells), '\n')
 	case w.started:
 		w.addEmptyRow(w.appendOrigin(nil, p))
 	case len(w.held) == maxHeld:
@@ -100,43 +92,16 @@ func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
 	return b
 }
 
-// addResults adds the cells of one output to the current row.
-func (w *csvWriter) addResults(o infer.Output) {
-	kind := "predicted"
-	switch {
-	case o.Entities != nil:
-		w.results = cell.AppendCell(w.cell(kind, "entities"), joinEntities(o.Entities))
-	case o.Steps != nil:
-		w.results = cell.AppendCell(w.cell(kind, cmp.Or(o.Layer, "classes")), joinClasses(o.Steps, " "))
-		return
-	case o.Classes != nil:
-		w.results = cell.AppendCell(w.cell(kind, cmp.Or(o.Layer, "class")), o.Classes[0].String())
-		for _, c := range slices.SortedFunc(slices.Values(o.Classes), func(a, b infer.Class) int { return a.ID - b.ID }) {
-			w.results = cell.Real(c.Probability).AppendTo(w.cell("probability", o.Layer, c.String()))
+// appendResults appends each cell after a comma.
+func appendResults(b []byte, cells []infer.Cell) []byte {
+	for _, c := range cells {
+		if c.IsText {
+			b = cell.AppendCell(append(b, ','), c.Text)
+		} else {
+			b = cell.Real(c.Number).AppendTo(append(b, ','))
 		}
-		return
-	case o.Labels != nil:
-		w.results = cell.AppendCell(w.cell(kind, cmp.Or(o.Layer, "labels")), joinClasses(o.Labels, ";"))
-		kind = "probability"
 	}
-	for i, v := range o.Values {
-		name := ""
-		if o.Names != nil {
-			name = o.Names[i]
-		} else if o.Layer == "" || len(o.Values) > 1 {
-			name = strconv.Itoa(i)
-		}
-		w.results = cell.Real(v).AppendTo(w.cell(kind, o.Layer, name))
-	}
-}
-
-// cell begins a result cell and returns the text to append it to. In the first prediction, the words name the cell's column.
-func (w *csvWriter) cell(words ...string) []byte {
-	w.cells++
-	if !w.started {
-		w.columns = append(w.columns, strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), "_"))
-	}
-	return append(w.results, ',')
+	return b
 }
 
 func (w *csvWriter) flush(last bool) error {

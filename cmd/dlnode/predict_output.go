@@ -26,6 +26,8 @@ type prediction struct {
 
 	Text   *string            `json:"text,omitempty"` // a language model's answer to a prompt; Output is then empty
 	Reason infer.FinishReason `json:"finish_reason,omitempty"`
+
+	Error string `json:"error,omitempty"` // why a sample is invalid; Output is then null
 }
 
 // hasResult reports whether a prediction is that of a valid sample.
@@ -66,16 +68,15 @@ func entitiesOf(found []infer.Entity) []entity {
 	return all
 }
 
-func joinEntities(all []infer.Entity) string {
-	return joinFunc(all, "; ", func(e infer.Entity) string { return fmt.Sprintf("%s (%s, %d-%d)", e.Text, e.Type, e.Start, e.End) })
-}
-
 // predictionOf converts a prediction. keep names its kept fields.
 func predictionOf(p *infer.Prediction, keep []string) prediction {
 	line := prediction{File: p.File, Sample: p.Index, Line: p.Line, answer: answerOf(p.Output)}
 	line.Columns = byName(keep, p.Kept)
 	if c := p.Completion; c != nil {
 		line.Text, line.Reason = &c.Text, c.Reason
+	}
+	if p.Err != nil {
+		line.Output, line.Error = nil, p.Err.Error()
 	}
 	if p.Outputs != nil {
 		line.Outputs = map[string]answer{}
@@ -86,9 +87,9 @@ func predictionOf(p *infer.Prediction, keep []string) prediction {
 	return line
 }
 
-// byName maps each name to the value at its index. It returns nil if there are no names.
+// byName maps each name to the value at its index. It returns nil if there are no names or no values.
 func byName[T any](names []string, values []T) map[string]T {
-	if len(names) == 0 {
+	if len(names) == 0 || values == nil {
 		return nil
 	}
 	all := make(map[string]T, len(names))
@@ -140,17 +141,22 @@ var predictionWriters = map[string]func(w io.Writer, keep []string) predictionWr
 		out := bufio.NewWriter(w)
 		return &tableWriter{out: out, w: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), keep: keep}
 	},
-	"json": func(w io.Writer, keep []string) predictionWriter { return jsonWriter{bufio.NewWriter(w), keep} },
+	"json": func(w io.Writer, keep []string) predictionWriter { return newJSONWriter(w, keep, false) },
 	"csv":  func(w io.Writer, keep []string) predictionWriter { return &csvWriter{out: w, keep: keep} },
 }
 
 type jsonWriter struct {
-	out  *bufio.Writer
-	keep []string
+	out     *bufio.Writer
+	keep    []string
+	invalid bool // invalid samples are written too
+}
+
+func newJSONWriter(w io.Writer, keep []string, invalid bool) jsonWriter {
+	return jsonWriter{bufio.NewWriter(w), keep, invalid}
 }
 
 func (w jsonWriter) write(p *infer.Prediction) error {
-	if !hasResult(p) {
+	if !hasResult(p) && !w.invalid {
 		return nil
 	}
 	return json.NewEncoder(w.out).Encode(predictionOf(p, w.keep))
@@ -194,9 +200,9 @@ func (w *tableWriter) addResults(p *infer.Prediction) {
 			add(o.Layer, describeOutput(o))
 		}
 	case p.Entities != nil:
-		add("entities", joinEntities(p.Entities))
+		add("entities", p.AppendCells(nil)[0].Text)
 	case p.Steps != nil:
-		add("classes", joinClasses(p.Steps, " "))
+		add("classes", describeOutput(p.Output))
 	case p.Classes != nil:
 		add("class", p.Classes[0].String())
 		add("probability", strconv.FormatFloat(float64(p.Classes[0].Probability), 'f', 4, 32))
@@ -230,7 +236,7 @@ func tableLine(cells []string) string {
 func describeOutput(o infer.Output) string {
 	switch {
 	case o.Steps != nil:
-		return joinClasses(o.Steps, " ")
+		return joinFunc(o.Steps, " ", infer.Class.String)
 	case o.Classes != nil:
 		return withProbabilities(o.Classes)
 	}
@@ -240,8 +246,6 @@ func describeOutput(o infer.Output) string {
 func withProbabilities(all []infer.Class) string {
 	return joinFunc(all, ", ", func(c infer.Class) string { return fmt.Sprintf("%v %.4f", c, c.Probability) })
 }
-
-func joinClasses(all []infer.Class, sep string) string { return joinFunc(all, sep, infer.Class.String) }
 
 func joinFunc[T any](all []T, sep string, format func(T) string) string {
 	words := make([]string, len(all))

@@ -41,6 +41,8 @@ type jsonRows struct {
 	lines  int            // number of lines written
 	errs   map[int]error  // for the lines that are not objects
 
+	verbatim map[cellAt][]byte // as in Table
+
 	compact bytes.Buffer
 	row     [][]byte
 }
@@ -49,6 +51,10 @@ type jsonRows struct {
 func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
 	j := &jsonRows{places: map[string]int{}, fixed: t.columns != nil, raw: o.JSONFields, errs: map[int]error{}}
 	t.hasNulls = true
+	if o.listAll && !j.raw {
+		j.verbatim = map[cellAt][]byte{}
+		t.verbatim = j.verbatim
+	}
 	for i, name := range t.columns {
 		j.places[name] = i
 	}
@@ -179,8 +185,21 @@ func (j *jsonRows) setRow(text []byte) error {
 		if j.row[at], err = j.field(value); err != nil {
 			return err
 		}
+		if j.verbatim != nil {
+			j.keepVerbatim(at, value)
+		}
 	}
 	return nil
+}
+
+// keepVerbatim remembers a value of the current row if its cell will differ from it.
+func (j *jsonRows) keepVerbatim(column int, v *jsonlite.Value) {
+	switch at, field := (cellAt{j.lines + 1, column}), j.row[column]; {
+	case v.Kind() == jsonlite.Number && len(field) > len(v.JSON()):
+		j.verbatim[at] = field[:len(v.JSON())]
+	case v.Kind() == jsonlite.String && (len(field) == 0 || bytes.ContainsAny(field, "\r\n")):
+		j.verbatim[at] = field
+	}
 }
 
 // field returns the text of a value.

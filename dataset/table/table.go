@@ -76,6 +76,8 @@ type Table struct {
 	plain     bool   // the fields are text, which Row converts for Options.JSONFields
 	rows
 
+	verbatim map[cellAt][]byte // the fields of JSON that differ from their cells; nil unless listAll is set
+
 	blocks  []columnar.Block // of a Parquet file, which has no text and no starts
 	dropped []uint32         // for each of its malformed or empty rows, the number of valid rows before it
 }

@@ -62,11 +62,17 @@ func (classes) Decode(o Output, values []float32, top int) Answer {
 	if top == 0 {
 		return Answer{}
 	}
-	all := o.ranking(values)
+	all := o.Rank(nil, values)
+	return Answer{Classes: all[:min(top, len(all))]}
+}
+
+// Rank returns all [Answer.Classes] for the values of the output, in the memory of dst.
+func (o *Output) Rank(dst []Choice, values []float32) []Choice {
+	all := o.ranking(dst, values)
 	if len(all) == 2 && all[0].Class != o.class(values) {
 		slices.Reverse(all)
 	}
-	return Answer{Classes: all[:min(top, len(all))]}
+	return all
 }
 
 func (classes) Head(o Output) Head {
@@ -97,16 +103,17 @@ func (o Output) Classes() int {
 
 // Choices returns the k most probable of the Classes, whatever the Decision is.
 func (o Output) Choices(out []float32, k int) []Choice {
-	all := o.ranking(o.Of(out))
+	all := o.ranking(nil, o.Of(out))
 	return all[:min(k, len(all))]
 }
 
-// ranking returns the Classes by decreasing probability.
-func (o Output) ranking(p []float32) (all []Choice) {
-	if o.Classes() > len(p) { // a sigmoid
+// ranking returns the Classes by decreasing probability, in the memory of dst.
+func (o *Output) ranking(dst []Choice, p []float32) []Choice {
+	all, n := dst[:0], o.Classes()
+	if n > len(p) { // a sigmoid
 		p = []float32{1 - p[0], p[0]}
 	}
-	for i := range o.Classes() {
+	for i := range n {
 		all = append(all, Choice{i, p[i]})
 	}
 	// NaN compares less than any number, so it comes last.
@@ -116,7 +123,7 @@ func (o Output) ranking(p []float32) (all []Choice) {
 
 // class returns the class that some values predict, as the metrics do. With a custom loss they need not be probabilities, so no threshold
 // applies.
-func (o Output) class(p []float32) int {
+func (o *Output) class(p []float32) int {
 	if o.loss.Custom {
 		return argmax(p)
 	}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync"
 
@@ -24,8 +25,11 @@ import (
 
 // A Query says what a scan reads.
 type Query struct {
-	Needs  // without Columns, all columns are read
+	Needs  // without Columns, all stored columns are read
 	Format reader.Options
+
+	Kept       []string // further columns, which the caller copies
+	DecodeKept bool     // Block.Table has them in Parquet too
 }
 
 // A Block holds consecutive rows of a part. It is valid during the call that receives it.
@@ -36,10 +40,11 @@ type Block struct {
 
 	*Records               // the valid rows, with at least the columns of the query
 	Table    *reader.Table // their lines, the malformed rows and the notes of the parser
+	Kept     []KeptColumn
+	IsArray  bool // the part is an array of JSON, so its lines are not its rows
 
-	Footer *reader.Footer       // nil unless the part is Parquet
-	Group  int                  // the row group
-	Stored []reader.GroupColumn // where that has each column of the header
+	Footer *reader.Footer // nil unless the part is Parquet
+	Group  int            // the row group
 }
 
 // A scan is a call of [Catalog.Scan].
@@ -55,7 +60,7 @@ type scan struct {
 
 func (c *Catalog) newScan(ctx context.Context, q Query, use func(*Block) error) *scan {
 	q.Columns = distinct(q.Columns)
-	q.Format.Lenient, q.Format.Select = true, &columnar.Selection{Keys: q.Columns, AllRows: true}
+	q.Format.Lenient, q.Format.Select = true, &columnar.Selection{Keys: slices.Concat(q.Columns, q.Kept), AllRows: true}
 	s := &scan{Query: q, catalog: c, use: use, absent: map[string]bool{}}
 	s.headers = sync.OnceValues(func() ([][]string, error) { return s.readHeaders(ctx) })
 	return s
@@ -93,6 +98,7 @@ type openPart struct {
 	footer  *reader.Footer       // nil for a part that is read as a stream
 	first   []reader.GroupColumn // its first row group, if that was downloaded
 	err     error
+	isArray bool     // as in Block
 	started bool     // a block has been passed on
 	notes   diag.Log // for that block
 }
@@ -194,13 +200,17 @@ func (s *scan) read(ctx context.Context, p *openPart) error {
 	return err
 }
 
-// project returns the columns of the query in a part of Parquet.
+// project returns the columns of the query in a part of Parquet, and then the kept ones.
 func (s *scan) project(p *openPart) []reader.GroupColumn {
-	if s.Columns == nil {
-		stored := Visible(p.footer.Columns(), p.Schema)
-		return Project(p.footer, slices.Concat(stored, without(p.keys(), stored)), p.Values())
+	names := s.Columns
+	if names == nil {
+		names = Visible(p.footer.Columns(), p.Schema)
 	}
-	return Project(p.footer, s.Columns, p.Values())
+	columns := Project(p.footer, names, p.Values())
+	for _, name := range s.Kept {
+		columns = append(columns, p.Kept(p.footer, name))
+	}
+	return columns
 }
 
 func (p *openPart) keys() []string { return slices.Sorted(maps.Keys(p.Values())) }
@@ -233,8 +243,9 @@ func (s *scan) readGroups(ctx context.Context, p *openPart, local io.ReaderAt) e
 		}
 		return columns, nil
 	}, func(group int, columns []reader.GroupColumn) error {
-		return p.footer.Read(ctx, group, columns, nil, func(t *reader.Table) error {
-			return s.emit(p, &Block{Records: p.recordsOf(t), Table: t, Footer: p.footer, Group: group, Stored: columns})
+		decoded, kept := s.keptInGroup(columns)
+		return p.footer.Read(ctx, group, decoded, nil, func(t *reader.Table) error {
+			return s.emit(p, &Block{Records: p.recordsOf(t), Table: t, Footer: p.footer, Group: group, Kept: kept})
 		})
 	})
 }
@@ -245,6 +256,8 @@ func (p *openPart) recordsOf(t *reader.Table) *Records {
 	return r
 }
 
+var arrayStart = regexp.MustCompile(`^\x{feff}?\s*\[\s*\{`)
+
 // readStream reads a part that has no random access.
 func (s *scan) readStream(ctx context.Context, p *openPart, stored io.Reader) (err error) {
 	in, err := compressed.NewReader(bufio.NewReader(stored))
@@ -254,6 +267,8 @@ func (s *scan) readStream(ctx context.Context, p *openPart, stored io.Reader) (e
 	if head, _ := in.Peek(len(parquetSignature)); string(head) == parquetSignature && !s.Format.Released { // errors recur
 		return s.readCopy(ctx, p, in)
 	}
+	head, _ := in.Peek(256)
+	p.isArray = arrayStart.Match(head)
 	stream := reader.NewStream(ctx, in, os.TempDir(), s.Format)
 	defer func() { err = errors.Join(err, stream.Close()) }()
 	for {
@@ -301,5 +316,5 @@ func (s *scan) emitText(p *openPart, t *reader.Table) error {
 		}
 	}
 	r.Header = f.Columns()
-	return s.emit(p, &Block{Records: r, Table: t})
+	return s.emit(p, &Block{Records: r, Table: t, Kept: s.keptInText(p, t), IsArray: p.isArray})
 }

@@ -15,7 +15,7 @@ import (
 func (s *scan) lacking(p *openPart, stored []string, hasNulls bool) (lacking []string, _ error) {
 	own := slices.Concat(stored, without(p.keys(), stored))
 	header := match.NewHeader(own)
-	for _, name := range s.Columns {
+	for _, name := range distinct(slices.Concat(s.Columns, s.Kept)) {
 		if header.Find(name) >= 0 {
 			continue
 		}
@@ -26,8 +26,20 @@ func (s *scan) lacking(p *openPart, stored []string, hasNulls bool) (lacking []s
 			lacking = append(lacking, name)
 		}
 	}
-	_, err := match.Columns(own, false, without(s.Columns, lacking)...)
-	return lacking, err
+	if _, err := match.Columns(own, false, without(s.Columns, lacking)...); err != nil {
+		return nil, &MissingColumns{error: err, Found: own}
+	}
+	if _, err := match.Columns(own, false, without(s.Kept, lacking)...); err != nil {
+		return nil, &MissingColumns{error: err, Found: own, Kept: true}
+	}
+	return lacking, nil
+}
+
+// MissingColumns is the error for a part that lacks columns of a query.
+type MissingColumns struct {
+	error
+	Found []string // the columns of the part
+	Kept  bool     // it lacks only kept ones
 }
 
 // mayLack reports whether a column is missing in the rows of a part, which has only its own columns.

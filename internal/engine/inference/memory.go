@@ -114,6 +114,11 @@ func (p *Predictor) fitPredictions(threads, micro int, spare func(wanted int64) 
 	return min(threads, samples), max(1, samples/threads)
 }
 
+// IsSmall reports whether a forward pass needs so little memory that each thread may run one without a check.
+func (p *Predictor) IsSmall() bool {
+	return p.sampleBytes <= 64<<10 && int64(p.micro)*p.sampleBytes <= 16<<20
+}
+
 // sampleBytes estimates the memory that an inference workspace needs for each sample.
 func sampleBytes(m *nn.Model) int64 {
 	const liveOutputs = 3 // the input and the output of a layer, and a skip connection

@@ -8,10 +8,9 @@ import (
 	"runtime"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/family"
@@ -132,40 +131,42 @@ func labelsOf(spec nn.Spec, input []int, sequence bool) (nn.Target, error) {
 //
 // Microbatches are distributed over one goroutine per core, as far as memory allows. Each output depends only on its own sample.
 func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error) {
-	m, params := p.Model, p.params
-	if err := checkPredict(m, params, x); err != nil {
+	if err := checkPredict(p.Model, p.params, x); err != nil {
 		return nil, err
 	}
+	return p.PredictValid(ctx, x, runtime.GOMAXPROCS(0))
+}
+
+// PredictValid is Predict on at most so many threads, for samples that have passed Model.CheckInput.
+func (p *Predictor) PredictValid(ctx context.Context, x []float32, threads int) ([]float32, error) {
+	m, params := p.Model, p.params
 	in, out := m.InputLen(), m.OutputLen()
 	n := len(x) / in
 	y := make([]float32, n*out)
-	workers, micro := p.fitPredictions(min(runtime.GOMAXPROCS(0), (n+p.micro-1)/p.micro), min(p.micro, n), processMemory.spare)
-	g, ctx := errgroup.WithContext(ctx)
-	for rank := range workers {
-		g.Go(func() error {
-			var w *nn.Workspace
-			if n >= p.micro {
-				w, _ = p.spaces.Get().(*nn.Workspace)
+	workers, micro := p.fitPredictions(min(threads, (n+p.micro-1)/p.micro), min(p.micro, n), processMemory.spare)
+	err := parallel.Workers(ctx, workers, func(ctx context.Context, rank int) error {
+		var w *nn.Workspace
+		if n >= p.micro {
+			w, _ = p.spaces.Get().(*nn.Workspace)
+		}
+		if w == nil {
+			w = m.NewPredictionWorkspace(min(p.micro, n))
+		}
+		w.Cancelled = func() bool { return ctx.Err() != nil }
+		for lo := rank * micro; lo < n; lo += workers * micro {
+			hi := min(lo+micro, n)
+			got := w.Forward(params, &nn.Batch{N: hi - lo, X: x[lo*in : hi*in]}, nn.Key{}, false)
+			if w.Aborted() {
+				return context.Cause(ctx)
 			}
-			if w == nil {
-				w = m.NewPredictionWorkspace(min(p.micro, n))
-			}
-			w.Cancelled = func() bool { return ctx.Err() != nil }
-			for lo := rank * micro; lo < n; lo += workers * micro {
-				hi := min(lo+micro, n)
-				got := w.Forward(params, &nn.Batch{N: hi - lo, X: x[lo*in : hi*in]}, nn.Key{}, false)
-				if w.Aborted() {
-					return context.Cause(ctx)
-				}
-				copy(y[lo*out:hi*out], got)
-			}
-			if n >= p.micro {
-				p.spaces.Put(w)
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+			copy(y[lo*out:hi*out], got)
+		}
+		if n >= p.micro {
+			p.spaces.Put(w)
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	return y, nil

@@ -19,6 +19,9 @@ const linesKind = "lines"
 // Kinds lists the values of Reader.Kind.
 var Kinds = []string{source.Image, source.Text, linesKind, source.CSV, source.TSV, source.IDX, source.NPY, source.JSON}
 
+// tableKinds lists the kinds of files that may be tables.
+var tableKinds = []string{source.CSV, source.TSV, source.JSON}
+
 // directoryExtensions returns the extensions of the files that are read from a directory.
 func directoryExtensions(kind string) []string {
 	switch kind {
@@ -117,7 +120,7 @@ func (r *Reader) checkKind(path, kind string) error {
 		accepted = append(accepted, own.Name)
 	}
 	switch {
-	case len(r.Keep) > 0 && !slices.Contains([]string{source.CSV, source.TSV, source.JSON}, kind):
+	case len(r.Keep) > 0 && !slices.Contains(tableKinds, kind):
 		return noColumns(path, kind)
 	case slices.Contains(accepted, kind):
 		return nil

@@ -1,13 +1,10 @@
 package samples
 
 import (
-	"bufio"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
@@ -41,36 +38,21 @@ func (r *Reader) promptEncoder(header []string, column string) (dataset.PromptEn
 	}, err
 }
 
-// promptRows starts reading a table of prompts, or of other texts whose whitespace must stay as it is.
-func (r *Reader) promptRows(ctx context.Context, b *bufio.Reader, delimiter string) (*dataset.Rows, error) {
-	own, _ := r.Job.Data.(*dataset.Chats)
-	chats := *cmp.Or(own, new(dataset.Chats))
-	if delimiter != "auto" {
-		chats.Delimiter = delimiter
-	}
-	return chats.Rows(ctx, b)
-}
-
-// promptFiller is Reader.rowFiller for the rows of promptRows.
-func (r *Reader) promptFiller(header []string) (rowFiller, error) {
+// promptFiller returns the filler of a language model, for JSON fields that begin with those of a header.
+func (r *Reader) promptFiller(header []string) (filler, error) {
 	if len(header) == 1 && len(r.Keep) > 0 { // a kept column is the prompt only if it would also be beside another one
 		if _, err := r.promptEncoder([]string{header[0], ""}, r.Column); errors.Is(err, chat.ErrNoPrompts) {
 			return nil, fmt.Errorf("%w: the only column, %q, is in FileOptions.Keep (if it is the prompt, also set FileOptions.Column)", chat.ErrNoPrompts, header[0])
 		}
 	}
 	encode, err := r.promptEncoder(header, r.Column)
-	return func(s Sample, fields []string) (Sample, []string) {
-		return s.prompted(encode(fields)), plainTexts(fields)
+	texts := make([]string, len(header))
+	return func(s Sample, fields [][]byte) Sample {
+		for i := range texts {
+			texts[i] = string(fields[i])
+		}
+		return s.prompted(encode(texts))
 	}, err
-}
-
-// plainTexts decodes the fields of promptRows.
-func plainTexts(fields []string) []string {
-	texts := slices.Clone(fields)
-	for i, f := range fields {
-		_ = json.Unmarshal([]byte(f), &texts[i]) // other values than strings stay JSON
-	}
-	return texts
 }
 
 // textPrompt returns the tokens of a prompt that is a line or a whole file.

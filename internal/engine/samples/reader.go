@@ -21,7 +21,9 @@ import (
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -93,10 +95,18 @@ type Reader struct {
 
 	Chat       dataset.ChatOptions   // for the prompts of a language model
 	encodeText dataset.PromptEncoder // of textPrompt; nil before its first call
-	parts      source.Files          // of the table that is being read, if it has several
 
 	Use  func(Sample) error      // receives each sample, and each record or file that can't be read; an error stops reading
 	Note func(file, text string) // receives notes on how a table was parsed
+
+	// Process, if set, takes the place of Use for the rows of a table that the model was trained on. It is called
+	// concurrently. Its results are called in the order of the rows, which are valid until then.
+	Process func(context.Context, *Rows) (deliver func() error, err error)
+	Buckets func(address string) (dataset.Source, error) // may be nil
+
+	catalogs map[string]*source.Catalog // by path; see Plan
+	packing  *Plan                      // see Pack
+	drift    tabular.Drift
 }
 
 // Read reads the samples of a file, of a directory tree, or of standard input. It returns the first error of Use, or an error
@@ -105,53 +115,53 @@ func (r *Reader) Read(ctx context.Context, path string) error {
 	if r.isStdin(path) {
 		return r.file(ctx, path)
 	}
+	if urls.IsBucket(path) {
+		return r.bucket(ctx, path)
+	}
 	switch info, err := os.Stat(path); {
 	case err == nil && info.IsDir():
 		return r.directory(ctx, path)
-	case r.takesTables() && (strings.EqualFold(filepath.Ext(path), ".zip") || err != nil && isPattern(path)):
-		return r.tableFiles(ctx, path)
+	case r.takesTables() && (strings.EqualFold(filepath.Ext(path), ".zip") || err != nil && selectsParts(path)):
+		return r.table(ctx, path, bySplit)
 	case err != nil:
 		return r.skip(path, err)
 	}
 	return r.file(ctx, path)
 }
 
-// isPattern distinguishes a glob pattern from a missing file, and from a text that was passed in place of a file.
-func isPattern(path string) bool { return strings.Contains(filepath.Base(path), "*") }
-
-// tableFiles reads the tables in a directory or a zip file, or those that match a pattern.
-func (r *Reader) tableFiles(ctx context.Context, path string) error {
-	files, err := source.FindFiles(path)
-	if err != nil {
-		return r.skip(path, err)
-	}
-	return r.readParts(ctx, path, files, slices.Concat(files.All(), files.Unused))
+// selectsParts distinguishes a pattern or a path in a zip file from a missing file, and from a text that was passed in
+// place of a file, which may well be a question.
+func selectsParts(path string) bool {
+	path = strings.ToLower(filepath.ToSlash(path))
+	isPath := source.HasRecords(path) || !strings.Contains(path, " ")
+	return strings.Contains(path, "*") || strings.Contains(path, ".zip/") || isPath && strings.ContainsAny(path, "?[")
 }
 
-// readParts reads the files of the table at path in the given order.
-func (r *Reader) readParts(ctx context.Context, path string, files source.Files, order []string) error {
-	r.parts = files
-	defer func() { r.parts = source.Files{} }()
-	for _, n := range files.Notes {
-		if n.Warning {
-			r.Note(path, n.Text)
-		}
+// bucket reads a table in object storage, in the order that its local copy would have.
+func (r *Reader) bucket(ctx context.Context, path string) error {
+	switch {
+	case !r.takesTables():
+		return r.skipf(path, "only tables are read from a bucket (download other files first)")
+	case selectsParts(path), trainedOn(r.Preprocessing) != source.CSV:
+		return r.table(ctx, path, bySplit)
 	}
-	for _, file := range order {
-		if len(order) > 1 && source.IsEmpty(file) {
-			continue
-		}
-		if err := r.file(ctx, file); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.table(ctx, path, byPath)
 }
 
 func (r *Reader) isStdin(path string) bool { return path == "-" && r.Stdin != nil }
 
 // skip reports a file that can't be read to its end. Reading continues with the next file, unless Use fails.
-func (r *Reader) skip(path string, err error) error { return r.Use(Sample{File: path, Err: err}) }
+func (r *Reader) skip(path string, err error) error {
+	return r.Use(Sample{File: path, Err: unreadable{err}})
+}
+
+// ErrUnreadable is matched by the error of a file that can't be read to its end.
+var ErrUnreadable = errors.New("the file cannot be read")
+
+type unreadable struct{ error }
+
+func (e unreadable) Unwrap() error        { return e.error }
+func (e unreadable) Is(target error) bool { return target == ErrUnreadable }
 
 // skipf is like skip, and prefixes the error with the path.
 func (r *Reader) skipf(path, format string, args ...any) error {
@@ -164,9 +174,9 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 	found := 0
 	kind := cmp.Or(r.Kind, trainedOn(r.Preprocessing))
 	if (kind == source.CSV || kind == source.TSV) && !r.Preprocessing.TakesImages() {
-		files, err := source.FindFiles(dir)
+		c, err := r.catalog(ctx, dir)
 		if err == nil {
-			return r.readParts(ctx, dir, files, inLexicalOrder(slices.Concat(files.All(), files.Unused)))
+			return r.parts(ctx, dir, c, byPath)
 		}
 		if _, foreign := errors.AsType[*source.FormatError](err); foreign { // the walk reports other errors, file by file
 			return r.skip(dir, err)
@@ -189,7 +199,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 			return nil
 		}
 		if ok, err := r.selects(path, kind); err != nil {
-			return r.skipf(path, "%w", err)
+			return r.Use(Sample{File: path, Whole: true}.failed(err))
 		} else if !ok {
 			return nil
 		}
@@ -202,19 +212,10 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 	if err != nil || found > 0 {
 		return err
 	}
-	if _, err := source.FindFiles(dir); err == nil && r.Kind == "" && (kind == source.Text || isLanguage(r.Preprocessing)) {
-		return r.tableFiles(ctx, dir)
+	if c, err := r.catalog(ctx, dir); err == nil && r.Kind == "" && (kind == source.Text || isLanguage(r.Preprocessing)) {
+		return r.parts(ctx, dir, c, bySplit)
 	}
 	return r.skipf(dir, "no files that end in %s", strings.Join(directoryExtensions(kind), ", "))
-}
-
-// inLexicalOrder sorts paths as [filepath.WalkDir] visits them.
-func inLexicalOrder(paths []string) []string {
-	const separator = string(filepath.Separator)
-	slices.SortFunc(paths, func(a, b string) int {
-		return slices.Compare(strings.Split(a, separator), strings.Split(b, separator))
-	})
-	return paths
 }
 
 // selects reports whether a file in a directory is of the given kind. Images are recognized by their contents, and a model that
@@ -289,7 +290,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	}
 	switch {
 	case kind == source.CSV, kind == source.TSV, kind == source.JSON && r.takesTables() && startsWith(b, "{", "[{"):
-		return r.rows(ctx, path, kind, b)
+		return r.tableFile(ctx, path, kind, b)
 	case kind == linesKind:
 		return r.lines(path, b)
 	case len(r.Keep) > 0:

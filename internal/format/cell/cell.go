@@ -55,11 +55,17 @@ func (r Real) AppendTo(b []byte) []byte {
 // signedNumber matches what starts like a formula but is a number, such as -1,5, or a sign alone.
 var signedNumber = regexp.MustCompile(`^[+-]([0-9.,]*[0-9]\.?([eE][+-]?[0-9]+)?%?)?$`)
 
+// IsFormula reports whether a spreadsheet would evaluate a text.
+func IsFormula(text string) bool {
+	trimmed := strings.TrimSpace(text)
+	first, _ := utf8.DecodeRuneInString(trimmed)
+	return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(trimmed)
+}
+
 // AppendCell appends a text as a CSV field. A text that a spreadsheet would evaluate as a formula gets a leading apostrophe
 // (OWASP, "CSV Injection"). Semicolons and tabs are quoted like commas, since spreadsheets may split fields there too.
 func AppendCell(b []byte, text string) []byte {
-	trimmed := strings.TrimSpace(text)
-	if first, _ := utf8.DecodeRuneInString(trimmed); strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(trimmed) {
+	if IsFormula(text) {
 		text = "'" + text
 	}
 	if !strings.ContainsAny(text, "\",;\t\r\n") {

@@ -1,0 +1,99 @@
+package infer
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/recipe"
+)
+
+// A resultReader converts the outputs of a network for a batch to results, which share a few allocations.
+type resultReader struct {
+	pre     *dataset.Preprocessing
+	outputs []recipe.Output
+	names   []string // of the values of a single output
+	topK    int
+
+	y     []float32 // the outputs that have not been read
+	width int       // of one sample
+
+	ranking []recipe.Choice
+	classes []Class  // unused memory
+	layers  []Output // likewise
+}
+
+// newResultReader returns a reader of y, which it converts in place to the units of the targets.
+func (m *Model) newResultReader(network *inference.Predictor, y []float32, topK int) *resultReader {
+	r := &resultReader{pre: m.pre, outputs: slices.Clone(network.All()), topK: cmp.Or(topK, math.MaxInt)}
+	r.y, r.width = y, network.Model.OutputLen()
+	for i := range r.outputs {
+		r.outputs[i].Decision.Threshold = m.options.Threshold
+	}
+	steps := m.preprocess()
+	names := steps.TargetNames()
+	if len(names) == r.width && network.Outputs() == nil && network.Whole().Classes() == 0 {
+		r.names = names
+	}
+	return r
+}
+
+// next sets the results of p to those of the next sample.
+func (r *resultReader) next(p *Prediction) {
+	y := r.y[:r.width:r.width]
+	if only := &r.outputs[0]; only.Name == "" {
+		r.pre.Restore(y)
+		r.read(&p.Output, only, y)
+	} else {
+		p.Values, p.Outputs = y, carve(&r.layers, len(r.outputs), len(r.y)/r.width)
+		for i := range r.outputs {
+			o := &r.outputs[i]
+			r.pre.RestoreLabel(o.Label.Name, o.Of(y))
+			r.read(&p.Outputs[i], o, y)
+		}
+	}
+	r.y = r.y[r.width:]
+}
+
+// read sets the result of one output layer.
+func (r *resultReader) read(dst *Output, o *recipe.Output, y []float32) {
+	dst.Layer, dst.Values, dst.Names = o.Name, o.Of(y), r.names
+	if o.Kind == recipe.Classes {
+		r.ranking = o.Rank(r.ranking, dst.Values)
+		dst.Classes = r.named(r.ranking[:min(r.topK, len(r.ranking))], o.Label.ClassNames)
+		return
+	}
+	answer := o.Decode(y, r.topK)
+	dst.Labels, dst.Steps = r.named(answer.Labels, r.names), r.named(answer.Steps, o.Label.ClassNames)
+}
+
+func (r *resultReader) named(choices []recipe.Choice, names []string) []Class {
+	if choices == nil {
+		return nil
+	}
+	classes := carve(&r.classes, len(choices), len(r.y)/r.width)
+	for i, c := range choices {
+		classes[i] = classOf(c, names)
+	}
+	return classes
+}
+
+func classOf(c recipe.Choice, names []string) Class {
+	class := Class{ID: c.Class, Probability: c.Probability}
+	if c.Class < len(names) {
+		class.Name = names[c.Class]
+	}
+	return class
+}
+
+// carve cuts n elements off *unused. If that has too few, it is first replaced by memory for so many calls.
+func carve[T any](unused *[]T, n, calls int) []T {
+	if *unused == nil || len(*unused) < n {
+		*unused = make([]T, n*calls)
+	}
+	some := (*unused)[:n:n]
+	*unused = (*unused)[n:]
+	return some
+}

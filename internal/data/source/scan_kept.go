@@ -1,0 +1,54 @@
+package source
+
+import (
+	"maps"
+	"slices"
+
+	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// A KeptColumn says where a [Block] has a column of [Query.Kept]. Index is -1 unless the part stores it.
+type KeptColumn struct {
+	reader.GroupColumn
+	At int // in the block's Table, or -1 if it is not there
+}
+
+// Kept locates a column in a part. Without a footer, it assumes that the part stores any column that is no partition.
+func (f *File) Kept(footer *reader.Footer, name string) reader.GroupColumn {
+	values := f.Values()
+	if footer != nil {
+		return Project(footer, []string{name}, values)[0]
+	}
+	keys := slices.Sorted(maps.Keys(values))
+	if at := match.Column(keys, name); at >= 0 {
+		return reader.GroupColumn{Name: name, Index: -1, Constant: values[keys[at]]}
+	}
+	return reader.GroupColumn{Name: name}
+}
+
+// keptInText locates the kept columns in a block of a text.
+func (s *scan) keptInText(p *openPart, t *reader.Table) (kept []KeptColumn) {
+	for _, name := range s.Kept {
+		c := KeptColumn{p.Kept(nil, name), match.Column(t.Columns(), name)}
+		kept = append(kept, c)
+	}
+	return kept
+}
+
+// keptInGroup splits the result of [scan.project] into the columns to decode and the kept ones.
+func (s *scan) keptInGroup(columns []reader.GroupColumn) (decoded []reader.GroupColumn, kept []KeptColumn) {
+	n := len(columns) - len(s.Kept)
+	decoded = columns[:n:n]
+	for _, c := range columns[n:] {
+		at := slices.IndexFunc(decoded, func(d reader.GroupColumn) bool { return d.Index == c.Index })
+		switch {
+		case c.Index < 0:
+			at = -1
+		case at < 0 && s.DecodeKept:
+			at, decoded = len(decoded), append(decoded, c)
+		}
+		kept = append(kept, KeptColumn{c, at})
+	}
+	return decoded, kept
+}
