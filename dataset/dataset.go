@@ -73,7 +73,8 @@ type Weighted interface {
 	Dataset
 	// Weights reports whether the samples have weights. Weight may be called only if they do.
 	Weights() bool
-	// Weight returns the loss weight of sample i, a finite non-negative number, without reading the sample.
+	// Weight returns the loss weight of sample i, a finite non-negative number. Only a table that is read in place
+	// reads the sample for that, and returns NaN if Read would fail to load it.
 	Weight(i int) float32
 }
 

@@ -33,7 +33,7 @@ type Env struct {
 	// samples from all over its parts, and [HeldOut] counts them. Other data ignores it.
 	Validation float64
 	// Parts binds a table that is read in place to the parts that a run began with, as its checkpoints list them.
-	// nil takes the parts that are there. Other data ignores it.
+	// It also spares reading the sample again. nil takes the parts that are there. Other data ignores it.
 	Parts []byte
 	// TableAt is the address of a table that is read in place. With Peers, only the description of the table comes from
 	// them, and its rows are read from there. Other data ignores it.

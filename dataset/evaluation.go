@@ -233,10 +233,7 @@ func (o *Other) info() Info {
 // fillTable writes the rows of the requested split.
 func (o *Other) fillTable(ctx context.Context, env Env, w *setWriter, g *source.Records, options tabular.Options) error {
 	options.Given.Evaluation, options.Given.Part, options.Given.Time = true, o.Part, o.time
-	if name := options.SampleWeight; name != "" && match.Column(g.Header, name) < 0 {
-		w.Note("the table has no column %s, so every sample has the weight 1", name)
-		options.SampleWeight = ""
-	}
+	options.SampleWeight = weightsIn(g.Header, options.SampleWeight, w.Log)
 	err := fillTable(ctx, env, w, g, options, func(r *tabular.Fitted) Info {
 		info := o.info()
 		if info.Preprocess.MultiLabel() {
@@ -249,4 +246,13 @@ func (o *Other) fillTable(ctx context.Context, env Env, w *setWriter, g *source.
 		return classes.Report(w.Log)
 	}
 	return err
+}
+
+// weightsIn returns the job's column of sample weights, or "" if an evaluated table lacks it.
+func weightsIn(header []string, name string, log *diag.Log) string {
+	if name != "" && match.Column(header, name) < 0 {
+		log.Note("the table has no column %s, so every sample has the weight 1", name)
+		return ""
+	}
+	return name
 }

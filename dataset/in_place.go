@@ -14,7 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parts"
-	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -22,16 +22,44 @@ import (
 
 // manifestTable describes a table that is read in place. A node needs nothing else to read it from its peers.
 type manifestTable struct {
+	boundTable
+	Splits parts.Splits `json:"splits"`
+	Order  parts.Order  `json:"order,omitempty"`
+
+	Inherited bool              `json:"inherited,omitempty"` // the preprocessing is that of an earlier run
+	Warned    []tabular.Subject `json:"warned,omitempty"`    // what the notes say of the values in the sample
+
+	evaluated bool // the table is other data for a trained model
+}
+
+// boundTable is the content of [Env.Parts].
+type boundTable struct {
 	parts.Binding
-	Info    Info         `json:"info"`
-	Classes []int        `json:"classes,omitempty"` // rows of each class in the sample
-	Splits  parts.Splits `json:"splits"`
-	Order   parts.Order  `json:"order,omitempty"`
+	tableFit
+}
+
+// encode returns the value of Env.Parts.
+func (t *boundTable) encode() ([]byte, error) {
+	if t.Settings == "" {
+		return json.Marshal(t.Binding)
+	}
+	return json.Marshal(t)
+}
+
+// tableFit holds what a run needs from the sample of its table.
+type tableFit struct {
+	Info       Info    `json:"info"`
+	Classes    []int   `json:"classes,omitempty"`    // rows of each class in the sample
+	Unselected float64 `json:"unselected,omitempty"` // the share of its rows that where leaves out
+
+	// Settings identifies the fields of the job that the fit depends on. If it is empty, the run does not store the fit.
+	Settings string `json:"settings,omitempty"`
 }
 
 // inPlace is the training set or the test set of such a table.
 type inPlace struct {
 	rows     *parts.Rows
+	batch    *parts.Batch // has the samples that are about to be read; may be nil
 	manifest *manifest
 	width    int // length of x
 	digest   [sha256.Size]byte
@@ -52,14 +80,19 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 	content := sha256.Sum256(fmt.Appendf(nil, "dlnode in place 1\n%x\n%s", t.Fingerprint(), coded))
 	key := content
 	if from.Table != nil {
-		key = sha256.Sum256(fmt.Appendf(content[:], "%x", from.Table.Version()))
+		key = sha256.Sum256(fmt.Appendf(content[:], "%x with reviews", from.Table.Version()))
 	}
 	options := c.options(env)
-	options.Given.Features = info.Preprocess.Table
+	options.Given.Features, options.Given.Evaluation = info.Preprocess.Table, t.evaluated
 	from.Binding, from.Splits, from.Order, from.Log = &t.Binding, t.Splits, t.Order, env.Log
 	from.Coding = parts.Coding{
 		Options: options, Targets: func() []tabular.GivenTarget { return evaluatedTargets(info) },
 		Target: info.Target, Skip: c.OnBroken == "skip", Key: hex.EncodeToString(key[:8]),
+		Where: c.Where, Inherited: t.Inherited, Warned: t.Warned,
+	}
+	from.Unselected = t.Unselected
+	if from.Bound, err = t.encode(); err != nil {
+		return nil, nil, err
 	}
 	set, err := parts.NewSet(from)
 	if err != nil {
@@ -85,6 +118,9 @@ func (t *manifestTable) validate() error {
 	isFraction := func(f float64) bool { return f >= 0 && f < 1 }
 	if !isFraction(t.Splits.Test) || !isFraction(t.Splits.Validation) {
 		return fmt.Errorf("the splits %v are not fractions", t.Splits)
+	}
+	if !isFraction(t.Unselected) {
+		return fmt.Errorf("the share of unselected rows, %v, is not a fraction", t.Unselected)
 	}
 	return errors.Join(t.Info.validate(), t.Info.checkSteps(steps))
 }
@@ -130,23 +166,51 @@ func (d *inPlace) readContext(ctx context.Context, i int, x, y []float32) (uint6
 	if info := &d.manifest.Table.Info; i < 0 || i >= d.Len() || len(x) != d.width || len(y) != info.Target {
 		checkRead(*info, d.width, d.Len(), i, x, y)
 	}
-	return d.rows.Read(ctx, i, x, y)
+	return d.rows.Read(ctx, d.batch, i, x, y)
 }
 
-// InPlace implements [parts.View].
-func (d *inPlace) InPlace(i int) (*parts.Rows, int) { return d.rows, i }
+func (d *inPlace) Weights() bool { return d.rows.Set.HasWeights() }
 
-// InPlace implements [parts.View].
-func (v *view) InPlace(i int) (*parts.Rows, int) { return placeInRows(v.base, v.lo+i) }
-
-// InPlace implements [parts.View].
-func (s *subset) InPlace(i int) (*parts.Rows, int) { return placeInRows(s.base, s.indices[i]) }
-
-func placeInRows(d Dataset, i int) (*parts.Rows, int) {
-	if v, ok := d.(parts.View); ok {
-		return v.InPlace(i)
+func (d *inPlace) Weight(i int) float32 {
+	weight, err := d.rows.Weight(context.Background(), d.batch, i)
+	if err != nil { // Read reports it
+		return float32(math.NaN())
 	}
-	return nil, 0
+	return weight
+}
+
+// Package supply finds these methods.
+
+func (d *inPlace) Supply() supply.Supply   { return supplyOf(d) }
+func (s *slice) Supply() supply.Supply     { return supplyOf(s) }
+func (s *subset) Supply() supply.Supply    { return supplyOf(s) }
+func (r *relabeled) Supply() supply.Supply { return supplyOf(r) }
+
+func (d *inPlace) NewBatch() (Dataset, supply.Batch)   { return newBatch(d) }
+func (s *slice) NewBatch() (Dataset, supply.Batch)     { return newBatch(s) }
+func (s *subset) NewBatch() (Dataset, supply.Batch)    { return newBatch(s) }
+func (r *relabeled) NewBatch() (Dataset, supply.Batch) { return newBatch(r) }
+
+func supplyOf(d Dataset) supply.Supply {
+	if t := inPlaceBelow(d); t != nil {
+		return t.samplesOf(d).Supply()
+	}
+	return supply.Plain()
+}
+
+func newBatch(d Dataset) (Dataset, supply.Batch) {
+	t := inPlaceBelow(d)
+	if t == nil {
+		return d, supply.PlainBatch()
+	}
+	batched := *t
+	batched.batch = t.samplesOf(d).NewBatch()
+	return withWhole(d, &batched), batched.batch
+}
+
+// samplesOf returns the samples that a view of d has.
+func (d *inPlace) samplesOf(view Dataset) parts.View {
+	return parts.View{Rows: d.rows, Len: view.Len(), Index: func(i int) int { return indexInWhole(view, i) }}
 }
 
 // inPlaceBelow returns the table that d is a view of, or nil.
@@ -155,24 +219,15 @@ func inPlaceBelow(d Dataset) *inPlace {
 	return t
 }
 
-// keysOf is [KeysOf] for a view of d.
-func (d *inPlace) keysOf(view Dataset) RecordKeys {
-	keys := make([]record.Key, view.Len())
-	for i := range keys {
-		_, at := placeInRows(view, i)
-		keys[i] = d.rows.Key(at)
-	}
-	return RecordKeys{Scheme: parts.Scheme, Keys: keys}
-}
-
-// estimateClasses scales the numbers of rows of each class in the sample to n rows.
+// estimateClasses scales the numbers of rows of each class in the sample to the selected ones of n rows.
 func (d *inPlace) estimateClasses(n int) []int {
 	counts, sampled := slices.Clone(d.manifest.Table.Classes), 0
 	for _, count := range counts {
 		sampled += count
 	}
+	selected := float64(n) * (1 - d.manifest.Table.Unselected)
 	for class, count := range counts {
-		counts[class] = int(math.Round(float64(count) / float64(max(1, sampled)) * float64(n)))
+		counts[class] = int(math.Round(float64(count) / float64(max(1, sampled)) * selected))
 	}
 	return counts
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-
-	"github.com/dlnode/dlnode/internal/data/parts"
 )
 
 // BenchmarkLoadRowGroups decodes the click log of bench/tables/clicks.py, whose folder is named by DLNODE_CLICKS.
@@ -27,7 +25,7 @@ func BenchmarkLoadRowGroups(b *testing.B) {
 		env.KeepDir = b.TempDir()
 		train, test, err := Open(b.Context(), spec, env)
 		must(b, err)
-		must(b, parts.Of(train).Set.LoadAll(b.Context()))
+		must(b, inPlaceBelow(train).rows.Set.LoadAll(b.Context()))
 		rows += train.Len()
 		must(b, Close(train, test))
 		must(b, os.RemoveAll(env.KeepDir))

@@ -1,10 +1,12 @@
 package dataset
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -130,11 +132,12 @@ func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test
 	if other == nil {
 		m, isNew, err = c.fitOnce(ctx, env, table, dir)
 	} else {
-		m, err = c.describeFor(other, table)
+		c, m, err = c.describeFor(other, table)
 	}
 	if err == nil {
 		m.Notes = slices.Concat(m.Notes, tableNotes(table))
 		m.Table.Splits, m.Table.Order = parts.Splits{Test: c.TestSplit, Validation: env.Validation}, table.Order()
+		m.Table.Settings = fitSettings(m, env)
 		from := parts.Config{Table: table, CacheDir: dir}
 		if env.KeepBytes > 0 && env.KeepDir != "" {
 			from.CacheDir, from.CacheBytes = env.keptRows(), env.KeepBytes
@@ -145,7 +148,7 @@ func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test
 		return nil, nil, errors.Join(err, inUse.Close())
 	}
 	if isNew {
-		if err := parts.Of(train).Set.LoadSample(ctx); err != nil {
+		if err := inPlaceBelow(train).rows.Set.LoadSample(ctx); err != nil {
 			return nil, nil, errors.Join(err, Close(train, test))
 		}
 	}
@@ -179,7 +182,8 @@ func (e Env) tableDir(table *parts.Table, path string) (string, error) {
 	return dir, files.WriteJSON(filepath.Join(dir, versionsName), read)
 }
 
-// fitOnce returns the manifest of a table from its directory in the cache. If it is not there, it is new.
+// fitOnce returns the manifest of a table from its directory in the cache, or else from the run that it is bound to. If
+// neither has it, it is new.
 func (c *CSV) fitOnce(ctx context.Context, env Env, table *parts.Table, dir string) (_ *manifest, isNew bool, _ error) {
 	m, err := newManifest(c)
 	if err != nil {
@@ -197,6 +201,9 @@ func (c *CSV) fitOnce(ctx context.Context, env Env, table *parts.Table, dir stri
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		env.log().Warn("a cached preprocessing is corrupt; fitting it again", "error", err)
 	}
+	if m.Table, err = boundFit(m, env); err != nil || m.Table != nil {
+		return m, false, err
+	}
 	if err := c.fit(ctx, env, table, m); err != nil {
 		return nil, false, err
 	}
@@ -206,6 +213,34 @@ func (c *CSV) fitOnce(ctx context.Context, env Env, table *parts.Table, dir stri
 		err = errors.Join(err, files.WriteJSON(fileFor(env), m))
 	}
 	return m, true, err
+}
+
+// fitSettings returns the [tableFit.Settings] of a job.
+func fitSettings(m *manifest, env Env) string {
+	if numerics.UnstoredFit.In(env.Numerics) {
+		return ""
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %q\n%s", numerics.Of(env.Numerics), env.Target, env.Targets, m.Spec))
+	return hex.EncodeToString(sum[:12])
+}
+
+// boundFit returns the table that env.Parts describes, or nil unless that has the fit for this job. The trials of a
+// search share their parts, but may differ in their settings.
+func boundFit(m *manifest, env Env) (*manifestTable, error) {
+	if env.Parts == nil {
+		return nil, nil
+	}
+	t := &manifestTable{Inherited: env.Fitted != nil}
+	if err := json.Unmarshal(env.Parts, &t.boundTable); err != nil {
+		return nil, fmt.Errorf("the run's list of parts: %w", err)
+	}
+	if t.Settings == "" || t.Settings != fitSettings(m, env) {
+		return nil, nil
+	}
+	if t.Inherited && !bytes.Equal(env.Fitted.Encode(), PreprocessingOf(t.Info).Encode()) {
+		return nil, nil
+	}
+	return t, nil
 }
 
 // hasSample reports whether a cached manifest was fitted to the sample of the run that a table is bound to, if any.
@@ -226,6 +261,11 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	}
 	const text = "the table is read in place; its preprocessing and the counts of values are those of %d of its %d rows"
 	m.Notes.Note(text, len(sample.Train), table.Len(split.Train))
+	m.Table = &manifestTable{Inherited: env.Fitted != nil}
+	if share := table.Selected(sample); c.Where != "" && share < 1 {
+		m.Table.Unselected = 1 - share
+		m.Notes.Note("where selects about %.3g%% of the rows; the sizes of splits and batches count all rows", 100*share)
+	}
 	w := &setWriter{Log: &m.Notes}
 	r, err := tabular.Fit(ctx, sample, own.fittingOptions(env), &imagefile.Budget{}, w.Log)
 	if err != nil {
@@ -237,7 +277,7 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	r.AddCategories(table.Values)
 	r.Account()
 	w.account(sample.Usage)
-	m.Fields, m.Table = w.manifest.Fields, &manifestTable{Binding: table.Binding, Info: tableInfo(r)}
+	m.Fields, m.Table.Binding, m.Table.Info = w.manifest.Fields, table.Binding, tableInfo(r)
 	targets, err := r.CountTargets(ctx, m.Table.Info.Classes)
 	if err != nil {
 		return err
@@ -245,6 +285,9 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	m.Table.Classes = targets.Classes
 	if targets.Invalid > 0 {
 		m.Notes.Warn("%d of the %d rows in the sample are invalid: %v", targets.Invalid, len(r.Train), targets.Cause)
+	}
+	if m.Table.Warned, err = r.ReportChanges(ctx); err != nil {
+		return err
 	}
 	if name := splitColumnIn(table.Columns); name != "" && !slices.Contains(c.Ignore, name) {
 		m.Notes.Warn("column %s does not split a table that is read in place (name the files after the splits)", name)
@@ -260,19 +303,31 @@ func splitColumnIn(columns []string) string {
 	return ""
 }
 
-// describeFor returns the manifest of a table on which a trained model is evaluated.
-func (c *CSV) describeFor(o *Other, table *parts.Table) (*manifest, error) {
+// describeFor returns the spec and the manifest of a table on which a trained model is evaluated.
+func (c *CSV) describeFor(o *Other, table *parts.Table) (*CSV, *manifest, error) {
 	info := o.info()
 	needed := append(tabular.Fields(info.Preprocess.Table), c.ToPredict()...)
 	if _, err := match.Columns(table.Columns, false, needed...); err != nil {
-		return nil, fmt.Errorf("%v: %w", table, err)
+		return nil, nil, fmt.Errorf("%v: %w", table, err)
 	}
-	m, err := newManifest(c)
+	var notes diag.Log
+	spec := *c
+	spec.Where = cmp.Or(o.Where, c.Where)
+	filter, err := schema.ParseFilter(spec.Where)
+	if err == nil {
+		_, err = filter.In(table.Columns, true, &schema.Usage{}, &notes)
+	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	m.Table = &manifestTable{Binding: table.Binding, Info: info}
-	return m, nil
+	spec.SampleWeight = weightsIn(table.Columns, c.SampleWeight, &notes)
+	m, err := newManifest(&spec)
+	if err != nil {
+		return nil, nil, err
+	}
+	m.Notes, m.Table = notes, &manifestTable{evaluated: true}
+	m.Table.Binding, m.Table.Info = table.Binding, info
+	return &spec, m, nil
 }
 
 // tableNotes returns the notes that depend on what lies beside the parts.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
@@ -27,7 +26,7 @@ func logInOnePart(t *testing.T, rows [][]string) *CSV {
 
 // sampledGroups returns the row groups of a table in one part from which its sample is drawn.
 func sampledGroups(d Dataset) []int {
-	return slices.Sorted(maps.Keys(parts.Of(d).Set.Binding.Parts[0].Sampled))
+	return slices.Sorted(maps.Keys(inPlaceBelow(d).rows.Set.Binding.Parts[0].Sampled))
 }
 
 func TestRowsOutsideTheSampleAreEncodedAsThoseOfTheWholeTable(t *testing.T) {
@@ -135,7 +134,7 @@ func TestAFirstJobReadsALocalTableInPlaceFromSomeSizeOn(t *testing.T) {
 		must(t, err)
 		train, test, err := g.Open(t.Context(), env)
 		must(t, err)
-		if got := parts.Of(train) != nil; got != want || train.Len()+test.Len() != 600 {
+		if got := inPlaceBelow(train) != nil; got != want || train.Len()+test.Len() != 600 {
 			t.Errorf("from %d rows on: in place: %v, with %d and %d samples", fewestRows, got, train.Len(), test.Len())
 		}
 		must(t, errors.Join(readError(train), Close(train, test)))

@@ -3,6 +3,7 @@ package dataset
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -19,7 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/internal/data/parts"
-	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 )
@@ -113,6 +114,14 @@ func (s *shelf) Range(_ context.Context, name string, off, n int64) (io.ReadClos
 	}
 	s.read += n
 	return io.NopCloser(io.NewSectionReader(bytes.NewReader(content), off, n)), etag(content), nil
+}
+
+// screened returns the samples that are not skipped, and all notes on the dataset.
+func screened(t *testing.T, d Dataset) (Dataset, []Note) {
+	t.Helper()
+	found, err := supply.Of(d).Screen(t.Context())
+	must(t, err)
+	return Filter(d, func(i int) bool { return found.Skipped == nil || !found.Skipped[i] }), append(Notes(d), found.Notes...)
 }
 
 // readError returns the first error of reading all samples.
@@ -213,7 +222,9 @@ func TestAFolderABucketAndPeersGiveTheSameSamples(t *testing.T) {
 func openBound(t *testing.T, s *shelf, between func()) (Dataset, error) {
 	env := s.env(t)
 	first, _ := opened(t, logSpec(shelfURL), env)
-	env.Parts, env.KeepDir, env.KeepBytes = parts.Of(first).Set.Bound(), t.TempDir(), 1<<20
+	withoutFit, err := json.Marshal(manifestOf(first).Table.Binding)
+	must(t, err)
+	env.Parts, env.KeepDir, env.KeepBytes = withoutFit, t.TempDir(), 1<<20
 	s.change(between)
 	train, _, err := Open(t.Context(), logSpec(shelfURL), env)
 	if err == nil {
@@ -286,7 +297,7 @@ func TestABoundTableNamesAPartThatIsNotWhatItWas(t *testing.T) {
 	t.Run("with another digest than a checkpoint has", func(t *testing.T) {
 		train, err := openBound(t, &shelf{files: logParts(t)}, func() {})
 		must(t, err)
-		parts.Of(train).Set.Require([]uint64{5: 2})
+		inPlaceBelow(train).rows.Set.Require([]uint64{5: 2})
 		wantErrorWith(t, readError(train), name, "has changed in row group 2")
 	})
 	t.Run("removed while open", func(t *testing.T) {
@@ -314,7 +325,7 @@ func TestACacheOfRowGroupsStaysWithinItsLimit(t *testing.T) {
 	t.Parallel()
 	spec := logSpec(writeTree(t, logParts(t)))
 	want, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
-	env := Env{CacheDir: t.TempDir(), KeepDir: t.TempDir(), KeepBytes: parts.Of(want).Set.Bytes() / 4}
+	env := Env{CacheDir: t.TempDir(), KeepDir: t.TempDir(), KeepBytes: inPlaceBelow(want).rows.Set.Bytes() / 4}
 	got, _ := opened(t, spec, env)
 	for range 2 {
 		sameSamples(t, "with a small cache", want, got)
@@ -360,10 +371,9 @@ func TestAnInvalidRowInPlaceIsSkippedOrNamed(t *testing.T) {
 	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)}))
 	spec.OnBroken = "skip"
 	train, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
-	valid, err := parts.Valid(t.Context(), train, split.Permutation(1, 0, train.Len()))
-	must(t, err)
-	if !errors.Is(readError(train), parts.ErrSkipped) || train.Len() != 200 || len(valid) != 199 {
-		t.Errorf("%d of %d samples are valid, want 199 of 200", len(valid), train.Len())
+	valid, _ := screened(t, train)
+	if !errors.Is(readError(train), supply.ErrSkipped) || train.Len() != 200 || valid.Len() != 199 {
+		t.Errorf("%d of %d samples are valid, want 199 of 200", valid.Len(), train.Len())
 	}
 	spec.OnBroken = "fail"
 	_, _, err = Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
@@ -377,7 +387,7 @@ func TestTheFootersShowATableThatIsSortedByItsTarget(t *testing.T) {
 	for want, rows := range map[parts.Order][][]string{parts.Mixed: parquetfile.ClickLog(0, 600), parts.Sorted: sorted} {
 		dir := writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)})
 		train, _ := opened(t, logSpec(dir), Env{CacheDir: t.TempDir()})
-		if got := parts.Of(train).Set.Order; got != want {
+		if got := inPlaceBelow(train).rows.Set.Order; got != want {
 			t.Errorf("the order is %q, want %q", got, want)
 		}
 	}
@@ -494,8 +504,8 @@ func TestANodeKnowsWhichPartItCouldNotServe(t *testing.T) {
 	source, err := NewShare(t.Context(), logSpec(shelfURL), train, nil)
 	must(t, err)
 	guest, _ := opened(t, logSpec(shelfURL), Env{Peers: source, KeepDir: t.TempDir(), KeepBytes: 1 << 20})
-	must(t, parts.Of(train).Set.Unserved())
+	must(t, inPlaceBelow(train).rows.Set.Activity().Unserved)
 	s.change(func() { delete(s.files, "part-1.parquet") })
 	wantErrorWith(t, readError(guest), "part-1.parquet")
-	wantErrorWith(t, parts.Of(train).Set.Unserved(), "part-1.parquet was removed")
+	wantErrorWith(t, inPlaceBelow(train).rows.Set.Activity().Unserved, "part-1.parquet was removed")
 }

@@ -75,7 +75,7 @@ type RecordKeys = record.List
 // scheme includes the fingerprint of all samples.
 func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
 	if t := inPlaceBelow(d); t != nil {
-		return t.keysOf(d), nil
+		return t.samplesOf(d).Keys(), nil
 	}
 	p := packedBelow(wholeOf(d))
 	if p == nil || p.set.Keys == nil {
@@ -99,15 +99,4 @@ func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
 		return RecordKeys{}, fmt.Errorf("%s: %w", keysName, err)
 	}
 	return list, nil
-}
-
-// wholeOf returns the dataset that d is a view of.
-func wholeOf(d Dataset) Dataset {
-	switch d := d.(type) {
-	case *subset:
-		return wholeOf(d.base)
-	case interface{ viewed() *view }:
-		return wholeOf(d.viewed().base)
-	}
-	return d
 }

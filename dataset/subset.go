@@ -46,3 +46,42 @@ func (s *subset) Read(i int, x, y []float32) (uint64, error) { return s.base.Rea
 func (s *subset) readContext(ctx context.Context, i int, x, y []float32) (uint64, error) {
 	return ReadContext(ctx, s.base, s.indices[i], x, y)
 }
+
+// wholeOf returns the dataset that d is a view of.
+func wholeOf(d Dataset) Dataset {
+	switch d := d.(type) {
+	case *subset:
+		return wholeOf(d.base)
+	case interface{ viewed() *view }:
+		return wholeOf(d.viewed().base)
+	}
+	return d
+}
+
+// indexInWhole returns the index of sample i of d in wholeOf(d).
+func indexInWhole(d Dataset, i int) int {
+	switch d := d.(type) {
+	case *subset:
+		return indexInWhole(d.base, d.indices[i])
+	case *slice:
+		return indexInWhole(d.base, d.lo+i)
+	case *relabeled:
+		return indexInWhole(d.base, i)
+	}
+	return i
+}
+
+// withWhole returns the view d with another dataset in the place of wholeOf(d).
+func withWhole(d, whole Dataset) Dataset {
+	switch d := d.(type) {
+	case *subset:
+		return &subset{withWhole(d.base, whole), d.indices, d.digest}
+	case *slice:
+		return &slice{view{withWhole(d.base, whole), d.lo, d.hi}}
+	case *relabeled:
+		other := *d
+		other.base = withWhole(d.base, whole)
+		return &other
+	}
+	return whole
+}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -69,7 +68,7 @@ func TestTrainingInPlaceWithSmallCachesAndAPeerGivesTheModelOfOneProcess(t *test
 		cfg.Job, cfg.Dir, cfg.Gossip.Name = j, t.TempDir(), name
 		cfg.Threads, cfg.MinNodes, cfg.NoStandby, cfg.ExpectFor = 3, 2, true, time.Hour
 		cfg.Data.CacheDir, cfg.Data.KeepDir = t.TempDir(), t.TempDir()
-		cfg.Data.KeepBytes = parts.Of(samples).Set.Bytes() / 3
+		cfg.Data.KeepBytes = dataset.RemoteBytes(samples) / 3
 		nodes.Go(func() {
 			got, err := train.Run(ctx, cfg)
 			if err != nil || got.StateSHA256 != want.StateSHA256 {

@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/chat"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -148,7 +148,7 @@ func printParts(out *printer, train, test dataset.Dataset) error {
 		}
 		row := []any{run.Splits[i], d.Len()}
 		for c := range classes {
-			if parts.Of(d) != nil { // estimated from a sample
+			if supply.Of(d).Groups > 0 { // estimated from a sample
 				row = append(row, fmt.Sprint("~", counts[c]))
 			} else {
 				row = append(row, counts[c])

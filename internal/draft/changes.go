@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
@@ -64,7 +64,7 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	if why.Rejected && startsFrom(f.Job, f.Dir) {
 		return &ChangedError{Text: fmt.Sprintf("the job starts from the weights in %s, so it needs another run directory:\n  %s", f.Dir, f.againIn(""))}
 	}
-	if errors.As(why.Err, new(parts.PartError)) { // it names the part, and the ways to continue
+	if errors.Is(why.Err, supply.ErrBroken) { // it names the part, and the ways to continue
 		return why.Err
 	}
 	dir, _ := run.CheckpointDir(f.Job, f.Dir)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
@@ -51,7 +50,7 @@ func (r Request) openSplits(ctx context.Context, g *dataset.Guess, env dataset.E
 
 // trainedOn returns the indices of the samples that the initial weights were trained on.
 func (r Request) trainedOn(ctx context.Context, d dataset.Dataset) ([]int, error) {
-	if r.From == "" || parts.Of(d) != nil { // a table that is read in place has too many samples to list
+	if r.From == "" {
 		return nil, nil
 	}
 	return run.Loader{Env: r.Env}.TrainedOn(ctx, r.From, d)

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -116,12 +116,13 @@ func distinctShare(ctx context.Context, d dataset.Dataset, batch int) (float64, 
 	}
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	seen := map[float32]bool{}
-	samples, err := parts.Some(ctx, d, n)
+	wanted := make([]int, n)
+	for i := range wanted {
+		wanted[i] = i * (d.Len() / n)
+	}
+	samples, err := supply.Of(d).Representatives(ctx, wanted)
 	if err != nil {
 		return 0, err
-	}
-	for i := 0; parts.Of(d) == nil && i < n; i++ {
-		samples = append(samples, i*(d.Len()/n))
 	}
 	for _, i := range samples {
 		if _, err := dataset.ReadContext(ctx, d, i, x, y); err != nil {

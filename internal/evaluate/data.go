@@ -73,6 +73,9 @@ func (e *evaluation) openJobData(ctx context.Context) error {
 	s.data = run.SplitOf(t, split)
 	s.spec, _ = t.Job.Data.(dataset.Spec)
 	s.source = Data{Spec: s.spec, Split: split, Validation: t.Job.Validation}
+	if err := s.screen(ctx); err != nil {
+		return err
+	}
 	switch split {
 	case "train":
 		return nil
@@ -147,9 +150,23 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 	if err != nil {
 		return nil, err
 	}
+	open := d.openUncut
 	if d.isCut() {
-		return d.openCut(ctx, model, j, env)
+		open = d.openCut
 	}
+	s, err := open(ctx, model, j, env)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.screen(ctx); err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// openUncut opens all of the data, or a split that its files name.
+func (d Data) openUncut(ctx context.Context, model *run.Run, j *job.Job, env dataset.Env) (_ *set, err error) {
 	spec := &dataset.Other{Spec: d.Spec, Part: d.Split, Required: d.required, Directory: locate.ImageDir(cmp.Or(d.JobFile, rundir.Of(model.Path).JobFile()))}
 	if spec.Like, err = model.SampleInfo(); err != nil {
 		return nil, err
@@ -191,7 +208,7 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 	return s, nil
 }
 
-// openCut is like open, for a split that is cut from the data as a fraction. It modifies j.
+// openCut opens a split that is cut from the data as a fraction. It modifies j.
 func (d Data) openCut(ctx context.Context, model *run.Run, j *job.Job, env dataset.Env) (*set, error) {
 	j.Data, j.Validation = d.Spec, d.Validation
 	t, err := model.OpenSplits(ctx, j, env)

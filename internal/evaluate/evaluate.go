@@ -155,9 +155,6 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	if err := open(ctx); err != nil {
 		return err
 	}
-	if err := e.set.removeSkipped(ctx); err != nil {
-		return err
-	}
 	classifierErr := e.set.checkClassifier()
 	if e.Plots && classifierErr != nil {
 		return classifierErr

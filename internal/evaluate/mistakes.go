@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/cell"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -131,12 +131,8 @@ func (e *evaluation) addMistakes(ctx context.Context) error {
 
 // sources maps the ID of each sample to its file or line, and to its fields in some columns, if the dataset has them.
 func (e *evaluation) sources(ctx context.Context, columns []string) (map[uint64]string, map[uint64][]string) {
-	if rows := parts.Of(e.set.data); rows != nil {
-		ids := make([]uint64, e.set.data.Len())
-		for i := range ids {
-			ids[i] = e.set.data.ID(i)
-		}
-		return rows.Set.Origins(ids), nil
+	if origins := supply.Of(e.set.data).Origins(); origins != nil {
+		return origins, nil
 	}
 	if e.set.spec == nil {
 		return nil, nil

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -93,11 +93,9 @@ func (m model) Training(ctx context.Context, visit func(x, label []float32)) err
 	for i := range n {
 		m.samples[i] = i * among / n
 	}
-	if parts.Of(all) != nil {
-		var err error
-		if m.samples, err = parts.Some(ctx, all, n); err != nil {
-			return err
-		}
+	var err error
+	if m.samples, err = supply.Of(all).Representatives(ctx, m.samples); err != nil {
+		return err
 	}
 	return m.Samples(ctx, visit)
 }

@@ -2,13 +2,11 @@ package evaluate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
-	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
@@ -75,8 +73,11 @@ func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error
 	}
 	if !known.Covers(own.Scheme) {
 		s.warn(uncovered)
+	} else if n := known.Uncertain(own); n > 0 {
+		const text = "it is unknown whether the model was trained on %d of these samples: %s"
+		s.notes = append(s.notes, dataset.Note{Text: fmt.Sprintf(text, n, ledger.WhyUncertain)})
 	}
-	return known.Trained(own.Keys), nil
+	return known.Trained(own), nil
 }
 
 // countTrained counts the samples that the model was trained on in s.trained, and warns of them.
@@ -108,25 +109,16 @@ func (s *set) removeTrained(ctx context.Context, known *ledger.Ledger) error {
 	return nil
 }
 
-// removeSkipped removes the invalid rows of a table that is read in place, which show only when they are read.
-func (s *set) removeSkipped(ctx context.Context) error {
-	if rows := parts.Of(s.data); rows == nil || !rows.Set.Skips() {
-		return nil
-	}
-	all := s.data.Len()
-	valid, err := parts.Valid(ctx, s.data, split.Permutation(0, 0, all))
-	switch {
-	case err != nil:
+// screen removes the samples that turn out to be skipped when they are read, and adds the notes from reading them.
+func (s *set) screen(ctx context.Context) error {
+	found, err := supply.Of(s.data).Screen(ctx)
+	if err != nil {
 		return run.DataError{Err: err}
-	case len(valid) == 0:
-		return run.DataError{Err: errors.New("all rows of this split are invalid")}
-	case len(valid) < all:
-		s.warn("%d of %d rows are invalid, and are not scored", all-len(valid), all)
 	}
-	s.data = dataset.Filter(s.data, func(i int) bool {
-		_, isValid := slices.BinarySearch(valid, i)
-		return isValid
-	})
+	s.notes = append(s.notes, found.Notes...)
+	if found.Skipped != nil {
+		s.data = dataset.Filter(s.data, func(i int) bool { return !found.Skipped[i] })
+	}
 	return nil
 }
 

@@ -167,7 +167,7 @@ func (l Loader) unchanged(ctx context.Context, run *Run, j *job.Job, start *chec
 	if err != nil {
 		return nil, err
 	}
-	t.InPlace.Require(step.RowGroupsOf(run.Snapshot))
+	t.Supply.Versions.Require(step.RowGroupsOf(run.Snapshot))
 	same := t.Trajectory == run.Snapshot.Trajectory
 	if data != "" {
 		same = data == t.DataUse().Fingerprint

@@ -63,14 +63,17 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 	if t.HeldOut() == nil {
 		return t, own, nil
 	}
-	if own.InheritedSpans != nil && own.Source != "" {
-		l.notify("rows are recognized by their parts: if rows that %s was trained on have been written to new parts, "+
-			"the scores of this run may include them", source)
+	held, err := dataset.KeysOf(ctx, t.HeldOut())
+	if err != nil {
+		return nil, nil, DataError{Err: err}
+	}
+	if n := own.Uncertain(held); n > 0 && !own.Partial {
+		l.notify("it is unknown whether %s was trained on %d validation samples: %s", source, n, ledger.WhyUncertain)
 	}
 	if own.Partial {
 		l.notify("warning: %s may have been trained on some validation samples of this run, so their scores may be too optimistic", source)
 	}
-	fewer, err := t.Without(own.Trained(own.HeldOut[:t.HeldOut().Len()]))
+	fewer, err := t.Without(own.Trained(held))
 	if err != nil {
 		return nil, nil, &ConfigError{Err: err}
 	}

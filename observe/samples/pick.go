@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -28,13 +28,9 @@ func scatter(all, n int) []int {
 	return indices
 }
 
-// readable is like scatter for a dataset. Of a table that is read in place, it returns only valid rows, and none that
-// this node would download for them alone.
+// readable is like scatter for a dataset, which may replace samples that are costly to read.
 func readable(ctx context.Context, data dataset.Dataset, n int) ([]int, error) {
-	if parts.Of(data) == nil {
-		return scatter(data.Len(), n), nil
-	}
-	indices, err := parts.Some(ctx, data, n)
+	indices, err := supply.Of(data).Representatives(ctx, scatter(data.Len(), n))
 	slices.Sort(indices)
 	return indices, err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,8 +18,8 @@ import (
 )
 
 // A cache keeps the records of row groups in a directory, which processes may share. A file has the digest of a row
-// group, and then its records by position. The held-out records also have a small file of their own, which stays when
-// the other is evicted.
+// group, its records by position, and its [review]. The held-out records also have a small file of their own, which
+// stays when the other is evicted.
 //
 // Files are not flushed to the disk, since each record has a checksum.
 type cache struct {
@@ -132,6 +133,17 @@ func (c *cache) read(name string, off int64, dst []byte) (record.Key, error) {
 	defer c.mu.Unlock()
 	c.entryOf(name).read += int64(len(dst))
 	return record.Key(binary.LittleEndian.Uint64(digest[:])), err
+}
+
+// readRest returns what follows some bytes of records in a file.
+func (c *cache) readRest(name string, off int64) ([]byte, error) {
+	const mostBytes = 64 << 20
+	f, err := files.Open(filepath.Join(c.dir, name))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // only read from
+	return io.ReadAll(io.NewSectionReader(f, digestSize+off, mostBytes))
 }
 
 // put stores a file, and evicts others to stay within the limit.

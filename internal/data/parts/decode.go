@@ -19,14 +19,23 @@ import (
 	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
-// A record holds y and the compact form of x as little-endian float32, and then their CRC-32C. The checksum also
-// covers the ID of the sample and the digest of its row group. The record of a skipped row begins with a NaN.
+// A record holds y, the compact form of x and any weight as little-endian float32, and then their CRC-32C. The checksum
+// also covers the ID of the sample and the digest of its row group.
 
-const skippedMark = 0x7fc00000
+// The record of a skipped row begins with a mark, which is a NaN.
+const (
+	invalidMark    = 0x7fc00000
+	unselectedMark = 0x7fc00001 // where leaves the row out
+)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func isSkipped(rec []byte) bool { return binary.LittleEndian.Uint32(rec) == skippedMark }
+func markOf(rec []byte) uint32  { return binary.LittleEndian.Uint32(rec) }
+func isSkipped(rec []byte) bool { return markOf(rec) == invalidMark || markOf(rec) == unselectedMark }
+
+func weightOf(rec []byte) float32 {
+	return math.Float32frombits(binary.LittleEndian.Uint32(rec[len(rec)-8:]))
+}
 
 func checksum(rec []byte, id int, digest record.Key) uint32 {
 	return crc32.Update(uint32(id)^uint32(digest)^uint32(digest>>32), castagnoli, rec[:len(rec)-4])
@@ -48,11 +57,12 @@ type workspace struct{ download, records []byte }
 
 // reserve makes room for records of some size.
 func (w *workspace) reserve(size int) error {
+	const reviewRoom = 16 << 10 // so that appending a review seldom copies the records
 	if cap(w.records) < size {
 		if err := buffer.Check(int64(size)); err != nil {
 			return fmt.Errorf("%w (write the table with smaller row groups)", err)
 		}
-		w.records = pages.Make[byte](size) // they are written in random order
+		w.records = pages.Make[byte](size + reviewRoom) // they are written in random order
 	}
 	w.records = w.records[:size]
 	return nil
@@ -68,13 +78,15 @@ type decoder struct {
 	line      int   // of the first row
 	written   []bool
 
-	skipped map[int]bool // by row
-	cause   error        // of the first skipped row
+	warnings tabular.Warnings
+	skipped  map[int]bool // by row
+	cause    error        // of the first skipped row
 }
 
-// decode fills records with those of a row group.
-func (s *Set) decode(ctx context.Context, g *group, from *download, records []byte) (record.Key, error) {
-	d := &decoder{Set: s, group: g, digest: from.digest(), records: records, positions: g.positions(), line: g.line()}
+// decode fills w.records with those of a row group, and appends its review.
+func (s *Set) decode(ctx context.Context, g *group, from *download, w *workspace) (record.Key, error) {
+	d := &decoder{Set: s, group: g, digest: from.digest(), records: w.records, warnings: tabular.Warnings{}}
+	d.positions, d.line = g.positions(), g.line()
 	d.written, d.skipped = make([]bool, g.rows), map[int]bool{}
 	var invalid error
 	err := from.footer.Read(ctx, g.number, from.columns, nil, func(t *reader.Table) error {
@@ -92,7 +104,9 @@ func (s *Set) decode(ctx context.Context, g *group, from *download, records []by
 	if err := d.markSkipped(); err != nil {
 		return 0, PartError{err}
 	}
-	return d.digest, nil
+	text, err := review{Tallies: d.warnings.List()}.encode()
+	w.records = append(w.records, text...)
+	return d.digest, err
 }
 
 // add encodes some rows.
@@ -108,8 +122,10 @@ func (d *decoder) add(ctx context.Context, t *reader.Table) error {
 		return nil
 	}
 	rowOf := func(i int) int { return t.Line(i) - d.line }
-	recordOf := func(row int) []byte { return d.records[d.positions[row]*d.recordSize:][:d.recordSize] }
 	rows := source.Join([]source.Named{{Table: t, Path: d.table.pathOf(d.group.part), Name: d.group.part.Name}})
+	if err := d.restrict(ctx, rows, rowOf); err != nil || len(rows.Train) == 0 {
+		return err
+	}
 	options := d.coding.Options
 	options.Given.Targets = d.coding.Targets()
 	coder, err := tabular.GivenCoder(ctx, rows, options)
@@ -118,24 +134,57 @@ func (d *decoder) add(ctx context.Context, t *reader.Table) error {
 	}
 	return coder.Encode(ctx, rows.Train, tabular.Output{
 		Compact: true,
-		Ahead:   func(i int) []byte { return recordOf(rowOf(i)) },
+		Ahead:   func(i int) []byte { return d.recordOf(rowOf(i)) },
 		Sample: func(i int, s *tabular.Sample) error {
 			row := rowOf(i)
-			floats.AppendFloat32s(floats.AppendFloat32s(recordOf(row)[:0], s.Y), s.X)
-			d.seal(row)
-			for _, w := range s.Warnings {
-				d.warn(t.Line(i), w)
+			rec := floats.AppendFloat32s(floats.AppendFloat32s(d.recordOf(row)[:0], s.Y), s.X)
+			if d.HasWeights() {
+				binary.LittleEndian.AppendUint32(rec, math.Float32bits(s.Weight))
 			}
+			d.seal(row)
+			d.warnings.Add(d.group.first+row, s.Warnings)
 			return nil
 		},
 		Invalid: func(i int, err error) error { return d.skip(t.Line(i), err) },
 	})
 }
 
+// restrict removes the rows that where does not select, and writes their records.
+func (d *decoder) restrict(ctx context.Context, rows *source.Records, rowOf func(i int) int) error {
+	if d.filter == nil {
+		return nil
+	}
+	all := len(rows.Train)
+	const lenient = true // the conditions were checked when the table was opened
+	if err := rows.Restrict(ctx, d.filter, lenient); err != nil {
+		return err
+	}
+	selected := rows.Train
+	for i := range all {
+		if len(selected) > 0 && selected[0] == i {
+			selected = selected[1:]
+		} else {
+			d.mark(rowOf(i), unselectedMark)
+		}
+	}
+	return nil
+}
+
+func (d *decoder) recordOf(row int) []byte {
+	return d.records[d.positions[row]*d.recordSize:][:d.recordSize]
+}
+
+// mark writes the record of a skipped row.
+func (d *decoder) mark(row int, mark uint32) {
+	rec := d.recordOf(row)
+	clear(rec)
+	binary.LittleEndian.PutUint32(rec, mark)
+	d.seal(row)
+}
+
 // seal completes the record of a row.
 func (d *decoder) seal(row int) {
-	position := d.positions[row]
-	rec := d.records[position*d.recordSize:][:d.recordSize]
+	rec, position := d.recordOf(row), d.positions[row]
 	binary.LittleEndian.PutUint32(rec[len(rec)-4:], checksum(rec, d.group.first+position, d.digest))
 	d.written[row] = true
 }
@@ -157,7 +206,7 @@ func (d *decoder) skip(line int, cause error) error {
 
 // markSkipped writes the records of the rows that gave no sample.
 func (d *decoder) markSkipped() error {
-	for row, position := range d.positions {
+	for row := range d.positions {
 		if d.written[row] {
 			continue
 		}
@@ -166,10 +215,7 @@ func (d *decoder) markSkipped() error {
 				return err
 			}
 		}
-		rec := d.records[position*d.recordSize:][:d.recordSize]
-		clear(rec)
-		binary.LittleEndian.PutUint32(rec, skippedMark)
-		d.seal(row)
+		d.mark(row, invalidMark)
 	}
 	// Each warning is for at least twice as many rows as the last, so that a table with many row groups gets few.
 	n := int64(len(d.skipped))
@@ -180,20 +226,9 @@ func (d *decoder) markSkipped() error {
 	return nil
 }
 
-// warn reports the first category of each column that the preprocessing does not know.
-func (d *decoder) warn(line int, w column.Warning) {
-	if w.Kind != column.UnseenCategory {
-		return
-	}
-	if d.isFirstWarning(w.Column) {
-		const text = "column %s: categories that the preprocessing was not fitted to, such as %q in %s:%d, are encoded " +
-			"as all zeros (to learn all of them, list the column in ids)"
-		d.log.Warn(fmt.Sprintf(text, w.Column, w.Value, d.group.part.Name, line))
-	}
-}
-
 // usedColumns returns the columns of the table that the samples are made from.
 func (s *Set) usedColumns() []string {
 	used := tabular.Columns(s.Binding.Columns, s.coding.Options)
-	return slices.DeleteFunc(slices.Clone(s.Binding.Columns), func(name string) bool { return !used[name] })
+	isUnused := func(name string) bool { return !used[name] && !s.filter.Reads(name) }
+	return slices.DeleteFunc(slices.Clone(s.Binding.Columns), isUnused)
 }

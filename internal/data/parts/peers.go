@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
 // Nodes ask each other for records by a name and the position of the first. The answer is the digest of the row group,
@@ -20,19 +21,14 @@ type Peers interface {
 	Part(ctx context.Context, name string, off int64, dst []byte, check func(n int) error) (int, error)
 }
 
-// A Lender is like [Peers], but fails at once if no other node has an answer.
-type Lender func(ctx context.Context, name string, off int64, dst []byte, check func(n int) error) error
-
-// BorrowFrom makes the set ask other nodes for held-out records before it downloads their row group, of which they are
-// a small part.
-func (s *Set) BorrowFrom(l Lender) {
+// BorrowFrom implements [supply.Cache].
+func (s *Set) BorrowFrom(l supply.Lender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lender = l
 }
 
-// BorrowTestRows puts the held-out records of the test set into the cache, as far as the [Lender] has them. The error
-// is fs.ErrNotExist if some are still missing.
+// BorrowTestRows implements [supply.Cache].
 func (s *Set) BorrowTestRows(ctx context.Context) (missing error) {
 	var w workspace
 	for i := 0; s.Test != nil && i < len(s.Test.stretches); i++ {
@@ -86,7 +82,9 @@ func (s *Set) borrow(ctx context.Context, group int, w *workspace) (record.Key, 
 }
 
 // copy fills w.records with the first rows of a row group.
-func (s *Set) copy(ctx context.Context, kind string, group, rows int, w *workspace, get Lender) (record.Key, error) {
+func (s *Set) copy(
+	ctx context.Context, kind string, group, rows int, w *workspace, get supply.Lender,
+) (record.Key, error) {
 	const requestBytes, nameBytes = 1 << 20, 200
 	if err := w.reserve(rows * s.recordSize); err != nil {
 		return 0, err
@@ -142,13 +140,4 @@ func (s *Set) Answer(ctx context.Context, name string, position int64, dst []byt
 	}
 	binary.LittleEndian.PutUint64(dst, uint64(digest))
 	return err
-}
-
-// Unserved returns the error of the first part that was changed or corrupt when another node asked for its rows, or
-// nil. s may be nil.
-func (s *Set) Unserved() error {
-	if s == nil || s.unserved.Load() == nil {
-		return nil
-	}
-	return *s.unserved.Load()
 }

@@ -1,7 +1,6 @@
 package parts
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -143,21 +142,19 @@ func (r *Rows) ID(i int) uint64 {
 	return uint64(r.Set.groups[s.group].first + s.position)
 }
 
-// Key returns the key of sample i. It is the same in every table that has the sample's part.
-func (r *Rows) Key(i int) record.Key {
-	s := r.from(i)
-	return r.Set.groups[s.group].key() + record.Key(s.position)
-}
-
-// Scheme is that of the keys.
-const Scheme record.Scheme = "table: rows of parts"
-
 // Spans returns the keys of all row groups, and which of them are for training.
 func (s *Set) Spans() (all []record.Span) {
 	for i, g := range s.groups {
-		all = append(all, record.Span{First: g.key(), Len: g.rows, Held: s.held[i]})
+		all = append(all, record.Span{
+			First: g.key(), Len: g.rows, Held: s.held[i], Content: g.part.Content, Where: s.coding.Where,
+		})
 	}
 	return all
+}
+
+// groupOf returns the row group of a sample ID, or of a row of the table.
+func (s *Set) groupOf(id int) int {
+	return sort.Search(len(s.groups)-1, func(k int) bool { return s.groups[k+1].first > id })
 }
 
 // Origins returns the part and the row number of the samples with some IDs, as in part-3.parquet:12.
@@ -165,7 +162,7 @@ func (s *Set) Origins(ids []uint64) map[uint64]string {
 	origins, current := map[uint64]string{}, -1
 	var rows []int // by position
 	for _, id := range slices.Sorted(slices.Values(ids)) {
-		i := sort.Search(len(s.groups)-1, func(k int) bool { return uint64(s.groups[k+1].first) > id })
+		i := s.groupOf(int(id))
 		g := &s.groups[i]
 		if i != current {
 			current, rows = i, make([]int, g.rows)
@@ -184,83 +181,4 @@ func (r *Rows) Groups() (starts []int) {
 		starts = append(starts, s.start)
 	}
 	return starts
-}
-
-// A View is a dataset whose samples may be [Rows].
-type View interface {
-	// InPlace returns the rows that hold sample i and its index in them, or nil.
-	InPlace(i int) (*Rows, int)
-}
-
-// Of returns the rows that a dataset is a view of, or nil if it is not read in place.
-func Of(dataset any) *Rows {
-	if v, ok := dataset.(View); ok {
-		rows, _ := v.InPlace(0)
-		return rows
-	}
-	return nil
-}
-
-// sized is a dataset for which Of does not return nil.
-type sized interface{ Len() int }
-
-// Some returns up to n samples of a dataset that represent it, and are not skipped. Of a training set, it returns only
-// samples from the row groups that the preprocessing was fitted to, so that no others are downloaded. Any prefix of the
-// result is spread over the dataset too. The result is nil unless the dataset is read in place.
-func Some(ctx context.Context, dataset sized, n int) ([]int, error) {
-	r := Of(dataset)
-	if r == nil {
-		return nil, nil
-	}
-	var candidates []stretch // with start as an index in the dataset
-	total := 0
-	for _, s := range r.stretches {
-		_, isSampled := r.Set.groups[s.group].part.Sampled[r.Set.groups[s.group].number]
-		lo, hi := firstFrom(dataset, s.start), firstFrom(dataset, s.start+s.n)
-		if isHeld := s.position < r.Set.held[s.group]; lo < hi && (isSampled || isHeld) {
-			candidates, total = append(candidates, stretch{start: lo, n: hi - lo}), total+hi-lo
-		}
-	}
-	if candidates == nil {
-		candidates, total = []stretch{{n: dataset.Len()}}, dataset.Len()
-	}
-	var some []int
-	for _, s := range candidates {
-		share := min(int64(s.n), (int64(s.n)*int64(n)+int64(total)-1)/int64(total))
-		some = append(some, split.Permutation(0, s.start, int(share))...)
-	}
-	some, err := Valid(ctx, dataset, some)
-	const block = 64 // samples that stay together, so that they are read together
-	blocks := slices.Collect(slices.Chunk(some, max(1, min(block, len(some)/block))))
-	split.Shuffle(1, blocks)
-	return slices.Concat(blocks...)[:min(n, len(some))], err
-}
-
-// firstFrom returns the first sample of a dataset whose index in its rows is at least i.
-func firstFrom(dataset sized, i int) int {
-	return sort.Search(dataset.Len(), func(k int) bool {
-		_, at := dataset.(View).InPlace(k)
-		return at >= i
-	})
-}
-
-// Valid removes the samples whose rows are skipped from some samples of a dataset.
-func Valid(ctx context.Context, dataset any, samples []int) ([]int, error) {
-	if r := Of(dataset); r == nil || !r.Set.Skips() {
-		return samples, nil
-	}
-	const together = 1 << 14
-	var b Batch
-	valid := samples[:0]
-	for some := range slices.Chunk(samples, together) {
-		if _, err := b.Load(ctx, dataset, some); err != nil {
-			return nil, err
-		}
-		for _, i := range some {
-			if rows, at := dataset.(View).InPlace(i); !isSkipped(b.record(rows, at)) {
-				valid = append(valid, i)
-			}
-		}
-	}
-	return valid, nil
 }

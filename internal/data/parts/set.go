@@ -3,7 +3,6 @@ package parts
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/schema"
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -29,6 +31,10 @@ type Coding struct {
 	Target  int                          // the length of y
 	Skip    bool                         // invalid rows are skipped
 	Key     string                       // differs between codings with different results; a part of file names
+	Where   string                       // as in the job
+
+	Inherited bool              // the features are those of an earlier run
+	Warned    []tabular.Subject // what the user was warned of when the table was opened
 }
 
 // Config describes a [Set].
@@ -39,6 +45,9 @@ type Config struct {
 	Coding  Coding
 	Splits  Splits
 	Order   Order
+
+	Bound      []byte  // see [supply.Layout.Binding]
+	Unselected float64 // see [supply.Layout]
 
 	CacheDir   string
 	CacheBytes int64 // 0 is most of the free space
@@ -52,7 +61,8 @@ type Set struct {
 	Order       Order
 	Train, Test *Rows // Test may be nil
 
-	bound  []byte // Binding as JSON
+	layout supply.Layout
+	filter schema.Filter
 	table  *Table
 	peers  Peers
 	coding Coding
@@ -60,6 +70,9 @@ type Set struct {
 	held   []int // the positions of each row group that are not for training
 	cache  *cache
 	log    *slog.Logger
+
+	represents []bool // see representativeGroups
+	reviews    reviews
 
 	recordSize    int
 	compact       int // the length of x in a record
@@ -75,11 +88,11 @@ type Set struct {
 
 	mu     sync.Mutex
 	loads  map[string]*load // by the name of the file
-	lender Lender
+	lender supply.Lender
 
 	required  []uint64                  // see Require
 	rewritten sync.Map                  // the version of the last download from each *Part
-	unserved  atomic.Pointer[PartError] // see Unserved
+	unserved  atomic.Pointer[PartError] // see supply.Activity
 
 	work        atomic.Uint64
 	skippedRows atomic.Int64
@@ -107,9 +120,12 @@ func NewSet(c Config) (*Set, error) {
 		log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
 	}
 	s.recordSize = 4 * (c.Coding.Target + s.compact + 1)
+	if s.HasWeights() {
+		s.recordSize += 4
+	}
 	err := s.split(c.Splits)
 	if err == nil {
-		s.bound, err = json.Marshal(c.Binding)
+		s.filter, err = schema.ParseFilter(c.Coding.Where)
 	}
 	if err == nil {
 		s.cache, err = openCache(c.CacheDir, c.CacheBytes)
@@ -117,8 +133,26 @@ func NewSet(c Config) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.layout, s.represents = s.layoutOf(c), s.representativeGroups()
+	s.reviews = reviews{added: make([]atomic.Bool, len(s.groups)), warnings: tabular.Warnings{}}
+	for _, subject := range c.Coding.Warned {
+		s.warned.Store(subject, true)
+	}
 	s.life, s.stop = context.WithCancel(context.Background())
 	return s, nil
+}
+
+// layoutOf returns the layout that all splits share.
+func (s *Set) layoutOf(c Config) supply.Layout {
+	l := supply.Layout{
+		Groups: len(s.groups), Order: supply.Order(c.Order), Unselected: c.Unselected,
+		DrawsValidation: c.Binding.Len(split.Validation) == 0,
+		Binding:         c.Bound, Digest: c.Binding.Fingerprint(), Spans: s.Spans(),
+	}
+	for _, p := range c.Binding.Parts {
+		l.Files = append(l.Files, p.Name)
+	}
+	return l
 }
 
 // Hold counts a user of the set, until release is called. The last release ends the loads and closes also, unless that
@@ -140,34 +174,21 @@ func (s *Set) Hold(also io.Closer) (release func() error) {
 	})
 }
 
-// Skips reports whether the job skips invalid rows, so that reads may return [ErrSkipped].
-func (s *Set) Skips() bool { return s.coding.Skip || s.coding.Options.Missing == "drop" }
-
-// NumGroups returns the number of row groups, which is 0 for a nil set.
-func (s *Set) NumGroups() int {
-	if s == nil {
-		return 0
-	}
-	return len(s.groups)
+// skips reports whether reads may return [supply.ErrSkipped].
+func (s *Set) skips() bool {
+	return s.coding.Skip || s.coding.Options.Missing == "drop" || s.filter != nil
 }
 
-// Bound returns the value of [Options.Bound] that opens the same parts again. It is nil for a nil set.
-func (s *Set) Bound() []byte {
-	if s == nil {
-		return nil
-	}
-	return s.bound
-}
+// evaluates reports whether the table is other data for a trained model.
+func (s *Set) evaluates() bool { return s.coding.Options.Given.Evaluation }
 
-// Require makes reads fail unless their row groups have the digests that a run has stored, of which 0 is unknown. It
-// must be called before the set is used concurrently. s may be nil.
-func (s *Set) Require(digests []uint64) {
-	if s != nil {
-		s.required = digests
-	}
-}
+// HasWeights reports whether the samples have weights.
+func (s *Set) HasWeights() bool { return s.coding.Options.SampleWeight != "" }
 
-// Changed returns the error for a row group whose digest is not the one that it had before.
+// Require implements [supply.Versions].
+func (s *Set) Require(digests []uint64) { s.required = digests }
+
+// Changed implements [supply.Versions].
 func (s *Set) Changed(group int) error {
 	g := &s.groups[group]
 	path := g.part.Name
@@ -177,36 +198,21 @@ func (s *Set) Changed(group int) error {
 	return changed(path, fmt.Sprintf("has changed in row group %d", g.number+1))
 }
 
-// Work returns a number that grows while row groups are being loaded.
-func (s *Set) Work() uint64 { return s.work.Load() }
-
-// IsLoading reports whether row groups are being loaded. s may be nil.
-func (s *Set) IsLoading() bool {
-	if s == nil {
-		return false
-	}
+// Activity implements [supply.Cache].
+func (s *Set) Activity() supply.Activity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.loads) > 0
-}
-
-// Waiting says why a row group cannot be loaded at the moment. It returns "" if all loads make progress, or if s
-// is nil.
-func (s *Set) Waiting() string {
-	if s == nil {
-		return ""
+	a := supply.Activity{Work: s.work.Load(), Loading: len(s.loads) > 0}
+	if broken := s.unserved.Load(); broken != nil {
+		a.Unserved = *broken
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	first := ""
 	for _, l := range s.loads {
 		if err := l.failure.Load(); err != nil {
-			if text := fmt.Sprintf("%v: %v", &s.groups[l.group], *err); first == "" || text < first {
-				first = text
-			}
+			text := fmt.Sprintf("%v: %v", &s.groups[l.group], *err)
+			a.Waiting = min(cmp.Or(a.Waiting, text), text)
 		}
 	}
-	return first
+	return a
 }
 
 // fileOf returns the name of the file with all records of a row group, or with its held-out records.
@@ -274,6 +280,9 @@ func (s *Set) readCached(at stretch, dst []byte) (record.Key, error) {
 	digest, err := s.cache.read(name, int64(at.position)*int64(s.recordSize), dst)
 	if err == nil {
 		err = s.verify(at, dst, digest)
+	}
+	if err == nil {
+		err = s.readReview(name, at.group)
 	}
 	if err == nil {
 		return digest, nil
@@ -405,7 +414,7 @@ func (s *Set) decodeGroup(l *load, w *workspace) (digest record.Key, version str
 				s.log.Info("no longer waiting for data")
 			}
 			l.failure.Store(nil)
-			digest, err = s.decode(s.life, g, d, w.records)
+			digest, err = s.decode(s.life, g, d, w)
 			return digest, d.version, err
 		case isFinal(err) || s.life.Err() != nil:
 			return 0, "", err
@@ -418,9 +427,9 @@ func (s *Set) decodeGroup(l *load, w *workspace) (digest record.Key, version str
 	}
 }
 
-// LoadSample puts the row groups of the sample into the cache, while their bytes are in memory.
+// LoadSample puts the representative row groups into the cache, while their bytes are in memory.
 func (s *Set) LoadSample(ctx context.Context) error {
-	return s.loadEach(ctx, func(g *group) bool { return g.part.Sampled[g.number] != 0 })
+	return s.loadEach(ctx, func(group int) bool { return s.represents[group] })
 }
 
 // LoadAll puts all row groups into the cache, so that the set no longer needs its table or its peers. It fails at once
@@ -429,13 +438,13 @@ func (s *Set) LoadAll(ctx context.Context) error {
 	if need := s.Bytes(); need > s.cache.limit {
 		return fmt.Errorf("the cache has room for %d of %d bytes", s.cache.limit, need)
 	}
-	return s.loadEach(ctx, func(*group) bool { return true })
+	return s.loadEach(ctx, func(int) bool { return true })
 }
 
-func (s *Set) loadEach(ctx context.Context, wanted func(*group) bool) error {
+func (s *Set) loadEach(ctx context.Context, wanted func(group int) bool) error {
 	rec := make([]byte, s.recordSize)
 	for i := range s.groups {
-		if g := &s.groups[i]; wanted(g) {
+		if g := &s.groups[i]; wanted(i) {
 			if _, err := s.read(ctx, stretch{n: 1, group: i, position: g.rows - 1}, rec); err != nil {
 				return err
 			}

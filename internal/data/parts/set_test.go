@@ -75,15 +75,15 @@ func newSet(t *testing.T, c Config) (s *Set, release func() error) {
 	return s, release
 }
 
-// whole is a dataset of all samples of some rows.
-type whole struct{ *Rows }
-
-func (w whole) InPlace(i int) (*Rows, int) { return w.Rows, i }
+// all returns the view of all samples.
+func (r *Rows) all() View { return View{r, r.n, func(i int) int { return i }} }
 
 // checkSample reads a sample, whose target must be the number of the row at its position.
-func checkSample(ctx context.Context, r *Rows, i int) error {
+func checkSample(ctx context.Context, r *Rows, i int) error { return checkSampleIn(ctx, nil, r, i) }
+
+func checkSampleIn(ctx context.Context, b *Batch, r *Rows, i int) error {
 	x, y := make([]float32, r.Set.compact), make([]float32, 1)
-	if _, err := r.Read(ctx, i, x, y); err != nil {
+	if _, err := r.Read(ctx, b, i, x, y); err != nil {
 		return err
 	}
 	at := r.from(i)
@@ -96,14 +96,14 @@ func checkSample(ctx context.Context, r *Rows, i int) error {
 
 // checkRandomSamples reads samples of all splits in the ways of training: ahead, in batches, and one by one.
 func checkRandomSamples(ctx context.Context, s *Set, random *rand.Rand) error {
-	var b Batch
+	batches := map[*Rows]*Batch{s.Train: s.Train.all().NewBatch(), s.Test: s.Test.all().NewBatch()}
 	for range 12 {
 		r := []*Rows{s.Train, s.Train, s.Test}[random.IntN(3)]
 		ahead, samples := random.IntN(r.Len()), random.Perm(r.Len())[:3]
-		ReadAhead(whole{r}, ahead, ahead+1)
-		batch, err := b.Load(ctx, whole{r}, samples)
+		r.all().ReadAhead(ahead, ahead+1)
+		_, err := batches[r].Load(ctx, samples)
 		for i := 0; i < len(samples) && err == nil; i++ {
-			err = checkSample(batch, r, samples[i])
+			err = checkSampleIn(ctx, batches[r], r, samples[i])
 		}
 		if err := errors.Join(err, checkSample(ctx, r, random.IntN(r.Len()))); err != nil {
 			return err
@@ -156,12 +156,11 @@ func TestConcurrentReadersLoadEachRowGroupOnce(t *testing.T) {
 	close(store.open)
 	s, _ := newSet(t, c)
 	together(t, func(random *rand.Rand) error {
-		var b Batch
-		_, err := b.Load(t.Context(), whole{s.Train}, random.Perm(s.Train.Len()-s.Train.HeldOut))
+		_, err := s.Train.all().NewBatch().Load(t.Context(), random.Perm(s.Train.Len()-s.Train.HeldOut))
 		return err
 	})
-	if n := int(store.requests.Load()); n != s.NumGroups() {
-		t.Errorf("%d requests for %d row groups", n, s.NumGroups())
+	if n := int(store.requests.Load()); n != len(s.groups) {
+		t.Errorf("%d requests for %d row groups", n, len(s.groups))
 	}
 }
 
@@ -175,8 +174,8 @@ func TestALoadOutlastsTheReaderThatStartedIt(t *testing.T) {
 	go func() { first <- checkSample(ctx, s.Train, 0) }()
 	<-store.asked
 	cancel()
-	if err := <-first; !errors.Is(err, context.Canceled) || !s.IsLoading() {
-		t.Errorf("the cancelled read returns %v; the load continues: %v", err, s.IsLoading())
+	if err := <-first; !errors.Is(err, context.Canceled) || !s.Activity().Loading {
+		t.Errorf("the cancelled read returns %v; the load continues: %v", err, s.Activity().Loading)
 	}
 	close(store.open)
 	together(t, func(*rand.Rand) error { return checkSample(t.Context(), s.Train, 1) })
@@ -200,7 +199,7 @@ func TestTheLastReleaseEndsAllLoadsAndReads(t *testing.T) {
 	}
 	<-store.asked
 	must(t, release())
-	if s.IsLoading() {
+	if s.Activity().Loading {
 		t.Error("a load outlasts the release")
 	}
 	readers.Wait()

@@ -15,6 +15,10 @@ type List struct {
 	Kin    Kin
 	Series []Key // identifies the time series of each row; nil unless a table holds several
 	Times  []Key // the rank of each row's time, from 1; nil unless a table is split by time
+
+	// For the scheme Positions. They are not stored.
+	Contents []Key  // the [Span.Content] of each row
+	Where    string // as in [Span]
 }
 
 // A Layout gives the lengths of the parts that follow the keys in an encoded List.

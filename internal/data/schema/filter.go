@@ -60,6 +60,14 @@ func (f Filter) Rejects(column, value string) bool {
 	})
 }
 
+// Reads reports whether the filter has a condition on a column, or on a key in it.
+func (f Filter) Reads(column string) bool {
+	return f.Names(column) || slices.ContainsFunc(f, func(c Condition) bool {
+		dot := strings.LastIndex(c.Field, ".")
+		return dot > 0 && match.SameColumn(c.Field[:dot], column)
+	})
+}
+
 // In binds the filter to the columns of a table, and records the filter's fields in usage. If lenient is set, the
 // filter was written for another table, and a condition on a missing column is dropped with a note instead of being an
 // error.

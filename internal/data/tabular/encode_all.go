@@ -14,7 +14,11 @@ import (
 // Columns returns those columns of a header that a [GivenCoder] reads.
 func Columns(header []string, o Options) map[string]bool {
 	used, find := map[string]bool{}, match.NewHeader(header)
-	for _, name := range slices.Concat(Fields(o.Given.Features), o.TargetNames()) {
+	names := slices.Concat(Fields(o.Given.Features), o.TargetNames())
+	if o.SampleWeight != "" {
+		names = append(names, o.SampleWeight)
+	}
+	for _, name := range names {
 		if at := find.Find(name); at >= 0 {
 			used[header[at]] = true
 		}
@@ -61,7 +65,35 @@ func withGiven(ctx context.Context, t *source.Records, o Options) (*Fitted, erro
 		}
 	}
 	r.labels = make([]*column.Survey, len(r.TargetNames()))
-	return r, r.findTarget(ctx)
+	weights := r.SampleWeight
+	r.SampleWeight = "" // findTarget would need a survey of them
+	if err := r.findTarget(ctx); err != nil || weights == "" {
+		return r, err
+	}
+	return r, r.findWeights(weights)
+}
+
+// findWeights reads a column as the sample weights: as Booleans if its first value is one, and otherwise as numbers.
+func (r *Fitted) findWeights(name string) error {
+	places, err := match.Columns(r.Header, false, name)
+	if err != nil {
+		return err
+	}
+	read := &column.Reading{Comma: r.Decimal == "comma", NA: r.marksOf(name)}
+	r.target.weight = &labelColumn{name: name, at: places[0], number: &Column{Name: name, Scale: 1, Read: read}}
+	for _, row := range r.Train {
+		fields, err := r.Fields(row, nil)
+		if err != nil {
+			return err
+		}
+		if field := column.Trim(fields[places[0]]); !column.IsMissing(field) {
+			_, isTruth := column.ParseTruth(field)
+			_, isNumber := column.Parse(field)
+			read.Truth = isTruth && !isNumber
+			break
+		}
+	}
+	return nil
 }
 
 // TargetCounts describes the targets of the training rows.
@@ -85,4 +117,26 @@ func (r *Fitted) CountTargets(ctx context.Context, classes int) (c TargetCounts,
 		return nil
 	})
 	return c, err
+}
+
+// ReportChanges warns as [Fitted.Write] does of training rows that are unlike those of the given features. It returns
+// the subjects of these warnings. It does nothing unless features are given.
+func (r *Fitted) ReportChanges(ctx context.Context) (subjects []Subject, _ error) {
+	if r.Given.Features == nil {
+		return nil, nil
+	}
+	found := Warnings{}
+	err := r.coder().Encode(ctx, source.InFileOrder(r.Train), Output{
+		Compact: true,
+		Sample: func(row int, s *Sample) error {
+			found.Add(row, s.Warnings)
+			return nil
+		},
+		Invalid: func(int, error) error { return nil }, // decoding their row groups reports them
+	})
+	r.report(found)
+	for _, t := range found.List() {
+		subjects = append(subjects, t.Subject())
+	}
+	return subjects, err
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
@@ -39,18 +39,15 @@ func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample,
 	nx, ny := t.Model.InputLen(), d.Info().Target
 	n = min(n, d.Len(), max(minSamples, maxValues/(nx+ny)))
 	s := &sample{from: d}
-	var err error
-	switch {
-	case parts.Of(d) != nil:
-		if s.indices, err = parts.Some(ctx, d, n); err != nil {
-			return nil, err
-		}
-		n = len(s.indices)
-	case dataset.Remote(d):
-		s.indices = split.Permutation(0, 0, n)
-	default:
-		s.indices = shard.Plan{N: d.Len(), Global: n, Micro: n}.Samples(0, 0, nil)
+	wanted := split.Permutation(0, 0, n)
+	if !dataset.Remote(d) {
+		wanted = shard.Plan{N: d.Len(), Global: n, Micro: n}.Samples(0, 0, nil)
 	}
+	var err error
+	if s.indices, err = supply.Of(d).Representatives(ctx, wanted); err != nil {
+		return nil, err
+	}
+	n = len(s.indices)
 	s.Batch = nn.Batch{N: n, X: make([]float32, n*nx), Y: make([]float32, n*ny), IDs: make([]uint64, n)}
 	for i := range n {
 		if s.IDs[i], err = dataset.ReadContext(ctx, d, s.indices[i], s.x(i), s.y(i)); err == nil {

@@ -3,12 +3,12 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
@@ -25,7 +25,7 @@ type Ledger struct {
 	HeldOut   []record.Key `json:"-"` // the validation and test sets
 	Inherited []record.Key `json:"-"` // other records, on which earlier runs were trained
 
-	// Spans take the place of Train for a table that is read in place. InheritedSpans are those of earlier runs.
+	// Spans take the place of Train if the records are too many to list. InheritedSpans are those of earlier runs.
 	Spans          []record.Span `json:"spans,omitempty"`
 	InheritedSpans []record.Span `json:"inherited_spans,omitempty"`
 
@@ -34,8 +34,8 @@ type Ledger struct {
 
 // Of returns the ledger of a task that starts from no other run.
 func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
-	if t.InPlace != nil {
-		return ofTable(ctx, t)
+	if t.Supply.Spans != nil {
+		return ofSpans(ctx, t)
 	}
 	all, err := dataset.KeysOf(ctx, t.AllData)
 	if err != nil {
@@ -56,12 +56,10 @@ func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
 	return l, nil
 }
 
-// ofTable is Of for a table that is read in place. Its HeldOut has only the validation set.
-func ofTable(ctx context.Context, t *step.Task) (*Ledger, error) {
-	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{parts.Scheme}, Spans: t.InPlace.Spans()}
-	for _, p := range t.InPlace.Binding.Parts {
-		l.Files = append(l.Files, p.Name)
-	}
+// ofSpans is Of for data with too many records to list. Its HeldOut has only the validation set.
+func ofSpans(ctx context.Context, t *step.Task) (*Ledger, error) {
+	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{record.Positions}}
+	l.Spans, l.Files = t.Supply.Spans, t.Supply.Files
 	if t.HeldOut() == nil {
 		return l, nil
 	}
@@ -88,16 +86,38 @@ func (l *Ledger) Inherit(earlier *Ledger) {
 	}
 }
 
-// Trained returns the indices of those keys that the model was trained on.
-func (l *Ledger) Trained(keys []record.Key) (indices []int) {
-	trained, inSpans := record.Among(keys, l.Train, l.Inherited), record.TrainedIn(l.Spans, l.InheritedSpans)
-	for i, k := range keys {
-		if trained[k] || inSpans(k) {
+// Trained returns the indices of those records that the model was trained on.
+func (l *Ledger) Trained(records record.List) (indices []int) {
+	trained, spans := record.Among(records.Keys, l.Train, l.Inherited), record.Merge(l.Spans, l.InheritedSpans)
+	for i, k := range records.Keys {
+		if trained[k] || spans.UseOf(&records, i) == record.Trained {
 			indices = append(indices, i)
 		}
 	}
 	return indices
 }
+
+// Uncertain counts the records of which the spans cannot tell whether the model was trained on them. They are in other
+// parts, to which its rows may have been copied, or were selected by other conditions.
+func (l *Ledger) Uncertain(records record.List) (n int) {
+	own, inherited := record.Merge(l.Spans), record.Merge(l.InheritedSpans)
+	useIn := func(spans record.Spans, i int) record.Use {
+		if len(spans) == 0 {
+			return record.Untrained
+		}
+		return cmp.Or(spans.UseOf(&records, i), record.MaybeTrained)
+	}
+	for i := 0; records.Scheme == record.Positions && i < len(records.Keys); i++ {
+		if max(useIn(own, i), useIn(inherited, i)) == record.MaybeTrained {
+			n++
+		}
+	}
+	return n
+}
+
+// WhyUncertain explains a result of [Ledger.Uncertain] to the user.
+const WhyUncertain = "rows are recognized by their parts, so those that were written to new parts, " +
+	"or selected with another where, count as new"
 
 // Related counts the records that the model was not trained on, but that have the input of a training record in another
 // form.
@@ -106,7 +126,7 @@ func (l *Ledger) Related(records record.List) (n int) {
 	if related == nil {
 		return 0
 	}
-	for _, i := range l.Trained(records.Keys) {
+	for _, i := range l.Trained(records) {
 		related[i] = false
 	}
 	for _, is := range related {
@@ -122,7 +142,7 @@ func (l *Ledger) Related(records record.List) (n int) {
 func (l *Ledger) Covers(s record.Scheme) bool {
 	sameKind := slices.ContainsFunc(l.Schemes, func(known record.Scheme) bool { return known.Kind() == s.Kind() })
 	hasSpans := l.Spans != nil || l.InheritedSpans != nil
-	if hasSpans && sameKind && (s != parts.Scheme || len(l.Train)+len(l.Inherited) > 0) { // they have keys of two kinds
+	if hasSpans && sameKind && (s != record.Positions || len(l.Train)+len(l.Inherited) > 0) { // they have keys of two kinds
 		return false
 	}
 	return !l.Partial && (!sameKind || slices.Contains(l.Schemes, s))
@@ -131,8 +151,10 @@ func (l *Ledger) Covers(s record.Scheme) bool {
 // Compare counts the records that the data of now has gained and lost, and those that remain.
 func (l *Ledger) Compare(now *Ledger) (added, removed, kept int) {
 	if l.Spans != nil && now.Spans != nil {
-		before, after, both := record.Rows(l.Spans), record.Rows(now.Spans), record.Rows(l.Spans, now.Spans)
-		return both - before, both - after, before + after - both
+		before, after := record.Merge(l.Spans), record.Merge(now.Spans)
+		kept, added = after.Compare(before)
+		_, removed = before.Compare(after)
+		return added, removed, kept
 	}
 	added = len(without(slices.Concat(now.Train, now.HeldOut), l.Train, l.HeldOut))
 	kept = len(now.Train) + len(now.HeldOut) - added

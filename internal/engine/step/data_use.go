@@ -15,7 +15,7 @@ type DataUse struct {
 	Fingerprint string `json:"data,omitempty"`
 	// LeftOut has bit i set if validation sample i is not used, because the initial weights were trained on it.
 	LeftOut []byte `json:"left_out,omitempty"`
-	// Parts lists the parts of a table that is read in place, as dataset.Env.Parts takes them.
+	// Parts is the binding of the data, if it has one: see supply.Layout.
 	Parts json.RawMessage `json:"parts,omitempty"`
 }
 
@@ -38,7 +38,7 @@ func (t *Task) DataUse() DataUse {
 	if numerics.UntrackedData.In(t.Job.Numerics) {
 		return DataUse{}
 	}
-	return DataUse{hex.EncodeToString(t.dataFingerprint[:]), t.leftOut, t.InPlace.Bound()}
+	return DataUse{hex.EncodeToString(t.dataFingerprint[:]), t.leftOut, t.Supply.Binding}
 }
 
 // adoptLeftOut leaves out the validation samples that the initial state names, if it has the same data.

@@ -40,7 +40,7 @@
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads
 //	own_shards.go, loans.go                 the shards of a rank; borrowing a microbatch of another rank
-//	row_groups.go                           the digests and the skipped rows of a table that is read in place
+//	row_groups.go                           the digests and the skipped rows of data that is decoded on demand
 //	header.go, header_sums.go, costs.go     what ranks report: their sums, and the costs of the next step
 //	judge.go, spotcheck.go                  the verdict on an attempt
 //	commit.go, callbacks.go                 the next state; early stopping and learning rate reduction

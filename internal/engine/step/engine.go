@@ -185,10 +185,7 @@ func (e *Engine) WorkDone() (sum uint64) {
 	for _, w := range e.workers {
 		sum += w.work.Load()
 	}
-	if table := e.task.InPlace; table != nil {
-		sum += table.Work()
-	}
-	return sum
+	return sum + e.task.Supply.Cache.Activity().Work
 }
 
 // WaitingFor describes what a worker is blocked on, as a sentence. It returns "" if none is blocked.
@@ -255,7 +252,7 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 func (e *Engine) resetSum(a *Attempt, microbatches int, open bool) {
 	wasDirect, wasShort := e.grad.Direct(), e.grad.Short()
 	switch {
-	case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
+	case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.expectedCount(a.Step)), e.workers[0].grads):
 	case microbatches == 1 && open && e.mean != nil:
 		e.grad.ResetShort(a.GradExps, e.mean)
 	default:

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
@@ -18,7 +18,7 @@ func FuzzHeader(f *testing.F) {
 	const tensors, metrics, sums, groups, units = 2, 2, 2 * fewSums, 3, 4
 	for _, sparse := range []bool{false, true} {
 		h := header{GradSeen: nothingSeen(tensors), ScalarSeen: nothingSeen(metrics)}
-		b := findings{skipped: 1, digests: []parts.Digest{{Group: 2, Value: 7}}}.append(h.append(nil))
+		b := findings{skipped: 1, digests: []supply.Digest{{Group: 2, Value: 7}}}.append(h.append(nil))
 		b = costs{first: 1, values: []uint16{5, 6}}.append(b)
 		b = appendSums(b, append(make([]float64, sums-2), 3, 1e9), sparse)
 		if err := h.parse(b, tensors, metrics, sums, groups, make([]uint16, units)); err != nil {
@@ -70,12 +70,12 @@ func FuzzLoan(f *testing.F) {
 	x, y := make([]float32, data.Info().InputLen()), make([]float32, data.Info().Target)
 	fuzz.Run(f, func(t *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint32(slices.Clip(b), loanChecksum(mb, b))
-		borrowed, err := decodeLoan(mb, data, indices, b)
+		borrowed, err := task.decodeLoan(mb, data, indices, b)
 		if err != nil {
 			return
 		}
 		for _, i := range indices {
-			if _, err := borrowed.Read(i, x, y); err != nil && err != parts.ErrSkipped {
+			if _, err := borrowed.Read(i, x, y); err != nil && err != supply.ErrSkipped {
 				t.Errorf("sample %d: %v", i, err)
 			}
 		}

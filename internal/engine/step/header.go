@@ -74,7 +74,7 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 		sums = make([]float64, t.numSums(a.Kind))
 	}
 	b := h.append(make([]byte, 0, t.headerLen(a.Kind)-t.findingsLen()-8*max(0, len(sums)-fewSums)))
-	if t.InPlace != nil {
+	if t.findingsLen() > 0 {
 		b = c.found.append(b)
 	}
 	if t.hasCosts(a.Kind) {

@@ -23,22 +23,15 @@ type Identity struct {
 	Start    [32]byte        // digest of the initial state
 	Origin   Origin          `json:",omitempty"` // of the initial state; empty from a release that can't adopt a fork
 
-	Parts [32]byte `json:",omitzero"` // identifies the parts of a table that is read in place
+	Parts [32]byte `json:",omitzero"` // identifies the files that the run is bound to, if any
 }
 
 // Identity returns the inputs of the task's run fingerprint.
 func (t *Task) Identity() Identity {
 	return Identity{
 		Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Outline: dataset.OutlineOf(t.AllData),
-		Meaning: sha256.Sum256(t.preprocessing), Start: t.startDigest, Origin: t.origin(), Parts: t.partsDigest(),
+		Meaning: sha256.Sum256(t.preprocessing), Start: t.startDigest, Origin: t.origin(), Parts: t.Supply.Digest,
 	}
-}
-
-func (t *Task) partsDigest() (digest [32]byte) {
-	if t.InPlace != nil {
-		digest = t.InPlace.Binding.Fingerprint()
-	}
-	return digest
 }
 
 // HasOtherParts reports whether two runs have the same job, but have found other parts in its folder.

@@ -72,7 +72,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	hs := make([]header, len(headers))
 	for rank, b := range headers {
 		h := &hs[rank]
-		err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), t.InPlace.NumGroups(), vd.NextCosts)
+		err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), t.Supply.Groups, vd.NextCosts)
 		if err != nil {
 			vd.OutOfSync = fmt.Errorf("%s sent %w", v.Members[rank].ID, err)
 			return vd

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -19,7 +20,7 @@ import (
 // that is not finite, and in a rehearsal on standby. Reading it could mean downloading the whole shard. So the rank
 // borrows the samples from the owner, as the dataset returns them, and treats them like its own from there on:
 //
-//	owner      dataset ─► Task.Lend ─► id x y │ id x y │ ... │ digests of row groups │ CRC-32C
+//	owner      dataset ─► Task.Lend ─► id x y │ id x y │ ... │ digests of row groups │ any weights │ CRC-32C
 //	borrower                           loan, a dataset of one microbatch ─► validate ─► augment ─► compute
 
 // LoanRequest identifies a microbatch of a step (Update) or of the validation set (Evaluate).
@@ -56,14 +57,14 @@ func (t *Task) Lend(ctx context.Context, own shard.Range, r LoanRequest) ([]byte
 	info := data.Info()
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	encoded := make([]byte, 0, t.LoanBytes())
-	var rows parts.Batch
-	ctx, err := rows.Load(ctx, data, indices)
+	data, batch := supply.NewBatch(data)
+	digests, err := batch.Load(ctx, indices)
 	if err != nil {
 		return nil, err
 	}
 	for _, i := range indices {
 		id, err := t.readRaw(ctx, mb, data, i, x, y)
-		if errors.Is(err, parts.ErrSkipped) {
+		if errors.Is(err, supply.ErrSkipped) {
 			id = skippedID
 		} else if err != nil {
 			return nil, fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(info.Name), i, err)
@@ -72,7 +73,12 @@ func (t *Task) Lend(ctx context.Context, own shard.Range, r LoanRequest) ([]byte
 		encoded = append(encoded, tensors.Bytes(x)...)
 		encoded = append(encoded, tensors.Bytes(y)...)
 	}
-	encoded = findings{digests: rows.Digests}.append(encoded)
+	encoded = findings{digests: digests}.append(encoded)
+	if weights := dataset.Weights(data); weights != nil {
+		for _, i := range indices {
+			encoded = binary.LittleEndian.AppendUint32(encoded, math.Float32bits(weights.Weight(i)))
+		}
+	}
 	return binary.LittleEndian.AppendUint32(encoded, loanChecksum(mb, encoded)), nil
 }
 
@@ -101,12 +107,13 @@ func contains(r shard.Range, i int) bool { return r.Lo <= i && i < r.Hi }
 
 const (
 	loanIDBytes = 8
+	weightBytes = 4
 	skippedID   = ^uint64(0) // stands for a skipped row
 )
 
 // LoanBytes returns the maximum length of a result of [Task.Lend].
 func (t *Task) LoanBytes() int {
-	return t.Plan.Micro*(lentSampleBytes(t.Train.Info())+digestBytes) + findingsFixed + crc32.Size
+	return t.Plan.Micro*(lentSampleBytes(t.Train.Info())+digestBytes+weightBytes) + findingsFixed + crc32.Size
 }
 
 func lentSampleBytes(info dataset.Info) int { return loanIDBytes + 4*(info.InputLen()+info.Target) }
@@ -120,12 +127,13 @@ func loanChecksum(mb microbatch, samples []byte) uint32 {
 // loan is a dataset of which only the samples of one borrowed microbatch can be read. It is immutable.
 type loan struct {
 	dataset.Dataset
-	samples map[int][]byte // encoded, by index in the dataset
-	digests []parts.Digest // of their row groups
+	samples map[int][]byte  // encoded, by index in the dataset
+	weights map[int]float32 // likewise; nil if the dataset has none
+	digests []supply.Digest // of their row groups
 }
 
 // decodeLoan verifies a result of Task.Lend. data and indices describe the samples of mb.
-func decodeLoan(mb microbatch, data dataset.Dataset, indices []int, encoded []byte) (*loan, error) {
+func (t *Task) decodeLoan(mb microbatch, data dataset.Dataset, indices []int, encoded []byte) (*loan, error) {
 	size := lentSampleBytes(data.Info())
 	end := len(encoded) - crc32.Size
 	if end < len(indices)*size {
@@ -134,11 +142,7 @@ func decodeLoan(mb microbatch, data dataset.Dataset, indices []int, encoded []by
 	if binary.LittleEndian.Uint32(encoded[end:]) != loanChecksum(mb, encoded[:end]) {
 		return nil, errors.New("the samples do not match their checksum")
 	}
-	groups := 0
-	if rows := parts.Of(data); rows != nil {
-		groups = rows.Set.NumGroups()
-	}
-	found, _, err := parseFindings(encoded[len(indices)*size:end], groups)
+	found, weights, err := parseFindings(encoded[len(indices)*size:end], t.Supply.Groups)
 	if err != nil {
 		return nil, err
 	}
@@ -146,14 +150,27 @@ func decodeLoan(mb microbatch, data dataset.Dataset, indices []int, encoded []by
 	for j, i := range indices {
 		l.samples[i] = encoded[j*size:][:size]
 	}
+	if dataset.Weights(data) == nil {
+		return l, nil
+	}
+	if len(weights) != weightBytes*len(indices) {
+		return nil, fmt.Errorf("got %d bytes of weights for %d samples", len(weights), len(indices))
+	}
+	l.weights = make(map[int]float32, len(indices))
+	for j, i := range indices {
+		l.weights[i] = math.Float32frombits(binary.LittleEndian.Uint32(weights[weightBytes*j:]))
+	}
 	return l, nil
 }
+
+// Load implements supply.Batch.
+func (l *loan) Load(context.Context, []int) ([]supply.Digest, error) { return l.digests, nil }
 
 // Read implements dataset.Dataset.
 func (l *loan) Read(i int, x, y []float32) (id uint64, err error) {
 	sample := l.samples[i]
 	if binary.LittleEndian.Uint64(sample) == skippedID {
-		return 0, parts.ErrSkipped
+		return 0, supply.ErrSkipped
 	}
 	values := sample[loanIDBytes:]
 	copy(tensors.Bytes(x), values)
@@ -161,11 +178,11 @@ func (l *loan) Read(i int, x, y []float32) (id uint64, err error) {
 	return binary.LittleEndian.Uint64(sample), nil
 }
 
-// Weights implements dataset.Weighted. All nodes have the weights of all samples.
-func (l *loan) Weights() bool { return dataset.Weights(l.Dataset) != nil }
+// Weights implements dataset.Weighted.
+func (l *loan) Weights() bool { return l.weights != nil }
 
 // Weight implements dataset.Weighted.
-func (l *loan) Weight(i int) float32 { return dataset.Weights(l.Dataset).Weight(i) }
+func (l *loan) Weight(i int) float32 { return l.weights[i] }
 
 // loans borrows microbatches for the workers of an engine. It keeps those of the last step, because retries and
 // rehearsals compute them again.
@@ -215,21 +232,22 @@ func (l *loans) keep(mb microbatch, borrowed *loan) {
 	l.kept[mb] = borrowed
 }
 
-// borrow replaces s.data by a loan of the planned microbatch, if another rank owns it and lends it.
-func (s *samples) borrow() {
+// borrow replaces s.source by a loan of the planned microbatch, if another rank owns it and lends it.
+func (s *samples) borrow() (isLent bool) {
 	mb, l := s.planned, s.loans
 	if !l.borrows(s.task, mb) {
-		return
+		return false
 	}
 	borrowed := l.find(mb)
 	accept := func(encoded []byte) (err error) {
-		borrowed, err = decodeLoan(mb, s.data, s.indices, encoded)
+		borrowed, err = s.task.decodeLoan(mb, s.data, s.indices, encoded)
 		return err
 	}
 	if borrowed == nil && !l.borrow(s.ctx, s.task.shardOf(mb), LoanRequest{mb.kind, mb.step, mb.index}, accept) {
-		return
+		return false
 	}
 	l.keep(mb, borrowed)
 	s.planned = microbatch{} // so that the next load starts from the dataset again
-	s.data, s.places = borrowed, s.places[:0]
+	s.source, s.places = source{borrowed, borrowed}, s.places[:0]
+	return true
 }

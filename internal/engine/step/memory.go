@@ -231,7 +231,7 @@ func (t *Task) EpochPredictorBytes(threads int) int64 {
 func (t *Task) sumsInFloat32() bool {
 	direct := func(step uint64) bool {
 		terms := t.Plan.Microbatches(step)
-		return terms == 1 || terms == 2 && bits.OnesCount(uint(t.Plan.Count(step))) == 1
+		return terms == 1 || terms == 2 && bits.OnesCount(uint(t.expectedCount(step))) == 1
 	}
 	return direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
 }

@@ -128,7 +128,7 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 		if i == 0 {
 			value += t.Trained.Penalty(s.params)
 		}
-		if m.metric.Mean {
+		if m.metric.Mean && vd.Count > 0 { // all samples of a step may be skipped
 			sums[0] = float64(value * float64(vd.Count))
 		}
 		for j, x := range sums {

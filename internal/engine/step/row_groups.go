@@ -6,23 +6,24 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
-// No node reads all of a table that is read in place, so the run fingerprint covers only the footers of its parts. The
-// rest becomes known as the run goes on. Each header therefore says what the rank has found in its microbatches:
+// No node reads all of a dataset whose groups are decoded on demand (package supply), so the run fingerprint cannot
+// cover its content. Each header therefore says what the rank has found in its microbatches:
 //
 //   - The digests of the row groups that the state does not have yet. They become part of the state, and every later
 //     read must match them. Which row groups a step reads does not depend on the ranks, so neither does the state.
-//   - The number of skipped rows. They make a microbatch shorter, and count as samples whose gradient is zero.
+//   - The number of skipped rows. They make a microbatch shorter: see Task.expectedCount.
 
 // findings is what a rank has found in its microbatches.
 type findings struct {
 	skipped uint64
-	digests []parts.Digest
+	digests []supply.Digest
 }
 
 func (f *findings) reset() { f.skipped, f.digests = 0, f.digests[:0] }
@@ -34,7 +35,7 @@ func (f *findings) add(other findings) {
 		return
 	}
 	f.digests = append(f.digests, other.digests...)
-	slices.SortFunc(f.digests, func(a, b parts.Digest) int {
+	slices.SortFunc(f.digests, func(a, b supply.Digest) int {
 		return cmp.Or(a.Group-b.Group, cmp.Compare(a.Value, b.Value))
 	})
 	f.digests = slices.Compact(f.digests)
@@ -47,10 +48,10 @@ const (
 
 // findingsLen returns the maximum length of the findings in a header.
 func (t *Task) findingsLen() int {
-	if t.InPlace == nil {
+	if t.Supply.Groups == 0 {
 		return 0
 	}
-	return findingsFixed + 2*digestBytes*t.InPlace.NumGroups() // a row group may change while a rank reads it
+	return findingsFixed + 2*digestBytes*t.Supply.Groups // a row group may change while a rank reads it
 }
 
 func (f findings) append(b []byte) []byte {
@@ -75,7 +76,7 @@ func parseFindings(b []byte, groups int) (f findings, rest []byte, err error) {
 			return f, nil, errInvalid
 		}
 		group, value := binary.LittleEndian.Uint32(rest), binary.LittleEndian.Uint64(rest[4:])
-		f.digests, rest = append(f.digests, parts.Digest{Group: int(group), Value: value}), rest[digestBytes:]
+		f.digests, rest = append(f.digests, supply.Digest{Group: int(group), Value: value}), rest[digestBytes:]
 	}
 	return f, rest, nil
 }
@@ -88,7 +89,7 @@ func (w *worker) checkRowGroups() error {
 		case d.Group >= len(known) || known[d.Group] == 0:
 			found.digests = append(found.digests, d)
 		case known[d.Group] != d.Value:
-			return w.task.InPlace.Reject(d.Group)
+			return w.task.Supply.Versions.Reject(d.Group)
 		}
 	}
 	if !w.checking {
@@ -102,7 +103,7 @@ func (j *judge) checkRowGroups() error {
 	digests := j.verdict.found.digests
 	for i := 1; i < len(digests); i++ {
 		if digests[i].Group == digests[i-1].Group {
-			return fmt.Errorf("%w: %w", ErrDataChanged, j.task.InPlace.Changed(digests[i].Group))
+			return fmt.Errorf("%w: %w", ErrDataChanged, j.task.Supply.Versions.Changed(digests[i].Group))
 		}
 	}
 	return nil
@@ -113,7 +114,7 @@ func (t *Task) commitRowGroups(s *State, vd *Verdict) {
 	if len(vd.found.digests) == 0 {
 		return
 	}
-	all := make([]uint64, t.InPlace.NumGroups())
+	all := make([]uint64, t.Supply.Groups)
 	copy(all, s.RowGroups)
 	for _, d := range vd.found.digests {
 		all[d.Group] = d.Value
@@ -132,29 +133,26 @@ func RowGroupsOf(snap *checkpoint.Snapshot) []uint64 {
 	return stored.RowGroups
 }
 
-// readRows reads the planned samples at once, if they are rows of a table that is read in place.
-func (s *samples) readRows(mb microbatch) (err error) {
-	s.reading = s.ctx
-	if s.task.InPlace == nil {
-		return nil
-	}
+// expectedCount returns the number by which the summed gradient of a step is divided. It must be known before the
+// samples are read, so it leaves out the estimated share of those that the job does not select.
+func (t *Task) expectedCount(step uint64) int {
+	return max(1, int(math.Round(float64(t.Plan.Count(step))*(1-t.Supply.Unselected))))
+}
+
+// loadBatch makes the planned samples readable, and notes the digests of their groups.
+func (s *samples) loadBatch() error {
 	s.found.reset()
 	s.skips = slices.Grow(s.skips[:0], len(s.indices))[:len(s.indices)]
 	clear(s.skips)
-	if borrowed, ok := s.data.(*loan); ok {
-		s.found.add(findings{digests: borrowed.digests})
-		return nil
-	}
-	s.task.readAhead(mb)
-	s.reading, err = s.rows.Load(s.ctx, s.data, s.indices)
-	s.found.add(findings{digests: s.rows.Digests})
+	digests, err := s.loader.Load(s.ctx, s.indices)
+	s.found.add(findings{digests: digests})
 	return err
 }
 
 // readAhead begins to load the current window of the shard of a microbatch. Once that is loaded, it begins to load the
 // next one, which would otherwise delay the current windows of the other shards.
 func (t *Task) readAhead(mb microbatch) {
-	if mb.kind != Update || !t.Sharded() || t.Plan.Shards.Window == 0 {
+	if mb.kind != Update || t.Supply.Groups == 0 || !t.Sharded() || t.Plan.Shards.Window == 0 {
 		return
 	}
 	current, next := t.Plan.Upcoming(mb.step, mb.index)
@@ -164,12 +162,12 @@ func (t *Task) readAhead(mb microbatch) {
 		next = nil
 	}
 	for _, r := range current {
-		if !parts.ReadAhead(t.Train, r.Lo, r.Hi) {
+		if !t.Supply.ReadAhead(r.Lo, r.Hi) {
 			next = nil
 		}
 	}
 	for _, r := range next {
-		parts.ReadAhead(t.Train, r.Lo, r.Hi)
+		t.Supply.ReadAhead(r.Lo, r.Hi)
 	}
 }
 
@@ -186,11 +184,14 @@ func (s *samples) dropSkipped() {
 		if !isSkipped {
 			copy(b.X[n*nx:], b.X[j*nx:][:nx])
 			copy(b.Y[n*ny:], b.Y[j*ny:][:ny])
-			b.IDs[n] = b.IDs[j]
+			b.IDs[n], s.weights[n] = b.IDs[j], s.weights[j]
 			n++
 		}
 	}
 	s.found.skipped = uint64(b.N - n)
+	if b.W != nil {
+		b.W = b.W[:n]
+	}
 	if s.isEmpty = n == 0; s.isEmpty {
 		n, b.W = 1, s.weights[:1]
 		clear(b.X[:nx])

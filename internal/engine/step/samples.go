@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
@@ -37,15 +37,15 @@ func (mb microbatch) split() backbone.Split {
 // samples holds one microbatch in memory, augmented and validated. Its content is a function of the job, the data and the microbatch.
 type samples struct {
 	task    *Task
-	loaded  microbatch      // the microbatch in batch
-	batch   nn.Batch        // slices of x, y, weights and ids
-	idSum   uint64          // of shard.Mix(id), mod 2^64
-	planned microbatch      // the microbatch that data, indices and places describe
-	data    dataset.Dataset // the source of its samples
-	indices []int           // their indices in data
-	places  [][]byte        // their memory; empty unless the dataset is in memory
-	x, y    []float32       // buffers for Plan.Micro samples
-	weights []float32       // likewise; used if the dataset has sample weights
+	loaded  microbatch // the microbatch in batch
+	batch   nn.Batch   // slices of x, y, weights and ids
+	idSum   uint64     // of shard.Mix(id), mod 2^64
+	planned microbatch // the microbatch that data, indices and places describe
+	source             // of its samples
+	indices []int      // their indices in data
+	places  [][]byte   // their memory; empty unless the dataset is in memory
+	x, y    []float32  // buffers for Plan.Micro samples
+	weights []float32  // likewise; used if the dataset has sample weights
 	mean    weightMean
 	ids     []uint64
 	raw     []float32        // a sample before augmentation; nil without augmentation
@@ -54,10 +54,10 @@ type samples struct {
 	ctx     context.Context  // cancels loading
 	loans   *loans           // of the engine; may be nil
 
-	// For a table that is read in place: see row_groups.go.
-	rows    parts.Batch
-	reading context.Context // ctx, with which reads come from rows
-	skips   []bool          // by planned sample, whether its row is skipped
+	train, validation source
+
+	// What reading has shown: see row_groups.go.
+	skips   []bool // by planned sample, whether its row is skipped
 	found   findings
 	isEmpty bool // all rows are skipped, and batch has a sample that does not count
 
@@ -67,6 +67,12 @@ type samples struct {
 	shareAfter time.Duration  // the constant shareAfter, except in tests
 }
 
+// A source is a dataset, and the batch that must be loaded before its samples are read.
+type source struct {
+	data   dataset.Dataset
+	loader supply.Batch
+}
+
 func newSamples(t *Task) *samples {
 	info, width, micro := t.Train.Info(), t.Trained.InputLen(), t.Plan.Micro
 	s := &samples{
@@ -74,6 +80,8 @@ func newSamples(t *Task) *samples {
 		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
 		shareAfter: shareAfter,
 	}
+	s.train.data, s.train.loader = supply.NewBatch(t.Train)
+	s.validation.data, s.validation.loader = supply.NewBatch(t.Validation)
 	if t.Augmenter != nil {
 		s.raw = make([]float32, width)
 	}
@@ -99,8 +107,11 @@ func (s *samples) plan(mb microbatch) {
 	if s.planned == mb {
 		return
 	}
-	s.planned = mb
-	s.data, s.indices = s.task.samplesOf(mb, s.indices)
+	s.planned, s.source = mb, s.validation
+	if mb.kind == Update {
+		s.source = s.train
+	}
+	_, s.indices = s.task.samplesOf(mb, s.indices)
 	if s.frozen == nil { // with a backbone, most samples come from its cache
 		s.places = dataset.Places(s.places[:0], s.data, s.indices)
 	}
@@ -113,8 +124,10 @@ func (s *samples) load(mb microbatch) error {
 		s.frozen.Begin()
 	}
 	s.plan(mb)
-	s.borrow()
-	if err := s.readRows(mb); err != nil {
+	if !s.borrow() {
+		s.task.readAhead(mb)
+	}
+	if err := s.loadBatch(); err != nil {
 		return err
 	}
 	data := s.data
@@ -197,7 +210,7 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 	}
 	nx, ny := len(b.X)/b.N, len(b.Y)/b.N
 	b.IDs[j], err = s.loadSample(i, mb, raw, b.X[j*nx:(j+1)*nx], b.Y[j*ny:(j+1)*ny])
-	if err != nil && errors.Is(err, parts.ErrSkipped) && j < len(s.skips) {
+	if err != nil && errors.Is(err, supply.ErrSkipped) && s.task.findingsLen() > 0 {
 		b.IDs[j], s.skips[j] = s.data.ID(i), true
 	} else if err != nil {
 		return fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(s.data.Info().Name), i, err)
@@ -212,13 +225,13 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
 	data := s.data
 	if s.frozen != nil {
-		return s.frozen.Read(s.reading, mb.split(), data, i, x, y)
+		return s.frozen.Read(s.ctx, mb.split(), data, i, x, y)
 	}
 	t, augmented := s.task, s.task.Augmenter != nil && mb.kind == Update
 	if !augmented {
 		raw = x
 	}
-	if id, err = t.readRaw(s.reading, mb, data, i, raw, y); err != nil {
+	if id, err = t.readRaw(s.ctx, mb, data, i, raw, y); err != nil {
 		return 0, err
 	}
 	if err := t.CheckSample(raw, y); err != nil {

@@ -176,7 +176,7 @@ type everyStep struct{}
 
 func (everyStep) steps(*Task, uint64) int { return 1 }
 
-func (everyStep) divisor(t *Task, step uint64) float64 { return float64(t.Plan.Count(step)) }
+func (everyStep) divisor(t *Task, step uint64) float64 { return float64(t.expectedCount(step)) }
 
 func (everyStep) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
 	u := t.Optimizer.Begin(t.rate(s, s.Step), s.params[:s.dense], mean, s.slots[:s.denseSlots], s.Inherited+s.Step)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
@@ -31,8 +30,7 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 		notes = append(notes, dataset.Note{Warning: n > t.EvalPlan.N, Text: text})
 	}
 	notes = append(notes, t.metricNotes(counts)...)
-	isDrawn := t.InPlace != nil && t.InPlace.Binding.Len(split.Validation) == 0
-	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 && !isDrawn {
+	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 && !t.Supply.DrawsValidation {
 		notes = append(notes, dataset.Note{Topic: diag.OnSamples, Text: "validation.split is ignored because the dataset has its own validation set"})
 	}
 	for _, n := range diag.About(diag.OnReading, dataset.Notes(t.AllData)...) {

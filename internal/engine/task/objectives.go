@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
@@ -178,12 +178,13 @@ func estimateSpread(targets []nn.TargetScale, d dataset.Dataset, at int) error {
 	info, n := d.Info(), min(d.Len(), spreadSamples)
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	squares := make([]float64, len(targets))
-	samples, err := parts.Some(context.Background(), d, n)
+	wanted := make([]int, n)
+	for k := range wanted {
+		wanted[k] = k * d.Len() / n
+	}
+	samples, err := supply.Of(d).Representatives(context.Background(), wanted)
 	if err != nil {
 		return err
-	}
-	for k := 0; parts.Of(d) == nil && k < n; k++ {
-		samples = append(samples, k*d.Len()/n)
 	}
 	for k, i := range samples {
 		if _, err := d.Read(i, x, y); err != nil {

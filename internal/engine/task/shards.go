@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
@@ -24,8 +24,8 @@ func (t *Task) shards() *shard.Shards {
 		return nil
 	}
 	s := &shard.Shards{Window: t.Job.ShuffleWindow}
-	if rows := parts.Of(t.Train); rows != nil {
-		s.Groups, s.Run = rows.Groups(), min(longestRun, t.Plan.Micro, t.Plan.Global/fewestRuns)
+	if starts := t.Supply.Starts; starts != nil {
+		s.Groups, s.Run = starts, min(longestRun, t.Plan.Micro, t.Plan.Global/fewestRuns)
 	}
 	return s
 }
@@ -35,9 +35,13 @@ func (t *Task) orderWarnings() (all []dataset.Note) {
 	warn := func(format string, args ...any) {
 		all = append(all, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 	}
-	table, shards := t.InPlace, t.Plan.Shards
-	if table == nil {
+	table, shards := t.Supply.Layout, t.Plan.Shards
+	if table.Groups == 0 {
 		return nil
+	}
+	if norms := t.BatchNorms(); len(norms) > 0 && table.Unselected > 0 {
+		warn("where leaves microbatches short or empty, which distorts the statistics of layer %s "+
+			"(use layer_normalization)", norms[0].Name)
 	}
 	if shards == nil {
 		warn("the table is read in place, but every node reads all of it, sample by sample (set %s)",
@@ -46,14 +50,14 @@ func (t *Task) orderWarnings() (all []dataset.Note) {
 	}
 	if lo, hi := t.Plan.Shard(0); shards.Window > 0 && shards.Window < hi-lo {
 		switch table.Order {
-		case parts.Sorted:
+		case supply.Sorted:
 			warn("the table is sorted by its target, so shuffle_window can ruin the model: %s", noSafeWindow)
-		case parts.Unknown:
+		case supply.Unknown:
 			warn("the footers do not show whether the table is sorted by its target; " +
 				"if it is, shuffle_window can ruin the model")
 		}
 	}
-	if norms := t.BatchNorms(); len(norms) > 0 && table.Order == parts.Sorted {
+	if norms := t.BatchNorms(); len(norms) > 0 && table.Order == supply.Sorted {
 		warn("the table is sorted by its target, and a microbatch comes from one shard, so the statistics of layer %s "+
 			"are those of one class (use layer_normalization)", norms[0].Name)
 	}
@@ -72,31 +76,28 @@ func (t *Task) ownShards(nodes int) int {
 	return (all + nodes - 1) / nodes
 }
 
-// CacheBytes returns the size of the cache that each of so many nodes needs for a table that is read in place.
+// CacheBytes returns the size of the cache that each of so many nodes needs for the groups of its samples.
 func (t *Task) CacheBytes(nodes int) int64 {
-	return t.InPlace.BytesFor(t.ownShards(nodes), t.Plan.MaxMicrobatches(), t.Job.ShuffleWindow)
+	return t.Supply.Cache.BytesFor(t.ownShards(nodes), t.Plan.MaxMicrobatches(), t.Job.ShuffleWindow)
 }
 
-// CheckCache returns an error if the cache is too small for a node's shards of a table that is read in place, when so
-// many nodes train. Such a node would read its row groups again and again.
+// CheckCache returns an error if the cache is too small for a node's shards, when so many nodes train.
+// Such a node would read its row groups again and again.
 func (t *Task) CheckCache(nodes int) error {
-	table, all, window := t.InPlace, t.Plan.MaxMicrobatches(), t.Job.ShuffleWindow
-	if table == nil {
-		return nil
-	}
+	cache, all, window := t.Supply.Cache, t.Plan.MaxMicrobatches(), t.Job.ShuffleWindow
 	own := t.ownShards(nodes)
-	need, have := t.CacheBytes(nodes), table.CacheBytes()
+	need, have := t.CacheBytes(nodes), cache.CacheBytes()
 	if need <= have {
 		return nil
 	}
 	const usualWindow = 100_000
 	remedy := "raise --data-cache, free disk space, or add nodes"
-	switch least := table.BytesFor(own, all, 1); {
-	case window == 0 && table.Order == parts.Sorted:
+	switch least := cache.BytesFor(own, all, 1); {
+	case window == 0 && t.Supply.Order == supply.Sorted:
 		remedy += "; shuffle_window would need less, but the table is sorted by its target, so " + noSafeWindow
 	case least > have:
 		remedy += "; shuffle_window helps only if the table is written with smaller row groups"
-	case table.BytesFor(own, all, usualWindow) <= have:
+	case cache.BytesFor(own, all, usualWindow) <= have:
 		remedy += fmt.Sprintf(", or set %s", advice.Set("shuffle_window", usualWindow))
 	default:
 		const text = ", or set %s, which reads one row group of each shard at a time"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -29,7 +29,7 @@ type Task struct {
 	Train      dataset.Dataset // the training set, without the validation samples
 	Validation dataset.Dataset // nil if none
 	Test       dataset.Dataset // nil if none; it does not affect the run
-	InPlace    *parts.Set      // the table that all of them are read from, if it is read in place
+	Supply     supply.Supply   // of AllData
 	Augmenter  *Augmenter      // nil if the job has no augmentation
 	Plan       shard.Plan      // which samples each step trains on
 	EvalPlan   shard.EvalPlan  // the microbatches of Validation
@@ -83,10 +83,7 @@ func newTask(j *job.Job, train, test dataset.Dataset, evaluates bool) (_ *Task, 
 // splitValidation holds out the last samples for validation, as Keras does. A dataset with its own validation set also has it at the end.
 func (t *Task) splitValidation() error {
 	all := t.Train
-	t.AllData = all
-	if rows := parts.Of(all); rows != nil {
-		t.InPlace = rows.Set
-	}
+	t.AllData, t.Supply = all, supply.Of(all)
 	n := all.Len()
 	if n == 0 {
 		return fmt.Errorf("dataset %s has no samples", diag.DataName(all.Info().Name))

@@ -3,6 +3,8 @@ package dispatch
 import (
 	"context"
 
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/run"
@@ -24,9 +26,17 @@ func (r *record) bindTable(l *local) error {
 			"restore it, or first stop the run:\n  %s"
 		return run.Invalid(text, stopCommand(l.dir))
 	}
-	r.Table, r.Parts = address, l.task.InPlace.Bound()
+	r.Table, r.Parts = address, l.task.Supply.Binding
 	return nil
 }
+
+// probeOf returns nil unless a task reads a table in a bucket.
+func probeOf(t *step.Task) *parts.Probe {
+	table, _ := t.Supply.Cache.(*parts.Set)
+	return table.Probe()
+}
+
+func (l *local) probe() *parts.Probe { return probeOf(l.task) }
 
 // recordedParts returns the parts that the machines of a directory are bound to. No local checkpoint may list them yet.
 func recordedParts(dir rundir.Dir) ([]byte, error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -167,7 +166,5 @@ func (l *local) prepare() (uint64, error) {
 func (l *local) needs(k Kubernetes) (memory, storage int64) {
 	return memoryOf(l.task, k.CPUs), storageOf(l.task, (k.Pods+1)/2) // half of the pods may be away, or slow
 }
-
-func (l *local) probe() *parts.Probe { return l.task.InPlace.Probe() }
 
 func (l *local) fingerprint() [32]byte { return l.task.Trajectory }

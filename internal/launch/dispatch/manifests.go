@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/deploy/k8s"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -220,11 +221,11 @@ func storageOf(t *step.Task, nodes int) int64 {
 // table in a bucket. nodes is the least number of pods that share these.
 func cachedBytes(t *step.Task, nodes int) int64 {
 	withReserve := func(size int64) int64 { return size + size/4 } // the cache leaves a fifth of the disk free
-	if t.InPlace.Probe() != nil {
+	if probeOf(t) != nil {
 		return withReserve(t.CacheBytes(nodes))
 	}
-	if t.InPlace != nil {
-		return withReserve(t.InPlace.Bytes())
+	if t.Supply.Groups > 0 {
+		return withReserve(dataset.RemoteBytes(t.AllData))
 	}
 	samples, info := t.AllData.Len(), t.Train.Info()
 	if t.Test != nil {

@@ -114,7 +114,7 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 func (a *agent) fillsCache(s *step.State) bool {
 	shards := a.task.Plan.Shards
 	inWindows := shards != nil && shards.Window > 0 && a.report.activity.later
-	return !inWindows && s.Next == step.Update && a.task.InPlace.IsLoading()
+	return !inWindows && s.Next == step.Update && a.task.Supply.Cache.Activity().Loading
 }
 
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.

@@ -30,7 +30,7 @@ func (a *agent) firstDataCopy() view.DataCopy {
 
 // copiesAllData reports whether the node takes part in copying the data.
 func (a *agent) copiesAllData() bool {
-	if readsItself := a.cfg.FromPeers == nil || a.cfg.FromPeers.OwnData; readsItself && a.task.InPlace != nil {
+	if readsItself := a.cfg.FromPeers == nil || a.cfg.FromPeers.OwnData; readsItself && a.task.Supply.Groups > 0 {
 		return false // it loads the row groups that others ask for
 	}
 	return !a.task.Sharded() || a.isDispatched()

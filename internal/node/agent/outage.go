@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
@@ -79,7 +79,7 @@ func (r *retrier) failure() error {
 func isUnreadable(err error) bool {
 	failed := errors.As(err, new(*fs.PathError)) || errors.As(err, new(net.Error))
 	cutShort := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-	return (failed || cutShort) && !errors.As(err, new(parts.PartError))
+	return (failed || cutShort) && !errors.Is(err, supply.ErrBroken)
 }
 
 // retryingFS retries the operations that only read. A Store would take an unreadable checkpoint for a corrupt one, and

@@ -33,7 +33,7 @@ func (a *agent) copyParts(ended error) {
 	other.Parts = manifest.Table
 }
 
-// lendRows implements parts.Lender.
+// lendRows implements supply.Lender.
 func (p *peerData) lendRows(ctx context.Context, name string, off int64, dst []byte, check func(int) error) error {
 	var n int
 	return p.round(ctx, name, p.partOf(name, off, dst, check, &n))
@@ -43,7 +43,7 @@ func (p *peerData) lendRows(ctx context.Context, name string, off int64, dst []b
 // of them, and would otherwise download a row group for a few rows.
 func (a *agent) copyTestRows(ctx context.Context) {
 	for notify.Wait(ctx, a.epochEnded, 0) {
-		switch err := a.task.InPlace.BorrowTestRows(ctx); {
+		switch err := a.task.Supply.Cache.BorrowTestRows(ctx); {
 		case err == nil:
 			return
 		case !errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil:

@@ -77,7 +77,7 @@ func (a *agent) isSourceOfShards() bool {
 // itself, so it logs the first one that it cannot serve.
 func (s *server) serveData(ctx context.Context, name string, r rpc.PartRequest) ([]byte, error) {
 	part, err := s.data.part(ctx, name, r.Offset, r.Length)
-	if s.agent.task.InPlace != nil && errors.Is(err, fs.ErrNotExist) { // the request was only for cached rows
+	if s.agent.task.Supply.Groups > 0 && errors.Is(err, fs.ErrNotExist) { // the request was only for cached rows
 		return part, err
 	}
 	if err != nil && r.Length > 0 && ctx.Err() == nil && s.agent.isSourceOfShards() && !s.unserved.Swap(true) {

@@ -147,10 +147,10 @@ func (a *agent) start(s *step.State) error {
 	if a.task.ReadsRemoteShards() {
 		a.engine.SetBorrow(a.borrow)
 	}
-	if table := a.task.InPlace; table != nil {
+	if a.task.Supply.Groups > 0 {
 		a.epochEnded = make(chan struct{}, 1)
 		a.peers.restrict(a.task.Trajectory)
-		table.BorrowFrom(a.peers.lendRows)
+		a.task.Supply.Cache.BorrowFrom(a.peers.lendRows)
 		a.calls.Go(func() { a.copyTestRows(a.ctx) })
 	}
 	a.relayData()

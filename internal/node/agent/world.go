@@ -31,8 +31,8 @@ func (a *agent) Signs() replica.Signs {
 		Work: a.engine.WorkDone() + a.client.BulkBytes(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()),
 		Disk: a.saver.disk.Load(), DataLeft: a.dataLeft(),
 	}
-	if a.task.ReadsRemoteShards() || a.task.InPlace != nil {
-		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.InPlace.Unserved()
+	if a.task.ReadsRemoteShards() || a.task.Supply.Groups > 0 {
+		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.Supply.Cache.Activity().Unserved
 	}
 	if err := a.reads.failure(); err != nil {
 		s.Shard, s.Unreadable = cmp.Or(s.Shard, "the samples of "+diag.DataName(a.task.Train.Info().Name)), err
