@@ -32,7 +32,8 @@ type manifestTable struct {
 	evaluated bool // the table is other data for a trained model
 }
 
-// boundTable is the content of [Env.Parts].
+// boundTable is the content of [Env.Parts]. It is a part of the state, so data with the same fingerprint must have
+// the same.
 type boundTable struct {
 	parts.Binding
 	tableFit
@@ -52,7 +53,7 @@ type tableFit struct {
 	Classes    []int   `json:"classes,omitempty"`    // rows of each class in the sample
 	Unselected float64 `json:"unselected,omitempty"` // the share of its rows that where leaves out
 
-	// Settings identifies the fields of the job that the fit depends on. If it is empty, the run does not store the fit.
+	// Settings identifies the spec that was fitted. If it is empty, the run does not store the fit.
 	Settings string `json:"settings,omitempty"`
 }
 
@@ -80,7 +81,7 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 	content := sha256.Sum256(fmt.Appendf(nil, "dlnode in place 1\n%x\n%s", t.Fingerprint(), coded))
 	key := content
 	if from.Table != nil {
-		key = sha256.Sum256(fmt.Appendf(content[:], "%x with reviews", from.Table.Version()))
+		key = sha256.Sum256(fmt.Appendf(content[:], "%x %t", from.Table.Version(), t.evaluated))
 	}
 	options := c.options(env)
 	options.Given.Features, options.Given.Evaluation = info.Preprocess.Table, t.evaluated

@@ -220,7 +220,7 @@ func fitSettings(m *manifest, env Env) string {
 	if numerics.UnstoredFit.In(env.Numerics) {
 		return ""
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %q\n%s", numerics.Of(env.Numerics), env.Target, env.Targets, m.Spec))
+	sum := sha256.Sum256(m.Spec)
 	return hex.EncodeToString(sum[:12])
 }
 
@@ -235,6 +235,12 @@ func boundFit(m *manifest, env Env) (*manifestTable, error) {
 		return nil, fmt.Errorf("the run's list of parts: %w", err)
 	}
 	if t.Settings == "" || t.Settings != fitSettings(m, env) {
+		return nil, nil
+	}
+	if err := t.validate(); err != nil {
+		return nil, fmt.Errorf("the run's preprocessing: %w", err)
+	}
+	if env.Target != "" && env.Target != t.Info.targetType() {
 		return nil, nil
 	}
 	if t.Inherited && !bytes.Equal(env.Fitted.Encode(), PreprocessingOf(t.Info).Encode()) {

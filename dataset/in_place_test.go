@@ -376,7 +376,7 @@ func TestAnInvalidRowInPlaceIsSkippedOrNamed(t *testing.T) {
 		t.Errorf("%d of %d samples are valid, want 199 of 200", valid.Len(), train.Len())
 	}
 	spec.OnBroken = "fail"
-	_, _, err = Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
+	_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
 	wantErrorWith(t, err, "a.parquet:120")
 }
 
@@ -427,7 +427,7 @@ func TestPartsInPlaceWithOtherColumnsAreNotJoined(t *testing.T) {
 	users := [][]string{{unlabeled[0][0], "age", "city"}, {"1", "30", "Oslo"}}
 	files = map[string][]byte{"clicks.parquet": logFile(t, 0, 100), "users.parquet": parquetOf(t, users)}
 	_, _, err = Open(t.Context(), logSpec(writeTree(t, files)), env)
-	wantErrorWith(t, err, "users.parquet has the columns", "clicks.parquet")
+	wantErrorWith(t, err, "users.parquet:1: the columns are age, city", "clicks.parquet has the columns")
 }
 
 func TestAPartitionOfADeltaTableInABucketFollowsTheLog(t *testing.T) {
@@ -478,8 +478,10 @@ func TestARowWithoutValuesIsInvalid(t *testing.T) {
 	rows := parquetfile.ClickLog(0, 200)
 	clear(rows[120])
 	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)}))
-	_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
-	wantErrorWith(t, err, "a.parquet:120", "in all columns")
+	for version, want := range map[int]string{10: "in all columns", 11: "missing in the target column"} {
+		_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir(), Numerics: version})
+		wantErrorWith(t, err, "a.parquet:120", want)
+	}
 }
 
 func TestTheTestRowsOfASortedTableHaveItsRareClass(t *testing.T) {

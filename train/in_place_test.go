@@ -50,6 +50,17 @@ validation: {split: 0.05}
 // One node has the table and serves its rows to the other. Both read on three threads, and evict row groups.
 func TestTrainingInPlaceWithSmallCachesAndAPeerGivesTheModelOfOneProcess(t *testing.T) {
 	j, dir := clickJob(t)
+	sameModelWithAPeer(t, j, dir)
+}
+
+func TestWeightsAndWhereInPlaceGiveTheModelOfOneProcess(t *testing.T) {
+	j, dir := clickJob(t)
+	table := j.Data.(*dataset.CSV)
+	table.SampleWeight, table.Where = "n", "user=u1,u2" // most microbatches are empty, and some steps
+	sameModelWithAPeer(t, j, dir)
+}
+
+func sameModelWithAPeer(t *testing.T, j *job.Job, dir string) {
 	samples, test, err := train.OpenData(t.Context(), j, dataset.Env{Dir: dir, CacheDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

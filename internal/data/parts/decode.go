@@ -79,8 +79,9 @@ type decoder struct {
 	written   []bool
 
 	warnings tabular.Warnings
-	skipped  map[int]bool // by row
-	cause    error        // of the first skipped row
+	drift    *tabular.Drift // see review
+	skipped  map[int]bool   // by row
+	cause    error          // of the first skipped row
 }
 
 // decode fills w.records with those of a row group, and appends its review.
@@ -88,6 +89,9 @@ func (s *Set) decode(ctx context.Context, g *group, from *download, w *workspace
 	d := &decoder{Set: s, group: g, digest: from.digest(), records: w.records, warnings: tabular.Warnings{}}
 	d.positions, d.line = g.positions(), g.line()
 	d.written, d.skipped = make([]bool, g.rows), map[int]bool{}
+	if s.evaluates() {
+		d.drift = &tabular.Drift{}
+	}
 	var invalid error
 	err := from.footer.Read(ctx, g.number, from.columns, nil, func(t *reader.Table) error {
 		invalid = d.add(ctx, t)
@@ -104,7 +108,7 @@ func (s *Set) decode(ctx context.Context, g *group, from *download, w *workspace
 	if err := d.markSkipped(); err != nil {
 		return 0, PartError{err}
 	}
-	text, err := review{Tallies: d.warnings.List()}.encode()
+	text, err := review{Tallies: d.warnings.List(), Drift: d.drift}.encode()
 	w.records = append(w.records, text...)
 	return d.digest, err
 }
@@ -134,6 +138,7 @@ func (d *decoder) add(ctx context.Context, t *reader.Table) error {
 	}
 	return coder.Encode(ctx, rows.Train, tabular.Output{
 		Compact: true,
+		Drift:   d.drift,
 		Ahead:   func(i int) []byte { return d.recordOf(rowOf(i)) },
 		Sample: func(i int, s *tabular.Sample) error {
 			row := rowOf(i)

@@ -16,6 +16,7 @@ import (
 // warnings do not depend on which process has decoded the row group. Records from other nodes have none.
 type review struct {
 	Tallies []tabular.Tally `json:"tallies,omitempty"` // rows count from the start of the table
+	Drift   *tabular.Drift  `json:"drift,omitempty"`   // only for an evaluation; training checks the sample
 }
 
 // reviews sums up the reviews of the row groups that a set has read.
@@ -24,11 +25,12 @@ type reviews struct {
 
 	mu       sync.Mutex
 	warnings tabular.Warnings
+	drift    tabular.Drift
 }
 
 // encode returns nothing if there is nothing to report.
 func (r review) encode() ([]byte, error) {
-	if len(r.Tallies) == 0 {
+	if len(r.Tallies) == 0 && r.Drift == nil {
 		return nil, nil
 	}
 	return json.Marshal(r)
@@ -59,6 +61,9 @@ func (s *Set) addReview(g *group, r review) {
 	s.reviews.mu.Lock()
 	defer s.reviews.mu.Unlock()
 	s.reviews.warnings.Merge(r.Tallies...)
+	if r.Drift != nil {
+		s.reviews.drift.Add(*r.Drift)
+	}
 	if s.evaluates() {
 		return
 	}
@@ -93,7 +98,7 @@ func (s *Set) reviewNotes() (notes diag.Log) {
 	for _, t := range s.reviews.warnings.List() {
 		notes = append(notes, t.Note(rowNames{s}, ""))
 	}
-	return notes
+	return append(notes, s.reviews.drift.Notes(s.coding.Options.Given.Features)...)
 }
 
 // rowNames implements [tabular.RowNames].

@@ -125,16 +125,17 @@ func (r *Fitted) ReportChanges(ctx context.Context) (subjects []Subject, _ error
 	if r.Given.Features == nil {
 		return nil, nil
 	}
-	found := Warnings{}
+	found, drift := Warnings{}, &Drift{}
 	err := r.coder().Encode(ctx, source.InFileOrder(r.Train), Output{
 		Compact: true,
+		Drift:   drift,
 		Sample: func(row int, s *Sample) error {
 			found.Add(row, s.Warnings)
 			return nil
 		},
 		Invalid: func(int, error) error { return nil }, // decoding their row groups reports them
 	})
-	r.report(found)
+	r.report(found, drift)
 	for _, t := range found.List() {
 		subjects = append(subjects, t.Subject())
 	}

@@ -69,7 +69,7 @@ const Refit = "; to learn them, use weights: {from: RUN, refit: true, skip_misma
 
 // Note returns the warning for the user. remedy ends a warning of unseen categories, and may be empty.
 func (t Tally) Note(rows RowNames, remedy string) diag.Note {
-	note := diag.Note{Warning: true, Topic: fmt.Sprint("values ", t.Kind)}
+	note := noteOn(t.Warning)
 	switch {
 	case t.Kind == column.UnseenCategory:
 		const text = "column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros%s"
@@ -82,8 +82,20 @@ func (t Tally) Note(rows RowNames, remedy string) diag.Note {
 	return note
 }
 
-// report logs the warnings in file order.
-func (r *Fitted) report(found Warnings) {
+// Notes returns [Drift.Warnings] as notes for the user.
+func (d *Drift) Notes(t *Transform) (all []diag.Note) {
+	for _, w := range d.Warnings(t) {
+		all = append(all, noteOn(w))
+	}
+	return all
+}
+
+func noteOn(w column.Warning) diag.Note {
+	return diag.Note{Warning: true, Topic: fmt.Sprint("values ", w.Kind), Text: w.String()}
+}
+
+// report logs the warnings in file order, and then the drift from the given features, if any.
+func (r *Fitted) report(found Warnings, drift *Drift) {
 	remedy := ""
 	if r.Given.Features != nil && !r.Given.Evaluation {
 		remedy = Refit
@@ -95,6 +107,9 @@ func (r *Fitted) report(found Warnings) {
 		} else {
 			*r.log = append(*r.log, note)
 		}
+	}
+	if r.Given.Features != nil {
+		*r.log = append(*r.log, drift.Notes(r.Given.Features)...)
 	}
 }
 

@@ -42,6 +42,7 @@ type recordWriter struct {
 
 	buffer   records
 	warnings Warnings
+	drift    Drift
 	weights  []float32 // of the samples in part, if the table has sample weights
 	written  []int     // rows of the samples in part, if the table has a Grouping
 }
@@ -78,7 +79,7 @@ func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory in
 		}
 		e.weights, e.written = nil, nil
 	}
-	r.report(e.warnings)
+	r.report(e.warnings, &e.drift)
 	return nil
 }
 
@@ -97,6 +98,7 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 		return e.encode(ctx, rows)
 	}, func(odd *chunkReport) error {
 		e.warnings.Merge(odd.warnings.List()...)
+		e.drift.Add(odd.drift)
 		for _, b := range odd.broken {
 			e.reject(b.row, b.err)
 		}
@@ -166,13 +168,19 @@ type chunkReport struct {
 	rows     int // number of rows encoded
 	broken   []rejected
 	warnings Warnings
+	drift    Drift
 }
 
 // encode encodes some rows, which are in file order, to their positions in the buffer.
 func (e *recordWriter) encode(ctx context.Context, rows []int) (*chunkReport, error) {
 	odd, size, some := &chunkReport{rows: len(rows), warnings: Warnings{}}, e.part.RecordSize(), &e.buffer
 	recordOf := func(row int) []byte { return some.payloads[some.placeOf(row)*size:][:size] }
+	var drift *Drift
+	if e.Given.Features != nil {
+		drift = &odd.drift
+	}
 	return odd, e.coder.Encode(ctx, rows, Output{
+		Drift:   drift,
 		Compact: e.part.TakesCompact(),
 		Ahead:   recordOf,
 		Sample: func(row int, s *Sample) error {

@@ -26,6 +26,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
 	{"internal/data/source", "OnlyCommittedFilesAreParts", "UncommittedFiles"},
 	{"internal/data/tabular", "ChangedDataIsNamed", "NoGapShares"},
+	{"dataset", "OnlyTheFirstNodeOfARun", "UnstoredFit"},
+	{"internal/data/parts", "FewOfManySampledRowGroups", "AllSampledGroups"},
 	{"dataset", "Transcripts/signs", "LiteralSigns"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "ChoiceOfThinking", "FinishedChats"},
