@@ -24,7 +24,7 @@ import (
 type manifestTable struct {
 	boundTable
 	Splits parts.Splits `json:"splits"`
-	Order  parts.Order  `json:"order,omitempty"`
+	Order  supply.Order `json:"order,omitempty"`
 
 	Inherited bool              `json:"inherited,omitempty"` // the preprocessing is that of an earlier run
 	Warned    []tabular.Subject `json:"warned,omitempty"`    // what the notes say of the values in the sample
@@ -32,8 +32,8 @@ type manifestTable struct {
 	evaluated bool // the table is other data for a trained model
 }
 
-// boundTable is the content of [Env.Parts]. It is a part of the state, so data with the same fingerprint must have
-// the same.
+// boundTable is the content of [Env.Parts]. The state and the run fingerprint cover its JSON, so a new field needs a
+// numerics rule.
 type boundTable struct {
 	parts.Binding
 	tableFit
@@ -41,10 +41,15 @@ type boundTable struct {
 
 // encode returns the value of Env.Parts.
 func (t *boundTable) encode() ([]byte, error) {
-	if t.Settings == "" {
-		return json.Marshal(t.Binding)
+	if t.Settings != "" {
+		return json.Marshal(t)
 	}
-	return json.Marshal(t)
+	bare := t.Binding // as the run fingerprints of numerics 10 cover it
+	bare.Parts = slices.Clone(bare.Parts)
+	for i := range bare.Parts {
+		bare.Parts[i].Content = 0
+	}
+	return json.Marshal(bare)
 }
 
 // tableFit holds what a run needs from the sample of its table.

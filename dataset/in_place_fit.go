@@ -240,13 +240,19 @@ func boundFit(m *manifest, env Env) (*manifestTable, error) {
 	if err := t.validate(); err != nil {
 		return nil, fmt.Errorf("the run's preprocessing: %w", err)
 	}
-	if env.Target != "" && env.Target != t.Info.targetType() {
-		return nil, nil
-	}
-	if t.Inherited && !bytes.Equal(env.Fitted.Encode(), PreprocessingOf(t.Info).Encode()) {
+	if !t.suits(env) {
 		return nil, nil
 	}
 	return t, nil
+}
+
+// suits reports whether the fit has the type of target and the preprocessing that env asks for.
+func (f *tableFit) suits(env Env) bool {
+	if own := f.Info.targetType(); own != "" && env.Target != "" && env.Target != own {
+		return false
+	}
+	own, given := PreprocessingOf(f.Info), env.Fitted.Encode()
+	return given == nil || bytes.Equal(given, own.Encode()) || bytes.Equal(given, own.WithoutLabels().Encode())
 }
 
 // hasSample reports whether a cached manifest was fitted to the sample of the run that a table is bound to, if any.

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -150,7 +151,10 @@ func TestOnlyTheFirstNodeOfARunReadsTheSample(t *testing.T) {
 			"resumed":      {func(e *Env) { e.Parts, e.Target = bound, "class" }, version == 10},
 			"resumed fork": {func(e *Env) { e.Parts, e.Fitted = bound, fitted }, version == 10},
 			"other loss":   {func(e *Env) { e.Parts, e.Target = bound, "number" }, true},
-			"host":         {func(e *Env) { e.Peers, e.TableAt, e.KeepDir, e.KeepBytes = peer, shelfURL, t.TempDir(), 1<<20 }, false},
+			"new head":     {func(e *Env) { e.Parts, e.Fitted = bound, fitted.WithoutLabels() }, version == 10},
+			"host": {func(e *Env) {
+				e.Peers, e.TableAt, e.KeepDir, e.KeepBytes = peer, shelfURL, t.TempDir(), 1<<20
+			}, false},
 		} {
 			d, got := open(version, c.set)
 			if (got > footers) != c.samples {
@@ -172,4 +176,16 @@ func TestTheStoredFitIsTheSameWhetherThePreprocessingIsFittedOrGiven(t *testing.
 	if diff := cmp.Diff(string(supply.Of(first).Binding), string(supply.Of(second).Binding)); diff != "" {
 		t.Error(diff)
 	}
+}
+
+func TestTheBindingOfNumerics10KeepsItsFields(t *testing.T) {
+	t.Parallel()
+	train, _ := opened(t, logSpec(writeTree(t, logParts(t))), Env{CacheDir: t.TempDir(), Numerics: 10})
+	var released struct {
+		Columns []string
+		Parts   []struct{ Name, Size, Footer, Rows, Split, Partition, Sampled any }
+	}
+	strict := json.NewDecoder(bytes.NewReader(supply.Of(train).Binding))
+	strict.DisallowUnknownFields()
+	must(t, strict.Decode(&released))
 }

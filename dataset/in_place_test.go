@@ -19,7 +19,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
@@ -384,7 +383,8 @@ func TestTheFootersShowATableThatIsSortedByItsTarget(t *testing.T) {
 	t.Parallel()
 	sorted := parquetfile.ClickLog(0, 600)
 	slices.SortStableFunc(sorted[1:], func(a, b []string) int { return strings.Compare(a[4], b[4]) })
-	for want, rows := range map[parts.Order][][]string{parts.Mixed: parquetfile.ClickLog(0, 600), parts.Sorted: sorted} {
+	mixed := parquetfile.ClickLog(0, 600)
+	for want, rows := range map[supply.Order][][]string{supply.Mixed: mixed, supply.Sorted: sorted} {
 		dir := writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)})
 		train, _ := opened(t, logSpec(dir), Env{CacheDir: t.TempDir()})
 		if got := inPlaceBelow(train).rows.Set.Order; got != want {

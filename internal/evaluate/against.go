@@ -61,8 +61,8 @@ func (e *evaluation) openReference(ctx context.Context) (err error) {
 		return err
 	}
 	for _, n := range r.set.notes {
-		if n.Warning && !slices.Contains(e.set.notes, n) {
-			e.warn(r.name + ": " + n.Text)
+		if (n.Warning || n.Topic == onUncertain) && !slices.Contains(e.set.notes, n) {
+			e.note(dataset.Note{Warning: n.Warning, Text: r.name + ": " + n.Text})
 		}
 	}
 	e.noteUnknownRecords(ctx, e.Model, e.Against)

@@ -64,6 +64,9 @@ func (s *set) close() {
 const uncovered = "it is unknown whether the model was trained on some of these samples: its records, or those of a run that it started from, " +
 	"cannot be compared with them"
 
+// onUncertain is the topic of the note on samples that a ledger cannot recognize.
+const onUncertain = "uncertain records"
+
 // trainedIn returns the indices of the samples that a model was trained on. It warns if there may be more.
 func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error) {
 	s.known = known
@@ -75,7 +78,7 @@ func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error
 		s.warn(uncovered)
 	} else if n := known.Uncertain(own); n > 0 {
 		const text = "it is unknown whether the model was trained on %d of these samples: %s"
-		s.notes = append(s.notes, dataset.Note{Text: fmt.Sprintf(text, n, ledger.WhyUncertain)})
+		s.notes = append(s.notes, dataset.Note{Topic: onUncertain, Text: fmt.Sprintf(text, n, ledger.WhyUncertain)})
 	}
 	return known.Trained(own), nil
 }

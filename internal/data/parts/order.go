@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
 // This file tells from the footers whether a table is sorted by its target.
@@ -28,18 +29,8 @@ func (t *Table) noteBounds(p *Part, f *footer) {
 	t.bounds[p.Name] = spans
 }
 
-// An Order is what the footers tell about the order of a table's target.
-type Order string
-
-// The orders.
-const (
-	Mixed   Order = "mixed"  // the values of all row groups overlap
-	Sorted  Order = "sorted" // some row groups have no value in common
-	Unknown Order = ""       // the footers have no statistics
-)
-
 // Order returns the order of [Options.Target] in the training rows.
-func (t *Table) Order() Order {
+func (t *Table) Order() supply.Order {
 	var lows, highs []string
 	for _, g := range t.trainingGroups() {
 		if s := t.bounds[g.part.Name][g.number]; s.known {
@@ -47,7 +38,7 @@ func (t *Table) Order() Order {
 		}
 	}
 	if lows == nil {
-		return Unknown
+		return supply.Unknown
 	}
 	lowest, highest := slices.MinFunc(lows, compareValues), slices.MaxFunc(highs, compareValues)
 	constant := 0
@@ -58,9 +49,9 @@ func (t *Table) Order() Order {
 	}
 	areApart := compareValues(slices.MinFunc(highs, compareValues), slices.MaxFunc(lows, compareValues)) < 0
 	if areApart || 2*constant > len(lows) { // a rare class that is sorted to the end need not fill a row group
-		return Sorted
+		return supply.Sorted
 	}
-	return Mixed
+	return supply.Mixed
 }
 
 // compareValues compares two fields, as numbers if they are.

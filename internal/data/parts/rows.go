@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
 // The positions of a row group belong to the splits in this order:
@@ -25,13 +26,13 @@ const (
 )
 
 // draw returns how many rows each row group gives to a split, which gets a fraction of the rows that are not taken.
-func draw(groups []group, taken []int, fraction float64, order Order) []int {
+func draw(groups []group, taken []int, fraction float64, order supply.Order) []int {
 	drawn := make([]int, len(groups))
 	if fraction == 0 {
 		return drawn
 	}
 	stride := max(1, int(min(float64(len(groups)/fewestDonors), usualShare/fraction)))
-	if order == Sorted {
+	if order == supply.Sorted {
 		stride = 1
 	}
 	free := func(i int) int { return groups[i].rows - taken[i] }

@@ -44,7 +44,7 @@ type Config struct {
 	Peers   Peers
 	Coding  Coding
 	Splits  Splits
-	Order   Order
+	Order   supply.Order
 
 	Bound      []byte  // see [supply.Layout.Binding]
 	Unselected float64 // see [supply.Layout]
@@ -58,7 +58,7 @@ type Config struct {
 // is safe for concurrent use.
 type Set struct {
 	Binding     *Binding
-	Order       Order
+	Order       supply.Order
 	Train, Test *Rows // Test may be nil
 
 	layout supply.Layout
@@ -145,7 +145,7 @@ func NewSet(c Config) (*Set, error) {
 // layoutOf returns the layout that all splits share.
 func (s *Set) layoutOf(c Config) supply.Layout {
 	l := supply.Layout{
-		Groups: len(s.groups), Order: supply.Order(c.Order), Unselected: c.Unselected,
+		Groups: len(s.groups), Order: c.Order, Unselected: c.Unselected,
 		DrawsValidation: c.Binding.Len(split.Validation) == 0,
 		Binding:         c.Bound, Digest: c.Binding.Fingerprint(), Spans: s.Spans(),
 	}

@@ -16,7 +16,10 @@
 //	statistics.go           what their footers say about the values
 //	sample.go, choice.go    the rows from which the preprocessing is fitted; their row groups
 //	rows.go, batch.go       the splits, and the samples in them
+//	view.go                 what package supply asks of them
+//	representatives.go      the few samples that stand for a split
 //	set.go, decode.go       loading a row group; its records
+//	review.go               the warnings on its values
 //	cache.go, peers.go      the records on this node, and on others
 package parts
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -121,6 +122,9 @@ func (e PartError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e PartError) Unwrap() error { return e.Err }
+
+// Is reports whether target is [supply.ErrBroken].
+func (PartError) Is(target error) bool { return target == supply.ErrBroken }
 
 // IsFinal reports whether repeating a request would give the same error.
 func IsFinal(err error) bool {

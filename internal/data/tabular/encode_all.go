@@ -107,7 +107,7 @@ type TargetCounts struct {
 func (r *Fitted) CountTargets(ctx context.Context, classes int) (c TargetCounts, _ error) {
 	c.Classes = make([]int, classes)
 	y := make([]float32, r.target.width())
-	err := r.Each(ctx, r.Train, func(_ int, fields [][]byte) error {
+	err := r.EachOf(ctx, r.Train, r.target.places(), func(_ int, fields [][]byte) error {
 		switch _, invalid := r.target.encode(fields, y); {
 		case invalid != nil:
 			c.Invalid, c.Cause = c.Invalid+1, cmp.Or(c.Cause, invalid)
