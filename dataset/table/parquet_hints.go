@@ -18,6 +18,7 @@ type hint struct {
 	naive       bool          // a timestamp has no zone, even if it is stored as an instant
 	unit        time.Duration // of an integer that is a duration; otherwise 0
 	elapsed     bool          // what is stored as a time of day is a duration
+	geometry    bool          // what is stored as bytes is a shape
 	categorical bool
 }
 
@@ -27,8 +28,9 @@ const month = 30 * 24 * time.Hour
 // writerSchemas holds these schemas.
 type writerSchemas struct {
 	arrow  flatBuffer
-	pandas map[string]hint            // by column; nil if there is Arrow's schema, which says the same
-	spark  map[string][]time.Duration // by column, the unit of each leaf
+	pandas map[string]hint                       // by column; nil if there is Arrow's schema, which says the same
+	spark  map[string][]time.Duration            // by column, the unit of each leaf
+	geo    struct{ Columns map[string]struct{} } // of GeoParquet
 }
 
 func writerSchemasOf(f *parquet.File) writerSchemas {
@@ -38,6 +40,9 @@ func writerSchemasOf(f *parquet.File) writerSchemas {
 	if pandas, ok := f.Lookup("pandas"); ok && s.arrow == nil {
 		s.pandas = pandasHints(pandas)
 	}
+	if geo, _ := f.Lookup("geo"); !decodeSchema(geo, &s.geo) {
+		s.geo.Columns = nil
+	}
 	return s
 }
 
@@ -46,6 +51,9 @@ func (s *writerSchemas) hints(i int, name string, n int) []hint {
 	hints := s.arrow.hints(i, n)
 	if h, ok := s.pandas[name]; ok && n == 1 {
 		hints[0] = h
+	}
+	if _, ok := s.geo.Columns[name]; ok && n == 1 {
+		hints[0].geometry = true
 	}
 	if units := s.spark[name]; len(units) == n {
 		for k, unit := range units {

@@ -110,6 +110,9 @@ func (s *parquetSchema) prepare(root *parquetNode, hints []hint) (unsupported st
 		if !c.Leaf() {
 			return
 		}
+		if hints[0].geometry {
+			unsupported = cmp.Or(unsupported, "GEOMETRY")
+		}
 		var err error
 		if c.write, err = s.writer(c, hints[0], c == root); err != nil {
 			unsupported = cmp.Or(unsupported, fmt.Sprintf("TIMESTAMP with the %v", err))

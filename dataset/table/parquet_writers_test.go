@@ -80,6 +80,8 @@ func TestAnUnsupportedTypeIsNamed(t *testing.T) {
 	for _, c := range []struct{ file, column, want string }{
 		{fixture(t, "writers/spark.parquet"), "variant", "VARIANT"},
 		{fixture(t, "writers/duckdb-v1.parquet"), "variant", "VARIANT"},
+		{fixture(t, "writers/duckdb-v1.parquet"), "place", "GEOMETRY"},
+		{fixture(t, "writers/duckdb-v2.parquet"), "place", "GEOMETRY"},
 		{onMars, "tokyo", `TIMESTAMP with the unknown time zone "Mars/Tokyo"`},
 	} {
 		table, _ := read(t, c.file, Options{})

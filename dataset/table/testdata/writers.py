@@ -6,6 +6,7 @@ import base64
 import datetime as dt
 import json
 import math
+import re
 import shutil
 import tempfile
 import uuid
@@ -75,7 +76,7 @@ COLUMNS = {
     "event": Column(
         pa.struct({"tags": pa.list_(pa.string()), "at": pa.timestamp("us", "UTC"), "wait": pa.duration("us")}),
         "struct<tags:array<string>,at:timestamp,wait:interval day to second>",
-        [{"tags": WORDS, "at": at, "wait": wait} for at, wait in zip(INSTANTS, WAITS, strict=True)],
+        [{"tags": WORDS, "at": at, "wait": wait} for at, wait in zip(INSTANTS, WAITS)],
     ),
     "map": Column(pa.map_(pa.string(), pa.float64()), "map<string,double>", [[("k", 0.5)], [("n", None)], []]),
 }
@@ -86,30 +87,26 @@ COMPUTED: dict[str, tuple[str, str, Any]] = {
     "full_grid": ("[[1, 2], [3]]", "array(array(1, 2), array(3))", [[1, 2], [3]]),
     "full_singles": ("[{'a': 1}]", "array(named_struct('a', 1))", [{"a": 1}]),
     "variant": ("1::variant", "parse_json('1')", None),  # not supported
+    "place": ("'POINT(1 2)'::geometry", "", None),  # likewise
 }
 
 
 def meaning(value: Any) -> Any:
     """Converts a value to the types of JSON, as the manual says it is read."""
-    match value:
-        case float() if math.isnan(value):
-            return None
-        case float() if value == -math.inf:
-            return "-Inf"
-        case dt.timedelta():
-            return value.total_seconds() if value.microseconds else int(value.total_seconds())
-        case dt.datetime() | dt.time():
-            return str(value).replace(".250000", ".25").replace(".500000", ".5")
-        case dt.date() | Decimal() | uuid.UUID():
-            return str(value)
-        case bytes():
-            return "data:application/octet-stream;base64," + base64.b64encode(value).decode()
-        case tuple():
-            return {"key": value[0], "value": value[1]}
-        case list():
-            return [meaning(v) for v in value]
-        case dict():
-            return {key: meaning(v) for key, v in value.items()}
+    if isinstance(value, float) and not math.isfinite(value):
+        return {math.inf: "+Inf", -math.inf: "-Inf"}.get(value)
+    if isinstance(value, dt.timedelta):
+        return value.total_seconds() if value.microseconds else int(value.total_seconds())
+    if isinstance(value, (dt.date, dt.time, Decimal, uuid.UUID)):
+        return re.sub(r"(\.\d*[1-9])0+\b", r"\1", str(value))
+    if isinstance(value, bytes):
+        return "data:application/octet-stream;base64," + base64.b64encode(value).decode()
+    if isinstance(value, tuple):
+        return {"key": value[0], "value": value[1]}
+    if isinstance(value, list):
+        return [meaning(v) for v in value]
+    if isinstance(value, dict):
+        return {key: meaning(v) for key, v in value.items()}
     return value
 
 
@@ -138,7 +135,8 @@ def write_duckdb(table: Any) -> None:
     duckdb.register("given", table.drop_columns("float16"))
     query = "select *, " + ", ".join(f'{sql} as "{name}"' for name, (sql, _, _) in COMPUTED.items()) + " from given"
     for version in "v1", "v2":
-        duckdb.sql(f"copy ({query}) to '{OUT}/duckdb-{version}.parquet' (parquet_version {version})")
+        options = f"parquet_version {version}, geoparquet_version {version}"
+        duckdb.sql(f"copy ({query}) to '{OUT}/duckdb-{version}.parquet' ({options})")
 
 
 def write_polars(table: Any) -> None:
@@ -162,8 +160,8 @@ def write_spark() -> None:
     values = {name: [*c.values, None] for name, c in COLUMNS.items() if c.spark}
     values["map"] = [None if pairs is None else dict(pairs) for pairs in values["map"]]
     schema = "row int, " + ", ".join(f"`{name}` {COLUMNS[name].spark}" for name in values)
-    frame = spark.createDataFrame(list(zip(range(4), *values.values(), strict=True)), schema)
-    frame = frame.selectExpr("*", *(f"{sql} as `{name}`" for name, (_, sql, _) in COMPUTED.items()))
+    frame = spark.createDataFrame(list(zip(range(4), *values.values())), schema)
+    frame = frame.selectExpr("*", *(f"{sql} as `{name}`" for name, (_, sql, _) in COMPUTED.items() if sql))
     for name, legacy, times in ("spark", "false", "TIMESTAMP_MICROS"), ("spark-legacy", "true", "INT96"):
         spark.conf.set("spark.sql.parquet.writeLegacyFormat", legacy)
         spark.conf.set("spark.sql.parquet.outputTimestampType", times)

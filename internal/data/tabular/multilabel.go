@@ -70,7 +70,8 @@ func SplitLabels(field []byte, separator string) (labels [][]byte, err error) {
 // only there.
 func (r *Fitted) surveyLabels(ctx context.Context, at int) (*column.Survey, error) {
 	s := &column.Survey{Exact: true, Limit: match.MaxClasses}
-	return s, r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
+	rows := source.InFileOrder(slices.Concat(r.Train, r.Test))
+	return s, r.EachOf(ctx, rows, []int{at}, func(row int, fields [][]byte) error {
 		labels, err := SplitLabels(fields[at], r.MultiLabel)
 		if err != nil {
 			return r.Errorf(row, "column %s: %w", r.Header[at], err)
