@@ -24,7 +24,7 @@ import (
 //
 //   - nil or NaN, for a missing value
 //   - a number or a bool
-//   - a string or []byte, which is parsed like a field of the training table, with its decimal separator and date format
+//   - a string or []byte, parsed like a field of the training table, with its decimal separator and date format
 //   - a [time.Time], which is converted to the model's time zone if it has one
 //   - a [time.Duration], which a numeric column without a unit reads as seconds
 //   - a [fmt.Stringer], which is read by its text unless it is a float

@@ -63,8 +63,8 @@ func TestARowIsReadByItsValues(t *testing.T) {
 		values        []any
 	}{
 		{"id", "17", []any{
-			[]byte("17"), sql.RawBytes("17"), userID(17), new(new(17)), new(any(17.0)), big.NewInt(17), wrapped{[]byte("17")},
-			sql.NullString{String: "17", Valid: true}, &sql.NullInt32{Int32: 17, Valid: true},
+			[]byte("17"), sql.RawBytes("17"), userID(17), new(new(17)), new(any(17.0)), big.NewInt(17),
+			wrapped{[]byte("17")}, sql.NullString{String: "17", Valid: true}, &sql.NullInt32{Int32: 17, Valid: true},
 		}},
 		{"id", "", []any{sql.NullString{String: "17"}, (*sql.NullInt64)(nil), []byte(nil), wrapped{}, math.NaN()}},
 		{"id", "18446744073709551615", []any{sql.Null[uint64]{V: math.MaxUint64, Valid: true}}},
@@ -86,7 +86,8 @@ func TestARowIsReadByItsValues(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, value := range c.values {
-			if got, warnings, err := encodeValue(t, c.column, value); err != nil || warnings != nil || !slices.Equal(got, want) {
+			got, warnings, err := encodeValue(t, c.column, value)
+			if err != nil || warnings != nil || !slices.Equal(got, want) {
 				t.Errorf("%#v gives %v (%v, %v), but %q gives %v", value, got, warnings, err, c.field, want)
 			}
 		}

@@ -53,7 +53,8 @@ func isScalar(v reflect.Value) bool {
 // needsPointer reports whether a value can be read only by the methods of its pointer, like a [math/big.Int].
 func needsPointer(pointer reflect.Value) bool {
 	hasMethod := func(v reflect.Value) bool {
-		return v.Type().Implements(reflect.TypeFor[fmt.Stringer]()) || v.Type().Implements(reflect.TypeFor[driver.Valuer]())
+		return v.Type().Implements(reflect.TypeFor[fmt.Stringer]()) ||
+			v.Type().Implements(reflect.TypeFor[driver.Valuer]())
 	}
 	return !isScalar(pointer.Elem()) && hasMethod(pointer) && !hasMethod(pointer.Elem())
 }

@@ -110,7 +110,8 @@ func TestAPageGivesItsValuesOrAnError(t *testing.T) {
 		{parquet.ByteArrayType, spec.DeltaLengthByteArray, deltas + "\x21\x00\x00\x00", "33 bits"},
 	} {
 		got := make([]parquet.Value, 2)
-		values, err := new(pageBuffers).decodeValues(c.kind, c.scheme, 2, []byte(c.content), func(int) error { return nil })
+		reserve := func(int) error { return nil }
+		values, err := new(pageBuffers).decodeValues(c.kind, c.scheme, 2, []byte(c.content), reserve)
 		if err == nil {
 			_, err = c.kind.NewPage(0, 2, values).Values().ReadValues(got)
 		}

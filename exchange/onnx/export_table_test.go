@@ -18,8 +18,10 @@ func TestTheMetadataSaysHowEachColumnIsRead(t *testing.T) {
 		{Name: "device", Names: []string{"Phone", "tv"}, Read: &column.Reading{NA: column.Marks{"other"}}},
 		{Name: "time", Read: &column.Reading{Date: "weekday", Zone: "Asia/Tokyo"}},
 	}})
-	const want = `[{"name":"device","names":["Phone","tv"],"type":"category","na":["other"],"folded":{"phone":0,"tv":1}},` +
-		`{"name":"time","is":"the weekday of the date","type":"date","marks":true,"part":"weekday","zone":"Asia/Tokyo"}]`
+	const want = `[{"name":"device","names":["Phone","tv"],"type":"category","na":["other"],` +
+		`"folded":{"phone":0,"tv":1}},` +
+		`{"name":"time","is":"the weekday of the date","type":"date","marks":true,` +
+		`"part":"weekday","zone":"Asia/Tokyo"}]`
 	if got := props["columns"]; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

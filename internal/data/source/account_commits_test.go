@@ -65,7 +65,9 @@ func (files tree) inBucket(_ *testing.T, dir, pattern string, version int) (List
 	prefix, _, _ := strings.Cut(pattern, "*")
 	l := below(len(dirs), prefix)
 	l.Numerics = version
-	l, root, err := l.WidenToLog(dirs, func(n int, prefix string) ([]Entry, error) { return below(n, prefix).Entries, nil })
+	l, root, err := l.WidenToLog(dirs, func(n int, prefix string) ([]Entry, error) {
+		return below(n, prefix).Entries, nil
+	})
 	l.Open = below(root, "").Open
 	return l, err
 }
@@ -94,7 +96,8 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 		"_spark_metadata/.11.tmp":   streamBatch("k=x%20y/b.csv"),
 	}.with("k=x y/a.csv", "k=x y/b.csv", "k=z%2F/c.csv")
 	transactions := tree{
-		"_committed_2": `{"added": ["p-tid-2-a.csv"], "removed": ["p-tid-1-a.csv"]}`, "_started_2": "", "_started_3": "",
+		"_committed_2": `{"added": ["p-tid-2-a.csv"], "removed": ["p-tid-1-a.csv"]}`,
+		"_started_2":   "", "_started_3": "",
 	}.with("p-tid-0-a.csv", "p-tid-1-a.csv", "p-tid-2-a.csv", "p-tid-2-b.csv", "p-tid-3-a.csv")
 	deep := tree{}.with("a.csv", "x/b.csv", "x/y/c.csv", "x/y/_temporary/d.csv", "x/y/z/e.tsv")
 	for name, c := range map[string]struct {
@@ -103,7 +106,8 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 		parts, said  string
 		old          string // the parts in numerics version 10
 	}{
-		"stream":                 {files: stream.with("k=z%2F/d.csv"), parts: "a c d", old: "a b c d", said: "metadata: k=x y/b.csv"},
+		"stream": {files: stream.with("k=z%2F/d.csv"), parts: "a c d", old: "a b c d",
+			said: "metadata: k=x y/b.csv"},
 		"partition of a stream":  {files: stream, dir: "k=x y", parts: "a", old: "a b", said: "not committed"},
 		"pattern in a stream":    {files: stream, pattern: "k*/c*", parts: "c", old: "c"},
 		"lost part":              {files: stream, parts: "a c", old: "a b c", said: "on purpose): k=z%2F/d.csv"},
@@ -124,13 +128,15 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 		"hidden, but asked for": {files: deep, pattern: "**/_temporary", parts: "d"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, list := range []func(*testing.T, string, string, int) (Listing, error){c.files.inFolder, c.files.inBucket} {
+			type lister = func(*testing.T, string, string, int) (Listing, error)
+			for _, list := range []lister{c.files.inFolder, c.files.inBucket} {
 				for version, want := range map[int]string{10: c.old, numerics.Newest: c.parts} {
 					l, err := list(t, c.dir, c.pattern, version)
 					parts, said := outcome(t, l)
 					isSaid := version == 10 || strings.Contains(said, c.said) && (said == "") == (c.said == "")
 					if err != nil || parts != want || !isSaid {
-						t.Errorf("numerics %d, local %v: got %q (%s, %v), want %q", version, l.local, parts, said, err, want)
+						t.Errorf("numerics %d, local %v: got %q (%s, %v), want %q",
+							version, l.local, parts, said, err, want)
 					}
 				}
 			}

@@ -77,7 +77,8 @@ func (l Listing) WidenToLog(
 			}
 		}
 	}
-	if l.Pattern == "" || !slices.ContainsFunc(l.Entries, func(e Entry) bool { return commits.HasTransaction(e.Name) }) {
+	hasTransaction := func(e Entry) bool { return commits.HasTransaction(e.Name) }
+	if l.Pattern == "" || l.hasOldRules() || !slices.ContainsFunc(l.Entries, hasTransaction) {
 		return l, len(dirs), nil
 	}
 	markers, err := list(len(dirs), "_") // a listing for part-* lacks them

@@ -11,8 +11,8 @@ import (
 )
 
 // Drift finds the changes of a table that no single field shows: a column that had gaps is now empty, or its numbers
-// have shrunk, as from cents to euros, but are within the old range. It holds only counts, so the order of the rows and their division
-// into batches do not matter. The zero value has no rows.
+// have shrunk, as from cents to euros, but are within the old range. It holds only counts, so the order of the
+// rows and their division into batches do not matter. The zero value has no rows.
 type Drift struct {
 	Rows     int            `json:"rows"`
 	Features []FeatureDrift `json:"features"` // one for each ID column, and then for each of Transform.Columns

@@ -152,7 +152,8 @@ func (c *Column) check(v float64, field []byte) *column.Warning {
 				"(write times as they did, without an offset)"
 			return warning(column.AmbiguousValue, text, column.Short(field))
 		}
-		if c.Read.Open && column.TwoOrders(column.Trim(field)) {
+		yearFirst := len(field) > 4 && isInteger(field[:4]) // fast path
+		if c.Read.Open && !yearFirst && column.TwoOrders(column.Trim(field)) {
 			return warning(column.AmbiguousValue, "the date %q is ambiguous and is read with the day first (write dates as 2024-01-31)", column.Short(field))
 		}
 		return nil

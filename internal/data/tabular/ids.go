@@ -62,7 +62,8 @@ func (c *IDColumn) check(field []byte, floatBits int) *column.Warning {
 		return doubt
 	}
 	if c.Integers && !isInteger(column.CanonicalID(field)) {
-		return warning(column.AlteredID, "the ID %q is no integer, unlike those of the training rows", column.Short(field))
+		const text = "the ID %q is not an integer, unlike those of the training rows"
+		return warning(column.AlteredID, text, column.Short(field))
 	}
 	return nil
 }
