@@ -54,7 +54,14 @@ func (r *Rows) RowEncoder(ctx context.Context, m *Preprocessing, decimal, remedy
 	if steps.Columns, err = t.AdaptDates(ctx, t.Train, steps.Columns); err != nil {
 		return nil, err
 	}
-	return rowEncoder(&steps, r.Header, r.Directory)
+	plain, err := rowEncoder(&steps, r.Header, r.Directory)
+	if err != nil {
+		return nil, err
+	}
+	t.AdoptClasses(&steps)
+	return func(fields []string, x []float32, warn func(Warning)) error {
+		return plain(t.Renumbered(fields), x, warn)
+	}, nil
 }
 
 func rowEncoder(t *Columns, header []string, dir string) (RowEncoder, error) {

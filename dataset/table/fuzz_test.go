@@ -53,6 +53,9 @@ func addParquetSeeds(f *testing.F) {
 	for _, name := range append(pageFiles(f), "typed.parquet", "wide-deltas.parquet", "padded.parquet") {
 		f.Add(seed(f, name))
 	}
+	for _, writer := range []string{"duckdb-v2", "fastparquet", "spark-legacy"} {
+		f.Add(seed(f, "writers/"+writer+".parquet"))
+	}
 }
 
 func FuzzParquet(f *testing.F) {

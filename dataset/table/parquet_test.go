@@ -57,7 +57,11 @@ func TestParquetFilesMayHaveUnsignedNumbersAndTimesOfSpark(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, got := read(t, b.String(), Options{})
-	want := [][]string{{"id", "hash", "at"}, {"4294967295", "18446744073709551615", "1970-01-01 00:00:03+00:00"}, {"1", "2", "1969-12-31 00:00:00+00:00"}}
+	want := [][]string{
+		{"id", "hash", "at"},
+		{"4294967295", "18446744073709551615", "1970-01-01 00:00:03+00:00"},
+		{"1", "2", "1969-12-31 00:00:00+00:00"},
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

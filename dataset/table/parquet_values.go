@@ -24,8 +24,8 @@ import (
 // valueWriter appends a value as text.
 type valueWriter func(b []byte, v parquet.Value) []byte
 
-// typedWriterOf returns how the values of a type are written since numerics version 4. Durations are written in seconds,
-// and binary data as data URLs. Timestamps are left to the caller.
+// typedWriterOf returns how the values of a type are written since numerics version 4. Durations are written in
+// seconds, and binary data as data URLs. Timestamps are left to the caller.
 func typedWriterOf(t parquet.Type, h hint) valueWriter {
 	if l := t.LogicalType(); l != nil {
 		switch l := l.Value.(type) {

@@ -85,6 +85,17 @@ func (r *Records) NumberClasses(at int, names []string) {
 	r.SetType(at, all)
 }
 
+// Renumbered applies [Records.NumberClasses] to a row that was read directly from the table's only part.
+func (r *Records) Renumbered(fields []string) []string {
+	if len(r.parts[0].renumber) > 0 {
+		fields = slices.Clone(fields)
+	}
+	for at, renumber := range r.parts[0].renumber {
+		fields[at] = string(renumber([]byte(fields[at])))
+	}
+	return fields
+}
+
 func startsWith(names, prefix []string) bool {
 	return len(prefix) <= len(names) && slices.Equal(names[:len(prefix)], prefix)
 }

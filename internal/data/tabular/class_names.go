@@ -32,6 +32,11 @@ func numberClasses(t *source.Records, o *Options) {
 	}
 }
 
+// AdoptClasses gives the class IDs of the table the numbering of a transform.
+func (g Table) AdoptClasses(t *Transform) {
+	numberClasses(g.Records, &Options{Given: Given{Features: t}})
+}
+
 // numbersClasses reports whether the IDs of each part stand for the names that this part declares.
 func (c *Options) numbersClasses() bool { return !numerics.FirstClassNames.In(c.Numerics) }
 
