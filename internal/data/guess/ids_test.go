@@ -1,6 +1,7 @@
 package guess
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 )
 
 // visit returns the fields of a row of a log, by their kinds. The target y depends on the user, the item and the area.
@@ -168,5 +170,36 @@ func TestTheTableGrowsWithItsIDs(t *testing.T) {
 		if got := binsFor(values); got != want {
 			t.Errorf("%d IDs get %d rows, want %d", values, got, want)
 		}
+	}
+}
+
+func TestFlagsNameColumnsInAnyCase(t *testing.T) {
+	t.Parallel()
+	for target, want := range map[string]string{"clicked": "CLICKED", "Y": "Y", "y": "y"} {
+		got, err := guessLog(t, "CLICKED:three Y:area SHOP:item", Known{Target: target, IDs: "shop"})
+		if err != nil || !slices.Equal(got.Targets, []string{want}) || !slices.Contains(got.IDs, "SHOP") {
+			t.Errorf("--target %s: got %+v, %v", target, got, err)
+		}
+	}
+}
+
+func TestIDsThatAreStoredAsFractionsAreCounted(t *testing.T) {
+	t.Parallel()
+	rows := [][]string{{"a", "ad_id", "y"}}
+	for i := range 300 {
+		rows = append(rows, []string{fmt.Sprint(i%30, ".5"), fmt.Sprint(i%47, ".25"), fmt.Sprint(i % 7)})
+	}
+	file, err := parquetfile.Encode(rows, 100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, err := table.Read(t.Context(), bytes.NewReader(file), "log.parquet", t.TempDir(), table.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close() // only read from
+	got, err := Table(t.Context(), source.Of(log), "log.parquet", Known{Header: true, IDs: "a"})
+	if err != nil || !slices.Equal(got.Columns[:2], []string{"a: about 30 IDs", "ad_id: about 47 IDs"}) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -45,6 +45,7 @@ func (r *Records) EachBatch(ctx context.Context, rows, columns []int, use func(*
 	b := r.batchReaders.Get().(*batchReader)
 	defer r.batchReaders.Put(b)
 	b.Columns = slices.Grow(b.Columns[:0], len(columns))[:len(columns)]
+	b.interners = slices.Grow(b.interners[:0], len(columns))[:len(columns)]
 	for ; len(rows) > 0; rows = rows[len(b.Rows):] {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -110,27 +111,63 @@ func (b *batchReader) gather(r *Records, rows, columns []int) bool {
 	}
 	first := p.firstRow + block.First
 	n, _ := slices.BinarySearch(rows, first+block.Rows)
-	b.Rows = rows[:min(n, 1+batchFields/max(1, len(columns)))]
+	fields := batchFields
+	hasParts := slices.ContainsFunc(columns, func(at int) bool { return at >= r.OwnColumns() })
+	if hasParts {
+		fields = textBatchFields
+	}
+	b.Rows = rows[:min(n, 1+fields/max(1, len(columns)))]
 	b.gatherer.Select(b.Rows, first)
-	for k, i := range columns {
-		switch own := p.column(i); {
-		case i >= r.OwnColumns(), p.renumber[i] != nil:
-			return false
-		case own < 0:
-			b.Columns[k].Repeat(nil, len(b.Rows))
-		case own >= file.stored():
-			b.Columns[k].Repeat(file.values[own-file.stored()], len(b.Rows))
-		default:
-			b.gatherer.Gather(&b.Columns[k], &block.Chunks[own])
+	for k, at := range columns {
+		if at < r.OwnColumns() {
+			b.gatherColumn(&b.Columns[k], p, block, at)
 		}
 	}
+	for i, next := 0, r.OwnColumns(); hasParts && i < len(r.spread); i++ {
+		var whole columnar.Column // its parts keep its memory
+		b.gatherColumn(&whole, p, block, r.spread[i].at)
+		b.internParts(&whole, &r.spread[i], next, columns)
+		next += r.spread[i].Width()
+	}
 	return true
+}
+
+// gatherColumn fills dst with the selected rows of a block, in column at of the table.
+func (b *batchReader) gatherColumn(dst *columnar.Column, p *part, block *columnar.Block, at int) {
+	switch own, file := p.column(at), p.rowReader.(*tableFile); {
+	case own < 0:
+		dst.Repeat(nil, len(b.Rows))
+	case own >= file.stored():
+		dst.Repeat(file.values[own-file.stored()], len(b.Rows))
+	default:
+		b.gatherer.Gather(dst, &block.Chunks[own])
+	}
+	if renumber := p.renumber[at]; renumber != nil {
+		dst.Replace(renumber)
+	}
+}
+
+// internParts fills those of the columns that are parts of whole. Its first part is column first of the table.
+func (b *batchReader) internParts(whole *columnar.Column, s *spreadColumn, first int, columns []int) {
+	var parts []int // indices in the batch
+	end := first + s.Width()
+	for k, at := range columns {
+		if first <= at && at < end {
+			b.interners[k].Reset(&b.Columns[k], len(b.Rows))
+			parts = append(parts, k)
+		}
+	}
+	for i := 0; parts != nil && i < len(b.Rows); i++ {
+		b.fields = s.Append(b.fields[:0], whole.Field(i))
+		for _, k := range parts {
+			b.interners[k].Add(b.fields[columns[k]-first])
+		}
+	}
 }
 
 // intern fills the batch with the first rows, whose fields it reads one by one.
 func (b *batchReader) intern(r *Records, rows, columns []int) (err error) {
 	b.Rows = rows[:min(len(rows), columnar.MaxRows, 1+textBatchFields/max(1, len(columns)))]
-	b.interners = slices.Grow(b.interners[:0], len(columns))[:len(columns)]
 	for k := range columns {
 		b.interners[k].Reset(&b.Columns[k], len(b.Rows))
 	}

@@ -29,6 +29,7 @@ func TestBatchesHaveTheFieldsOfTheRowsInAnyMixOfFiles(t *testing.T) {
 		r.Clean = func(column int, field []byte) []byte { return append([]byte{byte('0' + column)}, field...) }
 		for _, c := range []struct{ rows, columns []int }{
 			{[]int{0, 1, 2, 3, 4}, []int{1, 0}}, {[]int{2, 4}, []int{2, 0, 0}}, {[]int{0, 3}, []int{0, 4}},
+			{[]int{2, 3, 4}, []int{5, 0, 3}},
 		} {
 			seen := 0
 			err := r.EachBatch(t.Context(), c.rows, c.columns, func(b *Batch) error {
