@@ -27,6 +27,7 @@ READ_TWICE = """
 import sys, time, pyarrow, pyarrow.dataset, pyarrow.parquet
 pyarrow.set_cpu_count(1)
 pyarrow.set_io_thread_count(1)
+pyarrow.parquet.read_table(sys.argv[1], columns=["y"], use_threads=False)  # loads the remaining code
 for _ in range(2):
     began = time.process_time()
     table = pyarrow.parquet.read_table(sys.argv[1], use_threads=False)

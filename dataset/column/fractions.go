@@ -16,9 +16,8 @@ const (
 
 // IsFraction reports whether v is finite, no integer, and at least 2^-64 in magnitude.
 func IsFraction(v float64) bool {
-	b := math.Float64bits(v)
-	exponent := b >> 52 & 0x7ff
-	return exponent-firstExponent < numExponents && exponent+uint64(bits.TrailingZeros64(b|1<<52)) < 1023+52
+	exponent := math.Float64bits(v) >> 52 & 0x7ff
+	return exponent-firstExponent < numExponents && v != float64(int64(v))
 }
 
 // AddFractions adds those of some values for which [IsFraction] is true, and returns their number. The values are in

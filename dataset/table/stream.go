@@ -81,6 +81,9 @@ func (s *Stream) Close() (err error) {
 }
 
 func (s *Stream) firstBlock(ctx context.Context) (*Table, error) {
+	if !s.options.Released && s.options.typed() && isAtParquet(s.section) {
+		return s.openParquet(ctx)
+	}
 	if err := s.fill(); err != nil {
 		return nil, err
 	}
@@ -183,19 +186,21 @@ func (f format) completeRows(b []byte) (end int) {
 	return end
 }
 
-// canSeek reports whether s.section holds the input, from its first byte on.
-func (s *Stream) canSeek() bool {
-	if s.section == nil {
+// isAtParquet reports whether a section, which may be nil, is an unread Parquet file.
+func isAtParquet(section *io.SectionReader) bool {
+	if section == nil {
 		return false
 	}
-	at, err := s.section.Seek(0, io.SeekCurrent)
-	return err == nil && at == int64(len(s.rest))
+	head := make([]byte, len(parquetMagic))
+	_, readErr := section.ReadAt(head, 0) // reading the stream reports the error
+	at, err := section.Seek(0, io.SeekCurrent)
+	return readErr == nil && err == nil && at == 0 && string(head) == parquetMagic
 }
 
 // openParquet returns the first block. It copies the input to a temporary file, if it needs that for random access.
 func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 	in, size := io.ReaderAt(bytes.NewReader(s.rest)), int64(len(s.rest))
-	if s.canSeek() {
+	if isAtParquet(s.section) {
 		in, size = s.section, s.section.Size()
 	} else if !s.eof {
 		whole := io.MultiReader(bytes.NewReader(s.rest), s.in)

@@ -3,6 +3,7 @@ package columnar
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"unsafe"
 )
 
@@ -35,9 +36,29 @@ func (b *Block) Row(i int, dst [][]byte) [][]byte {
 		if printed == nil {
 			printed = make([]byte, 0, usualBytes*(len(dst)-k))
 		}
-		printed, dst[k] = appendNumber(printed, c.number(c.valueOf(i)))
+		start := len(printed)
+		printed = AppendFloat(printed, c.number(c.valueOf(i)), 64)
+		dst[k] = slices.Clip(printed[start:])
 	}
 	return dst
+}
+
+// BatchRows returns how many rows should be gathered at once. Numbers that rarely repeat are read fastest in batches
+// that stay in the processor's cache, whereas other values cost less the more rows share them.
+func (b *Block) BatchRows() int {
+	const cachedRows, rowsPerValue = 8192, 64
+	rows, hasRare := cachedRows, false
+	for k := range b.Chunks {
+		if c := &b.Chunks[k]; c.hasNumbers() && 2*c.NumValues() > b.Rows {
+			hasRare = true
+		} else {
+			rows = max(rows, rowsPerValue*c.NumValues())
+		}
+	}
+	if !hasRare {
+		return b.Rows
+	}
+	return rows
 }
 
 // Field returns the field of row i of the block. It allocates the text of a number.
@@ -53,11 +74,13 @@ func (c *Chunk) hasNumbers() bool { return len(c.numbers) > 0 }
 func (c *Chunk) rows() int { return len(c.index) / 2 }
 
 // valueOf returns the index of the value in a row.
-func (c *Chunk) valueOf(row int) uint16 { return binary.NativeEndian.Uint16(c.index[2*row : 2*row+2]) }
+func (c *Chunk) valueOf(row int) uint16 {
+	return binary.NativeEndian.Uint16(c.index[2*row : 2*row+2 : 2*row+2])
+}
 
 func (c *Chunk) number(k uint16) float64 {
 	at := 8 * int(k)
-	return math.Float64frombits(binary.NativeEndian.Uint64(c.numbers[at : at+8]))
+	return math.Float64frombits(binary.NativeEndian.Uint64(c.numbers[at : at+8 : at+8]))
 }
 
 func (c *Chunk) value(k uint16) []byte {

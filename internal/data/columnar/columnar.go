@@ -21,8 +21,10 @@ type Column struct {
 	// Numbers has what parsing each value gives: a finite number, or NaN for an empty field. It is nil for text.
 	Numbers []float64
 
-	values  [][]byte // of numbers, none until the first is printed, and then nil for those that are not
-	printed []byte   // the memory of such values
+	values [][]byte // of numbers, none until Values is called
+
+	printed []byte   // the text of some numbers, each after a byte with its length
+	starts  []uint32 // where the text of each number begins there, or 0; empty until the first is printed
 }
 
 // NumValues returns the number of values.
@@ -34,28 +36,33 @@ func (c *Column) Field(i int) []byte { return c.Value(int(c.Index[i])) }
 // Value returns the text of value k.
 func (c *Column) Value(k int) []byte {
 	if c.Numbers != nil {
-		c.print(k)
+		return c.print(k)
 	}
 	return c.values[k]
 }
 
 // Values returns the text of all values.
 func (c *Column) Values() [][]byte {
-	for k := range c.Numbers {
-		c.print(k)
+	for k := len(c.values); k < len(c.Numbers); k++ {
+		c.values = append(c.values, c.print(k))
 	}
 	return c.values
 }
 
-// print sets the text of number k.
-func (c *Column) print(k int) {
-	if len(c.values) == 0 {
-		c.values, c.printed = resized(c.values, len(c.Numbers)), c.printed[:0]
-		clear(c.values)
+// print returns the text of number k, which it prints only once.
+func (c *Column) print(k int) []byte {
+	if len(c.starts) == 0 {
+		c.starts, c.printed = resized(c.starts, len(c.Numbers)), c.printed[:0]
+		clear(c.starts)
 	}
-	if c.values[k] == nil {
-		c.printed, c.values[k] = appendNumber(c.printed, c.Numbers[k])
+	start := int(c.starts[k])
+	if start == 0 {
+		start = len(c.printed) + 1
+		c.printed = AppendFloat(append(c.printed, 0), c.Numbers[k], 64)
+		c.starts[k], c.printed[start-1] = uint32(start), byte(len(c.printed)-start)
 	}
+	end := start + int(c.printed[start-1])
+	return c.printed[start:end:end]
 }
 
 // Replace replaces the text of each value. The column then has no Numbers.

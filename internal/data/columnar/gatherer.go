@@ -49,8 +49,8 @@ func (g *Gatherer) Gather(dst *Column, c *Chunk) {
 // index returns the index of the value in each selected row. It reuses dst.
 func (g *Gatherer) index(dst []uint16, c *Chunk) []uint16 {
 	dst = resized(dst, len(g.rows))
-	if len(dst) == c.rows() {
-		copy(bytesOf(dst), c.index)
+	if n := len(dst); n > 0 && int(g.rows[n-1]-g.rows[0]) == n-1 { // the rows are consecutive
+		copy(bytesOf(dst), c.index[2*int(g.rows[0]):])
 		return dst
 	}
 	for i, row := range g.rows {
@@ -61,17 +61,17 @@ func (g *Gatherer) index(dst []uint16, c *Chunk) []uint16 {
 
 // gatherNumbers is Gather for numbers. Unless they are few, each row gets a value of its own.
 func (g *Gatherer) gatherNumbers(dst *Column, c *Chunk) {
-	dst.values = dst.values[:0]
+	dst.values, dst.starts, dst.Index = dst.values[:0], dst.starts[:0], g.index(dst.Index, c)
 	if 2*c.NumValues() <= len(g.rows) {
-		dst.Numbers, dst.Index = resized(dst.Numbers, c.NumValues()), g.index(dst.Index, c)
+		dst.Numbers = resized(dst.Numbers, c.NumValues())
 		copy(bytesOf(dst.Numbers), c.numbers)
 		return
 	}
-	numbers, index := resized(dst.Numbers, len(g.rows)), resized(dst.Index, len(g.rows))
-	for i, row := range g.rows {
-		numbers[i], index[i] = c.number(c.valueOf(int(row))), uint16(i)
+	index, numbers := dst.Index, resized(dst.Numbers, len(dst.Index))
+	for i, k := range index {
+		numbers[i], index[i] = c.number(k), uint16(i)
 	}
-	dst.Numbers, dst.Index = numbers, index
+	dst.Numbers = numbers
 }
 
 // usesAllInOrder reports whether each of some values is in a row, and they are in the order of their first rows.

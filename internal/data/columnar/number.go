@@ -38,9 +38,3 @@ func MarkDecimals(b []byte, at int) []byte {
 	}
 	return b
 }
-
-// appendNumber appends the text of a number, and also returns that text alone.
-func appendNumber(b []byte, v float64) (all, text []byte) {
-	all = AppendFloat(b, v, 64)
-	return all, all[len(b):len(all):len(all)]
-}

@@ -87,29 +87,34 @@ func (s *Store) Add(columns []*Builder) (err error) {
 }
 
 func (s *Store) write(b []byte) (err error) {
+	const writeBytes = 256 << 10 // so much stays in the processor's cache
+	if len(b) >= writeBytes/4 && s.Bytes()+len(b) >= s.HeapBytes {
+		return s.flush(b)
+	}
 	if s.pending, err = buffer.Grow(s.pending, len(b)); err != nil {
 		return err
 	}
 	s.pending = append(s.pending, b...)
-	const writeBytes = 256 << 10 // so much stays in the processor's cache
 	if s.Bytes() < s.HeapBytes || s.file != nil && len(s.pending) < writeBytes {
 		return nil
 	}
-	return s.flush()
+	return s.flush(nil)
 }
 
-// flush moves the pending bytes to the file, whose directory Reserve has created.
-func (s *Store) flush() (err error) {
+// flush moves the pending bytes and some more to the file, whose directory Reserve has created.
+func (s *Store) flush(more []byte) (err error) {
 	if s.file == nil {
 		s.file, err = files.Scratch(s.Dir)
 	}
-	if err == nil {
-		_, err = s.file.Write(s.pending)
+	for _, b := range [...][]byte{s.pending, more} {
+		if err == nil && len(b) > 0 {
+			_, err = s.file.Write(b)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("writing the decoded columns to a temporary file: %w", err)
 	}
-	s.written, s.pending = s.Bytes(), s.pending[:0]
+	s.written, s.pending = s.Bytes()+len(more), s.pending[:0]
 	return nil
 }
 
@@ -117,7 +122,7 @@ func (s *Store) flush() (err error) {
 func (s *Store) Blocks() (_ []Block, err error) {
 	content := s.pending
 	if s.file != nil {
-		if err := s.flush(); err != nil {
+		if err := s.flush(nil); err != nil {
 			return nil, err
 		}
 		content, s.unmap, err = buffer.Map(s.file, s.written)

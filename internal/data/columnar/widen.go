@@ -10,42 +10,54 @@ import (
 // The text is the shortest decimal that rounds to the float32. Scale the value by the power of ten at which float32
 // values are between 1 and 10 apart. Then at most one multiple of 10 rounds to the value. If one does, it has the
 // digits of the text, and otherwise the nearest integer has them. Dividing by the power rounds as a parser does, since
-// both operands are exact. Values near a tie are printed and parsed.
+// both operands are exact. Values near a tie are printed and parsed, and so are powers of two, whose lower neighbors
+// are closer.
 func Widen(values []float64) {
-	const margin = 1e-6 // far more than the rounding error of a scaled value, which is below 2^28
 	for i, v := range values {
-		bits := math.Float32bits(float32(v))
-		s := &decimalScales[uint8(bits>>23)]
-		scaled := float64(v * s.power)
-		nearest := [2]float64{nearestInteger(scaled), float64(10 * nearestInteger(float64(scaled*0.1)))}
-		excess := math.Abs(nearest[1]-scaled) - s.reach
-		isClear := math.Abs(excess) > margin && math.Abs(nearest[0]-scaled) < 0.5-margin
-		if !isClear || bits<<9 == 0 { // below a power of two, the values are closer
-			values[i] = widenByText(v)
-			continue
+		bits := math.Float64bits(v)
+		exponent, fraction := int(bits>>52&0x7ff)-1023, bits>>29&(1<<23-1)
+		if k := uint(maxExponent - exponent); k < uint(len(decimalScales)) && fraction != 0 {
+			if digits, isClear := shortestDigits(1<<23|fraction, decimalScales[k].spacing); isClear {
+				values[i] = math.Copysign(float64(digits)/decimalScales[k].power, v)
+				continue
+			}
 		}
-		values[i] = nearest[math.Float64bits(excess)>>63] / s.power // a branch would often be mispredicted
+		values[i] = widenByText(v)
 	}
 }
 
-// nearestInteger rounds a number whose magnitude is below 2^51.
-func nearestInteger(x float64) float64 {
-	const shift = 3 << 51
-	return float64(x+shift) - shift
+const (
+	maxExponent = 22      // of a float32 that may have a fraction
+	one         = 1 << 36 // in fixed point; ten times a significand then fits in a uint64
+	margin      = 1 << 25 // exceeds the error of a significand times a rounded spacing
+)
+
+// shortestDigits returns the digits of a scaled value, and whether it is far from a tie.
+func shortestDigits(significand, spacing uint64) (digits int64, isClear bool) {
+	scaled := significand * spacing
+	above := scaled + spacing/2 // the greatest number that rounds to the value
+	tens, nearest := above/(10*one)*10, (scaled+one/2)/one
+	distance := above - tens*one
+	if distance < spacing {
+		nearest = tens
+	}
+	isClear = (above+margin)%one > 2*margin && distance-spacing+margin > 2*margin
+	return int64(nearest), isClear && (scaled+one/2+margin)%one > 2*margin
 }
 
-// A decimalScale serves the float32 values with one exponent. With the zero scale, each value is near a tie.
+// A decimalScale serves the float32 values with one exponent.
 type decimalScale struct {
-	power float64 // of ten
-	reach float64 // half of the distance between two values, times power
+	power   float64 // of ten
+	spacing uint64  // the distance between two values times power, in fixed point
 }
 
-// decimalScales has a scale for each biased exponent whose values have fractions, as far as the power is exact.
-var decimalScales = func() (all [256]decimalScale) {
-	const integers, maxExact = 150, 1e22 // at that exponent, the values are 1 apart
-	for exponent, power := integers-1, 10.0; power <= maxExact; exponent-- {
-		all[exponent] = decimalScale{power, math.Ldexp(power, exponent-integers-1)}
-		if all[exponent].reach < 1 {
+// decimalScales has the scales from maxExponent down, as far as their powers are exact.
+var decimalScales = func() (all []decimalScale) {
+	const maxExact = 1e22
+	for power := 10.0; power <= maxExact; {
+		spacing := math.Ldexp(power, -1-len(all))
+		all = append(all, decimalScale{power, uint64(int64(spacing * one))})
+		if spacing < 2 {
 			power *= 10
 		}
 	}

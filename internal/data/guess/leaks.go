@@ -90,7 +90,7 @@ func (l *evidence) copiesOf(ctx context.Context, target int) (same []int, err er
 		}
 	}
 	rows := l.Train[:min(len(l.Train), 5000)]
-	err = l.Each(ctx, rows, func(_ int, fields [][]byte) error {
+	compare := func(_ int, fields [][]byte) error {
 		y := string(column.Trim(fields[target]))
 		for i, p := range pairs {
 			if p == nil {
@@ -106,11 +106,18 @@ func (l *evidence) copiesOf(ctx context.Context, target int) (same []int, err er
 			p.there[x], p.back[y] = y, x
 		}
 		return nil
-	})
+	}
+	const rowsAtOnce = 200 // most columns differ within so many, and are then no longer read
+	for some := range slices.Chunk(rows, rowsAtOnce) {
+		columns := l.unused(func(i int) bool { return pairs[i] != nil })
+		if err := l.EachOf(ctx, some, append(columns, target), compare); err != nil {
+			return nil, err
+		}
+	}
 	for i, p := range pairs {
 		if p != nil && len(p.there) > 1 && 5*len(p.there) <= len(rows) { // otherwise values rarely repeat
 			same = append(same, i)
 		}
 	}
-	return same, err
+	return same, nil
 }

@@ -116,7 +116,7 @@ func (b *batchReader) gather(r *Records, rows, columns []int) bool {
 	if hasParts {
 		fields = textBatchFields
 	}
-	b.Rows = rows[:min(n, 1+fields/max(1, len(columns)))]
+	b.Rows = rows[:min(n, block.BatchRows(), 1+fields/max(1, len(columns)))]
 	b.gatherer.Select(b.Rows, first)
 	for k, at := range columns {
 		if at < r.OwnColumns() {

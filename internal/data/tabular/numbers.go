@@ -95,7 +95,12 @@ func (c *Column) takesNumbers() bool {
 // for an empty field.
 func (c *Column) encodeNumbers(dst []float32, numbers []float64, missing float32) {
 	marks := markersOf(c.Read.NA)
+	low, high := c.linearRange()
 	for k, v := range numbers {
+		if low <= v && v <= high && marks == nil { // fast path
+			dst[k] = float32((v - c.Center) / c.Scale)
+			continue
+		}
 		if marks.isMissing(v) {
 			dst[k] = missing
 			continue
@@ -109,4 +114,16 @@ func (c *Column) encodeNumbers(dst []float32, numbers []float64, missing float32
 		}
 		dst[k] = x
 	}
+}
+
+// linearRange returns a range, which may be empty, whose numbers are valid and are only centered and scaled.
+func (c *Column) linearRange() (low, high float64) {
+	isValid := func(v float64) bool {
+		_, err := c.normalized(v, nil)
+		return err == nil
+	}
+	if c.Seen == nil || c.Log || c.Log1p || c.Read.Absent || !isValid(c.Seen.Low) || !isValid(c.Seen.High) {
+		return 1, 0
+	}
+	return c.Seen.Low, c.Seen.High
 }

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,8 +148,8 @@ func (all *transcript) addSamples(ctx context.Context, r *source.Records, o Opti
 		return nil
 	}
 	transform, err := json.Marshal(fitted.Transform)
-	marks := strings.NewReplacer(`"marks":true,`, "", `"marks":true`, "") // only CSV needs NA to stand for null
-	all.add(marks.Replace(string(transform)), err)
+	marks := regexp.MustCompile(`,"marks":true|"marks":true,?`) // only CSV needs NA to stand for null
+	all.add(marks.ReplaceAllString(string(transform), ""), err)
 	rows, out := split.Permutation(0, 0, r.Len()), Output{
 		Sample:  func(row int, s *Sample) error { all.add(row, *s); return nil },
 		Invalid: func(row int, cause error) error { all.add(row, cause); return nil },
