@@ -19,7 +19,8 @@ import (
 // order in which the samples were added. Each call of a Model has its own.
 type batcher struct {
 	model *Model
-	topK  int // 0 is all classes
+	topK  int  // 0 is all classes
+	reuse bool // as FileOptions.ReuseBatches
 	emit  func([]Prediction) error
 
 	network *inference.Predictor // for samples of shape

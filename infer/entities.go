@@ -92,7 +92,9 @@ func (q *windowQueue) flush(ctx context.Context) error {
 	for i, t := range q.texts {
 		steps := o.Decode(y[i*o.Units:], 0).Steps
 		for _, at := range q.positions[i] {
-			t.tags = append(t.tags, classOf(steps[at], o.Label.ClassNames))
+			var tag Class
+			tag.set(steps[at], o.Label.ClassNames)
+			t.tags = append(t.tags, tag)
 		}
 	}
 	*q = windowQueue{network: q.network}

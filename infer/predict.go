@@ -164,6 +164,8 @@ type FileOptions struct {
 	Sampling Sampling
 	// Answered, if not nil, is called after each answer with the numbers of prompts that have been answered and read so far.
 	Answered func(answered, read int)
+	// ReuseBatches saves allocations: a batch and the slices in it are then valid only until the loop continues.
+	ReuseBatches bool
 	// Progress, if not nil, is called after each batch with the number of predictions so far. total is the number of
 	// rows if all files are Parquet files, and otherwise 0.
 	Progress func(done, total int)
@@ -262,7 +264,7 @@ func withProgress(emit emitter, total int, progress func(done, total int)) emitt
 func (m *Model) predictPaths(
 	ctx context.Context, r *samples.Reader, paths []string, opts FileOptions, emit emitter,
 ) error {
-	b := &promptBatcher{batcher: &batcher{model: m, topK: opts.TopK, emit: emit}, options: opts}
+	b := &promptBatcher{batcher: &batcher{model: m, topK: opts.TopK, reuse: opts.ReuseBatches, emit: emit}, options: opts}
 	r.Process = b.predictRows
 	r.Use = func(s samples.Sample) error {
 		if s.Err != nil && ctx.Err() != nil { // the cancellation may have caused it

@@ -17,7 +17,8 @@ type resultReader struct {
 	names   []string // of the values of a single output
 	topK    int
 
-	y     []float32 // the outputs that have not been read
+	left  int       // the samples that have not been read
+	y     []float32 // their outputs
 	width int       // of one sample
 
 	ranking []recipe.Choice
@@ -29,6 +30,7 @@ type resultReader struct {
 func (m *Model) newResultReader(network *inference.Predictor, y []float32, topK int) *resultReader {
 	r := &resultReader{pre: m.pre, outputs: slices.Clone(network.All()), topK: cmp.Or(topK, math.MaxInt)}
 	r.y, r.width = y, network.Model.OutputLen()
+	r.left = len(y) / r.width
 	for i := range r.outputs {
 		r.outputs[i].Decision.Threshold = m.options.Threshold
 	}
@@ -47,14 +49,14 @@ func (r *resultReader) next(p *Prediction) {
 		r.pre.Restore(y)
 		r.read(&p.Output, only, y)
 	} else {
-		p.Values, p.Outputs = y, carve(&r.layers, len(r.outputs), len(r.y)/r.width)
+		p.Values, p.Outputs = y, carve(&r.layers, len(r.outputs), r.left)
 		for i := range r.outputs {
 			o := &r.outputs[i]
 			r.pre.RestoreLabel(o.Label.Name, o.Of(y))
 			r.read(&p.Outputs[i], o, y)
 		}
 	}
-	r.y = r.y[r.width:]
+	r.y, r.left = r.y[r.width:], r.left-1
 }
 
 // read sets the result of one output layer.
@@ -73,19 +75,18 @@ func (r *resultReader) named(choices []recipe.Choice, names []string) []Class {
 	if choices == nil {
 		return nil
 	}
-	classes := carve(&r.classes, len(choices), len(r.y)/r.width)
+	classes := carve(&r.classes, len(choices), r.left)
 	for i, c := range choices {
-		classes[i] = classOf(c, names)
+		classes[i].set(c, names)
 	}
 	return classes
 }
 
-func classOf(c recipe.Choice, names []string) Class {
-	class := Class{ID: c.Class, Probability: c.Probability}
-	if c.Class < len(names) {
-		class.Name = names[c.Class]
+func (c *Class) set(choice recipe.Choice, names []string) {
+	c.ID, c.Name, c.Probability = choice.Class, "", choice.Probability
+	if c.ID < len(names) {
+		c.Name = names[c.ID]
 	}
-	return class
 }
 
 // carve cuts n elements off *unused. If that has too few, it is first replaced by memory for so many calls.

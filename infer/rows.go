@@ -1,8 +1,11 @@
 package infer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
@@ -19,12 +22,15 @@ func (b *batcher) predictRows(ctx context.Context, rows *samples.Rows) (deliver 
 		add := func(s samples.Sample) error { return b.add(ctx, s) }
 		return func() error { return rows.Each(add) }, nil
 	}
-	batch, x := b.admitRows(network, rows)
+	memory := b.memoryFor(len(rows.List), network.Whole().Classes())
+	batch := memory.predictions
+	x := b.admitRows(batch, network, rows)
 	y, err := network.PredictValid(ctx, x, 1)
 	if err != nil {
 		return nil, err
 	}
 	results := b.model.newResultReader(network, y, b.topK)
+	results.classes = memory.classes
 	for i := range batch {
 		if rows.List[i].Encoded && batch[i].Err == nil {
 			results.next(&batch[i])
@@ -34,14 +40,33 @@ func (b *batcher) predictRows(ctx context.Context, rows *samples.Rows) (deliver 
 		if err := b.flush(ctx); err != nil {
 			return err
 		}
+		if b.reuse {
+			defer spareBatches.Put(memory)
+		}
 		return b.emit(batch)
 	}, nil
 }
 
-// admitRows returns a Prediction without results for each row, and the inputs of the valid ones in the memory of rows.X.
-func (b *batcher) admitRows(network *inference.Predictor, rows *samples.Rows) (batch []Prediction, valid []float32) {
-	batch, valid = make([]Prediction, len(rows.List)), rows.X[:0]
-	rest, width := rows.X, network.Model.InputLen()
+// batchMemory is most of the memory of a batch.
+type batchMemory struct {
+	predictions []Prediction
+	classes     []Class
+}
+
+var spareBatches = sync.Pool{New: func() any { return new(batchMemory) }}
+
+// memoryFor returns so many empty predictions, and room for the classes of each.
+func (b *batcher) memoryFor(rows, classes int) *batchMemory {
+	m, n := spareBatches.Get().(*batchMemory), rows*min(classes, cmp.Or(b.topK, classes))
+	m.predictions = append(m.predictions[:0], make([]Prediction, rows)...)
+	m.classes = slices.Grow(m.classes[:0], n)[:n]
+	return m
+}
+
+// admitRows sets all but the results of each row's prediction. It moves the valid inputs to the start of rows.X, and
+// returns them.
+func (b *batcher) admitRows(batch []Prediction, network *inference.Predictor, rows *samples.Rows) []float32 {
+	valid, rest, width := rows.X[:0], rows.X, network.Model.InputLen()
 	for i := range batch {
 		p, row := &batch[i], &rows.List[i]
 		p.File, p.Index, p.Line, p.Kept, p.Err = rows.File, row.Index, row.Line, row.Kept, row.Err
@@ -57,5 +82,5 @@ func (b *batcher) admitRows(network *inference.Predictor, rows *samples.Rows) (b
 			valid = append(valid, x...)
 		}
 	}
-	return batch, valid
+	return valid
 }

@@ -131,10 +131,13 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 		table := e.table.values(p.w.params)
 		for i := p.lo; i < p.hi; i++ {
 			e.prefetch(table.Float32, i, 0, e.d)
-			if r, ok := e.index(e.x[i]); ok {
-				p.s.Copy(row(p.dst, i, e.d), table, r*e.d)
-			} else {
+			switch r, ok := e.index(e.x[i]); {
+			case !ok:
 				e.fillInvalid(row(p.dst, i, e.d), e.x[i])
+			case table.Half.Bits == nil && table.Blocks.Format == nil: // passing the table costs more than a short row
+				copy(row(p.dst, i, e.d), row(table.Float32, r, e.d))
+			default:
+				p.s.Copy(row(p.dst, i, e.d), table, r*e.d)
 			}
 		}
 	})
@@ -157,7 +160,7 @@ func (e *embedding) prefetch(table []float32, i, lo, hi int) {
 	if i+places >= len(e.x) || table == nil {
 		return
 	}
-	if r, ok := e.index(e.x[i+places]); ok {
+	if r := int(e.x[i+places]); r >= 0 && r < e.size { // for an invalid value, any row will do
 		kernel.PrefetchNow(pages.BytesOf(row(table, r, e.d)[lo:hi]))
 	}
 }

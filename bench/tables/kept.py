@@ -7,7 +7,6 @@ predictions as from that table. Needs duckdb, polars, pyarrow and pytz.
 """
 import datetime
 import decimal
-import os
 import pathlib
 import sys
 import tempfile
@@ -44,14 +43,14 @@ COLUMNS = {
     "zoned": pa.array([1, 1700000000123456789], TOKYO),
     "duration": pa.array([1, 86400000], pa.duration("ms")),
     "list": pa.array([[], [[1, None], None, []]]),
-    "no_items": pa.array([[], [None]]),
     "struct": pa.array([{"z": 1, "a": ["x", ""]}, {}], pa.struct([("z", TOKYO), ("a", pa.list_(pa.string()))])),
     "map": pa.array([[], [("k", 1), ("l", None)]], pa.map_(pa.string(), pa.int32())),
 }
+NO_INTERVAL = "* replace (epoch_ms(duration) as duration)"  # Polars cannot open a file that has an interval
 WRITERS: dict[str, Callable[[pa.Table, str], object]] = {
     "pyarrow": lambda table, path: pq.write_table(table, path, row_group_size=1100),
     "int96": lambda table, path: pq.write_table(table, path, use_deprecated_int96_timestamps=True, store_schema=False),
-    "duckdb": lambda table, path: duckdb.from_arrow(table).write_parquet(path),
+    "duckdb": lambda table, path: duckdb.from_arrow(table).select(NO_INTERVAL).write_parquet(path),
     "polars": lambda table, path: polars.DataFrame(table).write_parquet(path),
 }
 READERS: dict[str, Callable[[str, str], pa.Table]] = {
@@ -93,7 +92,6 @@ def differences(dlnode: pathlib.Path, work: pathlib.Path) -> list[str]:
 
 
 if __name__ == "__main__":
-    os.environ["POLARS_IMPORT_INTERVAL_AS_STRUCT"] = "1"  # DuckDB writes durations as intervals
     with tempfile.TemporaryDirectory() as directory:
         if problems := differences(resolved(sys.argv[1]), pathlib.Path(directory)):
             sys.exit("\n".join(problems))

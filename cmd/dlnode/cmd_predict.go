@@ -149,6 +149,7 @@ func (cmd *predictCommand) setFileOptions() {
 		cmd.TopK = 0
 	}
 	cmd.Stdin, cmd.Buckets = cmd.stdin, cmd.dataEnv().Buckets
+	cmd.ReuseBatches = true
 	cmd.BlankLines = cmd.format != "json" // the line field of JSON shows the gaps
 	cmd.progress = &progressMeter{out: cmd.stderr}
 	cmd.Note = func(file, text string) {

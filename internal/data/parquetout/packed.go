@@ -75,14 +75,19 @@ func (p Packer) Append(b []byte, leaf int, v parquet.Value) []byte {
 	return b
 }
 
-// unpack returns the first leaf value of a packed value, whose memory it shares.
-func unpack(packed []byte) (leaf int, v parquet.Value, rest []byte) {
+// unpack appends the first leaf value of a packed value to its leaf, and returns the others. It copies no string.
+func unpack(leaves [][]parquet.Value, packed []byte) (rest []byte) {
 	end := headerBytes + int(binary.LittleEndian.Uint32(packed[lengthAt:]))
-	if kind := packed[kindAt]; kind > 0 {
-		v = parquet.Kind(kind - 1).Value(packed[headerBytes:end])
+	var v parquet.Value
+	switch kind, content := parquet.Kind(packed[kindAt])-1, packed[headerBytes:end]; {
+	case kind == parquet.ByteArray: // fast path
+		v = parquet.ByteArrayValue(content)
+	case kind >= 0:
+		v = kind.Value(content)
 	}
-	leaf = int(binary.LittleEndian.Uint16(packed[leafAt:]))
-	return leaf, v.Level(int(packed[repetitionAt]), int(packed[definitionAt]), 0), packed[end:]
+	leaf := &leaves[binary.LittleEndian.Uint16(packed[leafAt:])]
+	*leaf = append(*leaf, v.Level(int(packed[repetitionAt]), int(packed[definitionAt]), 0))
+	return packed[end:]
 }
 
 // StringOf returns the string in a packed value of a type of strings. Null is empty.

@@ -129,8 +129,14 @@ func (n *node) ID() int                           { return 0 }
 func (n *node) Type() parquet.Type                { return n.typ }
 func (n *node) Fields() []parquet.Field           { return n.fields }
 func (n *node) Encoding() encoding.Encoding       { return n.encoding }
-func (n *node) Compression() compress.Codec       { return &parquet.Snappy }
 func (n *node) Value(reflect.Value) reflect.Value { panic("parquetout: rows are not Go values") }
+
+func (n *node) Compression() compress.Codec {
+	if n.typ == parquet.FloatType { // predictions do not compress
+		return &parquet.Uncompressed
+	}
+	return &parquet.Snappy
+}
 
 // layout returns a text that is equal for nodes whose values and levels mean the same.
 func (n *node) layout() string {

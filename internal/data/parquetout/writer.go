@@ -31,6 +31,7 @@ type Values struct {
 	leaves  [][]parquet.Value
 	writers []*parquet.ColumnWriter // one for each leaf
 	bytes   int                     // of the strings
+	last    string                  // of the last row, if that is one leaf value from AddString or AddPacked
 }
 
 // NewWriter returns a writer of columns, whose names must be distinct.
@@ -84,7 +85,7 @@ func (w *Writer) Close() error { return w.file.Close() }
 
 // write moves the rows to the row group, and estimates their size.
 func (v *Values) write() (bytes int, err error) {
-	bytes, v.bytes = v.bytes, 0
+	bytes, v.bytes, v.last = v.bytes, 0, ""
 	for i, values := range v.leaves {
 		if _, err := v.writers[i].WriteRowValues(values); err != nil {
 			return 0, err
@@ -105,12 +106,15 @@ func (v *Values) AddFloat(x float32) { v.add(parquet.FloatValue(x)) }
 
 // AddString adds a string.
 func (v *Values) AddString(s string) {
-	v.add(parquet.ByteArrayValue(bytesOf(s)))
-	v.bytes += len(s)
+	if !v.repeats(s) {
+		v.add(parquet.ByteArrayValue(bytesOf(s)))
+		v.last = s
+	}
 }
 
 // AddNull adds a null.
 func (v *Values) AddNull() {
+	v.last = ""
 	for i := range v.leaves {
 		v.leaves[i] = append(v.leaves[i], parquet.Value{})
 	}
@@ -118,12 +122,29 @@ func (v *Values) AddNull() {
 
 // AddPacked adds a packed value.
 func (v *Values) AddPacked(packed string) {
-	if packed == "" {
+	if v.repeats(packed) {
+		return
+	}
+	n := 0
+	for b := bytesOf(packed); len(b) > 0; n++ {
+		b = unpack(v.leaves, b)
+	}
+	switch n {
+	case 0:
 		v.AddNull()
+	case 1:
+		v.last = packed
 	}
-	for b := bytesOf(packed); len(b) > 0; {
-		leaf, value, rest := unpack(b)
-		v.leaves[leaf], b = append(v.leaves[leaf], value), rest
+}
+
+// repeats counts the bytes of a row, and adds it if it equals the last one. Copying a value is faster than making it.
+func (v *Values) repeats(row string) bool {
+	v.bytes += len(row)
+	if row == "" || row != v.last {
+		v.last = ""
+		return false
 	}
-	v.bytes += len(packed)
+	values := v.leaves[0]
+	v.leaves[0] = append(values, values[len(values)-1])
+	return true
 }
