@@ -113,6 +113,9 @@ func (cmd *predictCommand) writeOutput(ctx context.Context, model *infer.Model, 
 		return cmd.writeAll(ctx, model, inputs, cmd.fileWriter(w))
 	}))
 	stop()
+	if err != nil && ctx.Err() != nil {
+		err = errInterrupted
+	}
 	if err != nil {
 		return fmt.Errorf("%s was not written: %w", cmd.output, err)
 	}

@@ -41,7 +41,8 @@ type jsonRows struct {
 	lines  int            // number of lines written
 	errs   map[int]error  // for the lines that are not objects
 
-	verbatim map[cellAt][]byte // as in Table
+	allRows  bool              // as in Table
+	verbatim map[cellAt][]byte // likewise
 
 	compact bytes.Buffer
 	row     [][]byte
@@ -51,6 +52,8 @@ type jsonRows struct {
 func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
 	j := &jsonRows{places: map[string]int{}, fixed: t.columns != nil, raw: o.JSONFields, errs: map[int]error{}}
 	t.hasNulls = true
+	t.allRows = o.Select != nil && o.Select.AllRows
+	j.allRows = t.allRows
 	if o.listAll && !j.raw {
 		j.verbatim = map[cellAt][]byte{}
 		t.verbatim = j.verbatim
@@ -154,6 +157,10 @@ func (j *jsonRows) addObject(text []byte) error {
 	}
 	if len(j.keys) > maxKeys {
 		return fmt.Errorf("the objects have more than %d distinct keys, expected the same keys in each", maxKeys)
+	}
+	isBlank := len(j.row) == 0 || len(j.row) == 1 && len(j.row[0]) == 0
+	if j.allRows && isBlank && len(text) > 0 {
+		j.text = append(j.text, `""`...) // an empty cell, but no blank line
 	}
 	j.addRow(j.row)
 	j.lines++

@@ -163,7 +163,7 @@ func (t *Table) scanPart(at, limit int) found {
 			err = t.checkRow(row, fields)
 		}
 		switch {
-		case err == nil:
+		case err == nil, err == errEmptyRow && t.allRows:
 			f.starts = append(f.starts, int64(at))
 		case err == errEmptyRow:
 		default:

@@ -76,6 +76,7 @@ type Table struct {
 	plain     bool   // the fields are text, which Row converts for Options.JSONFields
 	rows
 
+	allRows  bool              // a JSON object without values is a row
 	verbatim map[cellAt][]byte // the fields of JSON that differ from their cells; nil unless listAll is set
 
 	blocks  []columnar.Block // of a Parquet file, which has no text and no starts

@@ -3,6 +3,7 @@ package samples
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -35,6 +36,9 @@ func (r *Rows) Each(use func(Sample) error) error {
 		s := row.sample(r.File)
 		if row.Encoded {
 			s.Shape, s.Decode, rest = r.Shape, encoded(rest[:width], row.Warnings), rest[width:]
+		} else if row.record != noRecord { // it has been found, but can't be decoded
+			s.Shape, s.Err = r.Shape, nil
+			s.Decode = func([]float32, func(dataset.Warning)) error { return errors.Unwrap(row.Err) }
 		}
 		if err := use(s); err != nil {
 			return err
