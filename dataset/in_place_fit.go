@@ -276,7 +276,8 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	m.Table = &manifestTable{Inherited: env.Fitted != nil}
 	if share := table.Selected(sample); c.Where != "" && share < 1 {
 		m.Table.Unselected = 1 - share
-		m.Notes.Note("where selects about %.3g%% of the rows; the sizes of splits and batches count all rows", 100*share)
+		const text = "where selects about %.3g%% of the rows; the sizes of splits and batches count all rows"
+		m.Notes.Note(text, 100*share)
 	}
 	w := &setWriter{Log: &m.Notes}
 	r, err := tabular.Fit(ctx, sample, own.fittingOptions(env), &imagefile.Budget{}, w.Log)

@@ -53,8 +53,8 @@ func TestWeightsAndWhereInPlaceGiveTheSamplesOfTheWholeTable(t *testing.T) {
 			t.Errorf("%s: %s", name, diff)
 		}
 		_, notes := screened(t, got)
-		text := fmt.Sprint(notes)
-		if !strings.Contains(text, fmt.Sprintf("where selects %d of 300", want.Len())) || strings.Contains(text, "invalid") {
+		text, count := fmt.Sprint(notes), fmt.Sprintf("where selects %d of 300", want.Len())
+		if !strings.Contains(text, count) || strings.Contains(text, "invalid") {
 			t.Errorf("%s: the notes are %s", name, text)
 		}
 	}

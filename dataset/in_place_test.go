@@ -120,7 +120,8 @@ func screened(t *testing.T, d Dataset) (Dataset, []Note) {
 	t.Helper()
 	found, err := supply.Of(d).Screen(t.Context())
 	must(t, err)
-	return Filter(d, func(i int) bool { return found.Skipped == nil || !found.Skipped[i] }), append(Notes(d), found.Notes...)
+	kept := Filter(d, func(i int) bool { return found.Skipped == nil || !found.Skipped[i] })
+	return kept, append(Notes(d), found.Notes...)
 }
 
 // readError returns the first error of reading all samples.

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -65,6 +66,8 @@ func codeOf(err error) int {
 		return codeForeign
 	case is[*train.FatalError](err):
 		return codeFatal
+	case errors.Is(err, supply.ErrBroken): // a restart would meet the same file
+		return codeData
 	case is[*train.ExpelledError](err):
 		return codeExpelled
 	case is[*train.ConfigError](err), is[*train.NameTakenError](err), errors.Is(err, cluster.ErrLoopback):

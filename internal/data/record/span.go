@@ -17,7 +17,7 @@ type Span struct {
 	Held  int `json:"held,omitempty"` // so many of them, from the first on, were not trained on
 
 	Content Key    `json:"content,omitempty"` // distinguishes parts with equal footers; 0 is unknown, and matches all
-	Where   string `json:"where,omitempty"`   // of the other rows, only those that meet these conditions were trained on
+	Where   string `json:"where,omitempty"`   // only rows that meet these conditions were trained on
 }
 
 // A Use says whether a model was trained on a row.

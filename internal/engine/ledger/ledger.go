@@ -142,7 +142,7 @@ func (l *Ledger) Related(records record.List) (n int) {
 func (l *Ledger) Covers(s record.Scheme) bool {
 	sameKind := slices.ContainsFunc(l.Schemes, func(known record.Scheme) bool { return known.Kind() == s.Kind() })
 	hasSpans := l.Spans != nil || l.InheritedSpans != nil
-	if hasSpans && sameKind && (s != record.Positions || len(l.Train)+len(l.Inherited) > 0) { // they have keys of two kinds
+	if hasSpans && sameKind && (s != record.Positions || len(l.Train)+len(l.Inherited) > 0) { // keys of two kinds
 		return false
 	}
 	return !l.Partial && (!sameKind || slices.Contains(l.Schemes, s))

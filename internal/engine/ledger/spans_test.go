@@ -30,7 +30,8 @@ func TestSpansTellTrainedRowsFromThoseThatTheyCannotKnow(t *testing.T) {
 		"after another part":       {same, other, 2, 1},
 	} {
 		l := &Ledger{Spans: c.own, InheritedSpans: c.inherited}
-		if trained, uncertain := len(l.Trained(rows)), l.Uncertain(rows); trained != c.trained || uncertain != c.uncertain {
+		trained, uncertain := len(l.Trained(rows)), l.Uncertain(rows)
+		if trained != c.trained || uncertain != c.uncertain {
 			t.Errorf("%s: %d trained and %d uncertain, want %d and %d", name, trained, uncertain, c.trained, c.uncertain)
 		}
 	}
