@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -113,6 +115,8 @@ func (m *Model) predict(ctx context.Context, inputs []Input) (all []Prediction, 
 		}
 		return nil
 	}}
+	all = slices.Grow(all, len(inputs))
+	b.pending = make([]samples.Sample, 0, min(len(inputs), inference.MaxBatchSamples))
 	for _, input := range inputs {
 		s, invalid := input.sample(ctx, m)
 		if invalid != nil {

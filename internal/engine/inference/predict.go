@@ -27,7 +27,7 @@ type Predictor struct {
 	micro   int
 	target  nn.Target
 	outputs []recipe.Output // one for each objective of the job
-	spaces  sync.Pool       // workspaces for a full microbatch, reused between calls
+	spaces  sync.Pool       // of *workspace, reused between calls
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
 	window  int              // the tokens of its context
@@ -145,13 +145,7 @@ func (p *Predictor) PredictValid(ctx context.Context, x []float32, threads int) 
 	y := make([]float32, n*out)
 	workers, micro := p.fitPredictions(min(threads, (n+p.micro-1)/p.micro), min(p.micro, n), processMemory.spare)
 	err := parallel.Workers(ctx, workers, func(ctx context.Context, rank int) error {
-		var w *nn.Workspace
-		if n >= p.micro {
-			w, _ = p.spaces.Get().(*nn.Workspace)
-		}
-		if w == nil {
-			w = m.NewPredictionWorkspace(min(p.micro, n))
-		}
+		w := p.workspaceFor(min(p.micro, n))
 		w.Cancelled = func() bool { return ctx.Err() != nil }
 		for lo := rank * micro; lo < n; lo += workers * micro {
 			hi := min(lo+micro, n)
@@ -161,15 +155,27 @@ func (p *Predictor) PredictValid(ctx context.Context, x []float32, threads int) 
 			}
 			copy(y[lo*out:hi*out], got)
 		}
-		if n >= p.micro {
-			p.spaces.Put(w)
-		}
+		p.spaces.Put(w)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	return y, nil
+}
+
+// A workspace has room for some samples.
+type workspace struct {
+	*nn.Workspace
+	samples int
+}
+
+// workspaceFor returns a workspace for at least n samples. Building one may take far longer than predicting a sample.
+func (p *Predictor) workspaceFor(n int) *workspace {
+	if w, ok := p.spaces.Get().(*workspace); ok && w.samples >= n {
+		return w
+	}
+	return &workspace{p.Model.NewPredictionWorkspace(n), n}
 }
 
 // checkPredict returns an error if params or x are invalid for a model.
