@@ -64,7 +64,8 @@ func TestTheSampleRepresentsASortedOrPartitionedTable(t *testing.T) {
 		whole, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
 		for _, want := range whole.Info().Preprocess.Table.Columns {
 			got := featureNamed(sampled, want.Name)
-			if got.Name == "" || !slices.Equal(got.Names, want.Names) || want.Seen != nil && want.Seen.Missing != got.Seen.Missing {
+			isAlike := got.Name != "" && slices.Equal(got.Names, want.Names)
+			if !isAlike || want.Seen != nil && want.Seen.Missing != got.Seen.Missing {
 				t.Errorf("the sample gives %+v, and all rows give %+v", got, want)
 			}
 		}
@@ -93,7 +94,8 @@ func TestAFirstJobReadsALargeFolderInPlace(t *testing.T) {
 		{"only.parquet": part},
 		{"site=a/0.parquet": part, "site=b/0.parquet": part, "site=c/0.parquet": part},
 	} {
-		g, err := GuessSpec(t.Context(), writeTree(t, files), Hints{Target: "y"}, Env{CacheDir: t.TempDir(), inPlaceRows: 600})
+		env := Env{CacheDir: t.TempDir(), inPlaceRows: 600}
+		g, err := GuessSpec(t.Context(), writeTree(t, files), Hints{Target: "y"}, env)
 		must(t, err)
 		if spec := g.Spec.(*CSV); !spec.InPlace || spec.Partitions != (len(files) > 1) {
 			t.Errorf("%d parts: in place: %v, partitions: %v", len(files), spec.InPlace, spec.Partitions)

@@ -169,7 +169,8 @@ func (t *Table) bindAgain(ctx context.Context) error {
 		return err
 	}
 	t.store = root.Store
-	t.Others = slices.DeleteFunc(others, func(name string) bool { return !t.maySelect((&source.File{Path: name}).Values()) })
+	isUnselected := func(name string) bool { return !t.maySelect((&source.File{Path: name}).Values()) }
+	t.Others = slices.DeleteFunc(others, isUnselected)
 	for i := range t.Parts {
 		p := &t.Parts[i]
 		switch o, exists := found[p.Name]; {

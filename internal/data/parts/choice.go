@@ -155,7 +155,8 @@ func (c *choice) picks(size int) (picks []pick) {
 	}
 	given := 0
 	for i, w := range c.weights {
-		if sum += w; w > 0 {
+		if w > 0 {
+			sum += w
 			quota := max(1, int(sum*int64(size)/total)-given)
 			picks, given = append(picks, pick{c.groups[i], quota}), given+quota
 		}

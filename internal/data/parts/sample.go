@@ -121,7 +121,8 @@ func (t *Table) decodePick(ctx context.Context, p *pick, d *download) (tables []
 	t.options.Kept.put(t, &p.group, d)
 	columns, read := make([]reader.GroupColumn, len(t.Columns)), d.columns
 	for i, name := range t.Columns {
-		if columns[i] = (reader.GroupColumn{Name: name, Index: -1}); len(read) > 0 && read[0].Name == name {
+		columns[i] = reader.GroupColumn{Name: name, Index: -1}
+		if len(read) > 0 && read[0].Name == name {
 			columns[i], read = read[0], read[1:]
 		}
 	}

@@ -2,7 +2,6 @@ package source
 
 import (
 	"archive/zip"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -59,11 +58,6 @@ func (c *Conversion) findFiles(path string, version int) (Files, error) {
 		f.listing = digestNames(names)
 	}
 	return f, nil
-}
-
-// PartitionsOf is [File.Values].
-func (f Files) PartitionsOf(path string) map[string]string {
-	return cmp.Or(f.byPath[path], &File{Path: path}).Values()
 }
 
 func digestNames(names []string) [sha256.Size]byte {

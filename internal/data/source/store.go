@@ -171,7 +171,8 @@ func (r *objectReader) Read(dst []byte) (int, error) {
 			return 0, err
 		}
 		n, err := r.body.Read(dst[:min(int64(len(dst)), r.end-r.off)])
-		if r.off += int64(n); n > 0 || err == nil { // an error recurs in the next call
+		r.off += int64(n)
+		if n > 0 || err == nil { // an error recurs in the next call
 			return n, nil
 		}
 		// The cause is not wrapped, so that no parser takes it for the end of the file.
