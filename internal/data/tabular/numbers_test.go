@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,8 +16,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/encoding"
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/dataset/column"
@@ -28,6 +25,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 )
 
 var oddNumbers = []float64{
@@ -44,60 +42,55 @@ var usualNumbers = []func(*rand.Rand) float64{
 	func(r *rand.Rand) float64 { return float64(20240101 + r.IntN(28)) },
 }
 
-// numberTypes has the types of the columns of a drawn table. The last is the target.
-var numberTypes = []parquet.Type{
-	parquet.DoubleType, parquet.FloatType, parquet.Int64Type, parquet.Int32Type, parquet.FloatType,
-}
+// numberTypes has the zero of each column of a drawn table. The last is the target.
+var numberTypes = []any{float64(0), float32(0), int64(0), int32(0), float32(0)}
 
-// storedAs converts a number to a type, and returns its text too. A number that an integer cannot hold becomes null.
-func storedAs(t parquet.Type, v float64) (parquet.Value, string) {
+// storedAs converts a number to the type of zero, and returns its text too. What an integer cannot hold becomes null.
+func storedAs(zero any, v float64) (any, string) {
 	switch {
-	case t == parquet.DoubleType:
-		return parquet.DoubleValue(v), string(columnar.AppendFloat(nil, v, 64))
-	case t == parquet.FloatType:
-		return parquet.FloatValue(float32(v)), string(columnar.AppendFloat(nil, float64(float32(v)), 32))
-	case t == parquet.Int64Type && math.Abs(v) <= 1<<62: // a large odd integer is no float64
-		return parquet.Int64Value(int64(v) | 1), strconv.FormatInt(int64(v)|1, 10)
-	case t == parquet.Int32Type && math.Abs(v) <= math.MaxInt32:
-		return parquet.Int32Value(int32(v)), strconv.Itoa(int(v))
+	case zero == float64(0):
+		return v, string(columnar.AppendFloat(nil, v, 64))
+	case zero == float32(0):
+		return float32(v), string(columnar.AppendFloat(nil, float64(float32(v)), 32))
+	case zero == int64(0) && math.Abs(v) <= 1<<62: // a large odd integer is no float64
+		return int64(v) | 1, strconv.FormatInt(int64(v)|1, 10)
+	case zero == int32(0) && math.Abs(v) <= math.MaxInt32:
+		return int32(v), strconv.Itoa(int(v))
 	}
-	return parquet.NullValue(), ""
+	return nil, ""
 }
 
-// drawNumbers returns one table as Parquet and as CSV. Both have no header line, so their rows have the same lines.
+// drawNumbers returns one table as Parquet and as CSV. Neither has a header line, so their rows have the same lines.
 func drawNumbers(t *rapid.T) (file, text []byte) {
 	random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
-	rows := make([]parquet.Row, rapid.IntRange(20, 150).Draw(t, "rows"))
-	lines, schema := make([][]string, len(rows)), parquet.Group{}
-	for c, typ := range numberTypes {
-		scheme := []encoding.Encoding{&parquet.Plain, &parquet.RLEDictionary}[random.IntN(2)]
-		schema[strconv.Itoa(c+1)] = parquet.Optional(parquet.Encoded(parquet.Leaf(typ), scheme))
+	lines := make([][]string, rapid.IntRange(20, 150).Draw(t, "rows"))
+	var columns []parquetfile.Column
+	for at, zero := range numberTypes {
+		c := parquetfile.Column{Name: strconv.Itoa(at + 1), Zero: zero, Dictionary: random.IntN(2) == 0}
 		usual := usualNumbers[random.IntN(len(usualNumbers))]
 		odd := rapid.SliceOfN(rapid.SampledFrom(oddNumbers), 0, 4).Draw(t, "odd")
-		for i := range rows {
+		for i := range lines {
 			v := usual(random)
-			if k := random.IntN(40); k < len(odd) && i > 2 {
+			isInner := i > 2 && i < len(lines)-3 // in CSV, other rows with gaps may be taken for titles or footnotes
+			if k := random.IntN(40); k < len(odd) && isInner {
 				v = odd[k]
 			}
-			value, field := storedAs(typ, v)
-			level := 1
-			if value.IsNull() || field == "" && i%2 == 0 {
-				value, level = parquet.NullValue(), 0
+			value, field := storedAs(zero, v)
+			if field == "" && i%2 == 0 {
+				value = nil
 			}
-			rows[i], lines[i] = append(rows[i], value.Level(0, level, c)), append(lines[i], field)
+			c.Values, lines[i] = append(c.Values, value), append(lines[i], field)
 		}
+		columns = append(columns, c)
 	}
 	for _, fields := range lines {
 		text = fmt.Appendln(text, strings.Join(fields, ","))
 	}
-	var b bytes.Buffer
-	groups := parquet.MaxRowsPerRowGroup(10 + random.Int64N(200))
-	w := parquet.NewWriter(&b, parquet.NewSchema("table", schema), groups, parquet.PageBufferSize(128))
-	_, err := w.WriteRows(rows)
-	if err = errors.Join(err, w.Close()); err != nil {
+	file, err := parquetfile.EncodeValues(columns, 10+random.IntN(200))
+	if err != nil {
 		t.Fatal(err)
 	}
-	return b.Bytes(), text
+	return file, text
 }
 
 func drawOptions(t *rapid.T) Options {
