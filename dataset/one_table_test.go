@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +21,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
@@ -248,4 +251,55 @@ func TestTheRowGroupsOfTheSampleAreRequestedTogether(t *testing.T) {
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		t.Error("the first row groups of the parts were not requested at once")
 	}
+}
+
+func TestAFolderAboveATableFillsNoGaps(t *testing.T) {
+	t.Parallel()
+	older := parquetfile.ClickLog(100, 200)
+	for i := range older {
+		older[i] = older[i][1:] // without the color
+	}
+	files := map[string][]byte{"color=red/0.parquet": logFile(t, 0, 100), "color=red/1.parquet": parquetOf(t, older)}
+	inBothWays(t, files, func(t *testing.T, spec *CSV) {
+		spec.Path = filepath.Join(spec.Path, "color=red")
+		want, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
+		got, _ := opened(t, spec, Env{CacheDir: t.TempDir(), Fitted: PreprocessingOf(want.Info())})
+		if !reflect.DeepEqual(sortedValues(t, want), sortedValues(t, got)) {
+			t.Error("the table has other samples for a trained model")
+		}
+	})
+}
+
+func TestWhereFindsItsRowsInASortedTable(t *testing.T) {
+	t.Parallel()
+	const perDay = 40
+	rows := parquetfile.ClickLog(0, 100*groupRows)
+	rows[0] = append(rows[0], "day")
+	for i := range rows[1:] {
+		rows[1+i] = append(rows[1+i], strconv.Itoa(1000+i/perDay))
+	}
+	rows[1][0] = "zinc"
+	spec := logInOnePart(t, rows)
+	spec.Where, spec.TestSplit = "day=1045", 0.08
+	train, test := opened(t, spec, Env{CacheDir: t.TempDir(), sampleRows: 200})
+	if colors := featureNamed(train, "color").Names; len(colors) != 3 {
+		t.Errorf("the colors are %q, although zinc is not selected", colors)
+	}
+	if got := (1 - supply.Of(train).Unselected) * 100 * groupRows; math.Abs(got-perDay) > 5 {
+		t.Errorf("an estimated %v rows are selected, want %d", got, perDay)
+	}
+	screened, err := supply.Of(test).Screen(t.Context())
+	if err != nil || !slices.Contains(screened.Skipped, false) {
+		t.Errorf("no test row is selected (%v)", err)
+	}
+}
+
+func TestWhereMustLeaveAPartitionOfEachSplit(t *testing.T) {
+	t.Parallel()
+	files := map[string][]byte{"train/k=a/0.parquet": logFile(t, 0, 100), "test/k=b/0.parquet": logFile(t, 100, 200)}
+	inBothWays(t, files, func(t *testing.T, spec *CSV) {
+		spec.Partitions, spec.Where = true, "k=a"
+		_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
+		wantErrorWith(t, err, "where selects no row of the split")
+	})
 }

@@ -28,9 +28,20 @@ func (t *Table) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	layouts := make([]*source.Layout, len(files))
-	if err := t.readFooters(ctx, func(i int, f *footer) { layouts[i] = t.layoutOf(files[i], f) }); err != nil {
+	stored, needs := make([][]string, len(files)), t.options.Needs
+	err = t.readFooters(ctx, func(i int, f *footer) {
+		stored[i] = source.Visible(f.Columns(), files[i].Schema)
+		needs = needs.Beyond(stored[i])
+		t.setPartition(&t.Parts[i], files[i], stored[i], source.Needs{}) // for the statistics
+	})
+	if err != nil {
 		return err
+	}
+	layouts := make([]*source.Layout, len(files))
+	for i, f := range files {
+		keys := t.setPartition(&t.Parts[i], f, stored[i], needs)
+		layouts[i] = &source.Layout{Path: f.Path, Keys: keys, Stored: stored[i], HasNulls: true}
+		layouts[i].LacksValue = func(name string) bool { return t.statistics.hasGaps(f.Name, name) }
 	}
 	join := t.join
 	if numerics.SeparateCatalogs.In(t.options.Format.Numerics) {
@@ -68,9 +79,7 @@ func (t *Table) takeParts(c *source.Catalog) (taken []*source.File, _ error) {
 		slices.SortStableFunc(taken, func(a, b *source.File) int { return cmp.Compare(a.Split, b.Split) })
 	}
 	for _, f := range taken {
-		values, keys := f.Values(), t.keysOf(f)
-		maps.DeleteFunc(values, func(key, _ string) bool { return !slices.Contains(keys, key) })
-		t.Parts = append(t.Parts, Part{Name: f.Name, Size: f.Size, Split: f.Split, Partition: values})
+		t.Parts = append(t.Parts, Part{Name: f.Name, Size: f.Size, Split: f.Split})
 		t.versions[f.Name] = f.Version
 	}
 	if unused != nil {
@@ -79,24 +88,25 @@ func (t *Table) takeParts(c *source.Catalog) (taken []*source.File, _ error) {
 	return taken, nil
 }
 
-// keysOf returns the partitions that are columns of a file.
-func (t *Table) keysOf(f *source.File) []string {
-	if !t.options.Partitions {
-		return f.Keys(nil, t.options.Needs.Columns)
+// setPartition sets the values of the partitions that are columns of a part, and returns its [source.Layout.Keys].
+func (t *Table) setPartition(p *Part, f *source.File, stored []string, needs source.Needs) (keys []string) {
+	var ofTable []string
+	if t.options.Partitions {
+		ofTable = t.Partitions
 	}
-	return f.Keys(t.Partitions, t.options.Needs.Columns)
-}
-
-func (t *Table) layoutOf(file *source.File, f *footer) *source.Layout {
-	l := &source.Layout{Path: file.Path, Stored: source.Visible(f.Columns(), file.Schema), HasNulls: true}
-	values := file.Values()
-	for _, key := range t.keysOf(file) {
-		if _, has := values[key]; match.Column(l.Stored, key) < 0 && (has || file.Split == split.Train) {
-			l.Keys = append(l.Keys, key)
+	p.Partition = map[string]string{}
+	values := f.Values()
+	for _, key := range f.Keys(ofTable, needs.Columns) {
+		value, has := values[key]
+		isStored := match.Column(stored, key) >= 0
+		if has && !(isStored && t.options.Filter.Names(key)) { // the stored values decide what is selected
+			p.Partition[key] = value
+		}
+		if !isStored && (has || p.Split == split.Train) {
+			keys = append(keys, key)
 		}
 	}
-	l.LacksValue = func(name string) bool { return t.statistics.hasGaps(file.Name, name) }
-	return l
+	return keys
 }
 
 // join sets the columns from the layout of each part. It drops the test parts if they don't fit.
@@ -122,30 +132,6 @@ func (t *Table) join(layouts []*source.Layout) error {
 	}
 	t.Columns = columns.Header(t.options.Needs.Optional, func(path string) string { return names[path] }, &t.Notes)
 	return nil
-}
-
-// dropUnselected drops the parts in whose partitions the filter selects no row.
-func (t *Table) dropUnselected() error {
-	all := len(t.Parts)
-	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return !t.maySelect(p.Partition) })
-	switch {
-	case len(t.Parts) == all:
-	case t.Len(split.Train) == 0:
-		return fmt.Errorf("%s: where selects no partition with training rows", t.options.Path)
-	default:
-		t.Notes.Note("where selects the partitions of %d of %d parts", len(t.Parts), all)
-	}
-	return nil
-}
-
-// maySelect reports whether the filter may select a row that has the given values in some columns.
-func (t *Table) maySelect(values map[string]string) bool {
-	for column, value := range values {
-		if t.options.Filter.Rejects(column, value) {
-			return false
-		}
-	}
-	return true
 }
 
 // bindAgain takes the parts of Options.Bound, which must all be there.
@@ -204,9 +190,10 @@ func (t *Table) readFooters(ctx context.Context, use func(part int, f *footer)) 
 		if rows := slices.Max(append(p.Rows, 0)); rows > maxGroupRows {
 			return fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
 		}
+		use(i, f)
 		t.noteBounds(p, f)
 		t.statistics.add(p, f, t.maySelect(p.Partition))
-		use(i, f)
+		t.noteUnselected(p, f)
 		return nil
 	})
 }

@@ -53,22 +53,6 @@ func (t *Table) choose() []pick {
 	return c.picks(t.sampleSize())
 }
 
-// selectableGroups returns the training row groups, except those whose statistics show that the filter rejects them.
-func (t *Table) selectableGroups() []group {
-	groups := t.trainingGroups()
-	for _, condition := range t.options.Filter {
-		column := t.statistics.of(condition.Field)
-		rest := slices.DeleteFunc(slices.Clone(groups), func(g group) bool {
-			value, isConstant := column.constant(&g)
-			return isConstant && t.options.Filter.Rejects(condition.Field, value)
-		})
-		if len(rest) > 0 { // otherwise the rows decide, since a bound is not always spelled as its field is
-			groups = rest
-		}
-	}
-	return groups
-}
-
 // stratify chooses the row group at a pseudorandom row of each stratum. Even distances could meet the same hour of
 // every day.
 func (c *choice) stratify(size int) {
@@ -130,11 +114,12 @@ func (c *choice) coverTarget(target *columnStatistics) {
 	}
 }
 
-// coverColumn makes the sample show that a column has values, has gaps, and is not constant, as far as that is so. It
-// returns the number of row groups added.
+// coverColumn makes the sample show that a column has values, gaps and text, and is not constant, as far as that is
+// so. It returns the number of row groups added.
 func (c *choice) coverColumn(column *columnStatistics) (added int) {
 	added += c.cover(func(g *group) bool { return column.in(g).hasValues })
 	added += c.cover(func(g *group) bool { return column.in(g).hasGaps })
+	added += c.cover(func(g *group) bool { return column.isText(column.in(g).high) })
 	seen := unlisted
 	for i := range c.groups {
 		if c.weights[i] > 0 {

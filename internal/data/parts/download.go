@@ -31,8 +31,6 @@ func (t *Table) corrupt(p *Part, err error) error {
 	return PartError{Err: fmt.Errorf("%s: %w", t.pathOf(p), err)}
 }
 
-func isFinal(err error) bool { return source.IsFinal(err) }
-
 // readAt fills dst with the bytes of a part from off on, and returns the version of the part that they are from.
 func (t *Table) readAt(ctx context.Context, p *Part, dst []byte, off int64) (version string, err error) {
 	content, version, err := t.store.Range(ctx, p.Name, off, int64(len(dst)))

@@ -18,7 +18,7 @@ import (
 //
 // Rows are held out of all row groups of a small table, and of some evenly spaced row groups of a large one. Otherwise
 // each validation would read the whole table. If the table is sorted by its target, any row group may be the only one
-// with some class, so all of them give rows.
+// with some class, so all of them give rows. They also do with where, which may select rows of only a few.
 
 const (
 	fewestDonors = 32   // row groups that give held-out rows
@@ -26,13 +26,13 @@ const (
 )
 
 // draw returns how many rows each row group gives to a split, which gets a fraction of the rows that are not taken.
-func draw(groups []group, taken []int, fraction float64, order supply.Order) []int {
+func (b *Binding) draw(groups []group, taken []int, fraction float64, order supply.Order) []int {
 	drawn := make([]int, len(groups))
 	if fraction == 0 {
 		return drawn
 	}
 	stride := max(1, int(min(float64(len(groups)/fewestDonors), usualShare/fraction)))
-	if order == supply.Sorted {
+	if order == supply.Sorted || b.Filtered {
 		stride = 1
 	}
 	free := func(i int) int { return groups[i].rows - taken[i] }
@@ -93,8 +93,8 @@ func (s *Set) split(f Splits) error {
 	if s.Binding.Len(split.Validation) > 0 {
 		f.Validation = 0
 	}
-	tested := draw(training, make([]int, len(training)), f.Test, s.Order)
-	validated := draw(training, tested, f.Validation, s.Order)
+	tested := s.Binding.draw(training, make([]int, len(training)), f.Test, s.Order)
+	validated := s.Binding.draw(training, tested, f.Validation, s.Order)
 	s.Train, s.Test, s.held = &Rows{Set: s}, &Rows{Set: s}, make([]int, len(s.groups))
 	validation := &Rows{}
 	for i, g := range s.groups {

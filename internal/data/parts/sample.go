@@ -30,11 +30,10 @@ func (t *Table) isNarrow() bool { return numerics.NarrowSample.In(t.options.Form
 // Values returns some values that the partitions and the footers show in a column of the training parts. The sample may
 // lack them.
 func (t *Table) Values(column string) []string {
-	if t.isNarrow() {
+	if t.isNarrow() || t.Filtered && !t.isPartition(column) { // a bound may be that of an unselected row
 		return nil
 	}
-	isRejected := func(value string) bool { return t.options.Filter.Rejects(column, value) }
-	return slices.DeleteFunc(slices.Clone(t.statistics.of(column).values), isRejected)
+	return t.statistics.of(column).values
 }
 
 // Selected estimates the share of the training rows that the filter selects, from a result of [Table.Sample].
@@ -87,7 +86,7 @@ func (t *Table) picks(testSplit float64) []pick {
 	}
 	held := map[int]int{} // by group.first
 	training := t.trainingGroups()
-	for i, n := range draw(training, make([]int, len(training)), testSplit, t.Order()) {
+	for i, n := range t.draw(training, make([]int, len(training)), testSplit, t.Order()) {
 		held[training[i].first] = n
 	}
 	picks := choose()

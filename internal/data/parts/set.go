@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/schema"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -416,7 +417,7 @@ func (s *Set) decodeGroup(l *load, w *workspace) (digest record.Key, version str
 			l.failure.Store(nil)
 			digest, err = s.decode(s.life, g, d, w)
 			return digest, d.version, err
-		case isFinal(err) || s.life.Err() != nil:
+		case source.IsFinal(err) || s.life.Err() != nil:
 			return 0, "", err
 		}
 		l.failure.Store(&err)

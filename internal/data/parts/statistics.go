@@ -103,10 +103,11 @@ func (c *columnStatistics) in(g *group) summary {
 	return absent
 }
 
-// constant returns the value that all rows of a row group have, if the statistics show one.
-func (c *columnStatistics) constant(g *group) (value string, ok bool) {
-	if s := c.in(g); s.low != unlisted && s.low == s.high && !s.hasGaps {
-		return c.values[s.low-1], true
+// isText reports whether a value is listed, and is not a number.
+func (c *columnStatistics) isText(id valueID) bool {
+	if id == unlisted {
+		return false
 	}
-	return "", false
+	_, isNumber := column.Parse([]byte(c.values[id-1]))
+	return !isNumber
 }

@@ -13,7 +13,7 @@
 //	table.go, bind.go       the parts to which a run is bound; taking them from the catalog
 //	download.go             reading their bytes, and noticing changes
 //	access.go               checking that a machine can read them, and waiting until it can
-//	statistics.go           what their footers say about the values
+//	statistics.go, where.go what their footers say about the values
 //	sample.go, choice.go    the rows from which the preprocessing is fitted; their row groups
 //	rows.go, batch.go       the splits, and the samples in them
 //	view.go                 what package supply asks of them
@@ -63,6 +63,8 @@ type Part struct {
 type Binding struct {
 	Columns []string `json:"columns"` // the partitions, and then the columns of all parts
 	Parts   []Part   `json:"parts"`
+
+	Filtered bool `json:"filtered,omitempty"` // where selects rows within the parts
 }
 
 // Fingerprint identifies the rows and their order. It does not depend on the names of the parts.
@@ -170,6 +172,7 @@ type Table struct {
 	versions   map[string]string // of the parts when they were listed, by name
 	bounds     map[string][]span // of the target in each row group, by the name of the part
 	statistics statistics
+	unselected map[groupName]bool // by their bounds
 
 	mu      sync.Mutex
 	footers map[string]*footer // of some parts, by name
@@ -181,6 +184,7 @@ var ErrNotParquet = errors.New("only Parquet files are read in place")
 // Open lists the parts of a table, and reads their footers.
 func Open(ctx context.Context, o Options) (*Table, error) {
 	t := &Table{options: o, versions: map[string]string{}, bounds: map[string][]span{}, footers: map[string]*footer{}}
+	t.unselected = map[groupName]bool{}
 	bind := t.bindAgain
 	if o.Bound == nil {
 		bind = t.bind

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -126,6 +127,18 @@ func MissingColumn(note string) (name string, ok bool) {
 func (c Condition) accepts(field []byte) bool {
 	value := textOf(field)
 	return c.values == nil || slices.Contains(c.values, value) || slices.ContainsFunc(c.values, func(v string) bool { return same(v, value) })
+}
+
+// MayAccept reports whether a value of the condition lies between two bounds, as a number or as a text.
+func (c Condition) MayAccept(low, high string) bool {
+	isBetween := func(value string) bool {
+		v, err := strconv.ParseFloat(value, 64)
+		least, lowErr := strconv.ParseFloat(low, 64)
+		greatest, highErr := strconv.ParseFloat(high, 64)
+		areNumbers := err == nil && lowErr == nil && highErr == nil
+		return value == "" || low <= value && value <= high || areNumbers && least <= v && v <= greatest
+	}
+	return c.accepts([]byte(low)) || c.accepts([]byte(high)) || slices.ContainsFunc(c.values, isBetween)
 }
 
 // Apply reports whether a row is kept, and removes the list entries that don't match from its fields. The filter must

@@ -49,6 +49,13 @@ type Needs struct {
 	Optional []string // those that had gaps in training, and may therefore be absent from JSON and Parquet
 }
 
+// Beyond returns the needs without the columns that a part stores. Only the rest may come from a path.
+func (n Needs) Beyond(stored []string) Needs {
+	header := match.NewHeader(stored)
+	n.Columns = slices.DeleteFunc(slices.Clone(n.Columns), func(name string) bool { return header.Find(name) >= 0 })
+	return n
+}
+
 // Columns joins the columns of the parts of a table.
 type Columns struct {
 	AnyKeys  bool // the parts need not have any columns in common

@@ -223,7 +223,7 @@ func (s *scan) download(ctx context.Context, p *openPart, group int) ([]reader.G
 // readGroups reads a part of Parquet page by page from a local file. If that is nil, it downloads the row groups.
 func (s *scan) readGroups(ctx context.Context, p *openPart, local io.ReaderAt) error {
 	rows := p.footer.Rows()
-	if !slices.ContainsFunc(rows, func(n int) bool { return n > 0 }) {
+	if len(s.catalog.Parts) > 1 && !slices.ContainsFunc(rows, func(n int) bool { return n > 0 }) {
 		return nil
 	}
 	if _, err := s.lacking(p, Visible(p.footer.Columns(), p.Schema), true); err != nil {
@@ -243,6 +243,9 @@ func (s *scan) readGroups(ctx context.Context, p *openPart, local io.ReaderAt) e
 		}
 		return columns, nil
 	}, func(group int, columns []reader.GroupColumn) error {
+		if err := s.dropOuterValues(columns[:len(s.Columns)]); err != nil {
+			return err
+		}
 		decoded, kept := s.keptInGroup(columns)
 		return p.footer.Read(ctx, group, decoded, nil, func(t *reader.Table) error {
 			return s.emit(p, &Block{Records: p.recordsOf(t), Table: t, Footer: p.footer, Group: group, Kept: kept})

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	reader "github.com/dlnode/dlnode/dataset/table"
+
 	"github.com/dlnode/dlnode/internal/data/match"
 )
 
@@ -33,6 +35,24 @@ func (s *scan) lacking(p *openPart, stored []string, hasNulls bool) (lacking []s
 		return nil, &MissingColumns{error: err, Found: own, Kept: true}
 	}
 	return lacking, nil
+}
+
+// dropOuterValues empties the columns that have their value from a folder above the table, although other parts store
+// them.
+func (s *scan) dropOuterValues(columns []reader.GroupColumn) error {
+	for i, c := range columns {
+		if c.Index >= 0 || c.Constant == "" || match.Column(s.catalog.Partitions, c.Name) >= 0 {
+			continue
+		}
+		headers, err := s.headers()
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(headers, func(other []string) bool { return match.Column(other, c.Name) >= 0 }) {
+			columns[i].Constant = ""
+		}
+	}
+	return nil
 }
 
 // MissingColumns is the error for a part that lacks columns of a query.

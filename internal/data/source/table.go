@@ -119,7 +119,7 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 		if schema := f.byPath[path].Schema; schema != nil {
 			fmt.Fprintf(h, "%q\n", schema)
 		}
-		for _, p := range s.partitionsIn(f, path) {
+		for _, p := range s.partitionsIn(f, path, s.Needs) {
 			fmt.Fprintf(h, "%q=%q\n", p.key, p.value)
 		}
 		switch {
@@ -276,6 +276,9 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, all Files, which spl
 		return nil, nil
 	}
 	files, err := s.openFiles(ctx, all, paths, &g.Records)
+	if err == nil {
+		err = g.addPartitions(s, all, files)
+	}
 	switch {
 	case err != nil, len(withRows(files)) == 0:
 	case s.byExtension():
@@ -300,6 +303,22 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, all Files, which spl
 	return split.Permutation(s.Shuffle, first, n), nil
 }
 
+// addPartitions adds the partitions to the columns of the files of a split.
+func (g *openTable) addPartitions(s *Table, all Files, files []*tableFile) error {
+	needs := s.Needs
+	for _, f := range slices.Concat(g.files, files) {
+		needs = needs.Beyond(f.Table.Columns())
+	}
+	for _, f := range files {
+		for _, p := range s.partitionsIn(all, f.path, needs) {
+			if err := f.addPartition(p.key, p.value, s.Format.JSONFields); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // openFiles opens files, except those without any content. After an error, it returns the files that are open.
 func (s *Table) openFiles(ctx context.Context, all Files, paths []string, r *Records) ([]*tableFile, error) {
 	var files []*tableFile
@@ -313,13 +332,7 @@ func (s *Table) openFiles(ctx context.Context, all Files, paths []string, r *Rec
 		if err != nil {
 			return files, err
 		}
-		f := &tableFile{keptFile: open, path: path, schema: all.byPath[path].Schema}
-		files = append(files, f)
-		for _, p := range s.partitionsIn(all, path) {
-			if err := f.addPartition(p.key, p.value, s.Format.JSONFields); err != nil {
-				return files, err
-			}
-		}
+		files = append(files, &tableFile{keptFile: open, path: path, schema: all.byPath[path].Schema})
 	}
 	if empty != nil {
 		r.Notes.Note("empty files: %s", listFiles(empty))
@@ -349,9 +362,9 @@ func IsEmpty(path string) bool {
 }
 
 // partitionsIn returns the partitions that are columns of one of the files.
-func (s *Table) partitionsIn(all Files, path string) (columns []partition) {
+func (s *Table) partitionsIn(all Files, path string, needs Needs) (columns []partition) {
 	var keys []string
-	f, needed := all.byPath[path], s.Needs.Columns
+	f, needed := all.byPath[path], needs.Columns
 	values := f.Values()
 	if s.Partitions {
 		keys = all.Partitions
