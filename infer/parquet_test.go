@@ -61,7 +61,8 @@ func scoresOf(t *testing.T, run, path string, o infer.FileOptions) (header strin
 
 func TestKeptColumnsHaveTheirTypesAndBytes(t *testing.T) {
 	t.Parallel()
-	plain, with := parquetOf("rooms,town", "1,Ulm"), func(id string) string { return parquetOf("id,rooms,town", id+",1,Ulm") }
+	plain := parquetOf("rooms,town", "1,Ulm")
+	with := func(id string) string { return parquetOf("id,rooms,town", id+",1,Ulm") }
 	record := func(id string) string { return `{"rooms": 1, "town": "Ulm", "id": ` + id + "}\n" }
 	for want, files := range map[string]map[string]string{
 		`9007199254740993 7 null`: {"a.parquet": parquetOf("id,rooms,town", "9007199254740993,1,Ulm", "7,,", ",,")},

@@ -12,7 +12,7 @@ import (
 )
 
 // predictRows is samples.Reader.Process. A small network predicts the rows on the thread that has just encoded them.
-// A large one gets them one by one like other samples, since it divides each batch among the threads that memory allows.
+// A large one gets them like other samples, since it divides each batch among as many threads as memory allows.
 func (b *batcher) predictRows(ctx context.Context, rows *samples.Rows) (deliver func() error, err error) {
 	network, err := b.model.networkFor(rows.Shape)
 	if err != nil {

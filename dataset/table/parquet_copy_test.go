@@ -14,6 +14,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/dlnode/dlnode/internal/data/parquetout"
+	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
 // copyFiles returns a file with the rows of some files, which have the same columns.
@@ -163,7 +164,7 @@ func FuzzCopy(f *testing.F) {
 	for _, file := range filesToCopy(f) {
 		f.Add(file)
 	}
-	f.Fuzz(func(t *testing.T, file []byte) {
+	fuzz.Run(f, func(t *testing.T, file []byte) {
 		_, _ = copyFiles(t.Context(), file) // it must not panic
 	})
 }
