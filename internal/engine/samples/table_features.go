@@ -124,7 +124,7 @@ func (p *partReader) encodeRows(ctx context.Context, b *source.Block, coder *tab
 
 // rowsPerTask returns how many rows are encoded together. The more they are, the more of them share a value.
 func (p *partReader) rowsPerTask() int {
-	const fewestRows, mostRows, mostValues = 256, 2048, 1 << 18
+	const fewestRows, mostRows, mostValues = 256, 4096, 1 << 18
 	shared := max(fewestRows, len(p.rows)/runtime.GOMAXPROCS(0)+1)
 	return max(1, min(shared, mostRows, mostValues/p.Preprocessing.InputLen()))
 }

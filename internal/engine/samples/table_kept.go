@@ -53,7 +53,7 @@ type appender func(text []byte, row *Row) ([]byte, error)
 
 // fill reads the fields of some rows, and returns a copy of c.text.
 func (c *keptColumn) fill(rows []Row, next appender) (_ string, err error) {
-	c.text, c.ends = c.text[:0], c.ends[:0]
+	c.text, c.ends = c.text[:0], slices.Grow(c.ends[:0], len(rows))
 	for i := range rows {
 		if c.text, err = next(c.text, &rows[i]); err != nil {
 			return "", fmt.Errorf("line %d: %w", rows[i].Line, err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -36,9 +37,9 @@ func (p *partReader) listRows(b *source.Block) error {
 	if b.First {
 		p.nextLine = p.firstLine(b)
 	}
-	p.rows = p.rows[:0]
 	t, n := b.Table, b.Table.Len()
 	broken, _ := t.Broken()
+	p.rows = slices.Grow(p.rows[:0], n+len(broken))
 	for i := 0; i < n || len(broken) > 0; p.index++ {
 		row := Row{Index: p.index, record: noRecord}
 		if len(broken) > 0 && (i == n || broken[0].Number < t.Number(i)) {
