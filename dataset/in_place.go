@@ -30,6 +30,7 @@ type manifestTable struct {
 	Warned    []tabular.Subject `json:"warned,omitempty"`    // what the notes say of the values in the sample
 
 	evaluated bool // the table is other data for a trained model
+	unsampled bool // the fit is from Env.Parts, and was not compared with the sample
 }
 
 // boundTable is the content of [Env.Parts]. The state and the run fingerprint cover its JSON, so a new field needs a
@@ -96,7 +97,7 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 		Target: info.Target, Skip: c.OnBroken == "skip", Key: hex.EncodeToString(key[:8]),
 		Where: c.Where, Inherited: t.Inherited, Warned: t.Warned,
 	}
-	from.Unselected = t.Unselected
+	from.Unselected, from.CheckSample = t.Unselected, t.unsampled
 	if from.Bound, err = t.encode(); err != nil {
 		return nil, nil, err
 	}

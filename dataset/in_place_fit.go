@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/objects"
@@ -217,7 +218,7 @@ func (c *CSV) fitOnce(ctx context.Context, env Env, table *parts.Table, dir stri
 
 // fitSettings returns the [tableFit.Settings] of a job.
 func fitSettings(m *manifest, env Env) string {
-	if numerics.UnstoredFit.In(env.Numerics) {
+	if !supply.BindsFit(env.Numerics) {
 		return ""
 	}
 	sum := sha256.Sum256(m.Spec)
@@ -230,7 +231,7 @@ func boundFit(m *manifest, env Env) (*manifestTable, error) {
 	if env.Parts == nil {
 		return nil, nil
 	}
-	t := &manifestTable{Inherited: env.Fitted != nil}
+	t := &manifestTable{Inherited: env.Fitted != nil, unsampled: true}
 	if err := json.Unmarshal(env.Parts, &t.boundTable); err != nil {
 		return nil, fmt.Errorf("the run's list of parts: %w", err)
 	}

@@ -66,7 +66,7 @@ func codeOf(err error) int {
 		return codeForeign
 	case is[*train.FatalError](err):
 		return codeFatal
-	case errors.Is(err, supply.ErrBroken): // a restart would meet the same file
+	case is[supply.OtherSampleError](err): // the data was wrong when it was opened
 		return codeData
 	case is[*train.ExpelledError](err):
 		return codeExpelled

@@ -47,8 +47,9 @@ type Config struct {
 	Splits  Splits
 	Order   supply.Order
 
-	Bound      []byte  // see [supply.Layout.Binding]
-	Unselected float64 // see [supply.Layout]
+	Bound       []byte  // see [supply.Layout.Binding]
+	Unselected  float64 // see [supply.Layout]
+	CheckSample bool    // downloads are compared with [Part.Sampled]
 
 	CacheDir   string
 	CacheBytes int64 // 0 is most of the free space
@@ -72,8 +73,9 @@ type Set struct {
 	cache  *cache
 	log    *slog.Logger
 
-	represents []bool // see representativeGroups
-	reviews    reviews
+	represents   []bool // see representativeGroups
+	reviews      reviews
+	checksSample bool
 
 	recordSize    int
 	compact       int // the length of x in a record
@@ -118,7 +120,7 @@ func NewSet(c Config) (*Set, error) {
 		Binding: c.Binding, Order: c.Order, table: c.Table, peers: c.Peers, coding: c.Coding,
 		groups: c.Binding.groups(), compact: tabular.CompactLen(features), hasCategories: tabular.HasCategories(features),
 		memory: semaphore.NewWeighted(loadShares), loads: map[string]*load{},
-		log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
+		log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)), checksSample: c.CheckSample,
 	}
 	s.recordSize = 4 * (c.Coding.Target + s.compact + 1)
 	if s.HasWeights() {
@@ -408,7 +410,7 @@ func (s *Set) decodeGroup(l *load, w *workspace) (digest record.Key, version str
 		return 0, "", fmt.Errorf("%v: %w", g, err)
 	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		d, err := s.table.download(s.life, g, s.usedColumns(), &w.download)
+		d, err := s.download(l.group, w)
 		switch {
 		case err == nil:
 			if _, reported := s.warned.LoadAndDelete(s.table); reported {

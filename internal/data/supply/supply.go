@@ -11,6 +11,7 @@ import (
 	"crypto/sha256"
 	"errors"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
 )
@@ -41,6 +42,18 @@ var ErrSkipped = errors.New("the row is skipped")
 
 // ErrBroken matches the error for a file that has changed, is gone or is corrupt. Reading it again would not help.
 var ErrBroken = errors.New("the data has changed or is corrupt")
+
+// An OtherSampleError reports that the data, as it was when it was opened, is not what the run's preprocessing was
+// fitted to. A process that is given the fit notices that only when it reads the group.
+type OtherSampleError struct{ Err error }
+
+func (e OtherSampleError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause, which matches [ErrBroken].
+func (e OtherSampleError) Unwrap() error { return e.Err }
+
+// BindsFit reports whether [Layout.Binding] includes the fitted preprocessing in a numerics version.
+func BindsFit(version int) bool { return !numerics.UnstoredFit.In(version) }
 
 // Samples finds samples of a dataset, by their indices in it.
 type Samples interface {
