@@ -22,7 +22,8 @@ func (n Node) String() string { return fmt.Sprintf("%s#%016x", n.ID, n.Incarnati
 // IsZero reports whether n names no node.
 func (n Node) IsZero() bool { return n == Node{} }
 
-// Fact is the metadata that gossip carries about a node. It may be out of date.
+// Fact is the metadata that gossip carries about a node. It may be out of date. A node without a Trajectory is still
+// opening its data, and sets Founder while it fits the preprocessing for the others.
 type Fact struct {
 	ID          string
 	Incarnation uint64

@@ -123,7 +123,7 @@ type agent struct {
 	client     *rpc.Client
 	peers      *peerData
 
-	usesFallback bool // task is from FromPeers.Fallback
+	usesFallback bool // task is from FromPeers.Fallback or FromPeers.SharedFit
 
 	ctx    context.Context // of calls and computations; ends in stop
 	cancel context.CancelFunc

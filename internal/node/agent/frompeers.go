@@ -33,6 +33,8 @@ type FromPeers struct {
 	// FallbackAfter. It may be nil.
 	Fallback      func(ctx context.Context) *step.Task
 	FallbackAfter time.Duration
+	// SharedFit, if not nil, builds the task in place of Open and Fallback. It requires OwnData.
+	SharedFit *SharedFit
 }
 
 // wanted names what the node needs from the others.
@@ -51,11 +53,15 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	if err := a.listen(); err != nil {
 		return err
 	}
+	from := a.cfg.FromPeers
 	a.self = a.newFact()
+	a.self.Founder = from.SharedFit != nil && a.isFounder()
 	if err := a.announce(); err != nil {
 		return err
 	}
-	from := a.cfg.FromPeers
+	if from.SharedFit != nil {
+		return a.openWithSharedFit(ctx, from.SharedFit)
+	}
 	var err error
 	if !from.Kept {
 		err = a.findData(ctx)

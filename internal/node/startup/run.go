@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
@@ -35,6 +36,7 @@ type Config struct {
 	Fork          string
 	DataFromPeers bool
 	OwnDataAfter  time.Duration    // if no peer has the data after this time, the node tries the job's own; 0 is never
+	ShareFit      bool             // of the new nodes that read a table in place, only one reads its sample
 	LabelByRun    bool             // the label of the cluster is the run fingerprint
 	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
 	InProgram     bool             // as in run.Origin
@@ -43,6 +45,8 @@ type Config struct {
 
 	// EarlierCheckpoints, if not empty, is where earlier releases have put the checkpoints of Job by default.
 	EarlierCheckpoints string
+
+	fitLimits agent.FitLimits // for tests: replaces defaultFitLimits
 }
 
 // Private is the part of a train.Config that only this module can set: see package bridge.
@@ -56,8 +60,9 @@ type Private struct {
 // node is a call of Run.
 type node struct {
 	Config
-	opened []dataset.Dataset
-	ledger *ledger.Ledger // of a run that begins from another run
+	opened  []dataset.Dataset
+	ledger  *ledger.Ledger // of a run that begins from another run
+	fitFrom *view.Fact     // the node whose fit the task has; may be nil
 }
 
 // Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
@@ -106,13 +111,14 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	}
 	if other, ok := errors.AsType[*replica.OtherPartsError](err); ok && other.Parts != nil {
 		n.Log.Info("the run began with other parts than are there now; restarting with those of the run")
-		n.Loader.Env.Parts = other.Parts
+		n.Loader.Env.Parts, n.fitFrom = other.Parts, &view.Fact{ID: other.Node, Addr: other.Addr}
 		if missing := n.setTask(ctx); missing != nil {
 			return result, fmt.Errorf("%w\n%v", err, missing)
 		}
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
-	return n.renameIfTaken(ctx, result, err)
+	result, err = n.renameIfTaken(ctx, result, err)
+	return result, n.refuseOtherSample(err)
 }
 
 // renameIfTaken takes the outcome of agent.Run, and restarts the node for as long as its default name is taken.
@@ -210,8 +216,7 @@ func (n *node) setTask(ctx context.Context) error {
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
 		return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: bound})
 	}
-	mayJoinFork := origin.From == nil && len(n.Gossip.Join) > 0
-	awaits := mayJoinFork && run.LacksWeightsFile(n.Job)
+	awaits := n.mayJoinFork(origin) && run.LacksWeightsFile(n.Job)
 	open := func(ctx context.Context, others dataset.Source) (_ *step.Task, err error) {
 		origin := origin // a later call must copy the state again
 		if awaits {
@@ -223,10 +228,11 @@ func (n *node) setTask(ctx context.Context) error {
 	}
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
-		n.Task, err = open(ctx, nil)
-		if errors.As(err, new(*run.ConfigError)) && mayJoinFork {
-			return fmt.Errorf("%w\nIf the other nodes train a fork, this node needs its preprocessing: add --fork with a copy of the checkpoint, or --data peers", err)
+		if n.sharesFit(origin) {
+			n.shareFit(origin)
+			return nil
 		}
+		n.Task, err = n.openAlone(ctx, origin)
 		return err
 	}
 	var fallback func(context.Context) *step.Task
@@ -250,6 +256,21 @@ func (n *node) setTask(ctx context.Context) error {
 		Forget: func() error { return dataset.ForgetPeers(n.Loader.Env.KeepDir) }, Fallback: fallback, FallbackAfter: n.OwnDataAfter,
 	}
 	return nil
+}
+
+func (n *node) mayJoinFork(origin run.Origin) bool {
+	return origin.From == nil && len(n.Gossip.Join) > 0
+}
+
+// openAlone is open for a node that takes nothing from the others.
+func (n *node) openAlone(ctx context.Context, origin run.Origin) (*step.Task, error) {
+	t, err := n.open(ctx, nil, origin)
+	if errors.As(err, new(*run.ConfigError)) && n.mayJoinFork(origin) {
+		const text = "%w\nIf the other nodes train a fork, this node needs its preprocessing: " +
+			"add --fork with a copy of the checkpoint, or --data peers"
+		return nil, fmt.Errorf(text, err)
+	}
+	return t, err
 }
 
 // open builds and announces the task of the node. others serves the dataset if the node has none.
