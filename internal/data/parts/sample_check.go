@@ -33,6 +33,7 @@ func (s *Set) download(group int, w *workspace) (*download, error) {
 // only returns some columns of a download.
 func (d *download) only(columns map[string]bool) *download {
 	some := *d
-	some.columns = slices.DeleteFunc(slices.Clone(d.columns), func(c reader.GroupColumn) bool { return !columns[c.Name] })
+	isOther := func(c reader.GroupColumn) bool { return !columns[c.Name] }
+	some.columns = slices.DeleteFunc(slices.Clone(d.columns), isOther)
 	return &some
 }

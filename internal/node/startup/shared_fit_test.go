@@ -113,10 +113,10 @@ func wantFits(t *testing.T, want int, nodes ...*tableNode) {
 	alone.Job = nodes[0].Job
 	<-alone.start().done
 	alone.must(alone.err)
-	fits := 0
+	fits, state := 0, alone.result.StateSHA256
 	for _, n := range nodes {
-		if <-n.done; n.err != nil || n.result.StateSHA256 != alone.result.StateSHA256 {
-			t.Errorf("%s: error %v, state %s; want %s", n.Gossip.Name, n.err, n.result.StateSHA256, alone.result.StateSHA256)
+		if <-n.done; n.err != nil || n.result.StateSHA256 != state {
+			t.Errorf("%s: error %v, state %s; want %s", n.Gossip.Name, n.err, n.result.StateSHA256, state)
 		}
 		n.must(filepath.WalkDir(n.Loader.Env.CacheDir, func(path string, _ fs.DirEntry, err error) error {
 			if strings.HasPrefix(filepath.Base(path), "fit-") {
