@@ -21,6 +21,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
@@ -302,4 +303,27 @@ func TestWhereMustLeaveAPartitionOfEachSplit(t *testing.T) {
 		_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
 		wantErrorWith(t, err, "where selects no row of the split")
 	})
+}
+
+func TestARowKeepsItsKeyInAnotherTimeZone(t *testing.T) {
+	t.Parallel()
+	table, env := testtables.Generate(1, 5), Env{CacheDir: t.TempDir()}
+	keys := func() []record.Key {
+		spec := generatedSpec(table.Write(t, testtables.Storage{Format: "csv"}))
+		spec.InPlace = false
+		train, _ := opened(t, spec, env)
+		env.Fitted = PreprocessingOf(train.Info())
+		list, err := KeysOf(t.Context(), train)
+		must(t, err)
+		return list.Keys
+	}
+	want := keys()
+	for _, row := range table.Rows() {
+		instant, err := time.Parse(time.RFC3339, row["time"])
+		must(t, err)
+		row["time"] = instant.In(time.FixedZone("", 9*3600)).Format(time.RFC3339)
+	}
+	if !slices.Equal(keys(), want) {
+		t.Error("a trained model does not recognize its rows")
+	}
 }

@@ -5,6 +5,7 @@
 package record
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"maps"
@@ -98,15 +99,32 @@ func AppendField(dst, field []byte) []byte {
 		}
 	}
 	if date, ok := parseDate(field); ok {
-		year, month, day := date.Date()
-		hour, minute, second := date.Clock()
-		low, high := min(int(month), day), max(int(month), day) // which of them comes first is not known here
-		return append(dst, 2, byte(year>>8), byte(year), byte(low), byte(high), byte(hour), byte(minute), byte(second))
+		return appendDate(dst, date)
 	}
 	if column.IsMissing(field) {
 		field = nil
 	}
 	return AppendText(dst, field)
+}
+
+// AppendInstant is like AppendField, but an instant is the same in every time zone.
+func AppendInstant(dst, field []byte) []byte {
+	field = column.Trim(field)
+	if bytes.IndexByte(field, ':') < 0 { // fast path
+		return AppendField(dst, field)
+	}
+	offset, isInstant := column.Offset(field)
+	if date, _, isDate := column.ParseDate(field, column.DayFirst); isInstant && isDate {
+		return appendDate(dst, date.Add(-offset))
+	}
+	return AppendField(dst, field)
+}
+
+func appendDate(dst []byte, date time.Time) []byte {
+	year, month, day := date.Date()
+	hour, minute, second := date.Clock()
+	low, high := min(int(month), day), max(int(month), day) // which of them comes first is not known here
+	return append(dst, 2, byte(year>>8), byte(year), byte(low), byte(high), byte(hour), byte(minute), byte(second))
 }
 
 func parseDate(field []byte) (time.Time, bool) {

@@ -131,9 +131,16 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.
 func (r *Records) fieldReader(ctx context.Context, columns []int) inputReader {
 	raw := *r
 	raw.Clean = nil // it depends on the job
+	appenders := make([]func(dst, field []byte) []byte, len(columns))
+	for k, at := range columns {
+		appenders[k] = record.AppendField
+		if r.Instants[at] {
+			appenders[k] = record.AppendInstant
+		}
+	}
 	return func(rows []int, use func(row int, content []byte)) error {
 		var content []byte
-		inputs := batchInputs{texts: make([]columnar.Mapped, len(columns))}
+		inputs := batchInputs{texts: make([]columnar.Mapped, len(columns)), appenders: appenders}
 		return raw.EachBatch(ctx, rows, columns, func(b *Batch) error {
 			inputs.start(b)
 			for i, row := range b.Rows {
@@ -150,6 +157,8 @@ type batchInputs struct {
 	columns []columnar.Column
 	numeric []int             // the indices of the columns that hold numbers
 	texts   []columnar.Mapped // by column; filled for the others
+
+	appenders []func(dst, field []byte) []byte // by column
 }
 
 func (in *batchInputs) start(b *Batch) {
@@ -158,7 +167,7 @@ func (in *batchInputs) start(b *Batch) {
 		if c := &b.Columns[k]; c.Numbers != nil {
 			in.numeric = append(in.numeric, k)
 		} else {
-			in.texts[k].Fill(c, record.AppendField)
+			in.texts[k].Fill(c, in.appenders[k])
 		}
 	}
 }

@@ -61,6 +61,7 @@ type Records struct {
 	Kin         record.Kin    // by ID
 	Series      []record.Key  // the time series of each row, by ID; nil unless the table holds several
 	Times       []record.Key  // as in record.List
+	Instants    map[int]bool  // the columns in which the time zone of a date does not affect its key
 	Omitted     int           // valid rows that are not records
 	Divided     int           // rows whose groups are too large to stay on one side of a split
 	Repeats     int           // rows with the inputs of an earlier one

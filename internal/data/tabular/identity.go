@@ -42,6 +42,7 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 		names = r.likelyFeatures()
 	}
 	r.compareImagesByContent()
+	r.Instants = r.zonedColumns()
 	if err := r.IdentifyBy(ctx, names, r.matchRule(names)); err != nil {
 		return err
 	}

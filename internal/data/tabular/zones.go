@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/format/zone"
 )
 
@@ -21,9 +22,30 @@ type zoneSurvey struct {
 	low, high time.Duration // the range of these offsets
 }
 
+func (r *Fitted) storesZones() bool { return !numerics.ZonesOfFiles.In(r.Numerics) }
+
+// zonedColumns returns the columns whose instants the model converts to its zone, or will once it is fitted.
+func (r *Fitted) zonedColumns() map[int]bool {
+	zoned := map[int]bool{}
+	if given := r.Given.Features; given != nil {
+		for _, c := range given.Columns {
+			if c.Read != nil && c.Read.Zone != "" {
+				zoned[r.header.Find(c.Name)] = true
+			}
+		}
+		return zoned
+	}
+	readsDates := r.storesZones() && (r.Dates == "days" || r.Dates == "parts")
+	isText := match.Set(r.Categorical, r.Names, r.Pictures, r.Texts, r.IDs)
+	for at, name := range r.Header {
+		zoned[at] = readsDates && !isText[name]
+	}
+	return zoned
+}
+
 // zonesOf surveys a column.
 func (r *Fitted) zonesOf(ctx context.Context, at int) (s zoneSurvey, err error) {
-	if numerics.ZonesOfFiles.In(r.Numerics) {
+	if !r.storesZones() {
 		return s, nil
 	}
 	s.declared = r.Type(at).Zone
