@@ -133,7 +133,8 @@ func (p *parquetColumn) appendElement(b []byte, c *parquetNode) []byte {
 	}
 	b = append(b, '{')
 	for _, child := range c.children {
-		if p.json && !child.Repeated() && child.peek().DefinitionLevel() < child.MaxDefinitionLevel() { // a field of other rows
+		if p.json && !child.Repeated() && child.peek().DefinitionLevel() < child.MaxDefinitionLevel() {
+			// The field is one of other rows.
 			child.skipNull()
 			continue
 		}

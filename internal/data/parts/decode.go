@@ -101,12 +101,12 @@ func (s *Set) decode(ctx context.Context, g *group, from *download, w *workspace
 	case ctx.Err() != nil:
 		return 0, context.Cause(ctx)
 	case invalid != nil:
-		return 0, PartError{invalid}
+		return 0, PartError{Err: invalid}
 	case err != nil:
 		return 0, s.table.corrupt(g.part, fmt.Errorf("row group %d: %w", g.number+1, err))
 	}
 	if err := d.markSkipped(); err != nil {
-		return 0, PartError{err}
+		return 0, PartError{Err: err}
 	}
 	text, err := review{Tallies: d.warnings.List(), Drift: d.drift}.encode()
 	w.records = append(w.records, text...)

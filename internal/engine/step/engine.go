@@ -252,7 +252,8 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 func (e *Engine) resetSum(a *Attempt, microbatches int, open bool) {
 	wasDirect, wasShort := e.grad.Direct(), e.grad.Short()
 	switch {
-	case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.expectedCount(a.Step)), e.workers[0].grads):
+	case a.Alone && !e.task.hasVirtualWorkers(a) &&
+		e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.expectedCount(a.Step)), e.workers[0].grads):
 	case microbatches == 1 && open && e.mean != nil:
 		e.grad.ResetShort(a.GradExps, e.mean)
 	default:
