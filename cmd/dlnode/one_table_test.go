@@ -136,8 +136,9 @@ func (s *tableSession) wantWarnings(command, output string) {
 
 func TestATableIsTheSameForEveryCommand(t *testing.T) {
 	t.Parallel()
+	longtest.Only(t)
 	const rowsBeyondSample = 5500 // in each part
-	for seed := range uint64(longtest.Or(1, 3)) {
+	for seed := range uint64(3) {
 		t.Log("seed", seed)
 		s, isPartitioned, inPlace := newTableSession(t), seed != 1, seed != 2
 		path := testtables.Generate(seed, rowsBeyondSample).
