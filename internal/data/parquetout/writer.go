@@ -22,7 +22,7 @@ type Column struct {
 type Writer struct {
 	Batch []Values // the next rows of each column
 
-	file        *parquet.Writer
+	file        *parquet.GenericWriter[any]
 	rows, bytes int // of the current row group
 }
 
@@ -43,7 +43,7 @@ func NewWriter(out io.Writer, columns []Column) *Writer {
 		root.fields = append(root.fields, &field)
 	}
 	schema := parquet.NewSchema("schema", root)
-	w := &Writer{file: parquet.NewWriter(out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))}
+	w := &Writer{file: parquet.NewGenericWriter[any](out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))}
 	if metadata, ok := arrowSchema(columns); ok {
 		w.file.SetKeyValueMetadata("ARROW:schema", metadata)
 	}

@@ -21,10 +21,12 @@ type columnStatistics struct {
 // A valueID is 1 + an index in [columnStatistics.values], or unlisted.
 type valueID uint16
 
+// unlisted stands for a bound that the footer lacks, or for which the list has no room.
+const unlisted valueID = 0
+
 const (
-	unlisted   valueID = 0 // the footer has no bound, or the list has no room for it
-	mostValues         = 1000
-	valueBytes         = 256 // of the longest value that is listed
+	mostValues = 1000
+	valueBytes = 256 // of the longest value that is listed
 )
 
 // A summary describes a column in a row group.
