@@ -77,7 +77,8 @@ func TestTheSampleRepresentsASortedOrPartitionedTable(t *testing.T) {
 		for _, p := range inPlaceBelow(sampled).manifest.Table.Parts {
 			read += len(p.Sampled)
 		}
-		if read > 20 {
+		const strata, ends, promo, targetBounds = 16, 2, 1, 6
+		if read > strata+ends+promo+targetBounds {
 			t.Errorf("the sample has %d of %d row groups", read, 2*testtables.Parts)
 		}
 		refitted, _ := opened(t, spec, Env{CacheDir: t.TempDir(), Fitted: PreprocessingOf(sampled.Info())})

@@ -232,7 +232,7 @@ func TestATrialReadsATableAsTrainingDoes(t *testing.T) {
 		s.train(stored.name, fmt.Sprintf(tableJob, stored.path, stored.inPlace, "0.02"))
 		search := fmt.Sprintf(tableJob, stored.path, stored.inPlace, "{choice: [0.02, 0.00001]}")
 		search += "tune: {objective: val_loss, method: grid}\n"
-		s.run("tune", writeFile(t, s.dir, "search.yaml", search), "--dir", "search-"+stored.name, "--http", "off")
+		s.run("tune", writeFile(t, s.dir, "search.yaml", search), "--dir", "search-"+stored.name)
 		want, _ := s.run("predict", "runs/"+stored.name, stored.path, "--csv")
 		if got, _ := s.run("predict", "search-"+stored.name, stored.path, "--csv"); got != want {
 			t.Errorf("%s: the best trial predicts\n%.300s\nand the run\n%.300s", stored.name, got, want)
