@@ -43,7 +43,8 @@ func NewWriter(out io.Writer, columns []Column) *Writer {
 		root.fields = append(root.fields, &field)
 	}
 	schema := parquet.NewSchema("schema", root)
-	w := &Writer{file: parquet.NewGenericWriter[any](out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))}
+	file := parquet.NewGenericWriter[any](out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))
+	w := &Writer{file: file}
 	if metadata, ok := arrowSchema(columns); ok {
 		w.file.SetKeyValueMetadata("ARROW:schema", metadata)
 	}
