@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"maps"
 	"os"
 	"slices"
 
@@ -73,6 +74,14 @@ type CSV struct {
 	// is normalized.
 	Log1p []string `yaml:"log1p,later,omitempty" json:"log1p,omitempty"`
 
+	// The cycles of date columns that are features, such as {time: [hour, weekday]}: "hour", "weekday", "day" (of the
+	// month) and "month". Each is encoded as a sine and a cosine. The field dates does not apply to these columns.
+	Cycles map[string][]string `yaml:"cycles,later,omitempty" json:"cycles,omitempty"`
+
+	// Columns of times, as dates or as numbers such as Unix seconds. Each is a numeric feature that is clamped to its
+	// range outside the test set, so that it is not extrapolated. The field dates does not apply to these columns.
+	Trends []string `yaml:"trends,later,omitempty" json:"trends,omitempty"`
+
 	// Whether each node reads the row groups of Parquet files when it needs them, instead of one node decoding the
 	// whole table first. The preprocessing is then fitted to a sample. It is required if path is s3://BUCKET/PREFIX.
 	InPlace bool `yaml:"in_place,later,omitempty" json:"in_place,omitempty"`
@@ -109,15 +118,13 @@ func (t *labeledRows) csvGuess() *Guess {
 		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
 	}
 	spec.Names, spec.Log1p = t.Categories, t.Log1p
+	spec.Cycles, spec.Trends = t.Cycles, t.Trends
 	spec.IDs, spec.Numeric, spec.IDBins = t.IDs, t.NumericIDs, t.IDBins
 	if t.LogTarget {
 		spec.NormalizeTarget = "log"
 	}
 	if t.Impute {
 		spec.Missing = "median"
-	}
-	if t.Dates {
-		spec.Dates = "parts"
 	}
 	if t.Images != nil {
 		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
@@ -152,6 +159,8 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
 	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
 	f.Add("dates", unless(c.Dates, "ignore"), "the year, month, day, weekday and hour are features")
+	f.Add("cycles", c.Cycles, "the cycles that the dates cover several times")
+	f.Add("trends", c.Trends, "times, which are clamped to the range of the training data")
 	if len(c.Ignore) > 0 {
 		f.Add("ignore", c.Ignore, "columns to exclude from the features")
 	} else {
@@ -186,6 +195,7 @@ func (c *CSV) Validate() error {
 		field.OneOf("decimal", o.Decimal, "auto", "point", "comma"),
 		field.OneOf("dates", o.Dates, "ignore", "days", "parts"),
 		field.OneOf("date_order", o.DateOrder, "auto", "day", "month"),
+		c.checkCycles(),
 	}
 	if len(c.Pictures) > 0 {
 		errs = append(errs, field.Check(len(c.Size) == 2, "size", c.Size, "height and width, such as [150, 150]"))
@@ -226,6 +236,19 @@ func (c *CSV) Validate() error {
 	return errors.Join(errs...)
 }
 
+// checkCycles returns an error for each cycle that does not exist.
+func (c *CSV) checkCycles() error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(c.Cycles)) {
+		cycles := c.Cycles[name]
+		errs = append(errs, field.Check(len(cycles) > 0, "cycles."+name, cycles, "at least one cycle, such as [hour]"))
+		for _, cycle := range cycles {
+			errs = append(errs, field.OneOf("cycles."+name, cycle, tabular.Cycles...))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // options returns the settings for fitting the preprocessing. It fills in defaults, which a spec built in Go may omit.
 func (c *CSV) options(env Env) tabular.Options {
 	o := tabular.Options{
@@ -238,7 +261,8 @@ func (c *CSV) options(env Env) tabular.Options {
 		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
 		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
 		IDs:      c.IDs, IDBins: cmp.Or(c.IDBins, tabular.DefaultIDBins),
-		Log1p:    c.Log1p,
+		Log1p:  c.Log1p,
+		Cycles: c.Cycles, Trends: c.Trends,
 		Numerics: numerics.Of(env.Numerics),
 	}
 	if c.TextOptions != nil {
@@ -266,6 +290,10 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	}
 	if len(c.Log1p) > 0 && numerics.NoColumnRanges.In(env.Numerics) {
 		return nil, nil, fmt.Errorf("log1p: not supported by runs with numerics: %d (start a new run)", env.Numerics)
+	}
+	if len(c.Cycles)+len(c.Trends) > 0 && numerics.NoColumnRanges.In(env.Numerics) {
+		const text = "cycles and trends are not supported by runs with numerics: %d (start a new run)"
+		return nil, nil, fmt.Errorf(text, env.Numerics)
 	}
 	if numerics.PlainColumns.In(env.Numerics) {
 		if len(c.Pictures) > 0 {

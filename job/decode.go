@@ -55,6 +55,7 @@ var (
 	naValuesType   = reflect.TypeFor[dataset.NAValues]()
 	scheduleType   = reflect.TypeFor[optim.Schedule]()
 	renamesType    = reflect.TypeFor[Renames]()
+	cyclesType     = reflect.TypeFor[map[string][]string]()
 	weightsType    = reflect.TypeFor[map[string]float64]()
 )
 
@@ -92,6 +93,8 @@ func (d *decoder) value(path string, n *yaml.Node, v reflect.Value) {
 		v.Set(reflect.ValueOf(nn.NamesOf(d.texts(path, n, "layer names such as [conv2d, dense_1]")...)))
 	case v.Type() == naValuesType:
 		d.naValues(path, n, v)
+	case v.Type() == cyclesType:
+		d.cycles(path, n, v)
 	case v.Type() == renamesType:
 		d.renames(path, n, v)
 	case v.Type() == weightsType:

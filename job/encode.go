@@ -84,6 +84,8 @@ func encode(v reflect.Value, as form) *yaml.Node {
 		return encodeList(reflect.ValueOf(v.Interface().(nn.Names).List()), canonicalAll)
 	case v.Type() == naValuesType:
 		return encodeNAValues(v)
+	case v.Type() == cyclesType:
+		return encodeMap(v.Interface().(map[string][]string))
 	case v.Type() == renamesType:
 		return encodeRenames(v)
 	case v.Type() == weightsType:

@@ -116,6 +116,19 @@ func encodeNAValues(v reflect.Value) *yaml.Node {
 	return encodeMap(byColumn)
 }
 
+// cycles decodes a map from columns to the names of their cycles.
+func (d *decoder) cycles(path string, n *yaml.Node, v reflect.Value) {
+	if n.Kind != yaml.MappingNode {
+		d.fail(n.Line, path, "%s (want lists by column, such as {time: [hour, weekday]})", seen(n))
+		return
+	}
+	cycles := map[string][]string{}
+	for _, p := range d.pairs(path, n) {
+		cycles[p.key.Value] = d.texts(join(path, p.key.Value), resolve(p.value), "a list such as [hour, weekday]")
+		v.Set(reflect.ValueOf(cycles)) // an empty map stays nil, like an absent one
+	}
+}
+
 // namedWeights decodes a map from class names to numbers.
 func (d *decoder) namedWeights(path string, n *yaml.Node, v reflect.Value) {
 	if n.Kind != yaml.MappingNode {

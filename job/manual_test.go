@@ -356,6 +356,8 @@ func typeText(t reflect.Type, name string) string {
 		return "list of strings"
 	case naValuesType:
 		return "list, or map of lists"
+	case cyclesType:
+		return "map of lists"
 	case weightsType:
 		return "map of numbers"
 	case renamesType:

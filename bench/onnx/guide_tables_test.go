@@ -58,7 +58,7 @@ var spellings = []struct{ name, trained, others string }{
 	{"member", "yes|no|", "True|0|Nein|n/a"},
 	{"price", "1,5 €|20,25 €|3 €|-999", "1.234,5|7|-999,0|?"},
 	{"time", "2023-12-31T23:30:00+09:00|2024-03-05T01:00:00+09:00|",
-		"2023-12-31T20:00:00Z|2024-02-04 03:00|2024-01-01"},
+		"2023-12-31T20:00:00Z|2024-02-04 03:00|2024-01-01|2031-07-20 12:00|1999-10-09"},
 	{"profile", `{"a.b": 1, "taste": [0.5, 2], "pro": true}|{"a.b": 3, "taste": [1.125, 4], "pro": false}`,
 		`{"taste": []}|{"a.b": 0, "taste": null}|`},
 	{"amount", "0.5|1.5|4.25", "1"},
@@ -78,9 +78,13 @@ func TestThePythonProgramAgreesWithPredictOnSpellings(t *testing.T) {
 		addColumn(trained, c.name, c.trained)
 		addColumn(all, c.name, c.trained+"|"+c.others)
 	}
-	job := fmt.Sprintf(tableJob, "path: old.csv, dates: parts, names: [level], na_values: [-999, unknown]")
-	files := map[string]string{"clicks.yaml": job, "old.csv": csvOf(t, trained), "new.csv": csvOf(t, all)}
-	g.compare(t, files, "new.csv", "clicks.yaml")
+	for _, times := range []string{"dates: parts", "trends: [time, price], cycles: {time: [hour, weekday, day, month]}"} {
+		t.Run(times, func(t *testing.T) {
+			job := fmt.Sprintf(tableJob, "path: old.csv, names: [level], na_values: [-999, unknown], "+times)
+			files := map[string]string{"clicks.yaml": job, "old.csv": csvOf(t, trained), "new.csv": csvOf(t, all)}
+			g.compare(t, files, "new.csv", "clicks.yaml")
+		})
+	}
 }
 
 func csvOf(t *testing.T, lines [][]string) string {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -194,6 +195,7 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 	in.Content = "a number for each column that metadata lists; for a name its place in the list there, from 0; NaN for a missing value"
 	x := e.node("Gather", []string{in.Name, e.ints(from...)}, integer("axis", 1))
 	x = e.on("Where", e.on("IsNaN", x), e.doubles("input/fill", fill...), x)
+	x = e.cycles(e.trends(x, t.Columns, from), t.Columns, from)
 	if slices.Contains(logarithm, 1) {
 		x = e.on("Where", e.cast(e.doubles("input/log1p", logarithm...), onnxpb.Bool), e.log1p(x), x)
 	}
@@ -204,6 +206,40 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 	}
 	v.last = e.cast(numbers, onnxpb.Float)
 	return onnxpb.Double
+}
+
+// trends clamps the features of x that are trends. from holds the index of the column of each feature.
+func (e *exporter) trends(x string, columns []dataset.Column, from []int) string {
+	if !slices.ContainsFunc(columns, func(c dataset.Column) bool { return c.Clamp }) {
+		return x
+	}
+	lows, highs := make([]float64, len(from)), make([]float64, len(from))
+	for k, i := range from {
+		lows[k], highs[k] = -math.MaxFloat64, math.MaxFloat64
+		if c := &columns[i]; c.Clamp {
+			lows[k], highs[k] = c.Seen.Low, c.Seen.High
+		}
+	}
+	// Unlike Min and Max, comparisons keep a NaN in every runtime.
+	low, high := e.doubles("input/low", lows...), e.doubles("input/high", highs...)
+	x = e.on("Where", e.on("Less", x, low), low, x)
+	return e.on("Where", e.on("Less", high, x), high, x)
+}
+
+// cycles replaces the features of x that are cycles by their sines. from is as for trends.
+func (e *exporter) cycles(x string, columns []dataset.Column, from []int) string {
+	if !slices.ContainsFunc(columns, func(c dataset.Column) bool { return c.Period > 0 }) {
+		return x
+	}
+	phases, frequencies := make([]float64, len(from)), make([]float64, len(from))
+	for k, i := range from {
+		if c := &columns[i]; c.Period > 0 {
+			phases[k], frequencies[k] = c.Phase, tabular.Frequency(c)
+		}
+	}
+	frequency := e.doubles("input/frequency", frequencies...)
+	angle := e.on("Mul", e.on("Add", x, e.doubles("input/phase", phases...)), frequency)
+	return e.on("Where", e.cast(frequency, onnxpb.Bool), e.on("Sin", angle), x)
 }
 
 // log1p appends log(1 + |x|) with the sign of x, in double precision.

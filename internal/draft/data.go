@@ -63,6 +63,8 @@ func entry(f trait.Field) string {
 		return f.Key + ": " + quote(v)
 	case []string:
 		return f.Key + ": " + list(v)
+	case map[string][]string:
+		return f.Key + ": " + advice.YAML(v)
 	}
 	return f.Key + ": " + strings.ReplaceAll(fmt.Sprint(f.Value), " ", ", ") // a list of integers needs commas
 }

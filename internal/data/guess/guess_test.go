@@ -26,8 +26,16 @@ var values = map[string]func(row int) string{
 	"labels":   func(row int) string { return []string{"a", "b", "c", "a;b", "a;c", "b;c", "a;b;c"}[row%7] },
 	"serial":   func(row int) string { return fmt.Sprint(row) },
 	"group":    func(row int) string { return fmt.Sprint(row % 23) },
-	"sorted":   func(row int) string { return fmt.Sprintf("%d-01-15", 1950+row) },
+	"sorted":   func(row int) string { return fmt.Sprintf("2025-01-15 08:%02d", row) },
 	"shuffled": func(row int) string { return fmt.Sprintf("%d-01-15", 1950+row*7%19) },
+	"week":     func(row int) string { return fmt.Sprintf("2025-03-%d", 10+row/9) },
+	"falling":  func(row int) string { return fmt.Sprintf("2025-03-%d", 12-row/20) },
+	"halves":   func(row int) string { return fmt.Sprintf("2025-03-%d", 10+row/31) },
+	"late":     func(row int) string { return fmt.Sprintf("2025-03-%d", 10+(row+25)/29) },
+	"daily":    func(row int) string { return fmt.Sprintf("2025-03-%02d", 1+row/2) },
+	"seconds":  func(row int) string { return fmt.Sprint(1_700_000_000 + 1000*row) },
+	"millis":   func(row int) string { return fmt.Sprint(1_700_000_000_000 + 1000*int64(row)) },
+	"never":    func(row int) string { return fmt.Sprint(min(1, row%7) * (1_700_000_000 + row)) },
 	"text":     func(row int) string { return fmt.Sprintf("this is what reader %d wrote about the book", row) },
 }
 
@@ -55,7 +63,7 @@ func guessTable(t *testing.T, columns, target string) (*Task, error) {
 }
 
 func TestTheTaskOfATableIsGuessed(t *testing.T) {
-	y := []string{"y"}
+	y, day := []string{"y"}, []string{"day"}
 	options := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions")}
 	for _, c := range []struct {
 		name, columns, target string
@@ -68,11 +76,22 @@ func TestTheTaskOfATableIsGuessed(t *testing.T) {
 		{"multi-label", "x:number y:labels", "", Task{Targets: y, MultiLabel: ";"}},
 		{"missing values", "x:gaps y:class", "", Task{Targets: y, Impute: true}},
 		{"copy of the target", "x:number alive:bit y:class", "", Task{Targets: y, Ignore: []string{"alive"}}},
-		{"sorted dates", "day:sorted x:number y:class", "", Task{Targets: y, Dates: true, SplitByTime: "day"}},
-		{"unsorted dates", "day:shuffled x:number y:class", "", Task{Targets: y, Dates: true}},
+		{"sorted dates", "day:sorted x:number y:class", "", Task{Targets: y, Trends: day, SplitByTime: "day"}},
+		{"unsorted dates", "day:shuffled x:number y:class", "", Task{Targets: y, Trends: day}},
+		{"a few dates", "day:week x:number y:class", "", Task{Targets: y, Trends: day, SplitByTime: "day"}},
+		{"a few falling dates", "day:falling x:number y:class", "", Task{Targets: y, Trends: day, SplitByTime: "day"}},
+		{"two dates", "day:halves x:number y:class", "", Task{Targets: y, Trends: day}},
+		{"few early rows", "day:late x:number y:class", "", Task{Targets: y, Trends: day}},
+		{"many times before a few", "day:week at:sorted x:number y:class", "",
+			Task{Targets: y, Trends: []string{"day", "at"}, SplitByTime: "at"}},
+		{"a cycle", "day:daily x:number y:class", "",
+			Task{Targets: y, Trends: day, Cycles: map[string][]string{"day": {"weekday"}}, SplitByTime: "day"}},
+		{"Unix times", "s:seconds ms:millis x:number y:class", "", Task{Targets: y, Trends: []string{"s", "ms"}}},
+		{"Unix times or 0", "paid_time:never size:never y:class", "", Task{Targets: y, Trends: []string{"paid_time"}}},
+		{"part of a date", "day:group x:number y:class", "", Task{Targets: y, Trends: day}},
 		{"repeated ID", "patient_id:group x:number y:class", "", Task{Targets: y, SplitByGroup: "patient_id"}},
 		{"unique ID", "patient_id:serial x:number y:class", "", Task{Targets: y}},
-		{"time before group", "user:group day:sorted x:number y:class", "", Task{Targets: y, Dates: true, SplitByTime: "day", Ignore: []string{"user"}}},
+		{"time before group", "user:group day:sorted x:number y:class", "", Task{Targets: y, Trends: day, SplitByTime: "day", Ignore: []string{"user"}}},
 		{"only a text", "id:serial review:text y:class", "", Task{Targets: y, Texts: []string{"review"}, OnlyText: true}},
 		{"text and number", "x:number review:text y:class", "", Task{Targets: y, Texts: []string{"review"}}},
 	} {

@@ -84,7 +84,7 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 		want               Task
 	}{
 		{"two named IDs", "user_id:user ad_id:item x:area", "", Task{IDs: list("user_id ad_id")}},
-		{"ratings are no time series", "userId:user movieId:item timestamp:time", "", Task{IDs: list("userId movieId")}},
+		{"ratings are no time series", "userId:user movieId:item timestamp:time", "", Task{IDs: list("userId movieId"), Trends: list("timestamp")}},
 		{"codes, titles and leading zeros", "a:code b:title c:zip d:unique", "", Task{IDs: list("a b c")}},
 		{"integers with own effects", "a:user b:item c:area", "", Task{IDs: list("a b"), NumericIDs: list("a b")}},
 		{"quantities alone", "a:area b:count c:thirty d:shelf e:vector", "", Task{}},
@@ -103,7 +103,8 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 		{"a given subject", "patient_id:user x:area", "patient_id", Task{IDs: list("patient_id")}},
 		{"a given quantity", "a:code x:area", "x", Task{IDs: list("a x")}},
 		{"IDs in time order", "day:date user_id:user ad_id:item", "",
-			Task{IDs: list("user_id ad_id"), SplitByTime: "day", Dates: true}},
+			Task{IDs: list("user_id ad_id"), SplitByTime: "day", Trends: list("day"),
+				Cycles: map[string][]string{"day": list("weekday day")}}},
 		{"IDs beside a text", "a:code review:text", "", Task{IDs: list("a"), Texts: list("review")}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -1,42 +1,79 @@
 package guess
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // This file finds what would make the validation and test scores better than those on new data.
 
-const minTimes = 10 // a split by time needs this many times, none of which has more than its share of the rows
+const minTimes = 10 // times are fine-grained if none has more than the share of the rows that so many would have
 
-// guessTime selects a split by time if the rows are sorted by a date.
+// guessTime selects a split by time if the rows are sorted by a date. It prefers a column with many times to one with a
+// few, such as the date of a partition.
 func (l *evidence) guessTime(ctx context.Context) error {
+	var fine, coarse, sorted string // the first column of each kind
 	for i, name := range l.Header {
 		s := &l.surveys[i]
 		order, known := dateOrder(s)
-		if l.used[i] || s.Missing.N > 0 || !known {
+		if l.used[i] || !l.canSplit(i) || !known || fine != "" {
 			continue
 		}
-		sorted, err := l.isSorted(ctx, i, order)
+		counts, err := l.sortedTimes(ctx, i, order)
 		if err != nil {
 			return err
 		}
-		if sorted && l.randomSplit {
-			const text = "The rows are sorted by column %s, but held-out rows are drawn at random, so the scores may be too " +
-				"optimistic for later rows; to measure those, use dlnode eval --on with later parts"
-			l.note(text, name)
-			break
+		if len(counts) < 2 || len(l.sample) < minTimes {
+			continue
 		}
-		if sorted {
-			l.SplitByTime = name
-			l.note("The rows are sorted by column %s, so the latest are held out: shuffling would leak future data into training", name)
-			break
+		sorted = cmp.Or(sorted, name)
+		switch {
+		case l.randomSplit || s.Missing.N > 0:
+		case minTimes*slices.Max(counts) <= len(l.sample):
+			fine = name
+		case !l.isSample && leavesTrainingRows(counts):
+			coarse = cmp.Or(coarse, name)
 		}
 	}
+	if l.SplitByTime = cmp.Or(fine, coarse); l.SplitByTime != "" {
+		const text = "The rows are sorted by column %s, so the latest are held out: shuffling would leak future data " +
+			"into training"
+		l.note(text, l.SplitByTime)
+	} else if sorted != "" {
+		const text = "The rows are sorted by column %s, but held-out rows are drawn at random, so the scores may be too " +
+			"optimistic for later rows; to measure those, use dlnode eval --on with later parts"
+		l.note(text, sorted)
+	}
 	return l.guessSeries(ctx)
+}
+
+// leavesTrainingRows reports whether enough rows remain for training if the latest times are held out for testing and
+// for validation. counts holds the number of rows at each time, from the earliest on.
+func leavesTrainingRows(counts []int) bool {
+	var groups split.Groups
+	rows := 0
+	for _, n := range counts {
+		for i := 1; i < n; i++ {
+			groups.Join(rows + i)
+		}
+		rows += n
+	}
+	beforeTest := groups.Cut(rows-int(TestSplit(rows)*float64(rows)), rows)
+	return CanValidate(beforeTest, rows, func(at int) int { return groups.Cut(at, beforeTest) })
+}
+
+// CanValidate reports whether a validation set can be cut from the end of n samples so that a quarter of all samples,
+// including the test set, remain for training. cut returns the nearest index that divides no time or group, or n.
+func CanValidate(n, all int, cut func(at int) int) bool {
+	const largestSplit = 5 // a first job validates on at most a fifth
+	train := cut(n - max(1, n/largestSplit))
+	return train < n && 4*train >= all
 }
 
 // groupPairs selects a split by the first text of a pair if it repeats, as a query does, and no other split is selected.
@@ -64,20 +101,28 @@ func dateOrder(s *column.Survey) (order column.Order, known bool) {
 	return column.DayFirst, day.N > 0 || either.N == 0
 }
 
-// isSorted reports whether a date column changes in the same direction nine times out of ten. It may thus start again for each of
-// several series.
-func (l *evidence) isSorted(ctx context.Context, i int, order column.Order) (bool, error) {
+// sortedTimes returns the number of rows at each time of a date column, from the earliest on. It returns nil unless the
+// column changes in the same direction nine times out of ten. It may thus start again for each of several series.
+func (l *evidence) sortedTimes(ctx context.Context, i int, order column.Order) (counts []int, err error) {
 	var last time.Time
-	rows, largest, changes := map[time.Time]int{}, 0, map[int]int{}
-	err := l.EachOf(ctx, l.sample, []int{i}, func(_ int, fields [][]byte) error {
+	rows, changes := map[time.Time]int{}, map[int]int{}
+	err = l.EachOf(ctx, l.sample, []int{i}, func(_ int, fields [][]byte) error {
 		if t, _, ok := column.ParseDate(column.Trim(fields[i]), order); ok {
-			changes[t.Compare(last)]++
+			if len(rows) > 0 {
+				changes[t.Compare(last)]++
+			}
 			rows[t]++
-			last, largest = t, max(largest, rows[t])
+			last = t
 		}
 		return nil
 	})
-	return minTimes*largest <= len(l.sample) && max(changes[1], changes[-1]) > 9*min(changes[1], changes[-1]), err
+	if err != nil || max(changes[1], changes[-1]) < 9*min(changes[1], changes[-1]) {
+		return nil, err
+	}
+	for _, t := range slices.SortedFunc(maps.Keys(rows), time.Time.Compare) {
+		counts = append(counts, rows[t])
+	}
+	return counts, nil
 }
 
 // copiesOf returns the columns whose values map one-to-one to those of the target, such as yes and no for 1 and 0.

@@ -39,7 +39,6 @@ type Task struct {
 	OnlyText    bool // one text column is the only feature
 
 	Impute bool      // some features have missing values
-	Dates  bool      // the table has dates, and none are ambiguous
 	Ignore []string  // columns that leak a target
 	Images []string  // the image column, if any
 	Size   ImageSize // of its images
@@ -50,6 +49,9 @@ type Task struct {
 	NumericIDs []string // those of them that may be quantities, and also stay numeric
 	IDBins     int      // the number of rows in that embedding
 	Log1p      []string // numeric features with a long tail; only in a table with IDs
+
+	Trends []string            // features that hold times, as dates or numbers
+	Cycles map[string][]string // the cycles that each column of dates covers, if any
 
 	SplitByTime, SplitByGroup string // at most one is set
 }
@@ -63,13 +65,15 @@ type evidence struct {
 	words   []float64 // mean number of words in the first fields of each column
 	used    []bool    // whether each column is a target, a copy of one, a text, an image or only an ID
 
-	hasSeries bool // some integer columns identify time series
+	hasSeries  bool // some integer columns identify time series
+	takesDates bool // the model can use dates, and none are ambiguous
 
 	input       string // as in Known
 	task        string // likewise
 	randomSplit bool   // likewise
 
-	growth float64 // how many times as many rows as the records the whole table has; at least 1
+	growth   float64 // how many times as many rows as the records the whole table has; at least 1
+	isSample bool    // the records are a sample of a table that is read in place
 
 	nested map[int]bool // the features that are vectors or objects; nil until the targets are known
 }
@@ -181,6 +185,9 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	}
 	l.guessFeatures()
 	l.guessLongTails()
+	if err := l.guessTimeFeatures(ctx); err != nil {
+		return err
+	}
 	if err := l.groupPairs(ctx); err != nil {
 		return err
 	}
@@ -290,7 +297,7 @@ func (l *evidence) guessFeatures() {
 			texts, l.Texts, l.used[i] = append(texts, i), append(l.Texts, name), true
 			continue
 		case s.Kind() == column.Date:
-			l.Dates, ambiguous = true, ambiguous || !known
+			l.takesDates, ambiguous = true, ambiguous || !known
 		}
 		others = append(others, i)
 		l.Impute = l.Impute || s.Missing.N > 0 && s.Missing.N < s.Rows
@@ -299,7 +306,7 @@ func (l *evidence) guessFeatures() {
 		texts, l.Texts, l.used[others[k]] = []int{others[k]}, []string{l.Header[others[k]]}, true
 		others = slices.Delete(others, k, k+1)
 	}
-	l.Dates = l.Dates && !ambiguous
+	l.takesDates = l.takesDates && !ambiguous
 	l.TextOptions = Texts(len(texts)*len(l.Train), func(k int) string {
 		fields, err := l.Fields(l.Train[k%len(l.Train)], nil)
 		if err != nil {
@@ -346,7 +353,7 @@ var queryColumn = regexp.MustCompile(`^(query|question)(text)?$`)
 
 // ignore excludes all numeric, categorical and date features, which are in the given columns.
 func (l *evidence) ignore(columns []int) {
-	l.Impute, l.Dates = false, false
+	l.Impute, l.takesDates = false, false
 	for _, i := range columns {
 		if name := l.Header[i]; name != l.SplitByTime && name != l.SplitByGroup {
 			l.Ignore = append(l.Ignore, name)
@@ -532,6 +539,7 @@ func (l *evidence) probableTarget() int {
 // of the type known.Input, they are the only features.
 func Table(ctx context.Context, t *source.Records, path string, known Known) (*Task, error) {
 	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task, randomSplit: known.RandomSplit}
+	l.isSample = known.Rows > 0
 	l.growth = max(1, float64(known.Rows)/float64(len(t.Train)))
 	if err := l.look(ctx); err != nil {
 		return nil, err

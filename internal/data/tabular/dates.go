@@ -27,7 +27,7 @@ func (g Table) AdaptDates(ctx context.Context, rows []int, columns []Column) ([]
 		if at != scanned {
 			scanned = at
 			clear(shown[:])
-			err := g.eachValue(ctx, rows, at, func(value []byte) {
+			err := g.EachValue(ctx, rows, at, func(value []byte) {
 				if startsWithYear(value) { // fast path
 					return
 				}
@@ -52,8 +52,8 @@ func startsWithYear(value []byte) bool {
 	return len(value) >= 4 && max(value[0]-'0', value[1]-'0', value[2]-'0', value[3]-'0') <= 9
 }
 
-// eachValue calls use at least once with each trimmed value that a column has in some rows.
-func (g Table) eachValue(ctx context.Context, rows []int, at int, use func(value []byte)) error {
+// EachValue calls use at least once with each trimmed value that a column has in some rows.
+func (g Table) EachValue(ctx context.Context, rows []int, at int, use func(value []byte)) error {
 	var occurrences []columnar.Occurrence
 	return g.EachBatch(ctx, source.InFileOrder(rows), []int{at}, func(b *source.Batch) error {
 		occurrences = b.Columns[0].Occurrences(occurrences)

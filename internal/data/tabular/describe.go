@@ -35,8 +35,15 @@ func (c *Column) Input() string {
 		return "1 if missing, else 0"
 	case r.Truth:
 		value = "1 for yes, 0 for no"
+	case c.Period > 0 && c.Phase > 0:
+		return fmt.Sprintf("cos(2π %s / %v)", r.Date, c.Period)
+	case c.Period > 0:
+		return fmt.Sprintf("sin(2π %s / %v)", r.Date, c.Period)
 	case r.Date != "":
 		value = r.Date
+	}
+	if c.Clamp {
+		value = "clamped " + value
 	}
 	return fmt.Sprintf("(%s - %.6g) / %.6g", value, c.Center, c.Scale)
 }
@@ -131,11 +138,12 @@ func (t *Transform) Cells(x []float32) (all []Cell) {
 	}
 	x = x[len(t.IDs):]
 	places := map[string]int{}
+	var previous float32 // the last element of the previous feature
 	for i := range t.Columns {
 		col := &t.Columns[i]
 		n := max(1, len(col.Names))
-		value, absent := col.field(x[:n])
-		x = x[n:]
+		value, absent := col.field(x[:n], previous)
+		previous, x = x[n-1], x[n:]
 		place, twice := places[col.Name]
 		switch {
 		case !twice:
@@ -144,14 +152,21 @@ func (t *Transform) Cells(x []float32) (all []Cell) {
 		case absent:
 			all[place].Value = ""
 		case value != "": // parts of a date
-			all[place].Value += " " + value
+			all[place].Value = strings.TrimSpace(all[place].Value + " " + value)
 		}
 	}
 	return all
 }
 
-// field reconstructs the field that x encodes. absent reports that a missing-value indicator is set.
-func (c *Column) field(x []float32) (value string, absent bool) {
+// field reconstructs the field that x encodes. absent reports that a missing-value indicator is set. The value
+// of a cycle comes with its cosine, for which previous is the sine.
+func (c *Column) field(x []float32, previous float32) (value string, absent bool) {
+	if c.Period > 0 && c.Phase == 0 {
+		return "", false
+	}
+	if c.Period > 0 {
+		return fmt.Sprint(c.Read.Date, " ", c.cycleValue(previous, x[0])), false
+	}
 	if len(c.Names) > 0 {
 		if i := slices.Index(x, 1); i >= 0 {
 			return c.Names[i], false
@@ -171,7 +186,7 @@ func (c *Column) field(x []float32) (value string, absent bool) {
 	case r.Truth && v == 0:
 		return "no", false
 	case r.Date == "days":
-		return time.Unix(int64(column.Rounded(v)*86400), 0).UTC().Format(time.DateOnly), false
+		return time.Unix(int64(math.Round(v*24*60))*60, 0).UTC().Format(time.DateOnly), false
 	case r.Date != "":
 		return r.Date + " " + column.Decimal(v), false
 	}

@@ -158,7 +158,7 @@ func (c *Column) check(v float64, field []byte) *column.Warning {
 		}
 		return nil
 	}
-	if c.Seen != nil && c.Seen.Far(v) {
+	if c.isFar(v) {
 		return warning(column.OutOfRange, "%q is far outside the range of the training rows, %.6g to %.6g", column.Short(field), c.Seen.Low, c.Seen.High)
 	}
 	if c.Read.Open && bytes.ContainsAny(field, ".,") {

@@ -23,10 +23,11 @@ import (
 
 // featurePlan describes how a column becomes a feature.
 type featurePlan struct {
-	at       int
-	kind     column.Kind // Number, Truth, Name or Date
-	read     column.Reading
-	checkbox bool // its only value is true or false, and a gap means the other; set by Fitted.column
+	at            int
+	kind          column.Kind // Number, Truth, Name or Date
+	read          column.Reading
+	period, phase float64 // of a cycle, as in Column
+	checkbox      bool    // its only value is true or false, and a gap means the other; set by Fitted.column
 }
 
 // accepts reports whether a field is a valid value of the feature.
@@ -58,7 +59,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			plans = append(plans, r.planned(i, column.Truth))
 		case numbers[name]:
 			plans = append(plans, r.planned(i, column.Number))
-		case !r.Listed() && !r.hasRole(name) && !ids[name]:
+		case (!r.Listed() || r.choosesParts(name)) && !r.hasRole(name) && !ids[name]:
 			why, err := r.uninformative(ctx, i)
 			if err != nil {
 				return nil, err
@@ -109,7 +110,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 		const most = 10
 		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
 	}
-	return plans, errors.Join(errs...)
+	return plans, errors.Join(append(errs, r.checkTimes(plans))...)
 }
 
 // hasOnlyBooleans reports whether a column has words such as true and false, and no numbers.
@@ -209,13 +210,10 @@ func (r *Fitted) dateParts(ctx context.Context, at int) (plans []featurePlan, er
 	months, err := r.monthFirst(at, &r.surveys[at])
 	day, month, _ := r.surveys[at].Orders()
 	open := !numerics.AssumedDateOrder.In(r.Numerics) && r.DateOrder == "auto" && day.N+month.N == 0
-	parts := column.Parts[1:]
-	if r.Dates == "days" {
-		parts = column.Parts[:1]
-	}
-	for _, part := range parts {
+	for _, part := range r.partsOf(r.Header[at]) {
 		p := r.planned(at, column.Date)
-		p.read.Date, p.read.Months, p.read.Open = part, months, open
+		p.read.Date, p.read.Months, p.read.Open = part.name, months, open
+		p.period, p.phase = part.period, part.phase
 		p.read.Zone, p.read.Naive = zones.name(), zones.naive()
 		plans = append(plans, p)
 	}
@@ -249,12 +247,13 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 		return "it is the index of a DataFrame", nil
 	case kind == column.Nothing:
 		return "it is empty", nil
-	case kind == column.Date && r.Dates == "ignore":
+	case kind == column.Date && r.Dates == "ignore" && !r.choosesParts(name):
 		date := s.Others
 		if date.N == 0 { // such as 20240131
 			date = s.Seen(column.Whole)
 		}
-		return fmt.Sprintf("it contains dates, such as %s (set dates: days or parts to encode them)", r.example(date)), nil
+		const text = "it contains dates, such as %s (to encode them, set %s or cycles)"
+		return fmt.Sprintf(text, r.example(date), advice.Set("trends", []string{name})), nil
 	case kind == column.Text && imagefile.IsPath(s.Others.Field):
 		return fmt.Sprintf("it contains image paths, such as %s (set %s to load the images)",
 			r.example(s.Others), advice.Set("pictures", []string{name})), nil
@@ -489,7 +488,7 @@ func (r *Fitted) hasOverflows(s *column.Survey) bool {
 // column computes the preprocessing of one feature. It returns nil for a constant part of a date.
 func (r *Fitted) column(p *featurePlan, found reread) (*Column, error) {
 	read := p.read
-	col := &Column{Name: r.Header[p.at], Scale: 1, Read: &read}
+	col := &Column{Name: r.Header[p.at], Scale: 1, Read: &read, Period: p.period, Phase: p.phase}
 	if p.kind == column.Name {
 		return col, r.findCategories(col, found.categories)
 	}
@@ -509,7 +508,10 @@ func (r *Fitted) column(p *featurePlan, found reread) (*Column, error) {
 		read.Fill = new(1 - stats.Low)
 		stats.AddCopies(*read.Fill, gaps)
 	}
-	col.normalize(r.Normalize, stats)
+	if col.Period == 0 { // a cycle is between -1 and 1 already
+		col.normalize(r.Normalize, stats)
+		col.Clamp = slices.Contains(r.Trends, col.Name)
+	}
 	mean, _ := stats.Moments()
 	if !numerics.NoColumnRanges.In(r.Numerics) {
 		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean, Missing: gaps > 0} // see estimateMedians

@@ -33,6 +33,8 @@ type Options struct {
 	IDs                                                    []string
 	Log1p                                                  []string
 	IDBins                                                 int
+	Trends                                                 []string
+	Cycles                                                 map[string][]string
 
 	Grouping   Grouping
 	Given      Given
@@ -232,14 +234,23 @@ func (r *Fitted) spell() {
 		}
 		return name
 	}
-	spec := &r.Options
-	spec.Target, spec.SampleWeight, spec.Grouping.Group = one(spec.Target), one(spec.SampleWeight), one(spec.Grouping.Group)
-	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Texts, &spec.IDs, &spec.Ignore} {
+	spellAll := func(list *[]string) {
 		*list = slices.Clone(*list)
 		for i, name := range *list {
 			(*list)[i] = one(name)
 		}
 	}
+	spec := &r.Options
+	spec.Target, spec.SampleWeight, spec.Grouping.Group = one(spec.Target), one(spec.SampleWeight), one(spec.Grouping.Group)
+	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Texts, &spec.IDs, &spec.Ignore} {
+		spellAll(list)
+	}
+	spellAll(&spec.Trends)
+	cycles := map[string][]string{}
+	for _, name := range spec.cycleColumns() {
+		cycles[one(name)] = append(cycles[one(name)], spec.Cycles[name]...)
+	}
+	spec.Cycles = cycles
 	if r.SplitColumn != "" {
 		spec.Ignore = slices.DeleteFunc(spec.Ignore, func(name string) bool { return match.SameColumn(name, r.SplitColumn) })
 	}
@@ -281,6 +292,7 @@ func (r *Fitted) columnUses() ([]use, error) {
 		return slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" })
 	}
 	err := errors.Join(set("split_by_group", given(r.Grouping.Group), noInput), set("ids", r.IDs, noInput),
+		set("trends", r.Trends, inferred), set("cycles", r.cycleColumns(), inferred),
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
 		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput),
 		set("sample_weight", given(r.SampleWeight), inferred))

@@ -27,7 +27,7 @@ func (r *Fitted) likelyFeatures() []string {
 	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.Pictures, r.Texts, r.IDs)
 	ignored := match.Set(r.Ignore)
 	for _, name := range r.Header {
-		unused := r.Listed() || r.hasRole(name) || ignored[name]
+		unused := r.Listed() && !r.choosesParts(name) || r.hasRole(name) || ignored[name]
 		if !unused && !IsID(name) {
 			names = append(names, name)
 		}

@@ -109,7 +109,7 @@ func (c *Column) encodeNumbers(dst []float32, numbers []float64, missing float32
 			v = 0
 		}
 		x, err := c.normalized(v, nil)
-		if err != nil || c.Seen != nil && c.Seen.Far(v) {
+		if err != nil || c.isFar(v) {
 			x = float32(math.NaN())
 		}
 		dst[k] = x

@@ -54,6 +54,13 @@ type Column struct {
 	Seen   *column.Range   `json:"seen,omitempty"`  // values of a numeric feature in the training rows; nil before numerics version 4
 
 	Gaps float64 `json:"gaps,omitempty"` // share of the training rows without a value; 0 before numerics version 11
+
+	// Clamp marks a trend: the value is limited to the range of Seen before it is normalized.
+	Clamp bool `json:"clamp,omitempty"`
+	// If Period is not 0, the feature is sin(2π (value + Phase) / Period). A cycle, such as the hour of a date, has two
+	// adjacent features: its sine, and its cosine, whose Phase is a quarter of the Period.
+	Period float64 `json:"period,omitempty"`
+	Phase  float64 `json:"phase,omitempty"`
 }
 
 // Fields returns the table column that each feature is read from, followed by the image, text and ID columns.
@@ -148,6 +155,9 @@ func ValidateColumns(all []Column) error {
 		if badScale || badOrder {
 			return fmt.Errorf("column %s: invalid preprocessing (center %v, scale %v, %d categories)", diag.Short(col.Name), col.Center, col.Scale, len(col.Names))
 		}
+		if err := col.validateTime(); err != nil {
+			return fmt.Errorf("column %s: %w", diag.Short(col.Name), err)
+		}
 		if col.Read != nil {
 			if err := col.Read.Validate(); err != nil {
 				return fmt.Errorf("column %s: %w", diag.Short(col.Name), err)
@@ -175,6 +185,7 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 	if math.Abs(v) > math.MaxFloat32 {
 		return 0, fmt.Errorf("%q is out of range for float32", column.Short(field))
 	}
+	v = c.bounded(v)
 	if c.Log {
 		if v <= 0 {
 			return 0, fmt.Errorf("%q is not positive, which normalize_target: log requires", column.Short(field))

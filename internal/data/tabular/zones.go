@@ -35,10 +35,10 @@ func (r *Fitted) zonedColumns() map[int]bool {
 		}
 		return zoned
 	}
-	readsDates := r.storesZones() && (r.Dates == "days" || r.Dates == "parts")
+	readsDates := r.Dates == "days" || r.Dates == "parts"
 	isText := match.Set(r.Categorical, r.Names, r.Pictures, r.Texts, r.IDs)
 	for at, name := range r.Header {
-		zoned[at] = readsDates && !isText[name]
+		zoned[at] = r.storesZones() && (readsDates || r.choosesParts(name)) && !isText[name]
 	}
 	return zoned
 }
@@ -49,7 +49,7 @@ func (r *Fitted) zonesOf(ctx context.Context, at int) (s zoneSurvey, err error) 
 		return s, nil
 	}
 	s.declared = r.Type(at).Zone
-	err = r.eachValue(ctx, r.Train, at, s.add)
+	err = r.EachValue(ctx, r.Train, at, s.add)
 	return s, err
 }
 
