@@ -86,14 +86,14 @@ func valueOf(mapping *yaml.Node, name string) *yaml.Node {
 	return nil
 }
 
-// setTable writes the job's text with the files and the splits of a table.
+// setTable writes the job's text with the files, the splits and the handling of invalid rows of a table.
 func (e *earlierJob) setTable(t *dataset.CSV) error {
 	data := valueOf(e.tree, "data")
 	if data == nil || data.Kind != yaml.MappingNode || data.Content[1].Kind != yaml.MappingNode {
 		return fmt.Errorf("the data section in the job of %s is not a map of fields", e.run)
 	}
 	fields := data.Content[1]
-	replaced := strings.Fields("path in_place test where encoding test_split on_broken")
+	replaced := strings.Fields("path in_place test where encoding test_split on_broken missing split_by_time split_by_group")
 	keepFields(fields, func(name string) bool { return !slices.Contains(replaced, name) })
 	var own yaml.Node
 	err := own.Encode(struct {
@@ -103,7 +103,13 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 		Encoding  string  `yaml:"encoding,omitempty"`
 		TestSplit float64 `yaml:"test_split,omitempty"`
 		OnBroken  string  `yaml:"on_broken"`
-	}{filepath.ToSlash(t.Path), t.InPlace, t.Where, t.Encoding, t.TestSplit, t.OnBroken})
+		Missing   string  `yaml:"missing"`
+		Time      string  `yaml:"split_by_time,omitempty"`
+		Group     string  `yaml:"split_by_group,omitempty"`
+	}{
+		filepath.ToSlash(t.Path), t.InPlace, t.Where, t.Encoding, t.TestSplit, t.OnBroken, t.Missing,
+		t.SplitByTime, t.SplitByGroup,
+	})
 	if err != nil {
 		return err
 	}
@@ -151,6 +157,9 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 	spec.Path, spec.Test, spec.TestSplit = path, "", 0
 	spec.InPlace = urls.IsBucket(path) || spec.InPlace && parts.AreAt(path)
 	spec.Where, spec.Encoding = cmp.Or(r.Hints.Where, spec.Where), cmp.Or(r.Hints.Encoding, spec.Encoding)
+	if spec.Missing == "error" { // any later table may have the first gap
+		spec.Missing = "median"
+	}
 	g := &dataset.Guess{Spec: spec}
 	rows, err := g.Divisible(ctx, r.Env)
 	if err != nil {
@@ -159,10 +168,10 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 	if rows > 0 {
 		spec.TestSplit = guess.TestSplit(rows)
 	}
-	if err := e.setTable(spec); err != nil {
+	if err := r.adapt(ctx, e, g); err != nil {
 		return "", err
 	}
-	j, err := job.Parse("the job of "+e.run, []byte(e.text))
+	j, err := e.jobFor(spec)
 	if err != nil {
 		return "", err
 	}
