@@ -257,6 +257,10 @@ func (cmd *tuneCommand) printModel(ctx context.Context, s *tune.Search, results 
 		return
 	}
 	cmd.printWarnings(best.Trial, result.HasScores())
+	if column := draft.HeldOutByTime(result.Job); column != "" {
+		write := advice.Dlnode("tune best", cmd.dir).Into("best.yaml")
+		printNewestRows(cmd.stderr, column, advice.To("the best job, and train it. To write that job", write))
+	}
 	outcome{job: result.Job, data: result.Data, model: cmd.dir, dir: strings.TrimSuffix(cmd.dir, "-tune"), solo: true}.printUses(cmd.stderr)
 	asTrain := nodeFlags{Main: cmd.Main, node: runner.Options{Mode: runner.Solo}}
 	asTrain.printFinalScores(ctx, result)

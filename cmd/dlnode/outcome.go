@@ -91,12 +91,23 @@ func (o outcome) print(w *printer) {
 			w.messagef("warning: %s\n", text)
 		}
 	}
+	if column := draft.HeldOutByTime(o.job); column != "" {
+		printNewestRows(w, column, "the job, and repeat the command with "+advice.Flag("dir", o.dir+"-all").String())
+	}
 	if !o.scored {
 		printAnswers(w, o.dir, r.SavedEpoch, nil)
 	}
 	if w.interactive() || o.solo {
 		o.printUses(w)
 	}
+}
+
+// printNewestRows says that a model lacks the newest rows by a column. job names the job to edit, and says
+// how to start its new run.
+func printNewestRows(w *printer, column, job string) {
+	const text = "note: the newest rows by column %s were held out, and are not learned. To train on them and hold out " +
+		"random rows instead, remove split_by_time from %s\n"
+	w.messagef(text, ui.Clean(column), job)
 }
 
 // printUses prints the commands that use the model of a finished run.

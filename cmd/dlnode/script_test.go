@@ -126,7 +126,7 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	// Files.
 	"idx FILE SHAPE MODULUS": writeIDX, "npy FILE SHAPE MODULUS": writeNPY, "png FILE SIZE SEED": writePNG, "published NAME DIR": copyModel,
 	"flip FILE OFFSET": flip, "truncate FILE LENGTH": truncate, "replace FILE OLD NEW TO": replace, "encode FILE ENCODING TO": encode,
-	"numbered FILE N LINE": numbered, "clicklog FILE FROM TO [HOW]": writeClickLog,
+	"numbered FILE N LINE": numbered, "clicklog FILE FROM TO [HOW]": writeClickLog, "daylog FILE DATE": writeDayLog,
 	"restamp CHECKPOINT VERSION STEP [STORE]": restamp, "forge FILE STEP FIELD VALUE [sealed]": forge,
 	// Variables and checks.
 	"saved RUN": saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,

@@ -7,9 +7,11 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/job"
 )
 
 // This file resolves the splits of the data before a job is planned, so that the plan counts the samples that the run
@@ -144,6 +146,28 @@ func (r Request) explainValidation(d *subject, p recipe.Plan, input recipe.Input
 		r.addNotes(d, "There are so few samples per class that none are held out for validation"+measure)
 	}
 	return nil
+}
+
+// HeldOutByTime returns the column by which a job keeps the newest rows of its table out of training, or "". Rows in
+// validation and test files do not count, since the user has set them aside.
+func HeldOutByTime(j *job.Job) string {
+	var column string
+	switch spec := j.Data.(type) {
+	case *dataset.CSV:
+		column = spec.SplitByTime
+	case *dataset.TextCSV:
+		column = spec.SplitByTime
+	}
+	if column == "" {
+		return ""
+	}
+	data := dataset.Describe(j.Data.(dataset.Spec))
+	files, err := source.FindFiles(data.Path)
+	hasValidationFiles := err == nil && len(files.Validation) > 0 // a node that has joined the run has no files
+	if data.TestSplit > 0 || j.Validation != nil && !hasValidationFiles {
+		return column
+	}
+	return ""
 }
 
 // splitNotes says what fromScratch holds out of a small dataset, if it splits off both a test set and a validation set.
