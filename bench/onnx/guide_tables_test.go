@@ -78,7 +78,8 @@ func TestThePythonProgramAgreesWithPredictOnSpellings(t *testing.T) {
 		addColumn(trained, c.name, c.trained)
 		addColumn(all, c.name, c.trained+"|"+c.others)
 	}
-	for _, times := range []string{"dates: parts", "trends: [time, price], cycles: {time: [hour, weekday, day, month]}"} {
+	const bounded = "trends: [time, price], cycles: {time: [hour, weekday, day, month]}"
+	for _, times := range []string{"dates: parts", bounded} {
 		t.Run(times, func(t *testing.T) {
 			job := fmt.Sprintf(tableJob, "path: old.csv, names: [level], na_values: [-999, unknown], "+times)
 			files := map[string]string{"clicks.yaml": job, "old.csv": csvOf(t, trained), "new.csv": csvOf(t, all)}

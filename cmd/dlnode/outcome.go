@@ -105,8 +105,8 @@ func (o outcome) print(w *printer) {
 // printNewestRows says that a model lacks the newest rows by a column. job names the job to edit, and says
 // how to start its new run.
 func printNewestRows(w *printer, column, job string) {
-	const text = "note: the newest rows by column %s were held out, and are not learned. To train on them and hold out " +
-		"random rows instead, remove split_by_time from %s\n"
+	const text = "note: the newest rows by column %s were held out, and are not learned. To train on them and " +
+		"hold out random rows instead, remove split_by_time from %s\n"
 	w.messagef(text, ui.Clean(column), job)
 }
 

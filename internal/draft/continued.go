@@ -93,7 +93,8 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 		return fmt.Errorf("the data section in the job of %s is not a map of fields", e.run)
 	}
 	fields := data.Content[1]
-	replaced := strings.Fields("path in_place test where encoding test_split on_broken missing split_by_time split_by_group")
+	replaced := strings.Fields(`path in_place test where encoding test_split on_broken missing
+		split_by_time split_by_group`)
 	keepFields(fields, func(name string) bool { return !slices.Contains(replaced, name) })
 	var own yaml.Node
 	err := own.Encode(struct {

@@ -91,7 +91,8 @@ func TestTheTaskOfATableIsGuessed(t *testing.T) {
 		{"part of a date", "day:group x:number y:class", "", Task{Targets: y, Trends: day}},
 		{"repeated ID", "patient_id:group x:number y:class", "", Task{Targets: y, SplitByGroup: "patient_id"}},
 		{"unique ID", "patient_id:serial x:number y:class", "", Task{Targets: y}},
-		{"time before group", "user:group day:sorted x:number y:class", "", Task{Targets: y, Trends: day, SplitByTime: "day", Ignore: []string{"user"}}},
+		{"time before group", "user:group day:sorted x:number y:class", "",
+			Task{Targets: y, Trends: day, SplitByTime: "day", Ignore: []string{"user"}}},
 		{"only a text", "id:serial review:text y:class", "", Task{Targets: y, Texts: []string{"review"}, OnlyText: true}},
 		{"text and number", "x:number review:text y:class", "", Task{Targets: y, Texts: []string{"review"}}},
 	} {

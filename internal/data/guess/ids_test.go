@@ -84,7 +84,8 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 		want               Task
 	}{
 		{"two named IDs", "user_id:user ad_id:item x:area", "", Task{IDs: list("user_id ad_id")}},
-		{"ratings are no time series", "userId:user movieId:item timestamp:time", "", Task{IDs: list("userId movieId"), Trends: list("timestamp")}},
+		{"ratings are no time series", "userId:user movieId:item timestamp:time", "",
+			Task{IDs: list("userId movieId"), Trends: list("timestamp")}},
 		{"codes, titles and leading zeros", "a:code b:title c:zip d:unique", "", Task{IDs: list("a b c")}},
 		{"integers with own effects", "a:user b:item c:area", "", Task{IDs: list("a b"), NumericIDs: list("a b")}},
 		{"quantities alone", "a:area b:count c:thirty d:shelf e:vector", "", Task{}},

@@ -46,8 +46,8 @@ func (l *evidence) guessTime(ctx context.Context) error {
 			"into training"
 		l.note(text, l.SplitByTime)
 	} else if sorted != "" {
-		const text = "The rows are sorted by column %s, but held-out rows are drawn at random, so the scores may be too " +
-			"optimistic for later rows; to measure those, use dlnode eval --on with later parts"
+		const text = "The rows are sorted by column %s, but held-out rows are drawn at random, so the scores may be " +
+			"too optimistic for later rows; to measure those, use dlnode eval --on with later parts"
 		l.note(text, sorted)
 	}
 	return l.guessSeries(ctx)
