@@ -44,6 +44,8 @@ type Plan struct {
 	Seed   uint64
 
 	Shards *Shards // nil shuffles all samples together
+
+	periods *periods // see InPeriods
 }
 
 // Validate returns an error if a field is not positive.
@@ -60,13 +62,23 @@ func (p Plan) Validate() error {
 }
 
 // StepsPerEpoch returns the number of steps in an epoch, including a final partial batch.
-func (p Plan) StepsPerEpoch() int { return ceil(p.N, p.Global) }
+func (p Plan) StepsPerEpoch() int {
+	if all := p.Periods(); all != nil {
+		return int(all[len(all)-1].End)
+	}
+	return ceil(p.N, p.Global)
+}
 
 // Epoch returns the epoch that a step belongs to; both count from 0.
 func (p Plan) Epoch(step uint64) uint64 { return step / uint64(p.StepsPerEpoch()) }
 
 // StepRange returns the positions [lo, hi) of a step in its epoch.
 func (p Plan) StepRange(step uint64) (lo, hi int) {
+	if p.periods != nil {
+		alone, step, first := p.inPeriod(step)
+		lo, hi = alone.StepRange(step)
+		return first + lo, first + hi
+	}
 	lo = int(step%uint64(p.StepsPerEpoch())) * p.Global
 	return lo, lo + min(p.Global, p.N-lo)
 }
@@ -80,6 +92,10 @@ func (p Plan) Count(step uint64) int {
 // Microbatches returns the number of microbatches of a step. None is empty. Only the last may have fewer than Micro
 // samples, except in the last step of an epoch with Shards.
 func (p Plan) Microbatches(step uint64) int {
+	if p.periods != nil {
+		alone, step, _ := p.inPeriod(step)
+		return alone.Microbatches(step)
+	}
 	if p.Shards != nil {
 		return min(p.Count(step), p.MaxMicrobatches())
 	}
@@ -87,10 +103,18 @@ func (p Plan) Microbatches(step uint64) int {
 }
 
 // MaxMicrobatches returns the maximum number of microbatches in a step, which is the number of terms in its exact sums.
-func (p Plan) MaxMicrobatches() int { return ceil(min(p.Global, p.N), p.Micro) }
+func (p Plan) MaxMicrobatches() int {
+	if p.periods != nil { // it may not depend on the number of samples
+		return ceil(p.Global, p.Micro)
+	}
+	return ceil(min(p.Global, p.N), p.Micro)
+}
 
 // Samples returns the sample IDs of one microbatch in order. It reuses dst if that is large enough.
 func (p Plan) Samples(step uint64, mb int, dst []int) []int {
+	if p.periods != nil {
+		return p.periodSamples(step, mb, dst)
+	}
 	if p.Shards != nil {
 		return p.shardSamples(step, mb, dst)
 	}

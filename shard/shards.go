@@ -45,7 +45,11 @@ func (s *Shards) validate() error {
 }
 
 // Shard returns the samples [lo, hi) of shard k of a plan with [Shards]. There are [Plan.MaxMicrobatches] shards.
+// With periods, it returns the shard of the first.
 func (p Plan) Shard(k int) (lo, hi int) {
+	if p.periods != nil {
+		return p.ShardAt(0, k)
+	}
 	fullSteps := p.StepsPerEpoch() - 1
 	start := func(k int) int { return fullSteps*min(k*p.Micro, p.Global) + p.beforeInLastStep(k) }
 	return start(k), start(k + 1)
@@ -98,21 +102,30 @@ func (p Plan) shardSamples(step uint64, k int, dst []int) []int {
 }
 
 // Upcoming returns the samples that shard k of a plan with [Shards] needs from a step on: first the ranges in the
-// current window, then those in the next window. The latter are nil if shards are shuffled whole.
+// current window, then those in the next window. The latter are nil if the shard never changes its window.
 func (p Plan) Upcoming(step uint64, k int) (current, next []Range) {
+	if p.periods != nil {
+		return p.upcomingPeriods(step, k)
+	}
+	left := p.windowsLeft(step, k)
+	if len(left) > 1 {
+		return left[0], left[1]
+	}
+	if later := p.windows(p.Epoch(step)+1, k); len(later) > 1 {
+		return left[0], later[0]
+	}
+	return left[0], nil
+}
+
+// windowsLeft returns the windows of shard k from that of a step to the end of its epoch.
+func (p Plan) windowsLeft(step uint64, k int) []window {
 	size := min(p.Micro, p.Global-k*p.Micro)
 	position := int(step%uint64(p.StepsPerEpoch())) * size
 	all := p.windows(p.Epoch(step), k)
-	if len(all) == 1 {
-		return all[0], nil
-	}
 	for len(all) > 1 && position >= all[0].len() {
 		position, all = position-all[0].len(), all[1:]
 	}
-	if len(all) == 1 {
-		return all[0], p.windows(p.Epoch(step)+1, k)[0]
-	}
-	return all[0], all[1]
+	return all
 }
 
 // A window lists the ranges of samples that are shuffled together.
@@ -197,7 +210,7 @@ func (w window) fill(dst []int, first, run int, keys rng.Stream) {
 func (p Plan) shardIDSum(step uint64, id func(sample int) uint64) (sum uint64) {
 	var samples []int
 	for k := range p.Microbatches(step) {
-		samples = p.shardSamples(step, k, samples)
+		samples = p.Samples(step, k, samples)
 		for _, i := range samples {
 			sum += Mix(id(i))
 		}
