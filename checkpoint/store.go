@@ -333,6 +333,31 @@ func (s *Store) Prune(fingerprint [32]byte, saved uint64, keep int) ([]string, e
 	return removed, nil
 }
 
+// Remove removes a checkpoint, unless this process is reading it. With the last one of a run, it also removes the
+// run's directory.
+func (s *Store) Remove(fingerprint [32]byte, version uint64) error {
+	dir := s.runDir(fingerprint)
+	aside, err := s.setAsideUnread(join(dir, versionName(version)))
+	if aside != "" && err == nil {
+		err = s.removeAside(dir, []string{aside})
+	}
+	if err == nil {
+		err = s.removeIfEmpty(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("checkpoint: remove %s: %w", s.Path(fingerprint, version), err)
+	}
+	return nil
+}
+
+func (s *Store) removeIfEmpty(dir string) error {
+	names, err := s.readDirIfAny(dir)
+	if err != nil || len(names) > 0 {
+		return err
+	}
+	return s.fs.RemoveAll(dir)
+}
+
 // Sweep removes the remains of checkpoints that were being written or removed when their process died.
 func (s *Store) Sweep() error {
 	dirs, err := s.runDirs()
