@@ -49,6 +49,10 @@ type Hints struct {
 	// IDs names columns of a table that get an embedding, besides those that are detected, separated by commas.
 	IDs string
 
+	// Periods names the partitions or the column that cut a Parquet table into periods, separated by commas. If it is
+	// empty, a large table that is in the order of time gets periods. "off" prevents that.
+	Periods string
+
 	Embeds bool     // the model was published as an embedding model
 	Model  *Windows // the preprocessing of a published language model, or nil
 }
@@ -148,6 +152,8 @@ func (p *probe) applyHints(g *Guess) error {
 		return fmt.Errorf("prompt: %s is not read as chats for a published language model", p.path)
 	case p.IDs != "" && d.Samples != trait.Rows:
 		return fmt.Errorf("ids names columns of a table, but %s is read as %s", p.path, diag.DataName(g.Spec.Kind()))
+	case p.wantsPeriods() && d.Periods == nil:
+		return fmt.Errorf("periods: %s is not a table of Parquet files with numeric and categorical columns", p.path)
 	case p.Encoding != "":
 		*d.encoding = p.Encoding
 	}

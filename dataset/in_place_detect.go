@@ -32,6 +32,12 @@ func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 	rows := tableDefaults()
 	rows.Path, rows.Partitions, rows.OnBroken, rows.Where = p.path, true, "skip", p.Where
 	table, err := rows.openParts(ctx, p.env, p.Target)
+	if err == nil {
+		rows.Partitions = len(table.Partitions) > 0
+		if g, err := p.detectPeriods(ctx, rows, table); g != nil || err != nil {
+			return g, err
+		}
+	}
 	fewestRows := cmp.Or(p.env.inPlaceRows, inPlaceRows)
 	switch {
 	case !inBucket && (err != nil || table.Len(split.Train) < fewestRows || splitColumnIn(table.Columns) != ""):
@@ -41,11 +47,10 @@ func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 	case err != nil:
 		return nil, err
 	}
-	rows.Partitions = len(table.Partitions) > 0
 	if table.Len(split.Test) == 0 {
 		rows.TestSplit = guess.TestSplit(table.Len(split.Train))
 	}
-	t, selected, err := p.surveyParts(ctx, rows, table)
+	t, selected, err := p.surveyParts(ctx, rows, table, guess.Known{RandomSplit: inBucket})
 	if !inBucket && p.Where != "" && selected < fewestRows {
 		return nil, ctx.Err()
 	}
@@ -76,7 +81,10 @@ func (p *probe) mayHaveParts() bool {
 }
 
 // surveyParts guesses the task from a sample of a table, and estimates the training rows that where selects.
-func (p *probe) surveyParts(ctx context.Context, rows Table, table *parts.Table) (*labeledRows, int, error) {
+// It completes known.
+func (p *probe) surveyParts(
+	ctx context.Context, rows Table, table *parts.Table, known guess.Known,
+) (*labeledRows, int, error) {
 	if p.Target == "" {
 		if err := guess.CheckColumns(table.Columns, rows.Path); err != nil {
 			return nil, 0, err
@@ -86,10 +94,8 @@ func (p *probe) surveyParts(ctx context.Context, rows Table, table *parts.Table)
 	if err != nil {
 		return nil, 0, err
 	}
-	known := guess.Known{
-		Header: true, Target: p.Target, IDs: p.IDs, Task: p.Task, RandomSplit: urls.IsBucket(p.path),
-		Rows: int(table.Selected(sample) * float64(table.Len(split.Train))),
-	}
+	known.Header, known.Target, known.IDs, known.Task = true, p.Target, p.IDs, p.Task
+	known.Rows = int(table.Selected(sample) * float64(table.Len(split.Train)))
 	t := &labeledRows{rows: rows}
 	t.Task, err = guess.Table(ctx, sample, rows.Path, known)
 	return t, known.Rows, err

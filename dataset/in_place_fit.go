@@ -100,16 +100,25 @@ func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
 
 // openPartsFor lists the parts of the table, with the columns that the job or an evaluation uses. other may be nil.
 func (c *CSV) openPartsFor(ctx context.Context, env Env, other *Other) (*parts.Table, error) {
+	o, err := c.optionsFor(env, other)
+	if c.Periods != nil && other == nil {
+		o, err = c.periodOptions(env)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return parts.Open(ctx, o)
+}
+
+// optionsFor returns the options of openPartsFor, without periods.
+func (c *CSV) optionsFor(env Env, other *Other) (parts.Options, error) {
 	rows := c.Table
 	if other != nil {
 		rows.Where = cmp.Or(other.Where, rows.Where)
 	}
 	o, err := rows.partsOptions(env, c.ToPredict()[0])
-	if err != nil {
-		return nil, err
-	}
 	o.Needs, o.Format.Select, o.Format.Lenient = c.needs(env, other), c.selection(env, other, o.Filter), other != nil
-	return parts.Open(ctx, o)
+	return o, err
 }
 
 // openTable is open for a table that is read in place. other is nil unless the rows are read for an evaluation.
@@ -138,6 +147,9 @@ func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test
 	if err == nil {
 		m.Notes = slices.Concat(m.Notes, tableNotes(table))
 		m.Table.Splits, m.Table.Order = parts.Splits{Test: c.TestSplit, Validation: env.Validation}, table.Order()
+		if table.Periods != nil { // package task rejects a validation split
+			m.Table.Splits.Validation = 0
+		}
 		m.Table.Settings = fitSettings(m, env)
 		from := parts.Config{Table: table, CacheDir: dir}
 		if env.KeepBytes > 0 && env.KeepDir != "" {
@@ -148,7 +160,7 @@ func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test
 	if err != nil {
 		return nil, nil, errors.Join(err, inUse.Close())
 	}
-	if isNew {
+	if isNew && table.Periods == nil {
 		if err := inPlaceBelow(train).rows.Set.LoadSample(ctx); err != nil {
 			return nil, nil, errors.Join(err, Close(train, test))
 		}
@@ -263,7 +275,11 @@ func hasSample(cached *parts.Binding, table *parts.Table, env Env) bool {
 }
 
 // fit fits the preprocessing that env.Fitted does not give to a sample of a table, and stores it in m.
-func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest) error {
+func (c *CSV) fit(ctx context.Context, env Env, whole *parts.Table, m *manifest) error {
+	table, err := whole.ForFit(ctx)
+	if err != nil {
+		return err
+	}
 	sample, err := table.Sample(ctx, c.TestSplit)
 	if err != nil {
 		return err
@@ -273,7 +289,7 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 		return err
 	}
 	const text = "the table is read in place; its preprocessing and the counts of values are those of %d of its %d rows"
-	m.Notes.Note(text, len(sample.Train), table.Len(split.Train))
+	m.Notes.Note(text, len(sample.Train), whole.Len(split.Train))
 	m.Table = &manifestTable{Inherited: env.Fitted != nil}
 	if share := table.Selected(sample); c.Where != "" && share < 1 {
 		m.Table.Unselected = 1 - share
@@ -291,7 +307,7 @@ func (c *CSV) fit(ctx context.Context, env Env, table *parts.Table, m *manifest)
 	r.AddCategories(table.Values)
 	r.Account()
 	w.account(sample.Usage)
-	m.Fields, m.Table.Binding, m.Table.Info = w.manifest.Fields, table.Binding, tableInfo(r)
+	m.Fields, m.Table.Binding, m.Table.Info = w.manifest.Fields, whole.Binding, tableInfo(r)
 	targets, err := r.CountTargets(ctx, m.Table.Info.Classes)
 	if err != nil {
 		return err
@@ -348,9 +364,10 @@ func (c *CSV) describeFor(o *Other, table *parts.Table) (*CSV, *manifest, error)
 func tableNotes(table *parts.Table) diag.Log {
 	notes := table.Notes
 	if n := len(table.Others); n > 0 {
-		const text = "the run keeps the parts that it began with, and does not read %d other Parquet files, such as %s " +
-			"(to train on them, run 'dlnode train DATA --from RUN --output NAME.yaml')"
-		notes = append(notes, diag.Note{Topic: diag.OnSamples, Text: fmt.Sprintf(text, n, table.Others[n-1])})
+		const text = "the run keeps the parts that it began with, and does not learn %d other Parquet files, such as %s " +
+			"(to train on them, run 'dlnode train DATA --from RUN --output NAME.yaml'; " +
+			"a job with periods learns new parts whenever it is run again)"
+		notes.Warn(text, n, table.Others[n-1])
 	}
 	return notes
 }

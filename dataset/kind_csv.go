@@ -85,6 +85,9 @@ type CSV struct {
 	// Whether each node reads the row groups of Parquet files when it needs them, instead of one node decoding the
 	// whole table first. The preprocessing is then fitted to a sample. It is required if path is s3://BUCKET/PREFIX.
 	InPlace bool `yaml:"in_place,later,omitempty" json:"in_place,omitempty"`
+
+	// Learns the table in the order of time, and continues when it has new parts. It requires in_place.
+	Periods *Periods `yaml:"periods,later,omitempty" json:"periods,omitempty"`
 }
 
 // Kind returns "csv".
@@ -93,6 +96,9 @@ func (*CSV) Kind() string { return "csv" }
 func (c *CSV) descriptor() descriptor {
 	d := c.describe()
 	d.Set = trait.Set{Samples: trait.Rows, Text: c.TextOptions, Resize: c.resize(&c.Size, &c.Filter, &c.Color), Fields: c.jobFields}
+	if c.Periods != nil {
+		d.Periods = func(env any) (any, error) { return c.periodOptions(env.(Env)) }
+	}
 	d.ByTime, d.followsLoss = c.SplitByTime != "", func(int) bool { return true }
 	d.open, d.adopts, d.rows = c.open, allIf(c.accepts), c.tableSource
 	d.forPath, d.openFor, d.detect, d.rank = c.forPath, c.openFor, detectCSV, labeledData
@@ -137,6 +143,7 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 	if c.InPlace {
 		f.Add("in_place", true, "each node reads its own row groups, and nothing is converted first")
 	}
+	c.Periods.addTo(&f)
 	f.Add("targets", c.Targets, "the columns to predict")
 	f.Add("target", c.Target, "the column to predict")
 	if len(c.Pictures) > 0 {
@@ -185,7 +192,7 @@ func newCSV() *CSV {
 func (c *CSV) Validate() error {
 	o := c.options(Env{})
 	errs := []error{
-		c.check(), c.checkInPlace(), c.RowRoles.validate(o.TargetNames()),
+		c.check(), c.checkInPlace(), c.checkPeriods(), c.RowRoles.validate(o.TargetNames()),
 		field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),

@@ -578,7 +578,7 @@ func (p *process) computeTime(r shard.Range) time.Duration {
 		return time.Duration(r.Len()) * p.c.unitTime(p)
 	}
 	d := p.c.between(p.c.opt.Compute/2, p.c.opt.Compute)
-	share := 3 * float64(r.Len()) / float64(step.UpdateUnits(p.task, 0)) // relative to a third of the step
+	share := 3 * float64(r.Len()) / float64(step.MostUnits(p.task)) // relative to a third of the step
 	return time.Duration(float64(d) * max(p.slowdown, min(share*p.slowdown, 40)))
 }
 

@@ -185,7 +185,7 @@ func (o *Options) sometimesSlow() {
 	o.FormBound += 5 * alone
 	o.EndBound += alone
 	if t := o.Workload.Task; t.Validation != nil { // the pass in progress may be a validation, computed by one node while the others copy the state
-		units := step.UpdateUnits(t, 0)
+		units := step.MostUnits(t)
 		longer := alone * time.Duration(max(0, t.EvalPlan.Microbatches()-units)) / time.Duration(units)
 		o.FormBound, o.EndBound = o.FormBound+2*longer, o.EndBound+2*longer // the first one is computed twice
 	}

@@ -46,6 +46,7 @@ type initCommand struct {
 	where    []string
 	encoding string
 	prompt   string
+	periods  string
 	machines int
 	link     draft.Link     // 0 if it is not given
 	settings draft.Settings // the values of the flags in draft.SettingNames that were given
@@ -70,7 +71,8 @@ func newInitCommand(m *Main) *cobra.Command {
 			"such as mnist, or an example (see --list). For unlabeled text, in a file or a folder, the job trains\n" +
 			"a language model. The network, loss and metrics are standard choices for the kind of data. A table is\n" +
 			"split by time if it is sorted by a date, and by group if its only ID repeats. Other columns of IDs\n" +
-			"get an embedding. Review the comments, then train the job.\n\n" +
+			"get an embedding. A large Parquet table with a time is cut into periods, which are learned in their\n" +
+			"order. Review the comments, then train the job.\n\n" +
 			"With --from, the job fine-tunes a published model, given as a directory, a GGUF file, a model of Ollama\n" +
 			"or of the Hugging Face Hub: an image model on images, a text encoder on labeled texts or on queries with their\n" +
 			"documents, or a language model on chats or unlabeled text. --task chooses if the data allows several\n" +
@@ -102,6 +104,8 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	addIDs := func(names string) error { cmd.ids = append(cmd.ids, names); return nil }
 	fl.Var(funcFlag{"string", addIDs}, "ids", "`columns` of IDs that get an embedding, besides those that are "+
 		"detected; repeat the flag or separate them by commas")
+	fl.StringVar(&cmd.periods, "periods", "", "`column` or partitions with the time of a Parquet table, which is then "+
+		"learned in that order, and continued when it grows; or off (default detected for a large table)")
 	addWhereFlag(c, &cmd.where)
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	setLink := func(text string) (err error) {
@@ -158,6 +162,7 @@ func (cmd *initCommand) flags() (args []string) {
 	add("task", cmd.task, "")
 	add("target", strings.Join(cmd.target, ","), "")
 	add("ids", strings.Join(cmd.ids, ","), "")
+	add("periods", cmd.periods, "")
 	add("where", strings.Join(cmd.where, "; "), "")
 	add("encoding", cmd.encoding, "")
 	add("optimizer", cmd.optimizer, "")
@@ -306,7 +311,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 
 		Optimizer: cmd.optimizer,
 	}
-	r.Hints.IDs = strings.Join(cmd.ids, ",")
+	r.Hints.IDs, r.Hints.Periods = strings.Join(cmd.ids, ","), cmd.periods
 	if cmd.opened != nil {
 		r.Opened, r.Notify = cmd.opened, cmd.notify
 	}
@@ -340,6 +345,9 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	}
 	if cmd.ids != nil {
 		return nil, usage("--ids applies only to tables, but there is no file %s", name)
+	}
+	if cmd.periods != "" {
+		return nil, usage("--periods applies only to tables, but there is no file %s", name)
 	}
 	if cmd.task != "" {
 		return nil, usage("--task applies only to files, but there is no file %s", name)

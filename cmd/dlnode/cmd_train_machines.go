@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -95,8 +96,13 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context, node runner.Request
 		cmd.stdout.printf("%s", objects)
 		return result, err
 	}
+	hasOpenNight := task.JobHasPeriods(&node.Job.Maths) && dispatch.IsDispatched(node.Dir)
 	signaled, err := cmd.attached(ctx, cmd.elsewhere, func(ctx context.Context) (err error) {
 		result, err = dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
+		if hasOpenNight && (err == nil || err == dispatch.ErrFinished) && !notify.Closed(cmd.elsewhere.Stop) {
+			cmd.stderr.messagef("\nThat run had begun earlier; looking for newer parts.\n")
+			result, err = dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
+		}
 		return err
 	})
 	if notify.Closed(cmd.elsewhere.Stop) {

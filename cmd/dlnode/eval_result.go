@@ -16,6 +16,11 @@ import (
 
 func printEvaluation(out *printer, r *evaluate.Result) {
 	t := table{{"checkpoint", r.Checkpoint}}
+	if r.Periods != nil {
+		out.table(t)
+		printPeriods(out, r.Periods, namesOf(r.Values), len(r.Periods))
+		return
+	}
 	if !run.IsPublished(r.Checkpoint) {
 		t.add("trained", fmt.Sprintf("%d steps, %d epochs", r.Step, r.Epoch))
 	}

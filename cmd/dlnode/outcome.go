@@ -83,6 +83,8 @@ func (o outcome) print(w *printer) {
 		row("advice", speedup.Advice())
 	}
 	printConfusions(w, r.History, r.ClassNames)
+	const latestPeriods = 5
+	printPeriods(w, r.Periods, r.Scalars, latestPeriods)
 	if a := o.assessment; a != nil {
 		for _, c := range diagnose.Unmentioned(a) {
 			row("saved model", c.String())

@@ -69,7 +69,7 @@ func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) error 
 	if err != nil {
 		return err
 	}
-	if f.Passes > 0 && j.StepsPerEpoch > 0 { // the run keeps its samples, and not its steps
+	if f.Passes > 0 && j.StepsPerEpoch > 0 || f.hasPeriods() { // the run keeps its samples, and not its steps
 		j.Epochs, j.StepsPerEpoch = f.Passes, 0
 		w.FewestSteps = fewestStepsInRun / f.Passes
 	}

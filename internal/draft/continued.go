@@ -93,7 +93,7 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 		return fmt.Errorf("the data section in the job of %s is not a map of fields", e.run)
 	}
 	fields := data.Content[1]
-	replaced := strings.Fields(`path in_place test where encoding test_split on_broken missing
+	replaced := strings.Fields(`path in_place periods test where encoding test_split on_broken missing
 		split_by_time split_by_group`)
 	keepFields(fields, func(name string) bool { return !slices.Contains(replaced, name) })
 	var own yaml.Node
@@ -155,7 +155,7 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 	if err := e.checkHints(r.Hints, spec); err != nil {
 		return "", err
 	}
-	spec.Path, spec.Test, spec.TestSplit = path, "", 0
+	spec.Path, spec.Test, spec.TestSplit, spec.Periods = path, "", 0, nil
 	spec.InPlace = urls.IsBucket(path) || spec.InPlace && parts.AreAt(path)
 	spec.Where, spec.Encoding = cmp.Or(r.Hints.Where, spec.Where), cmp.Or(r.Hints.Encoding, spec.Encoding)
 	if spec.Missing == "error" { // any later table may have the first gap

@@ -125,6 +125,10 @@ func (b *writer) networkJob(f firstJob) {
 	b.batch(f)
 	b.shuffle(f)
 	b.line("")
+	if d.hasPeriods() {
+		b.line("# There are no epochs and no validation split: each period is scored, and then learned once.")
+		return
+	}
 	if f.Passes > 0 {
 		b.passes(f)
 		return

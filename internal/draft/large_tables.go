@@ -29,6 +29,9 @@ var enoughSamples = map[kind]int{tabular: 8e6, ids: 2e6}
 // passesFor returns the number of passes over a large table, or 0 for other data. A table is large if a few passes give
 // the model enough samples.
 func passesFor(d subject) int {
+	if d.hasPeriods() {
+		return 1
+	}
 	enough := enoughSamples[kindOf(d)]
 	if enough == 0 || enough > maxPasses*d.Samples {
 		return 0
@@ -47,7 +50,7 @@ func largeBatch(usual, samples int) job.Batch {
 
 // schedule returns the learning rate field for a peak rate.
 func (f firstJob) schedule(rate string) string {
-	if f.Passes == 0 {
+	if f.Passes == 0 || f.hasPeriods() {
 		return rate
 	}
 	return fmt.Sprintf("{schedule: linear, initial: %s, warmup_ratio: 0.02}", rate)
@@ -57,6 +60,9 @@ func (f firstJob) schedule(rate string) string {
 func (f firstJob) optimizer(k kind) string {
 	if f.Passes == 0 {
 		return usual[k].optimizer
+	}
+	if f.hasPeriods() {
+		return periodsOptimizer
 	}
 	return fmt.Sprintf("{adamw: {learning_rate: %s, weight_decay: 0.1}}", f.schedule("0.01"))
 }
@@ -78,7 +84,7 @@ func (b *writer) passes(f firstJob) {
 
 // passesNote says how long the run on a large table is, which its epochs don't show.
 func (f firstJob) passesNote() []string {
-	if f.Passes == 0 || f.Settings[Epochs] != "" {
+	if f.Passes == 0 || f.Settings[Epochs] != "" || f.hasPeriods() {
 		return nil
 	}
 	passes := "one pass"

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
@@ -121,7 +122,7 @@ func longestRound(j *job.Job, w Work, l layout) int {
 	}
 	isAdam := j.Optimizer.Kind() == "adam" || j.Optimizer.Kind() == recipe.AdamW
 	isLong := steps*epochs >= minStepsInRounds && 2*steps >= localSteps
-	if !isAdam || !isLong || j.TrainableFrom != "" || w.RowParams > 0 {
+	if !isAdam || !isLong || j.TrainableFrom != "" || w.RowParams > 0 || task.JobHasPeriods(&j.Maths) {
 		return 0
 	}
 	forLink := max(localSteps, int(localSteps*Gigabit/l.link))

@@ -90,7 +90,7 @@ func features(d subject, k kind) (n network) {
 func hiddenLayers(d subject) (n network) {
 	const fewestUnits, samplesPerUnit = 32, 128 // of a batch
 	f := fromScratch(d)
-	if f.Passes == 1 && hasIDs(d) {
+	if f.Passes == 1 && hasIDs(d) && !hasOnlyCategories(d) {
 		n.add("dense: {units: %d, activation: relu}", max(fewestUnits, f.Batch.Global/samplesPerUnit))
 		return n
 	}

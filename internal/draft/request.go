@@ -52,6 +52,9 @@ func (r Request) withSettings(text string) (string, *job.Job, error) {
 
 // ForFiles returns the text of a job for the data at a path.
 func (r Request) ForFiles(ctx context.Context, path string) (text string, err error) {
+	if r.From != "" && r.Hints.Periods != "" {
+		return "", SettingError{errors.New("--periods cannot be combined with --from (to continue a job with periods, train it again)")}
+	}
 	if r.From != "" {
 		defer func() { err = family.BlameTemplate(r.From, err) }()
 		switch earlier, err := findEarlier(r.From); {
@@ -62,7 +65,11 @@ func (r Request) ForFiles(ctx context.Context, path string) (text string, err er
 		}
 		return r.fineTuning(ctx, path)
 	}
-	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
+	hints, err := r.hintsForPeriods()
+	if err != nil {
+		return "", err
+	}
+	g, err := dataset.GuessSpec(ctx, path, hints, r.Env)
 	if errors.As(err, new(guess.ChatsError)) {
 		return "", fmt.Errorf("%s %w", path, ErrNeedsBase)
 	} else if err != nil {
@@ -87,6 +94,7 @@ func (r Request) networkText(ctx context.Context, d subject) (string, error) {
 		return "", err
 	}
 	r.addNotes(&d, splitNotes(d)...)
+	r.addNotes(&d, periodsAdvice(d)...)
 	for _, text := range fromScratch(d).passesNote() { // the job has its own comment
 		r.Notify(text)
 	}

@@ -68,7 +68,7 @@ const (
 // openWithTestSet is like openSplits, but splits off a test set unless the data has one or can't spare one.
 func (r Request) openWithTestSet(ctx context.Context, g *dataset.Guess, env dataset.Env) (splits, error) {
 	traits := trait.Of(g.Spec)
-	if traits.TestSplit == nil || *traits.TestSplit > 0 {
+	if traits.TestSplit == nil || *traits.TestSplit > 0 || traits.Periods != nil {
 		return r.openSplits(ctx, g, env)
 	}
 	if *traits.TestSplit = testSplitFor(ctx, g, env); *traits.TestSplit == 0 {

@@ -70,6 +70,7 @@ func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, erro
 	steps *= float64(j.Epochs)
 
 	j.Validation, j.EarlyStopping = nil, nil
+	withoutPeriods(j)
 	j.OnNonfinite = "skip" // if the learning rate is too high, the run itself reports that
 	batch, err := dummyBatch(d.Info, j.Batch.Global)
 	if err != nil {

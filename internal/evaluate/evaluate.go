@@ -83,6 +83,9 @@ type Result struct {
 	Threshold     float64         `json:"threshold,omitempty"`
 	PerTarget     []TargetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
 
+	// Periods has the scores of a run that has learned its table in the order of time. Values has those of the last ones.
+	Periods []report.Period `json:"periods,omitempty"`
+
 	Assessment *report.Assessment `json:"assessment"`
 
 	Scores       map[string]float64 `json:"scores,omitempty"` // the model's values in Card
@@ -121,6 +124,9 @@ type evaluation struct {
 func Run(ctx context.Context, req Request) (*Result, error) {
 	e := &evaluation{Request: req, meter: &meter{show: req.Progress}}
 	defer e.close()
+	if r, err := e.storedPeriods(); r != nil || err != nil {
+		return r, err
+	}
 	if err := e.open(ctx); ctx.Err() != nil {
 		return nil, run.DataError{Err: cmp.Or(err, ctx.Err())}
 	} else if err != nil {

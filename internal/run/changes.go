@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
@@ -33,7 +34,8 @@ type Changes struct {
 	Forks    bool // it can start from the weights of the run, and its changes then take effect
 }
 
-// NewestRun returns the run in a checkpoint directory that got furthest, and its store. The run is nil if none can be read.
+// NewestRun returns the run in a checkpoint directory that got furthest, or its current night, and its store.
+// The run is nil if none can be read.
 func NewestRun(dir string) (*checkpoint.Run, *checkpoint.Store) {
 	store, err := checkpoint.Open(checkpoint.OS(), dir)
 	if err != nil {
@@ -44,6 +46,9 @@ func NewestRun(dir string) (*checkpoint.Run, *checkpoint.Store) {
 		return nil, nil
 	}
 	store.Decoder.Narrow = true
+	if current := nights.Current(store, runs); current != nil {
+		return current, store
+	}
 	return new(slices.MaxFunc(runs, func(a, b checkpoint.Run) int { return cmp.Compare(a.Newest.Transition, b.Newest.Transition) })), store
 }
 

@@ -152,13 +152,17 @@ func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledge
 	if own != nil {
 		return own.Write(dir)
 	}
-	if known, _ := ledger.Read(dir); known != nil && known.Data == t.DataUse().Fingerprint { // a corrupt one is replaced
+	known, _ := ledger.Read(dir) // a corrupt one is replaced
+	if known != nil && known.Data == t.DataUse().Fingerprint {
 		return nil
 	}
 	if own, err = ledger.Of(ctx, t); err != nil {
 		return err
 	}
-	if start := t.ForkStart(); start != nil { // it came from another node, or from the run directory
+	switch start := t.ForkStart(); {
+	case start != nil && t.HasPeriods() && known != nil: // of an earlier night
+		own.Inherit(known)
+	case start != nil: // it came from another node, or from the run directory
 		own.Partial = t.Job.Pretrained == nil || descendsFromRun(start)
 	}
 	return own.Write(dir)

@@ -3,12 +3,16 @@ package run
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -23,6 +27,8 @@ type Origin struct {
 
 	HasPeers  bool // set by a node that may get a later state from other nodes
 	InProgram bool // set by a Go program, so that notes name the fields of train.Config instead of flags
+
+	nights []nights.Checkpoint // see HasNights
 }
 
 // FindOrigin returns the origin of a job whose checkpoints are in dir. fork is the path of a checkpoint or a run to
@@ -31,6 +37,11 @@ func (l Loader) FindOrigin(ctx context.Context, j *job.Job, dir, fork string) (O
 	existing, err := l.FindRun(ctx, j, dir)
 	if err != nil {
 		return Origin{}, err
+	}
+	if task.JobHasPeriods(&j.Maths) && len(existing.same) > 0 { // only the first night reads fork
+		o := Origin{Existing: existing}
+		o.nights, err = l.findNights(ctx, j, existing)
+		return o, err
 	}
 	o := Origin{Existing: existing, Fork: fork}
 	if o.Parts, err = existing.parts(j); err != nil {
@@ -50,13 +61,24 @@ type Prepared struct {
 
 // Prepare opens a run for training: it reads the data and the initial weights, and builds the task. It writes nothing
 // to the run directory. The caller closes the result.
-func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (*Prepared, error) {
-	if o.Parts != nil {
-		l.Env.Parts = o.Parts
+func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (_ *Prepared, err error) {
+	if o.Parts == nil {
+		o.Parts = l.Env.Parts
 	}
+	var onNight []dataset.Note
+	if o.HasNights() {
+		if o, onNight, err = l.ofNight(ctx, j, o); err != nil {
+			return nil, err
+		}
+	}
+	l.Env.Parts = o.Parts
 	t, records, err := l.begin(ctx, j, o)
 	if err != nil {
 		return nil, err
+	}
+	if t.LacksStart() && l.Env.Peers == nil { // a node copies it from its peers
+		closeData(t)
+		return nil, StateError{errors.New("the run continues an earlier one, but its initial state is missing")}
 	}
 	notes, err := t.Notes()
 	// Building the model and loading its weights cannot be canceled, so ctx may have ended meanwhile.
@@ -64,7 +86,7 @@ func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (*Prepared, e
 		closeData(t)
 		return nil, DataError{Err: err}
 	}
-	notes = append(notes, o.NearbyNotes(t)...)
+	notes = slices.Concat(onNight, notes, o.NearbyNotes(t))
 	return &Prepared{o.Existing, t, records, notes}, nil
 }
 

@@ -150,5 +150,8 @@ func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, err
 
 // Accepts reports whether the directory is empty, or has a run that a task continues. Nodes reject any other directory.
 func (e Existing) Accepts(t *step.Task) bool {
-	return len(e.runs) == 0 || slices.ContainsFunc(e.runs, func(r checkpoint.Run) bool { return r.ID == t.Trajectory || t.Earlier(r.ID, r.Job) != nil })
+	continues := func(r checkpoint.Run) bool {
+		return r.ID == t.Trajectory || t.IsOtherNight(r.ID, r.Job) || t.Earlier(r.ID, r.Job) != nil
+	}
+	return len(e.runs) == 0 || slices.ContainsFunc(e.runs, continues)
 }

@@ -86,6 +86,9 @@ func (r *Run) Unfinished() string {
 	if err != nil || state.Next == step.Finish || state.Next == step.Done {
 		return r.Checkpoints.UnfinishedSearch
 	}
+	if state.PeriodStart != nil {
+		return fmt.Sprintf("this model is from an unfinished run, which has reached period %d", state.PeriodStart.Period+1)
+	}
 	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
 }
 

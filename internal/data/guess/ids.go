@@ -58,7 +58,10 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 	if err != nil {
 		return err
 	}
-	ids = append(ids, sure...)
+	if ids = append(ids, sure...); l.periods != nil {
+		l.embedAll(ids, integers)
+		return nil
+	}
 	for _, i := range named {
 		if i != group && l.isSubject(i) {
 			l.ignoreID(i, "it identifies subjects, which the model would memorize")
@@ -305,6 +308,11 @@ func (l *evidence) embed(ids, quantities []int) {
 		}
 	}
 	l.Categories = slices.DeleteFunc(l.Categories, func(name string) bool { return slices.Contains(l.IDs, name) })
+	if l.periods != nil {
+		l.IDBins = binsFor(roomToGrow * values)
+		l.note("Each value of %s gets an embedding, and so does each new value in a later period", diag.List(l.IDs))
+		return
+	}
 	l.IDBins = binsFor(values)
 	const text = "Each value of %s gets an embedding; the scores include IDs that are also in the training set"
 	l.note(text, diag.List(l.IDs))
@@ -321,15 +329,17 @@ func (l *evidence) distinctInTable(i int) int {
 	return int(float64(s.Distinct()) * fmath.Exp(exponent*fmath.Log(l.growth)))
 }
 
+// FewestBins is the size of the smallest table of IDs.
+const FewestBins = 1 << 12
+
 // binsFor returns the number of rows in the table for some number of distinct IDs. A small table has many rows for each
 // ID, so that few IDs share a row. In a large one, most IDs are too rare to be learned, so sharing costs little.
 func binsFor(values int) int {
 	const (
-		fewest    = 1 << 12
 		rowsPerID = 16
 		large     = 1 << 20
 	)
-	bins := fewest
+	bins := FewestBins
 	for bins < tabular.MaxIDBins && bins < max(min(rowsPerID*values, large), values/4) {
 		bins *= 2
 	}

@@ -18,6 +18,9 @@ const minTimes = 10 // times are fine-grained if none has more than the share of
 // guessTime selects a split by time if the rows are sorted by a date. It prefers a column with many times to one with a
 // few, such as the date of a partition.
 func (l *evidence) guessTime(ctx context.Context) error {
+	if l.periods != nil {
+		return nil
+	}
 	var fine, coarse, sorted string // the first column of each kind
 	for i, name := range l.Header {
 		s := &l.surveys[i]

@@ -49,6 +49,7 @@ type Task struct {
 	NumericIDs []string // those of them that may be quantities, and also stay numeric
 	IDBins     int      // the number of rows in that embedding
 	Log1p      []string // numeric features with a long tail; only in a table with IDs
+	HasManyIDs bool     // a table with periods has IDs, besides the categories that it treats as IDs
 
 	Trends []string            // features that hold times, as dates or numbers
 	Cycles map[string][]string // the cycles that each column of dates covers, if any
@@ -72,6 +73,8 @@ type evidence struct {
 	task        string // likewise
 	randomSplit bool   // likewise
 
+	periods []string // as in Known
+
 	growth   float64 // how many times as many rows as the records the whole table has; at least 1
 	isSample bool    // the records are a sample of a table that is read in place
 
@@ -94,6 +97,8 @@ type Known struct {
 
 	Rows        int  // of the whole table, if the records are only a sample of it
 	RandomSplit bool // the rows can be split neither by time nor by group
+
+	Periods []string // the columns by whose time the table is learned in periods, if it is
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
@@ -188,6 +193,7 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	if err := l.guessTimeFeatures(ctx); err != nil {
 		return err
 	}
+	l.dropTimeOfPeriods()
 	if err := l.groupPairs(ctx); err != nil {
 		return err
 	}
@@ -539,7 +545,7 @@ func (l *evidence) probableTarget() int {
 // of the type known.Input, they are the only features.
 func Table(ctx context.Context, t *source.Records, path string, known Known) (*Task, error) {
 	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task, randomSplit: known.RandomSplit}
-	l.isSample = known.Rows > 0
+	l.isSample, l.periods = known.Rows > 0, known.Periods
 	l.growth = max(1, float64(known.Rows)/float64(len(t.Train)))
 	if err := l.look(ctx); err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package parts
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -28,8 +27,13 @@ func (t *Table) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return t.bindFiles(ctx, files)
+}
+
+// bindFiles reads the footers of the parts, which have the given files, and sets the columns.
+func (t *Table) bindFiles(ctx context.Context, files []*source.File) error {
 	stored, needs := make([][]string, len(files)), t.options.Needs
-	err = t.readFooters(ctx, func(i int, f *footer) {
+	err := t.readFooters(ctx, func(i int, f *footer) {
 		stored[i] = source.Visible(f.Columns(), files[i].Schema)
 		needs = needs.Beyond(stored[i])
 		t.setPartition(&t.Parts[i], files[i], stored[i], source.Needs{}) // for the statistics
@@ -134,12 +138,10 @@ func (t *Table) join(layouts []*source.Layout) error {
 	return nil
 }
 
-// bindAgain takes the parts of Options.Bound, which must all be there.
+// bindAgain takes the parts of Options.Bound, which must all be there unless they have periods. Those of
+// a period that is already learned may be gone, so they are checked only when they are read.
 func (t *Table) bindAgain(ctx context.Context) error {
-	if err := json.Unmarshal(t.options.Bound, &t.Binding); err != nil {
-		return fmt.Errorf("the run's list of parts: %w", err)
-	}
-	if err := t.validate(); err != nil {
+	if err := decodeBinding(t.options.Bound, &t.Binding); err != nil {
 		return err
 	}
 	root, err := t.options.location().Root()
@@ -155,6 +157,12 @@ func (t *Table) bindAgain(ctx context.Context) error {
 		return err
 	}
 	t.store = root.Store
+	if t.Periods != nil {
+		for name, o := range found {
+			t.versions[name] = o.Version
+		}
+		return nil
+	}
 	isUnselected := func(name string) bool { return !t.maySelect((&source.File{Path: name}).Values()) }
 	t.Others = slices.DeleteFunc(others, isUnselected)
 	for i := range t.Parts {
@@ -174,12 +182,23 @@ func (t *Table) bindAgain(ctx context.Context) error {
 // requests is the number of requests at once, which hides the latency of a bucket.
 const requests = 16
 
-// readFooters completes the parts, and calls use with their footers in order. Bound parts are only checked.
+// readFooters is like eachFooter, and also notes what the footers say about the values.
 func (t *Table) readFooters(ctx context.Context, use func(part int, f *footer)) error {
+	return t.eachFooter(ctx, func(i int, f *footer) {
+		p := &t.Parts[i]
+		use(i, f)
+		t.noteBounds(p, f)
+		t.statistics.add(p, f, t.maySelect(p.Partition))
+		t.noteUnselected(p, f)
+	})
+}
+
+// eachFooter completes the parts, and calls use with their footers in order. Known parts are only checked.
+func (t *Table) eachFooter(ctx context.Context, use func(part int, f *footer)) error {
 	return parallel.Ahead(ctx, len(t.Parts), requests, func(i int) (*footer, error) {
 		return source.WithRetries(ctx, func() (*footer, error) {
 			f, err := t.footerOf(ctx, &t.Parts[i])
-			if err == nil && t.options.Bound == nil {
+			if err == nil && t.options.Bound == nil && t.Parts[i].Content == 0 {
 				t.Parts[i].Content, err = t.contentOf(ctx, &t.Parts[i], f)
 			}
 			return f, err
@@ -191,9 +210,6 @@ func (t *Table) readFooters(ctx context.Context, use func(part int, f *footer)) 
 			return fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
 		}
 		use(i, f)
-		t.noteBounds(p, f)
-		t.statistics.add(p, f, t.maySelect(p.Partition))
-		t.noteUnselected(p, f)
 		return nil
 	})
 }

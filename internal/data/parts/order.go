@@ -31,6 +31,9 @@ func (t *Table) noteBounds(p *Part, f *footer) {
 
 // Order returns the order of [Options.Target] in the training rows.
 func (t *Table) Order() supply.Order {
+	if t.Periods != nil { // the model follows a target that changes with time
+		return supply.Mixed
+	}
 	var lows, highs []string
 	for _, g := range t.trainingGroups() {
 		if s := t.bounds[g.part.Name][g.number]; s.known {

@@ -13,6 +13,11 @@ import (
 // they are only a few of those in the sample, at even distances.
 func (s *Set) representativeGroups() []bool {
 	const fewestGroups, usualRows = 4, 400_000
+	chosen := make([]bool, len(s.groups))
+	if s.Binding.Periods != nil { // the parts of earlier periods may be gone
+		chosen[len(chosen)-1] = true
+		return chosen
+	}
 	var sampled []int
 	rows := 0
 	for i, g := range s.groups {
@@ -24,7 +29,6 @@ func (s *Set) representativeGroups() []bool {
 	if n > fewestGroups && !numerics.AllSampledGroups.In(s.coding.Options.Numerics) {
 		n = min(n, max(fewestGroups, usualRows/(rows/n)))
 	}
-	chosen := make([]bool, len(s.groups))
 	for k := range n {
 		chosen[sampled[(2*k+1)*len(sampled)/(2*n)]] = true
 	}

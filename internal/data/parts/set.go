@@ -151,6 +151,7 @@ func (s *Set) layoutOf(c Config) supply.Layout {
 		Groups: len(s.groups), Order: c.Order, Unselected: c.Unselected,
 		DrawsValidation: c.Binding.Len(split.Validation) == 0,
 		Binding:         c.Bound, Digest: c.Binding.Fingerprint(), Spans: s.Spans(),
+		Periods: c.Binding.describePeriods(),
 	}
 	for _, p := range c.Binding.Parts {
 		l.Files = append(l.Files, p.Name)
@@ -475,9 +476,24 @@ func (s *Set) BytesFor(shards, all, window int) int64 {
 	for i, g := range s.groups {
 		largest, held = max(largest, g.rows), held+s.held[i]
 	}
-	rows := int64(s.Train.n)*int64(shards)/int64(all) + 2*int64(largest) // a range of shards begins and ends within groups
+	rowsOf := func(samples int) int64 { // a range of shards begins and ends within groups
+		return min(int64(samples), int64(samples)*int64(shards)/int64(all)+2*int64(largest))
+	}
+	rows := rowsOf(s.Train.n)
+	if s.layout.Periods != nil {
+		rows = 2 * rowsOf(s.longestPeriod()) // the current period, and the next
+	}
 	if window > 0 {
 		rows = min(rows, 2*int64(shards)*int64(max(window, largest))) // the current windows, and the next
 	}
 	return min(s.Bytes(), (rows+int64(held))*int64(s.recordSize))
+}
+
+// longestPeriod returns the rows of the longest period.
+func (s *Set) longestPeriod() (rows int) {
+	first := 0
+	for _, p := range s.layout.Periods.All {
+		rows, first = max(rows, p.End-first), p.End
+	}
+	return rows
 }

@@ -13,6 +13,8 @@
 //	table.go, bind.go       the parts to which a run is bound; taking them from the catalog
 //	download.go             reading their bytes, and noticing changes
 //	access.go               checking that a machine can read them, and waiting until it can
+//	time.go, periods.go     the time of a row group; cutting a table into periods
+//	nights.go, timeline.go  continuing with new periods; finding the periods for a first job
 //	statistics.go, where.go what their footers say about the values
 //	sample.go, choice.go    the rows from which the preprocessing is fitted; their row groups
 //	rows.go, batch.go       the splits, and the samples in them
@@ -28,6 +30,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -57,6 +60,8 @@ type Part struct {
 
 	// Sampled holds the digests of the row groups from which the preprocessing was fitted, by their number in the part.
 	Sampled map[int]record.Key `json:"sampled,omitempty"`
+
+	Times []Time `json:"times,omitempty"` // of each row group, if the table has periods
 }
 
 // A Binding lists the parts of a table. A run stores it, and reads no other parts.
@@ -65,6 +70,8 @@ type Binding struct {
 	Parts   []Part   `json:"parts"`
 
 	Filtered bool `json:"filtered,omitempty"` // where selects rows within the parts
+
+	Periods *Periods `json:"periods,omitempty"` // nil unless the table is learned in the order of time
 }
 
 // Fingerprint identifies the rows and their order. It does not depend on the names of the parts.
@@ -74,14 +81,28 @@ func (b *Binding) Fingerprint() [sha256.Size]byte {
 	for _, p := range b.Parts {
 		fmt.Fprintf(h, "%d %d %d %d %q %v\n", p.Size, p.Footer, p.Rows, p.Split, p.Partition, p.Sampled)
 	}
+	b.hashPeriods(h)
 	return [sha256.Size]byte(h.Sum(nil))
+}
+
+// hashPeriods adds the periods to a hash, if there are any.
+func (b *Binding) hashPeriods(h io.Writer) {
+	if b.Periods == nil {
+		return
+	}
+	fmt.Fprintf(h, "%v\n", *b.Periods)
+	for _, p := range b.Parts {
+		fmt.Fprintf(h, "%q %q %d\n", p.Name, p.Times, p.Content)
+	}
 }
 
 // Len returns the number of rows in the parts of a split.
 func (b *Binding) Len(s split.Split) (n int) {
 	for _, p := range b.Parts {
 		for i := 0; p.Split == s && i < len(p.Rows); i++ {
-			n += p.Rows[i]
+			if b.Periods == nil || b.Periods.has(p.Times[i]) {
+				n += p.Rows[i]
+			}
 		}
 	}
 	return n
@@ -93,6 +114,11 @@ func (b *Binding) validate() error {
 		isInvalid := func(rows int) bool { return rows < 0 || rows > maxGroupRows }
 		if !filepath.IsLocal(filepath.FromSlash(p.Name)) || slices.ContainsFunc(p.Rows, isInvalid) {
 			return fmt.Errorf("the list of parts is invalid at %q", p.Name)
+		}
+	}
+	if b.Periods != nil {
+		if err := b.Periods.validate(b.Parts); err != nil {
+			return err
 		}
 	}
 	if b.Len(split.Train) == 0 {
@@ -138,6 +164,9 @@ func (b *Binding) groups() (all []group) {
 			}
 		}
 	}
+	if b.Periods != nil {
+		return b.Periods.arrange(all)
+	}
 	return all
 }
 
@@ -151,6 +180,7 @@ type Options struct {
 	Needs      source.Needs                                // of a trained model
 	Filter     schema.Filter                               // selects the rows
 	Format     reader.Options
+	Cut        *Cut  // nil unless the table is cut into periods
 	Kept       *Kept // may be nil
 	Log        *slog.Logger
 	SampleRows int // for tests: replaces sampleRows, unless it is 0
@@ -174,6 +204,10 @@ type Table struct {
 	statistics statistics
 	unselected map[groupName]bool // by their bounds
 
+	// These are set if the parts were listed to cut them into periods.
+	stored map[string][]string // the columns of each part, by its name
+	fitted *Table              // see ForFit
+
 	mu      sync.Mutex
 	footers map[string]*footer // of some parts, by name
 }
@@ -181,13 +215,22 @@ type Table struct {
 // ErrNotParquet is wrapped by the error for a table that has other files.
 var ErrNotParquet = errors.New("only Parquet files are read in place")
 
+func newTable(o Options) *Table {
+	return &Table{
+		options: o, versions: map[string]string{}, bounds: map[string][]span{}, footers: map[string]*footer{},
+		unselected: map[groupName]bool{},
+	}
+}
+
 // Open lists the parts of a table, and reads their footers.
 func Open(ctx context.Context, o Options) (*Table, error) {
-	t := &Table{options: o, versions: map[string]string{}, bounds: map[string][]span{}, footers: map[string]*footer{}}
-	t.unselected = map[groupName]bool{}
-	bind := t.bindAgain
-	if o.Bound == nil {
-		bind = t.bind
+	t := newTable(o)
+	bind := t.bind
+	switch {
+	case o.Bound != nil:
+		bind = t.bindAgain
+	case o.Cut != nil:
+		bind = t.bindPeriods
 	}
 	if err := bind(ctx); err != nil {
 		return nil, err
@@ -220,5 +263,6 @@ func (t *Table) Version() [sha256.Size]byte {
 		fmt.Fprintf(h, "%q %d %q %d %q\n", p.Name, p.Footer, t.versions[p.Name], p.Split, p.Partition)
 	}
 	fmt.Fprintf(h, "%q\n", t.Columns)
+	t.hashPeriods(h)
 	return [sha256.Size]byte(h.Sum(nil))
 }

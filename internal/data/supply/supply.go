@@ -81,6 +81,8 @@ type Layout struct {
 	Order      Order   // of the target among the groups
 	Unselected float64 // the estimated share of the samples that are skipped because where does not select them
 
+	Periods *Periods // nil unless the data is learned in the order of time
+
 	DrawsValidation bool // the held-out samples are the job's validation.split, and not files of their own
 
 	Binding []byte            // opens the same data again, as dataset.Env.Parts

@@ -34,6 +34,9 @@ type Set struct {
 
 	TestSplit *float64 // the job field "test_split"
 
+	// Periods is nil unless the spec has periods. It returns the parts.Options of the table, given a dataset.Env.
+	Periods func(env any) (options any, err error)
+
 	// Fields returns the data section of a first job. published says that a published model provides the preprocessing.
 	Fields func(published bool) Fields
 }

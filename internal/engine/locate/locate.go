@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -137,7 +138,7 @@ func standalone(path string) (*Checkpoints, error) {
 type AmbiguousError struct{ error }
 
 // SelectRun reduces c to the checkpoints of a single run. Of runs that differ only in when they end, it keeps the one that got
-// furthest. Any other mix of runs is an AmbiguousError.
+// furthest, and of the nights of a job with periods, the last that has finished. Any other mix of runs is an AmbiguousError.
 func (c *Checkpoints) SelectRun() error {
 	var dirs []string // one per run
 	for _, e := range c.Entries {
@@ -150,12 +151,20 @@ func (c *Checkpoints) SelectRun() error {
 	if err != nil {
 		return err
 	}
+	if current := nights.Current(c.Store, runs); current != nil {
+		c.keepRun(*current)
+		return nil
+	}
 	if len(runs) == 0 || slices.ContainsFunc(runs[1:], func(r checkpoint.Run) bool { return !job.DiffersInEnd(runs[0].Job, r.Job) }) {
 		return AmbiguousError{fmt.Errorf("%s has checkpoints of %d runs: specify one of %s", c.Path, len(dirs), strings.Join(dirs, ", "))}
 	}
 	furthest := slices.MaxFunc(runs, func(a, b checkpoint.Run) int { return cmp.Compare(a.Newest.Transition, b.Newest.Transition) })
-	c.Entries = slices.DeleteFunc(c.Entries, func(e checkpoint.Entry) bool { return parent(e.Path) != parent(furthest.Newest.Path) })
+	c.keepRun(furthest)
 	return nil
+}
+
+func (c *Checkpoints) keepRun(r checkpoint.Run) {
+	c.Entries = slices.DeleteFunc(c.Entries, func(e checkpoint.Entry) bool { return parent(e.Path) != parent(r.Newest.Path) })
 }
 
 // parent is filepath.Dir without cleaning, which would alter a URL.

@@ -45,7 +45,7 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	useful := t.usefulWorkers(threads) // as in Resident; validation would fill further workers
 	if usual, _ := t.microbatchTokens(); f.microbatches > 0 && cacheBeside(useful) < cache {
 		// Threads that share a pass quantize each weight once.
-		useful = min(useful, (UpdateUnits(t, 0)*usual+fusedTokens-1)/fusedTokens)
+		useful = min(useful, (MostUnits(t)*usual+fusedTokens-1)/fusedTokens)
 	}
 	workers := int(max(1, min(int64(useful), room/worker)))
 	least, most := t.workspaceBytes(f)
@@ -124,7 +124,7 @@ func (t *Task) allotEvaluation(threads int, spare func(wanted int64) int64) (a a
 // usefulWorkers returns how many of the threads get units of work in an update. If the task can fuse, each gets at
 // least two units.
 func (t *Task) usefulWorkers(threads int) int {
-	units := UpdateUnits(t, 0)
+	units := MostUnits(t)
 	if t.fusion().microbatches > 0 {
 		units /= 2
 	}

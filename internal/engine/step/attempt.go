@@ -21,6 +21,8 @@ type Attempt struct {
 	NonfiniteRetries int     `json:"Rotation"` // retries because a result was not finite; the ranks' shares rotate with each
 	FaultRetries     int     `json:"Doubts"`   // retries because of a suspected hardware fault
 
+	ScoresPeriod bool `json:",omitempty"` // it is the evaluation with which a period begins
+
 	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents of the first attempt did not fit
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
@@ -87,6 +89,7 @@ func NextAttempt(t *Task, s *State) *Attempt {
 		}
 		a.setExponents(t, exponents{s.GradExps, s.TrainExps})
 	case Evaluate:
+		a.ScoresPeriod = t.HasPeriods()
 		if a.ValidatesBase() {
 			a.ScalarExps = t.baseExponents()
 		} else {
@@ -136,7 +139,7 @@ func Microbatches(t *Task, a *Attempt) int {
 	case Update:
 		return UpdateUnits(t, a.Step)
 	case Evaluate:
-		return t.EvalPlan.Microbatches()
+		return t.evalMicrobatches(a.Step)
 	}
 	return 0
 }

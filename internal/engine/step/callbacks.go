@@ -71,12 +71,14 @@ func (t *Task) observeStopping(p *stopping, history []report.Epoch) (best bool) 
 
 // endOrContinue decides whether the run ends with the last epoch of the history.
 func (t *Task) endOrContinue(s *State) {
-	last := len(s.History) >= t.Job.Epochs
+	last := len(s.History) >= t.Epochs()
 	if !last && s.Stopping.exhausted(t.Job.EarlyStopping) {
 		s.Stopping.Stopped = len(s.History)
 		last = true
 	}
 	switch {
+	case !last && t.HasPeriods():
+		s.Next = Evaluate
 	case !last:
 		s.Next = Update
 	case s.SavedEpoch() != len(s.History):
@@ -138,7 +140,7 @@ func improves(value, best report.Number, first bool, minDelta float64, maximize 
 
 // rate returns the learning rate of a step: that of the schedule, with the reductions so far.
 func (t *Task) rate(s *State, step uint64) float64 {
-	return t.reducedRate(s, t.Optimizer.LR(step, t.StepsPerEpoch()))
+	return t.reducedRate(s, t.RateOf(t.Optimizer, step))
 }
 
 // reducedRate applies the reductions of reduce_on_plateau to the learning rate of a schedule.

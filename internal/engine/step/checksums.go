@@ -71,9 +71,9 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	return uint64(crc) | uint64(small)<<32
 }
 
-// AuditSum returns a checksum of the optimizer state, the best weights and the history. It is never 0.
+// AuditSum returns a checksum of the optimizer state, the other vectors and the history. It is never 0.
 func AuditSum(s *State, parallel ParallelFor) uint64 {
-	crc := Checksum(parallel, append(s.slots[:len(s.slots):len(s.slots)], s.best))
+	crc := Checksum(parallel, append(slices.Concat(s.slots, s.periodStart), s.best))
 	return uint64(crc) | uint64(s.historyChecksum(0)|1)<<32
 }
 
@@ -89,7 +89,7 @@ func (s *State) historyChecksum(crc uint32) uint32 {
 			crc = crc32.Update(crc, castagnoli, tensors.Bytes(row))
 		}
 	}
-	return crc
+	return s.periodsChecksum(crc)
 }
 
 // FastDigest returns a digest of a state whose checksums are known. All nodes wait for it when

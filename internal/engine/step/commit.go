@@ -20,9 +20,12 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 	case Update:
 		t.update(s, a, vd, mean, parallel)
 	case Evaluate:
-		if a.ValidatesBase() {
+		switch {
+		case t.HasPeriods():
+			t.beginPeriod(s, a, vd, parallel)
+		case a.ValidatesBase():
 			t.commitBase(s, a, vd)
-		} else {
+		default:
 			t.endEvaluation(s, a, vd)
 		}
 	case Restore:
@@ -46,7 +49,7 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel
 	}
 	s.Samples += vd.Count
 	s.Step += steps
-	if s.Step%t.StepsPerEpoch() == 0 {
+	if t.EndsEpoch(s.Step) {
 		t.endEpochs(s)
 	}
 }
@@ -54,10 +57,15 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel
 // endEpochs adds the epoch that has ended to the history, and any that ended within the same round.
 func (t *Task) endEpochs(s *State) {
 	means, steps := EpochMeans(t, s), t.StepsPerEpoch()
-	for end := uint64(len(s.History)+1) * steps; end <= s.Step; end += steps {
+	for isLast := false; !isLast; {
+		end := t.EpochEnd(len(s.History) + 1)
+		isLast = end == s.Step
 		e := report.Epoch{Epoch: len(s.History) + 1, Step: end, Samples: s.Samples, LR: report.Number(t.rate(s, end-1)), Train: means, WithinRound: end < s.Step}
 		if e.WithinRound {
 			e.Samples = t.plannedCount(end-steps, steps)
+		}
+		if t.HasPeriods() {
+			e.Validation = s.Periods[len(s.Periods)-1].Scores
 		}
 		s.Samples -= e.Samples
 		s.History = append(s.History, e)

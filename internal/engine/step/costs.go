@@ -47,9 +47,9 @@ func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 	if a.Alone || !t.hasCosts(a.Kind) || a.Step+1 >= t.TotalSteps() {
 		return costs{}
 	}
-	n, samples := UpdateUnits(t, a.Step+1), max(1, t.Plan.Count(0)/UpdateUnits(t, 0))
+	n, samples := UpdateUnits(t, a.Step+1), max(1, t.Plan.Count(0)/MostUnits(t))
 	if w.costs.values == nil {
-		w.costs.values = make([]uint16, UpdateUnits(t, 0))
+		w.costs.values = make([]uint16, MostUnits(t))
 	}
 	c := costs{min(r.Lo, n), w.costs.values[:0]}
 	for unit := r.Lo; unit < min(r.Hi, n); unit++ {
@@ -120,7 +120,7 @@ func (t *Task) costsLen(k Kind) int {
 	if !t.hasCosts(k) {
 		return 0
 	}
-	return 8 + 2*UpdateUnits(t, 0)
+	return 8 + 2*MostUnits(t)
 }
 
 func (c costs) append(b []byte) []byte {

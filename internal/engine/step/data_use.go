@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
 // DataUse says which data a run uses. It is constant, and stored beside the Meta of every checkpoint. A node that gets the initial state
@@ -17,6 +18,8 @@ type DataUse struct {
 	LeftOut []byte `json:"left_out,omitempty"`
 	// Parts is the binding of the data, if it has one: see supply.Layout.
 	Parts json.RawMessage `json:"parts,omitempty"`
+	// Night places a run among those of its job, if that has periods.
+	Night supply.Night `json:"night,omitzero"`
 }
 
 // storedMeta is the content of meta.json.
@@ -38,7 +41,15 @@ func (t *Task) DataUse() DataUse {
 	if numerics.UntrackedData.In(t.Job.Numerics) {
 		return DataUse{}
 	}
-	return DataUse{hex.EncodeToString(t.dataFingerprint[:]), t.leftOut, t.Supply.Binding}
+	return DataUse{hex.EncodeToString(t.dataFingerprint[:]), t.leftOut, t.Supply.Binding, t.Night()}
+}
+
+// Night returns the place of a task with periods among the runs of its job, and otherwise the zero value.
+func (t *Task) Night() supply.Night {
+	if t.Supply.Periods == nil {
+		return supply.Night{}
+	}
+	return t.Supply.Periods.Night
 }
 
 // adoptLeftOut leaves out the validation samples that the initial state names, if it has the same data.

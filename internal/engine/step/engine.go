@@ -94,7 +94,7 @@ func NewNodeEngine(t *Task, threads, nodes int, observers int64) *Engine {
 }
 
 func newEngine(t *Task, threads int, a allotment) *Engine {
-	e := &Engine{task: t, threads: threads, note: a.note, grad: exact.NewSum(t.windows, UpdateUnits(t, 0))}
+	e := &Engine{task: t, threads: threads, note: a.note, grad: exact.NewSum(t.windows, MostUnits(t))}
 	if !a.noGradients {
 		e.rows = newRowSums(t)
 	}

@@ -26,7 +26,7 @@ type EpochState struct {
 func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochState {
 	state := EpochState{Epoch: e, Task: t, gradient: gradient}
 	if s != nil {
-		state.params, state.last = s.params, s.Next != Update
+		state.params, state.last = s.params, s.Next != Update && s.Next != Evaluate
 	}
 	if s != nil && s.Next == Restore {
 		state.best, state.bestEpoch = s.best, s.SavedEpoch()
@@ -112,7 +112,7 @@ type EpochGradient struct {
 
 // Keep copies the mean gradient of a successful attempt if it is the last step of an epoch. Call it before Commit, which overwrites mean.
 func (g *EpochGradient) Keep(t *Task, a *Attempt, skipped bool, mean []float32, parallel ParallelFor) {
-	if _, inRounds := t.scheme.(*rounds); g == nil || g.Off || inRounds || a.Kind != Update || (a.Step+1)%t.StepsPerEpoch() != 0 {
+	if _, inRounds := t.scheme.(*rounds); g == nil || g.Off || inRounds || a.Kind != Update || !t.EndsEpoch(a.Step+1) {
 		return
 	}
 	g.step, g.mean = a.Step+1, nil
@@ -140,7 +140,7 @@ func EpochComplete(t *Task, s *State, k Kind) *report.Epoch {
 
 // CompleteEpochs returns the epochs that have ended and, if the task has validation samples, were evaluated.
 func CompleteEpochs(s *State) []report.Epoch {
-	if s.Next == Evaluate && s.Step > 0 {
+	if s.Next == Evaluate && s.Step > 0 && s.PeriodStart == nil {
 		return s.History[:len(s.History)-1-len(EpochsWithin(s.History))]
 	}
 	return s.History

@@ -46,6 +46,9 @@ func (t *Task) EvaluateWithProgress(ctx context.Context, params []float32, data 
 // evaluateFirst evaluates the first n samples. It raises exps until they fit.
 func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset.Dataset, n int, exps []int16, progress func(done, total int)) (*Evaluation, error) {
 	e := t.withoutBackbone()
+	if t.HasPeriods() { // data takes their place
+		e.Plan = shard.Plan{N: t.Plan.N, Global: t.Plan.Global, Micro: t.Plan.Micro, Shards: t.Plan.Shards}
+	}
 	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: n, Micro: t.Plan.Micro}
 	threads := runtime.GOMAXPROCS(0)
 	workers := min(threads, e.EvalPlan.Microbatches())

@@ -24,7 +24,7 @@ func (t *Task) fusion() fusion {
 	if !t.Trained.Fuses() || !t.unitsAreMicrobatches() {
 		return fusion{}
 	}
-	return t.fusionOf(UpdateUnits(t, 0))
+	return t.fusionOf(MostUnits(t))
 }
 
 // evaluationFusion is like fusion for an engine that only evaluates. Without gradients, any language model can fuse.
@@ -117,7 +117,7 @@ func (w *worker) flush(params []float32) (done int, err error) {
 	w.meter.fused.Store(int64(len(units) - 1))
 	defer w.meter.fused.Store(0)
 	w.join(w.slots[:len(units)])
-	w.ws.Forward(params, &p.batch, nn.Key{Seed: w.task.Job.Seed, Step: a.Step}, a.Kind == Update)
+	w.ws.Forward(params, &p.batch, nn.Key{Seed: w.task.Job.Seed, Step: w.task.stepKey(a.Step)}, a.Kind == Update)
 	if a.Kind == Update {
 		end := len(params)
 		w.ws.BackwardFused(params, p.grads, func(lo, _ int) {

@@ -71,7 +71,7 @@ func (a *Attempt) guessedTooLarge(t *Task, vd *Verdict) bool {
 	}
 	for i, e := range a.unguessed.grad {
 		if e == exact.MinExponent && vd.grad[i] != exact.None {
-			return coarse(slices.Max(vd.grad), UpdateUnits(t, 0))
+			return coarse(slices.Max(vd.grad), MostUnits(t))
 		}
 	}
 	return false

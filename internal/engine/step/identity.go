@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -24,6 +25,8 @@ type Identity struct {
 	Origin   Origin          `json:",omitempty"` // of the initial state; empty from a release that can't adopt a fork
 
 	Parts [32]byte `json:",omitzero"` // identifies the files that the run is bound to, if any
+
+	Night supply.Night `json:",omitzero"` // of a job with periods
 }
 
 // Identity returns the inputs of the task's run fingerprint.
@@ -31,6 +34,7 @@ func (t *Task) Identity() Identity {
 	return Identity{
 		Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Outline: dataset.OutlineOf(t.AllData),
 		Meaning: sha256.Sum256(t.preprocessing), Start: t.startDigest, Origin: t.origin(), Parts: t.Supply.Digest,
+		Night: t.Night(),
 	}
 }
 
@@ -64,6 +68,9 @@ func (t *Task) origin() Origin {
 	}
 	return initialized
 }
+
+// IsForked reports whether the run starts from a checkpoint.
+func (id Identity) IsForked() bool { return id.Origin == forked }
 
 // MayAdopt reports whether this run, if it has not started yet, may adopt the initial state of fork. That must be a forked run, and this
 // one must differ from it only in not being forked. A fork keeps the preprocessing of its checkpoint, so data that was preprocessed

@@ -164,10 +164,15 @@ func (j *judge) checkSamples(ranges []shard.Range) error {
 
 func (j *judge) plannedSamples() (count, idSum uint64) {
 	t, a := j.task, j.attempt
-	if a.Kind == Evaluate {
+	var steps uint64
+	switch {
+	case a.Kind != Evaluate:
+		steps = UpdateSteps(t, a.Step)
+	case t.HasPeriods():
+		steps = uint64(t.scoredSteps(a.Step))
+	default:
 		return uint64(t.EvalPlan.N), t.EvalPlan.IDSum(t.Validation.ID)
 	}
-	steps := UpdateSteps(t, a.Step)
 	for i := range steps {
 		idSum += t.Plan.IDSum(a.Step+i, t.Train.ID)
 	}

@@ -99,6 +99,8 @@ func (t *Task) hasMicrobatch(mb microbatch) bool {
 		return contains(shard.Range{Hi: t.Plan.Microbatches(mb.step)}, mb.index)
 	case mb.kind == Evaluate && t.Validation != nil:
 		return contains(shard.Range{Hi: t.EvalPlan.Microbatches()}, mb.index)
+	case mb.kind == Evaluate && t.HasPeriods():
+		return mb.step == t.Plan.PeriodOf(mb.step).First && contains(shard.Range{Hi: t.evalMicrobatches(mb.step)}, mb.index)
 	}
 	return false
 }

@@ -106,7 +106,7 @@ func TestOnlyTheLoansOfTheLastStepAreKept(t *testing.T) {
 func TestANodeLendsOnlyMicrobatchesOfItsShards(t *testing.T) {
 	task := changedTask(t, testjobs.Stopping, withShards)
 	own := shard.Range{Lo: 1, Hi: 3}
-	evaluated := EvaluationShare(task, own)
+	evaluated := EvaluationShare(task, 0, own)
 	for kind, lent := range map[Kind]shard.Range{Update: own, Evaluate: evaluated} {
 		for _, index := range []int{lent.Lo - 1, lent.Lo, lent.Hi - 1, lent.Hi} {
 			_, err := task.Lend(t.Context(), own, LoanRequest{kind, 0, index})

@@ -17,7 +17,8 @@ const LargeState = 192 << 20
 // Memory is the memory that training allocates on a node, in bytes, excluding the dataset and the program itself. For P parameters in the
 // state and an optimizer with k state vectors:
 //
-//	State   4·P·(1+k)   parameters and optimizer state, plus 4·P for the best weights if the job restores them
+//	State   4·P·(1+k)   parameters and optimizer state, plus 4·P for the best weights if the job restores them;
+//	                    twice as much with periods
 //	Start   4·P         initial parameters, except random ones of a large state; the optimizer state that a fork inherits; 2 or 4 bytes for
 //	                    each frozen parameter outside the state; with a frozen backbone, up to 1 GiB of cached features
 //	Copy    as State    for checkpoints and rollbacks; 0 for a large state, one of more than 192 MiB
@@ -42,7 +43,11 @@ func (t *Task) StateBytes() int64 {
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		vectors++
 	}
-	return 4*int64(t.Trained.NumParams())*vectors + t.slotBytes()
+	size := 4*int64(t.Trained.NumParams())*vectors + t.slotBytes()
+	if t.HasPeriods() {
+		return 2 * size
+	}
+	return size
 }
 
 // slotBytes returns the size of the optimizer state.
@@ -181,7 +186,7 @@ func (t *Task) resident(nodes int, workers int64) int64 {
 
 // besideWorkers returns the peak memory of a process before it has workers, and that beside its workers.
 func (t *Task) besideWorkers(nodes int) (loading, training int64) {
-	m, units, sum := t.Memory(), UpdateUnits(t, 0), int64(SumLen(t))
+	m, units, sum := t.Memory(), MostUnits(t), int64(SumLen(t))
 	loading = 2*m.State + m.Start // a checkpoint, or the state of another node, beside the own
 	switch {
 	case nodes > 1:
@@ -233,7 +238,7 @@ func (t *Task) sumsInFloat32() bool {
 		terms := t.Plan.Microbatches(step)
 		return terms == 1 || terms == 2 && bits.OnesCount(uint(t.expectedCount(step))) == 1
 	}
-	return direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
+	return !t.HasPeriods() && direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
 }
 
 // CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.

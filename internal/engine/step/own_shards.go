@@ -29,9 +29,9 @@ func UpdateShare(t *Task, step uint64, units shard.Range) shard.Range {
 	return clip(units, UpdateUnits(t, step))
 }
 
-// EvaluationShare returns the validation microbatches that are in proportion to some shards.
-func EvaluationShare(t *Task, shards shard.Range) shard.Range {
-	all, microbatches := int64(t.Plan.MaxMicrobatches()), int64(t.EvalPlan.Microbatches())
+// EvaluationShare returns the microbatches of the evaluation at a step that are in proportion to some shards.
+func EvaluationShare(t *Task, step uint64, shards shard.Range) shard.Range {
+	all, microbatches := int64(t.Plan.MaxMicrobatches()), int64(t.evalMicrobatches(step))
 	start := func(k int) int { return int((int64(k)*microbatches + all - 1) / all) }
 	return shard.Range{Lo: start(shards.Lo), Hi: start(shards.Hi)}
 }
@@ -44,7 +44,7 @@ func (t *Task) shardOf(mb microbatch) int {
 	if mb.kind == Update {
 		return mb.index
 	}
-	return int(int64(mb.index) * int64(t.Plan.MaxMicrobatches()) / int64(t.EvalPlan.Microbatches()))
+	return int(int64(mb.index) * int64(t.Plan.MaxMicrobatches()) / int64(t.evalMicrobatches(mb.step)))
 }
 
 // dataWait records how a worker waits for samples in a task with shards.
@@ -104,6 +104,9 @@ func (e *Engine) AwaitedShard() string {
 
 // DescribeShard names a shard for users.
 func (t *Task) DescribeShard(k int) string {
+	if t.HasPeriods() {
+		return fmt.Sprintf("shard %d of the current period of %s", k, diag.DataName(t.Train.Info().Name))
+	}
 	lo, hi := t.Plan.Shard(k)
 	return fmt.Sprintf("shard %d of %s (samples %d to %d)", k, diag.DataName(t.Train.Info().Name), lo, hi-1)
 }

@@ -135,8 +135,14 @@ func RowGroupsOf(snap *checkpoint.Snapshot) []uint64 {
 
 // expectedCount returns the number by which the summed gradient of a step is divided. It must be known before the
 // samples are read, so it leaves out the estimated share of those that the job does not select.
+//
+// The last step of a period counts as a full one. Otherwise its few samples would weigh most in the final model.
 func (t *Task) expectedCount(step uint64) int {
-	return max(1, int(math.Round(float64(t.Plan.Count(step))*(1-t.Supply.Unselected))))
+	count := t.Plan.Count(step)
+	if t.HasPeriods() {
+		count = t.Plan.Global
+	}
+	return max(1, int(math.Round(float64(count)*(1-t.Supply.Unselected))))
 }
 
 // loadBatch makes the planned samples readable, and notes the digests of their groups.
@@ -152,14 +158,14 @@ func (s *samples) loadBatch() error {
 // readAhead begins to load the current window of the shard of a microbatch. Once that is loaded, it begins to load the
 // next one, which would otherwise delay the current windows of the other shards.
 func (t *Task) readAhead(mb microbatch) {
-	if mb.kind != Update || t.Supply.Groups == 0 || !t.Sharded() || t.Plan.Shards.Window == 0 {
+	if mb.kind != Update || t.Supply.Groups == 0 || !t.Sharded() || t.Plan.Shards.Window == 0 && !t.HasPeriods() {
 		return
 	}
 	current, next := t.Plan.Upcoming(mb.step, mb.index)
-	lastStep := t.TotalSteps() - 1
-	last, _ := t.Plan.Upcoming(lastStep, mb.index)
-	if t.Plan.Epoch(mb.step) == t.Plan.Epoch(lastStep) && last[0] == current[0] { // the run ends in this window
-		next = nil
+	if lastStep := t.TotalSteps() - 1; !t.HasPeriods() && t.Plan.Epoch(mb.step) == t.Plan.Epoch(lastStep) {
+		if last, _ := t.Plan.Upcoming(lastStep, mb.index); last[0] == current[0] { // the run ends in this window
+			next = nil
+		}
 	}
 	for _, r := range current {
 		if !t.Supply.ReadAhead(r.Lo, r.Hi) {

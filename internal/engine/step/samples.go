@@ -108,7 +108,7 @@ func (s *samples) plan(mb microbatch) {
 		return
 	}
 	s.planned, s.source = mb, s.validation
-	if mb.kind == Update {
+	if mb.kind == Update || s.task.HasPeriods() {
 		s.source = s.train
 	}
 	_, s.indices = s.task.samplesOf(mb, s.indices)
@@ -256,6 +256,9 @@ func (s *samples) loadUncached(mb microbatch) error {
 func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
 	if mb.kind == Update {
 		return t.Train, t.Plan.Samples(mb.step, mb.index, list)
+	}
+	if t.HasPeriods() {
+		return t.Train, t.scoredSamples(mb, list)
 	}
 	lo, hi := t.EvalPlan.Range(mb.index)
 	list = list[:0]

@@ -20,7 +20,7 @@ import (
 type scheme interface {
 	// steps returns the number of steps of the update that starts at step first.
 	steps(t *Task, first uint64) int
-	// units returns the number of units of that update. No update has more than the first of the run.
+	// units returns the number of units of that update. No update has more than MostUnits.
 	units(t *Task, first uint64) int
 	// share returns the microbatches of a step that belong to a unit. After the first step of a round, a deal may exchange them.
 	share(t *Task, step uint64, unit int) shard.Range
@@ -73,6 +73,14 @@ func UpdateSteps(t *Task, first uint64) uint64 { return uint64(t.scheme.steps(t,
 
 // UpdateUnits returns the number of units of work of the update that starts at step first.
 func UpdateUnits(t *Task, first uint64) int { return t.scheme.units(t, first) }
+
+// MostUnits returns the number of units of work of a full update.
+func MostUnits(t *Task) int {
+	if t.HasPeriods() && t.Job.Sync == nil { // a night may have fewer samples than a batch
+		return t.Plan.MaxMicrobatches()
+	}
+	return UpdateUnits(t, 0)
+}
 
 // SumLen returns the number of elements that an update sums over its units: one for each parameter outside the
 // sparse tables, and in rounds a few more.

@@ -87,7 +87,7 @@ func slotTensor(slot string, of nn.Tensor, values []float32) checkpoint.Tensor {
 }
 
 func (t *Task) stateTensors(s *State) []checkpoint.Tensor {
-	all := t.slotTensors(s)
+	all := append(t.slotTensors(s), t.periodStartTensors(s)...)
 	if s.best != nil {
 		prefix := "best/"
 		if t.keepsLast() && s.restored() {

@@ -30,6 +30,8 @@ type State struct {
 	slots  [][]float32 // the optimizer state: denseSlots vectors for params[:dense], then those for params[dense:]
 	best   []float32   // params of the best epoch, see Task.restore; nil if there is none yet, or the job needs none
 
+	periodStart [][]float32 // params and slots as they were at Meta.PeriodStart; nil without that
+
 	dense      int          // the number of parameters outside the sparse tables
 	denseSlots int          // see slots
 	tables     []stateTable // the sparse tables
@@ -67,6 +69,10 @@ type Meta struct {
 	// RowGroups holds the digest of each row group of a table that is read in place, or 0 if no step has read it. Its
 	// elements are never modified: see row_groups.go.
 	RowGroups []uint64 `json:"row_groups,omitempty"`
+
+	// Periods holds the scores of the latest periods, also those of earlier nights. Its elements are never modified.
+	Periods     []report.Period `json:"periods,omitempty"`
+	PeriodStart *PeriodStart    `json:"period_start,omitempty"` // nil before the first period is scored
 }
 
 // SavedEpoch returns the epoch whose weights the run keeps if it ends now. 0 means the initial weights.
@@ -107,13 +113,19 @@ func (s *State) allocate(t *Task) {
 
 // clearSlots replaces the optimizer state by new vectors of zeros, which use no memory until they are written.
 func (s *State) clearSlots(t *Task) {
-	s.slots, s.tables = nil, nil
+	s.slots = nil
 	for range s.denseSlots {
 		s.slots = append(s.slots, pages.Float32s(s.dense))
 	}
 	for range t.tableSlots() {
 		s.slots = append(s.slots, pages.Float32s(len(s.params)-s.dense))
 	}
+	s.findTables(t)
+}
+
+// findTables sets the tables to their parts of the vectors.
+func (s *State) findTables(t *Task) {
+	s.tables = nil
 	for _, x := range t.tables() {
 		table := stateTable{name: x.Name, width: x.Shape[1], params: s.params[x.Off:][:x.Len]}
 		for _, slot := range s.slots[s.denseSlots:] {
@@ -138,10 +150,11 @@ func StateFor(t *Task, m Meta) *State {
 	return s
 }
 
-// setMeta sets the metadata, and allocates or drops the best weights accordingly. The caller then fills the vectors.
+// setMeta sets the metadata, and allocates or drops the optional vectors accordingly. The caller then fills the vectors.
 func (s *State) setMeta(m Meta) {
 	s.Meta = m
 	s.forgetChecksums()
+	s.allocatePeriodStart()
 	if !s.HasBest {
 		s.best = nil
 	} else if s.best == nil {
@@ -166,7 +179,7 @@ func CopyState(dst, src *State, parallel ParallelFor) {
 // EpochEnded returns the epoch that the last state change has ended or evaluated, nil if it
 // did neither. k is that change's kind, s the state after it.
 func EpochEnded(s *State, k Kind) *report.Epoch {
-	if n := len(s.History); n > 0 && (k == Evaluate || k == Update && s.Step == s.History[n-1].Step) {
+	if n := len(s.History); n > 0 && (k == Evaluate && s.PeriodStart == nil || k == Update && s.Step == s.History[n-1].Step) {
 		e := s.History[n-1]
 		return &e
 	}
@@ -185,18 +198,18 @@ func EpochsWithin(history []report.Epoch) []report.Epoch {
 
 // Progress returns the current epoch (1-based) and the total number of steps, which is smaller than planned after early stopping.
 func Progress(t *Task, s *State) (epoch int, steps uint64) {
-	switch s.Next {
-	case Update:
+	switch {
+	case s.Next == Update, s.Next == Evaluate && t.HasPeriods():
 		return len(s.History) + 1, t.TotalSteps()
-	case Evaluate:
+	case s.Next == Evaluate:
 		return max(1, len(s.History)), t.TotalSteps()
 	}
 	return len(s.History), s.Step
 }
 
-// Vectors lists the vectors of a state, not copies: parameters, optimizer state, and the best weights if there are any.
+// Vectors lists the vectors of a state, not copies: parameters, optimizer state, and any best weights or start of a period.
 func Vectors(s *State) [][]float32 {
-	all := append([][]float32{s.params}, s.slots...)
+	all := append(s.learned(), s.periodStart...)
 	if s.best != nil {
 		all = append(all, s.best)
 	}

@@ -32,7 +32,7 @@ func gatherRows(dst, table []float32, indices []uint32, width int) []float32 {
 func (t *Task) updateTables(s *State, means [][]rowsum.Rows, parallel ParallelFor) {
 	for i, parts := range means {
 		table, optimizer := &s.tables[i], t.TableOptimizers[i]
-		rate := t.reducedRate(s, optimizer.LR(s.Step, t.StepsPerEpoch()))
+		rate := t.reducedRate(s, t.RateOf(optimizer, s.Step))
 		table.ensureChecksums(parallel)
 		rule := func(params, grads []float32, slots [][]float32) {
 			optimizer.UpdateRows(rate, params, grads, slots, s.Inherited+s.Step)

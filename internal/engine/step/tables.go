@@ -54,7 +54,7 @@ func newRowSums(t *Task) *RowSums {
 	}
 	r := &RowSums{task: t}
 	for _, table := range t.tables() {
-		r.sums = append(r.sums, rowsum.New(table.Shape[0], table.Shape[1], UpdateUnits(t, 0)))
+		r.sums = append(r.sums, rowsum.New(table.Shape[0], table.Shape[1], MostUnits(t)))
 	}
 	return r
 }

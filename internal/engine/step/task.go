@@ -26,6 +26,7 @@ type Task struct {
 	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
 	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
+	earlierSteps    uint64               // of the nights before this one: see stepKey
 	surveyed        survey               // the result of surveyLengths, if planLength needs it
 	scheme          scheme               // how updates are computed
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
@@ -102,6 +103,11 @@ func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, e
 	}
 	if err := t.initStart(fill); err != nil {
 		return nil, err
+	}
+	if t.HasPeriods() {
+		if err := t.beginNight(t.start); err != nil {
+			return nil, err
+		}
 	}
 	t.identify()
 	if t.redrawsStart() {

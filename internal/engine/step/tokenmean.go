@@ -30,7 +30,7 @@ func (m *weightMean) normalize(t *Task, mb microbatch, weights []float32) {
 func (m *weightMean) compute(t *Task, mb microbatch) float64 {
 	n := t.Plan.Microbatches(mb.step)
 	if mb.kind == Evaluate {
-		n = t.EvalPlan.Microbatches()
+		n = t.evalMicrobatches(mb.step)
 	}
 	var sum, samples float64
 	for ; mb.index < n; mb.index++ {

@@ -151,12 +151,12 @@ const ofMean = -1
 
 // noise returns the random stream that quantizes a virtual worker's contribution to the update that starts at step.
 func (t *Task) noise(step uint64, unit int) rng.Stream {
-	return rng.New(t.Job.Seed, rng.Quantize, step, uint64(unit+1), 0)
+	return rng.New(t.Job.Seed, rng.Quantize, t.stepKey(step), uint64(unit+1), 0)
 }
 
 // tableNoise is noise for one of the sparse tables.
 func (t *Task) tableNoise(step uint64, unit, table int) rng.Stream {
-	return rng.New(t.Job.Seed, rng.Quantize, step, uint64(unit+1), uint64(table+1))
+	return rng.New(t.Job.Seed, rng.Quantize, t.stepKey(step), uint64(unit+1), uint64(table+1))
 }
 
 // quantize quantizes the elements of a summed vector that belong to weights. x holds the elements from lo on, and may split a block of

@@ -39,7 +39,7 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 // keeps its head. A new head is recognized by its values, which are those that the seed draws, so the answer is the same for a task that
 // was rebuilt from the stored initial state. It is false as long as the task [Task.LacksWeights].
 func (t *Task) StartsTrained() bool {
-	if t.from == nil {
+	if t.from == nil || t.HasPeriods() { // the scores of a period need no base
 		return false
 	}
 	if t.Job.Weights == nil || t.Job.Pretrained != nil && t.PredictsTokens() { // nothing is drawn, and the head may be large

@@ -212,7 +212,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	train, loaded := mb.kind == Update, w.backboneClock()
 	w.sparse = w.sparse[:0]
-	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: mb.step}, train)
+	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: w.task.stepKey(mb.step)}, train)
 	if train {
 		w.ws.BackwardInParts(params, w.grads, bands, ready)
 	}

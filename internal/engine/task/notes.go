@@ -47,6 +47,9 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 
 func (t *Task) partSizes() string {
 	s := fmt.Sprintf("data: %s, %d training samples", diag.DataName(t.Train.Info().Name), t.Train.Len())
+	if t.HasPeriods() {
+		s += t.describePeriods()
+	}
 	if t.Validation != nil {
 		s += fmt.Sprintf(", %d validation samples", t.Validation.Len())
 	}

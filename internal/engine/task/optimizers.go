@@ -70,6 +70,9 @@ func (t *Task) setOptimizers() {
 	j := t.Job
 	build := func(spec optim.Spec, windows []optim.Window) optim.Optimizer {
 		o := optim.OfVersion(numerics.Of(j.Numerics), spec, windows, j.ClipNorm)
+		if t.HasPeriods() { // see RateOf
+			return o
+		}
 		return o.ForRun(t.TotalSteps(), t.StepsPerEpoch())
 	}
 	t.Optimizer, t.TableOptimizers = build(j.Optimizer.(optim.Spec), OptimizerWindows(t.Trained)), nil

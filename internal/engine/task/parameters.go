@@ -31,7 +31,7 @@ func (t *Task) splitModel(spec nn.Spec) error {
 		return nil
 	}
 	spec.HoldFrozen = t.holdsFrozen()
-	if t.Augmenter == nil && !dataset.Varies(t.Train) {
+	if t.Augmenter == nil && !dataset.Varies(t.Train) && !t.HasPeriods() {
 		model, rest, err := nn.Split(spec, t.Train.Info().Input, t.target())
 		if err != nil {
 			return err

@@ -211,6 +211,9 @@ func (t *Task) buildModel() error {
 	if t.Validation != nil {
 		t.EvalPlan = shard.EvalPlan{N: t.Validation.Len(), Micro: t.Plan.Micro}
 	}
+	if err := t.planPeriods(); err != nil {
+		return err
+	}
 	if err := t.splitModel(spec); err != nil {
 		return fmt.Errorf("model: %w", err)
 	}
@@ -286,7 +289,7 @@ func checkPadding(model *nn.Model, p *dataset.Preprocess) error {
 }
 
 // StepsPerEpoch returns the number of optimizer steps in an epoch: the job's steps_per_epoch, or by default one pass over the training
-// set. An epoch of the Plan is always one pass.
+// set. An epoch of the Plan is always one pass. With periods, it returns the steps of all of them.
 func (t *Task) StepsPerEpoch() uint64 {
 	return uint64(cmp.Or(t.Job.StepsPerEpoch, t.Plan.StepsPerEpoch()))
 }

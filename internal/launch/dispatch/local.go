@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -119,6 +120,17 @@ func (l *local) load(ctx context.Context) error {
 	return l.dir.RememberJob(l.jobFile)
 }
 
+// pruneNights removes the checkpoints of earlier nights that the fetched one makes obsolete.
+func (l *local) pruneNights() {
+	store, err := checkpoint.Open(checkpoint.OS(), l.checkpoints)
+	if err == nil {
+		err = nights.Prune(store, l.task.Trajectory, l.task.Job.Checkpoint.Keep)
+	}
+	if err != nil { // it only costs space
+		l.log.Warn("cannot remove the checkpoints of earlier runs", "error", err)
+	}
+}
+
 // recordContinuation writes the journal entry that links this run to the run it extends, so that both share one
 // history.
 func (l *local) recordContinuation(e report.Event) error {
@@ -131,7 +143,7 @@ func (l *local) recordContinuation(e report.Event) error {
 	w.Write(journal.Record{T: "event", Time: now, Node: node, Kind: e.Kind, Text: e.Text, Step: e.Step, Run: e.Run})
 	w.Write(journal.Record{
 		T: "start", Time: now, Node: node, Transition: l.version, Step: l.step, Text: hex.EncodeToString(t.Trajectory[:]),
-		Job: t.Job.Name, Epochs: t.Job.Epochs, Steps: t.TotalSteps(), PositiveClass: t.PositiveText(), Tokens: t.PredictsTokens(),
+		Job: t.Job.Name, Epochs: t.Epochs(), Steps: t.TotalSteps(), PositiveClass: t.PositiveText(), Tokens: t.PredictsTokens(),
 	})
 	w.Write(journal.Record{T: "end", Time: now, Node: node, Transition: l.version, Step: l.step, Text: "left the run to its machines"})
 	return w.Close()

@@ -72,6 +72,9 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 	if err != nil {
 		return result, err
 	}
+	if result.Finished {
+		l.pruneNights()
+	}
 	if result.Finished && result.ModelSHA256 == "" { // the run was stopped while it hashed its model, and scores are stored under that hash
 		result.Saved = nil
 	}

@@ -99,7 +99,7 @@ func (a *narrator) progress(ctx context.Context, p *train.Progress) {
 		a.logStart(p)
 		a.result.Started = true
 		a.result.Saved = run.SavedBy(a.built, rundir.Dir(a.Dir), a.Checkpoints.Dir)
-		if grown := a.Draft.Outgrown(a.built.AllData.Len()); grown != "" {
+		if grown := a.Draft.Outgrown(a.built.AllData.Len()); grown != "" && !a.built.HasPeriods() {
 			a.log.Warn(grown)
 		}
 	} else if trainsAlone && !a.estimated {
@@ -108,9 +108,10 @@ func (a *narrator) progress(ctx context.Context, p *train.Progress) {
 }
 
 func (a *narrator) logStart(p *train.Progress) {
-	switch p.Step {
-	case 0:
-	case p.Steps:
+	switch {
+	case p.Step == 0:
+	case p.Step == p.Steps && a.built.HasPeriods(): // a note has said that there are no new parts
+	case p.Step == p.Steps:
 		other := rundir.Dir(a.Dir).Beside("")
 		further := "increase epochs in " + a.JobFile
 		if p.Steps < a.built.TotalSteps() {

@@ -113,7 +113,7 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 // about later steps. Without windows, the first steps load all of its shards. With them, the first loads two of each.
 func (a *agent) fillsCache(s *step.State) bool {
 	shards := a.task.Plan.Shards
-	inWindows := shards != nil && shards.Window > 0 && a.report.activity.later
+	inWindows := shards != nil && (shards.Window > 0 || a.task.HasPeriods()) && a.report.activity.later
 	return !inWindows && s.Next == step.Update && a.task.Supply.Cache.Activity().Loading
 }
 
@@ -121,6 +121,9 @@ func (a *agent) fillsCache(s *step.State) bool {
 func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
 	if s.Next != step.Update && s.Next != step.Evaluate {
 		return p
+	}
+	if t.HasPeriods() {
+		return periodsLeft(t, s, part)
 	}
 	perEpoch, steps, n := t.StepsPerEpoch(), step.UpdateSteps(t, s.Step), uint64(t.Plan.N)
 	perPass := uint64(t.Plan.StepsPerEpoch()) // differs with steps_per_epoch
@@ -131,6 +134,19 @@ func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
 	p.Validation = evaluations * float64(t.EvalPlan.N)
 	if p.Validating {
 		p.Validation -= float64(part * float64(t.EvalPlan.N))
+	} else {
+		p.Train -= float64(part * p.Update)
+	}
+	return p
+}
+
+// periodsLeft is workLeft for a task with periods.
+func periodsLeft(t *step.Task, s *step.State, part float64) speedup.Point {
+	done, _ := t.Plan.StepRange(s.Step)
+	p := speedup.Point{Update: float64(t.Plan.Count(s.Step)), Train: float64(t.Plan.N - done)}
+	p.Validation = float64(t.Epochs()-len(s.History)-1) * float64(t.EvalPlan.N)
+	if p.Validating = s.Next == step.Evaluate; p.Validating {
+		p.Validation += float64((1 - part) * float64(t.EvalPlan.N))
 	} else {
 		p.Train -= float64(part * p.Update)
 	}

@@ -28,17 +28,13 @@ func (a *agent) startAssessment(ctx context.Context) {
 	a.assessed = make(chan *report.Assessment, 1)
 	s := a.host.Node().State()
 	a.retireEngine()
-	hasData := a.host.Node().Views().Fact().Data.Complete() && !a.leavesAssessmentToOthers()
+	hasData := a.task.HasPeriods() || a.host.Node().Views().Fact().Data.Complete() && !a.leavesAssessmentToOthers()
 	go func() {
 		defer close(a.assessed)
 		if !hasData {
 			return
 		}
-		limited, cancel := context.WithTimeout(ctx, assessTimeout)
-		defer cancel()
-		model := savedModel(a.task, s)
-		model.Answered = a.cfg.Scoring != nil && a.task.Validation != nil
-		r := diagnose.Assess(limited, model)
+		r := a.assess(ctx, s)
 		if ctx.Err() != nil {
 			return
 		}
@@ -50,6 +46,18 @@ func (a *agent) startAssessment(ctx context.Context) {
 		a.assessed <- r
 		a.queue.post(a.offerIdleCores) // not earlier, since the assessment uses them and their memory
 	}()
+}
+
+// assess assesses the model of a final state. The scores of periods are in the state, so they need no data.
+func (a *agent) assess(ctx context.Context, s *step.State) *report.Assessment {
+	if a.task.HasPeriods() {
+		return &report.Assessment{Warnings: diagnose.PeriodWarnings(s.Periods, a.task.Night().First+1, a.task.Scalars())}
+	}
+	limited, cancel := context.WithTimeout(ctx, assessTimeout)
+	defer cancel()
+	model := savedModel(a.task, s)
+	model.Answered = a.cfg.Scoring != nil && a.task.Validation != nil
+	return diagnose.Assess(limited, model)
 }
 
 // assessment returns the result of startAssessment, or nil if there is none.

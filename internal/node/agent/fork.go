@@ -11,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/node/swarm"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -23,7 +22,7 @@ type joinedFork struct {
 	start      *checkpoint.Snapshot // starting state
 	node, addr string               // that sent it
 	run        [32]byte             // fingerprint of the run that this node was started for
-	reread     bool                 // the fork has a different preprocessing than that run
+	reread     bool                 // the fork has another preprocessing or other parts than that run
 }
 
 // adoptFork copies the initial state of the fork that another node trains, if that is why this node stopped.
@@ -32,15 +31,13 @@ func (a *agent) adoptFork(ended error) {
 	if !errors.As(ended, &other) || !other.Fork {
 		return
 	}
-	start, err := a.copyStart(a.ctx, swarm.Config{
-		Index: func(ctx context.Context) ([]byte, error) { return startIndex.Get(ctx, a.client, other.Addr, 0, 0) },
-		Peers: func() []string { return []string{other.Addr} },
-	}, a.task.Job.Name)
+	start, err := a.copyStartFrom(a.ctx, other.Addr, a.task.Job.Name)
 	if err != nil {
 		a.log.Warn("cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork", "from", other.Node, "error", err)
 		return
 	}
-	a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, sha256.Sum256(start.Data) != a.task.Identity().Meaning}
+	reread := a.task.HasPeriods() || sha256.Sum256(start.Data) != a.task.Identity().Meaning
+	a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, reread}
 }
 
 // event reports the source of the initial state. Its Run field links the two runs in the node's journal.

@@ -78,7 +78,7 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		a.calls.Go(func() { a.followJob(opening) })
 		others := &peerSource{Source: a.peers, agent: a}
 		a.task, err = from.Open(ctx, others)
-		if err == nil && a.task.LacksWeights() {
+		if err == nil && (a.task.LacksWeights() || a.task.LacksStart()) {
 			a.task, err = withPeersStart(ctx, a.task, others)
 		}
 		opened()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/disk"
@@ -31,6 +32,8 @@ type saver struct {
 	writes  *retrier
 	keep    int    // the number of checkpoints to retain
 	prepare func() // see checkpoint.WriterConfig
+
+	hasNights bool // the job has periods, so a final checkpoint makes earlier runs obsolete
 
 	abandoned *atomic.Bool // all further writes fail with errAbandoned
 
@@ -56,6 +59,7 @@ func newSaver(a *agent) (*saver, error) {
 	return &saver{
 		store: store, disk: progress, abandoned: abandoned, queue: a.queue, journal: a.report.journal,
 		mirror: a.cfg.Mirror, log: a.log, ctx: a.ctx, writes: a.newRetrier("write a checkpoint", disk.IsTransient),
+		hasNights: a.task.HasPeriods(),
 	}, nil
 }
 
@@ -106,7 +110,7 @@ func (a *agent) restore(ctx context.Context) error {
 	var others []checkpoint.Run
 	skipped, err := a.cfg.Mirror.Restore(ctx, a.saver.store, t.Trajectory, func(r checkpoint.Run) bool {
 		continued := t.Earlier(r.ID, r.Job) != nil
-		if !continued {
+		if !continued && !t.IsOtherNight(r.ID, r.Job) {
 			others = append(others, r)
 		}
 		return continued
@@ -173,6 +177,9 @@ func (s *saver) retry(r checkpoint.Result) checkpoint.Result {
 // written runs on the goroutine of the writer or of the journal.
 func (s *saver) written(r checkpoint.Result) {
 	r = s.retry(r)
+	if s.hasNights && r.Err == nil && !r.Snapshot.Intermediate {
+		r.PruneErr = errors.Join(r.PruneErr, nights.Prune(s.store, r.Snapshot.Trajectory, s.keep))
+	}
 	if s.mirror != nil && r.Err == nil { // before the writer can remove the checkpoint
 		s.mirror.Offer(s.store, r.Snapshot.Trajectory, r.Snapshot.Transition)
 	}

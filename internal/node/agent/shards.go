@@ -52,7 +52,7 @@ func localityOf(t *step.Task, own shard.Range) (l dataset.Locality) {
 			l.Samples += min(windows*window, hi-lo)
 		}
 		if t.Validation != nil {
-			first := step.EvaluationShare(t, shard.Range{Lo: k, Hi: k + 1}).Lo
+			first := step.EvaluationShare(t, 0, shard.Range{Lo: k, Hi: k + 1}).Lo
 			l.Starts = append(l.Starts, validationStart+first*t.EvalPlan.Micro)
 		}
 	}

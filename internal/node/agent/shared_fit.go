@@ -2,10 +2,12 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -32,7 +34,8 @@ type FitLimits struct {
 // A PeerFit is the fit of another node with the same job.
 type PeerFit struct {
 	From  view.Fact
-	Parts []byte // as in dataset.Env
+	Parts []byte               // as in dataset.Env
+	Start *checkpoint.Snapshot // the initial state of a night that continues an earlier one; otherwise nil
 }
 
 // openWithSharedFit builds the task of a node that has announced itself.
@@ -124,5 +127,18 @@ func (a *agent) copyFit(ctx context.Context, from view.Fact) *PeerFit {
 	if parts == nil {
 		return nil
 	}
-	return &PeerFit{from, parts}
+	fit := &PeerFit{From: from, Parts: parts}
+	var run step.Identity
+	answer, err := a.client.Describe(ctx, from.Addr)
+	if err == nil {
+		err = json.Unmarshal(answer, &run)
+	}
+	if err == nil && run.Night.Rows > 0 && run.IsForked() {
+		fit.Start, err = a.copyStartFrom(ctx, from.Addr, a.cfg.FromPeers.Job.Name)
+	}
+	if err != nil {
+		a.log.Warn("cannot copy the start of the run", "from", from.ID, "error", err)
+		return nil
+	}
+	return fit
 }

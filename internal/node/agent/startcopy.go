@@ -45,6 +45,14 @@ func (a *agent) copyStart(ctx context.Context, cfg swarm.Config, job string) (*c
 	return state.Copy(ctx, cfg)
 }
 
+// copyStartFrom copies the initial state of a job from the node at an address.
+func (a *agent) copyStartFrom(ctx context.Context, addr, job string) (*checkpoint.Snapshot, error) {
+	return a.copyStart(ctx, swarm.Config{
+		Index: func(ctx context.Context) ([]byte, error) { return startIndex.Get(ctx, a.client, addr, 0, 0) },
+		Peers: func() []string { return []string{addr} },
+	}, job)
+}
+
 // peerSource is the argument of [FromPeers.Open]. It reads the dataset from other nodes, and gives CopyStart the agent.
 type peerSource struct {
 	dataset.Source

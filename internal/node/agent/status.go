@@ -152,7 +152,7 @@ func (a *agent) progress(now time.Time) report.Progress {
 	}
 	p := report.Progress{
 		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,
-		Step: s.Step, Epochs: a.task.Job.Epochs, Samples: samplesTrained(s), Values: currentValues(a.task, s),
+		Step: s.Step, Epochs: a.task.Epochs(), Samples: samplesTrained(s), Values: currentValues(a.task, s),
 		Waiting: cmp.Or(waiting, a.peers.waiting()), Tokens: a.task.PredictsTokens(),
 	}
 	p.Epoch, p.Steps = step.Progress(a.task, s)

@@ -96,6 +96,7 @@ func (a *agent) result(exit replica.Exit) report.Result {
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
 		Phases: phaseMeans(a.phaseTotals()), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
 		PositiveClass: a.task.PositiveText(), Standby: a.host.Node().OnStandby() && exit.Reason == "left",
+		Periods: s.Periods,
 	}
 	r.ModelSHA256, r.StateSHA256 = a.digests()
 	*bridge.Of(&r) = step.Snapshot(a.task, s)

@@ -243,7 +243,7 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	values := journal.EpochValues(a.task.Scalars(), e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
-		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values, Tokens: a.task.PredictsTokens(),
+		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Epochs(), Step: e.Step, Steps: steps, Values: values, Tokens: a.task.PredictsTokens(),
 	}})
 	text := fmt.Sprintf("epoch %d:", e.Epoch) + valuesText(values)
 	a.Record(report.Event{Time: now, Kind: string(report.EventEpoch), Generation: generation, Step: e.Step, Text: text})

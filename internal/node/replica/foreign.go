@@ -60,12 +60,16 @@ func (h *Host) compareRuns(s unanswered) {
 		h.event(func(now time.Time) {
 			mayAskAgain := now.Sub(s.since) < askTimeout
 			neitherStarted := s.Fact.Entry == 0 && h.node.State().Transition == 0
-			isSenior := h.givesWayTo(s, answer)
+			isSenior, night := h.givesWayTo(s, answer), h.otherNight(answer)
 			switch {
 			case err != nil && mayAskAgain:
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
 			case e == nil: // a process of this run has that address now
+			case night != nil && h.yieldsToNight(s, night):
+				h.node.Abort(now, errorForNight(e, night))
+			case night != nil: // that node restarts with this night, unless it has trained
+				h.node.Views().Ignore(s.Fact.Node())
 			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
 			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil:
 				s.next = now.Add(askAgain) // both may adopt the third run

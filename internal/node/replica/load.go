@@ -28,6 +28,7 @@ func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event))
 	if err != nil {
 		return nil, err
 	}
+	runs = slices.DeleteFunc(runs, func(r checkpoint.Run) bool { return t.IsOtherNight(r.ID, r.Job) })
 	own := slices.ContainsFunc(runs, func(r checkpoint.Run) bool { return r.ID == t.Trajectory })
 	var s *step.State
 	if own || len(runs) == 0 {

@@ -92,7 +92,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	units := step.Microbatches(n.task, g.attempt)
 	m.window.grow(len(vd.Work))
 	m.window.observe(g, vd.Work, float64(vd.Count)/float64(units))
-	if costs := g.costs.of(g.attempt); costs != nil && len(costs) == step.UpdateUnits(n.task, 0) {
+	if costs := g.costs.of(g.attempt); costs != nil && len(costs) == step.MostUnits(n.task) {
 		m.costs = append(m.costs[max(0, len(m.costs)+1-keptCosts):], costs)
 	}
 	m.window.add(timing{

@@ -17,16 +17,16 @@ import (
 
 // shardsOf returns the shards that a rank owns: those of its share of a full step.
 func (g *generation) shardsOf(t *step.Task, rank int) shard.Range {
-	return step.ShardsOf(t, g.pace.Assign(step.UpdateUnits(t, 0), 0)[rank])
+	return step.ShardsOf(t, g.pace.Assign(step.MostUnits(t), 0)[rank])
 }
 
 // shardedShares returns the share of each rank in the update at a step, or in an evaluation. Unless they are rotated,
 // each consists of the rank's own shards.
 func (g *generation) shardedShares(t *step.Task, kind step.Kind, at uint64, rotation int) []shard.Range {
 	shares := make([]shard.Range, g.view.World())
-	for rank, units := range g.pace.Assign(step.UpdateUnits(t, 0), rotation) {
+	for rank, units := range g.pace.Assign(step.MostUnits(t), rotation) {
 		if kind == step.Evaluate {
-			shares[rank] = step.EvaluationShare(t, step.ShardsOf(t, units))
+			shares[rank] = step.EvaluationShare(t, at, step.ShardsOf(t, units))
 		} else {
 			shares[rank] = step.UpdateShare(t, at, units)
 		}
@@ -37,7 +37,7 @@ func (g *generation) shardedShares(t *step.Task, kind step.Kind, at uint64, rota
 // showsSpeeds reports whether the pace can learn from the running attempt.
 func (g *generation) showsSpeeds(t *step.Task) bool {
 	a := g.attempt
-	return a.Kind == step.Update && (!t.Sharded() || step.Microbatches(t, a) == step.UpdateUnits(t, 0))
+	return a.Kind == step.Update && (!t.Sharded() || step.Microbatches(t, a) == step.MostUnits(t))
 }
 
 // tookWithoutWaits returns how long the running attempt would have taken if no rank had waited for its shards.

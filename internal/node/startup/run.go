@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
@@ -109,16 +110,36 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		}
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
-	if other, ok := errors.AsType[*replica.OtherPartsError](err); ok && other.Parts != nil {
-		n.Log.Info("the run began with other parts than are there now; restarting with those of the run")
-		n.Loader.Env.Parts, n.fitFrom = other.Parts, &view.Fact{ID: other.Node, Addr: other.Addr}
-		if missing := n.setTask(ctx); missing != nil {
-			return result, fmt.Errorf("%w\n%v", err, missing)
+	result, err = n.adoptParts(ctx, result, err)
+	result, err = n.renameIfTaken(ctx, result, err)
+	return result, n.refuseOtherSample(err)
+}
+
+// adoptParts takes the outcome of agent.Run, and restarts the node if it has found other parts than the run has.
+//
+// With periods, the node that it gives way to may be restarting too. It then tries again with its own night.
+func (n *node) adoptParts(ctx context.Context, result report.Result, err error) (report.Result, error) {
+	const triesOfNights = 5
+	hasPeriods, tries := task.JobHasPeriods(&n.Job.Maths), 1
+	if hasPeriods {
+		tries = triesOfNights
+	}
+	for ; tries > 0 && ctx.Err() == nil; tries-- {
+		other, hasOtherParts := errors.AsType[*replica.OtherPartsError](err)
+		fork, _ := errors.AsType[*replica.IncompatibleError](err)
+		switch {
+		case hasOtherParts && other.Parts != nil:
+			n.Log.Info("the run began with other parts than are there now; restarting with those of the run")
+			n.Loader.Env.Parts, n.fitFrom = other.Parts, &view.Fact{ID: other.Node, Addr: other.Addr}
+			if missing := n.setTask(ctx); missing != nil {
+				return result, fmt.Errorf("%w\n%v", err, missing)
+			}
+		case !hasPeriods || !hasOtherParts && (fork == nil || !fork.Fork):
+			return result, err
 		}
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
-	result, err = n.renameIfTaken(ctx, result, err)
-	return result, n.refuseOtherSample(err)
+	return result, err
 }
 
 // renameIfTaken takes the outcome of agent.Run, and restarts the node for as long as its default name is taken.
@@ -214,6 +235,9 @@ func (n *node) setTask(ctx context.Context) error {
 	// Reopen lasts for the whole run, and must not keep origin.From in memory.
 	existing, bound := origin.Existing, origin.Parts
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
+		if task.JobHasPeriods(&n.Job.Maths) { // each night has its own parts
+			return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: step.DataUseOf(start).Parts})
+		}
 		return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: bound})
 	}
 	awaits := n.mayJoinFork(origin) && run.LacksWeightsFile(n.Job)
@@ -251,15 +275,17 @@ func (n *node) setTask(ctx context.Context) error {
 	if awaits {
 		n.Log.Info("the weights are not on this machine; copying the initial state from another node")
 	}
+	mayBeOutdated := task.JobHasPeriods(&n.Job.Maths) // the copy may be that of an earlier night
+	isKept := dataset.KeptFromPeers(n.Loader.Env.KeepDir, spec) && !awaits && !mayBeOutdated
 	n.FromPeers = &agent.FromPeers{
-		Job: n.Job, Open: open, Kept: dataset.KeptFromPeers(n.Loader.Env.KeepDir, spec) && !awaits, OwnData: !n.DataFromPeers,
+		Job: n.Job, Open: open, Kept: isKept, OwnData: !n.DataFromPeers,
 		Forget: func() error { return dataset.ForgetPeers(n.Loader.Env.KeepDir) }, Fallback: fallback, FallbackAfter: n.OwnDataAfter,
 	}
 	return nil
 }
 
 func (n *node) mayJoinFork(origin run.Origin) bool {
-	return origin.From == nil && len(n.Gossip.Join) > 0
+	return origin.From == nil && !origin.HasNights() && len(n.Gossip.Join) > 0
 }
 
 // openAlone is open for a node that takes nothing from the others.

@@ -20,7 +20,7 @@ var defaultFitLimits = agent.FitLimits{Join: 10 * time.Second, Claim: time.Secon
 func (n *node) sharesFit(origin run.Origin) bool {
 	table, ok := n.Job.Data.(*dataset.CSV)
 	hasFit := ok && table.InPlace && n.Loader.Env.Packed == "" && supply.BindsFit(n.Job.Numerics)
-	isNew := origin.Parts == nil && n.Loader.Env.Parts == nil
+	isNew := origin.Parts == nil && n.Loader.Env.Parts == nil && !origin.HasNights()
 	return n.ShareFit && hasFit && isNew && n.hasPeers() && !n.LabelByRun
 }
 
@@ -43,7 +43,7 @@ func (n *node) shareFit(origin run.Origin) {
 
 // openWithFit builds the task of another node's run from that node's fit. If it can't, it logs why and returns nil.
 func (n *node) openWithFit(ctx context.Context, origin run.Origin, fit *agent.PeerFit) *step.Task {
-	origin.Parts = fit.Parts
+	origin.Parts, origin.From = fit.Parts, cmp.Or(fit.Start, origin.From)
 	t, err := n.open(ctx, nil, origin)
 	if err == nil && t.Trajectory != fit.From.Trajectory { // a fork has the preprocessing of its checkpoint
 		err = errors.New("its run has another initial state")

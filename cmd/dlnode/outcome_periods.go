@@ -1,0 +1,45 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// printPeriods prints the scores of a run's latest periods, at most so many, and then the final scores. scalars has the
+// names of the scores.
+func printPeriods(out *printer, all []report.Period, scalars []string, most int) {
+	last, means := diagnose.LastPeriods(all)
+	if last == nil {
+		return
+	}
+	out.printf("\nProgressive validation: each period was scored before it was learned.\n")
+	t := table{{"PERIOD", "TIME", "ROWS", "SCORED"}}
+	for _, name := range scalars {
+		t[0] = append(t[0], name)
+	}
+	add := func(scores []report.Number, row ...any) {
+		for _, x := range scores {
+			row = append(row, metricText("%.4f", x))
+		}
+		t.add(row...)
+	}
+	for _, p := range all[max(0, len(all)-max(most, len(last))):] {
+		add(p.Scores, p.Number, diagnose.PeriodTimes(p), p.Rows, p.Samples)
+	}
+	rows, samples := 0, uint64(0)
+	for _, p := range last {
+		rows, samples = rows+p.Rows, samples+p.Samples
+	}
+	add(means, "final", fmt.Sprint("the last ", ui.Plural(len(last), "period")), rows, samples)
+	out.table(t)
+}
+
+func namesOf(values []report.Value) (names []string) {
+	for _, v := range values {
+		names = append(names, v.Name)
+	}
+	return names
+}

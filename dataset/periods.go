@@ -1,0 +1,89 @@
+package dataset
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// Periods cuts a table that is read in place into periods of time. A run scores each period and then learns it once,
+// from the oldest to the newest. When the table has grown, the same job continues with the new parts.
+//
+// The time of a row group is the day on which it begins. A column of small integers, such as years, is a time as it is.
+type Periods struct {
+	// The partition or the column with the time, such as [dt], or several partitions, such as [year, month, day].
+	By []string `yaml:"by" json:"by"`
+	// The fewest rows of a period. The row groups of one time are always in the same period.
+	Rows int `yaml:"rows" json:"rows"`
+	// The preprocessing is fitted to the row groups up to this time, and at least to the first period. The table must
+	// have later rows.
+	FitUntil string `yaml:"fit_until,omitempty" json:"fit_until,omitempty"`
+	// Times whose row groups are not learned, such as 2025-03-14 or 2025-03-14..2025-03-16. If a run has learned them,
+	// it continues from a checkpoint before them.
+	Exclude []string `yaml:"exclude,omitempty" json:"-"`
+}
+
+// cut returns the periods for package parts, or nil if p is nil.
+func (p *Periods) cut() (*parts.Cut, error) {
+	if p == nil {
+		return nil, nil
+	}
+	cut := &parts.Cut{By: p.By, Rows: p.Rows}
+	errs := []error{
+		field.Check(len(p.By) > 0, "by", p.By, "the partition or the column with the time"),
+		field.AtLeast("rows", p.Rows, 1),
+	}
+	if p.FitUntil != "" {
+		var err error
+		cut.FitUntil, err = parts.ParseTime(p.FitUntil)
+		errs = append(errs, field.Check(err == nil, "fit_until", p.FitUntil, "a time such as 2025-03-14"))
+	}
+	for i, text := range p.Exclude {
+		const want = "a time such as 2025-03-14, or a range such as 2025-03-14..2025-03-16"
+		interval, err := parts.ParseInterval(text)
+		cut.Exclude = append(cut.Exclude, interval)
+		errs = append(errs, field.Check(err == nil, fmt.Sprintf("exclude[%d]", i), text, want))
+	}
+	return cut, field.Within("periods", errors.Join(errs...))
+}
+
+// checkPeriods returns an error for each field that does not suit the periods of a table.
+func (c *CSV) checkPeriods() error {
+	if c.Periods == nil {
+		return nil
+	}
+	_, err := c.Periods.cut()
+	return errors.Join(err,
+		field.Check(c.InPlace, "in_place", c.InPlace, "true for a table with periods"),
+		field.Check(c.TestSplit == 0, "test_split", c.TestSplit, "0 with periods, each of which is scored instead"))
+}
+
+// periodOptions returns the options with which a job lists its table and cuts it into periods.
+func (c *CSV) periodOptions(env Env) (parts.Options, error) {
+	if numerics.UnstoredFit.In(env.Numerics) {
+		const text = "periods: not supported by runs with numerics: %d (start a new run)"
+		return parts.Options{}, fmt.Errorf(text, env.Numerics)
+	}
+	o, err := c.optionsFor(env, nil)
+	if err == nil {
+		o.Cut, err = c.Periods.cut()
+	}
+	return o, err
+}
+
+// addTo adds the field periods of a first job.
+func (p *Periods) addTo(f *trait.Fields) {
+	if p == nil {
+		return
+	}
+	var own trait.Fields
+	own.Add("by", p.By, "the time; each period is scored, and then learned once")
+	own.Add("rows", p.Rows, "the fewest rows of a period")
+	own.Add("fit_until", p.FitUntil, "the preprocessing is that of the rows up to this time")
+	own.Suggest("exclude: [TIME] # days that are not learned")
+	f.Add("periods", own, "")
+}

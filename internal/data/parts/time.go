@@ -1,0 +1,149 @@
+package parts
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// A Time says when a row group begins: a day such as 2025-03-14, or an integer such as a year. The values of several
+// partitions are joined by slashes, as in 2025-03-14/7. The empty Time is unknown, and precedes all others.
+type Time string
+
+// timeOf returns the Time of some fields, or "" unless each is an integer or a date that begins with its year.
+func timeOf(fields ...string) Time {
+	pieces := make([]string, len(fields))
+	for i, field := range fields {
+		if pieces[i] = dayOrInteger(strings.TrimSpace(field)); pieces[i] == "" {
+			return ""
+		}
+	}
+	return Time(strings.Join(pieces, "/"))
+}
+
+// dayOrInteger returns the day of a date or of a Unix time, the digits of any smaller integer, and otherwise "".
+func dayOrInteger(field string) string {
+	if day, ok := compactDay(field); ok {
+		return day.Format(time.DateOnly)
+	}
+	if v, err := strconv.ParseFloat(field, 64); err == nil {
+		return numberTime(v)
+	}
+	day, _, ok := column.ParseDate([]byte(field), column.DayFirst)
+	if !ok || !strings.HasPrefix(field, day.Format("2006")) { // the bounds of other texts are not in the order of time
+		return ""
+	}
+	return day.Format(time.DateOnly)
+}
+
+// compactDay parses a day of this century, with or without its hour, such as 20250314 or 2025031407.
+func compactDay(field string) (day time.Time, ok bool) {
+	const layout = "2006010215"
+	if len(field) != len(layout) && len(field) != len("20060102") || !strings.HasPrefix(field, "20") {
+		return day, false
+	}
+	day, err := time.Parse(layout[:len(field)], field)
+	return day, err == nil
+}
+
+// numberTime is dayOrInteger for a number. A large one counts seconds, or thousandths of the next larger unit.
+func numberTime(v float64) string {
+	const earliest, latest = 1e8, 1e11 // in Unix seconds: the years 1973 and 5138
+	switch {
+	case math.IsNaN(v) || math.IsInf(v, 0), v < earliest && v != math.Trunc(v):
+		return ""
+	case v < earliest:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	}
+	for v >= latest {
+		v /= 1000
+	}
+	return time.Unix(int64(v), 0).UTC().Format(time.DateOnly)
+}
+
+// isDay reports whether the time begins with a date.
+func (t Time) isDay() bool {
+	first, _, _ := strings.Cut(string(t), "/")
+	_, err := time.Parse(time.DateOnly, first)
+	return err == nil
+}
+
+// compare orders two times by the pieces that both have, so a day equals each of its hours.
+func (t Time) compare(other Time) int {
+	if t == "" || other == "" {
+		return cmp.Compare(t, other)
+	}
+	a, b := strings.Split(string(t), "/"), strings.Split(string(other), "/")
+	for i := range min(len(a), len(b)) {
+		if order := compareValues(a[i], b[i]); order != 0 {
+			return order
+		}
+	}
+	return 0
+}
+
+// ParseTime parses a time in a job.
+func ParseTime(text string) (Time, error) {
+	if t := timeOf(strings.Split(text, "/")...); t != "" {
+		return t, nil
+	}
+	return "", fmt.Errorf("%q is not a time", text)
+}
+
+// An Interval includes both of its ends.
+type Interval struct {
+	From Time `json:"from"`
+	To   Time `json:"to"`
+}
+
+// ParseInterval parses a time, or two that are separated by two dots.
+func ParseInterval(text string) (i Interval, err error) {
+	from, to, isRange := strings.Cut(text, "..")
+	if !isRange {
+		to = from
+	}
+	if i.From, err = ParseTime(from); err != nil {
+		return i, err
+	}
+	if i.To, err = ParseTime(to); err == nil && i.To.compare(i.From) < 0 {
+		err = fmt.Errorf("%q ends before it begins", text)
+	}
+	return i, err
+}
+
+func (i Interval) has(t Time) bool { return i.From.compare(t) <= 0 && t.compare(i.To) <= 0 }
+
+// intervalsOf returns the earliest and the latest time in each row group of a part. by names partitions or columns,
+// and partition has the values of the former. An interval is empty if the footer does not tell.
+func intervalsOf(f *footer, partition map[string]string, by []string) []Interval {
+	all := make([]Interval, len(f.Rows()))
+	lows, highs := make([]string, len(by)), make([]string, len(by))
+	for number := range all {
+		for k, name := range by {
+			lows[k], highs[k] = boundsOf(f, partition, name, number)
+		}
+		all[number] = Interval{timeOf(lows...), timeOf(highs...)}
+	}
+	return all
+}
+
+// boundsOf returns the least and the greatest value of a partition or a column in a row group, or empty strings.
+func boundsOf(f *footer, partition map[string]string, name string, number int) (low, high string) {
+	for key, value := range partition {
+		if match.SameColumn(key, name) {
+			return value, value
+		}
+	}
+	if at := match.Column(f.Columns(), name); at >= 0 {
+		if low, high, ok := f.Bounds(number, at); ok {
+			return low, high
+		}
+	}
+	return "", ""
+}

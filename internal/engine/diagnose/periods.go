@@ -1,0 +1,105 @@
+package diagnose
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// This file judges the scores of a run with periods. The first period was scored by the initial weights, so it never
+// counts.
+
+const (
+	finalSamples     = 100_000 // the final scores are those of so many periods as have that many scored samples
+	comparedPeriods  = 10      // with which a period is compared
+	fewestCompared   = 2
+	fewestToJudge    = 500 // scored samples of a period
+	worseLoss        = 1.5 // times the usual loss is far worse
+	informativeAUC   = 0.55
+	keptShareOfAUC   = 0.25 // of the usual AUC's distance from chance; less is far worse
+	chanceOfRankings = 0.5
+)
+
+// scoredPeriods returns the periods whose scores say something about a trained model.
+func scoredPeriods(all []report.Period) []report.Period {
+	return slices.DeleteFunc(slices.Clone(all), func(p report.Period) bool { return p.Number == 1 || p.Samples == 0 })
+}
+
+// LastPeriods returns the periods that give the final scores, and the means of their scores, which are weighted by the
+// scored samples. Both are nil if no period was scored by a trained model.
+func LastPeriods(all []report.Period) (last []report.Period, means []report.Number) {
+	last = scoredPeriods(all)
+	first, samples := len(last), uint64(0)
+	for ; first > 0 && samples < finalSamples; first-- {
+		samples += last[first-1].Samples
+	}
+	if last = last[first:]; len(last) == 0 {
+		return nil, nil
+	}
+	for i := range last[0].Scores {
+		var sum, weight float64
+		for _, p := range last {
+			if i < len(p.Scores) && !math.IsNaN(float64(p.Scores[i])) {
+				sum, weight = sum+float64(float64(p.Scores[i])*float64(p.Samples)), weight+float64(p.Samples)
+			}
+		}
+		means = append(means, report.Number(sum/weight))
+	}
+	return last, means
+}
+
+// PeriodWarnings warns of each period from the number first on that has scored far worse than the periods before it.
+// scalars has the names of the scores.
+func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings []string) {
+	var usual []report.Period
+	for _, p := range scoredPeriods(all) {
+		if p.Samples < fewestToJudge {
+			continue
+		}
+		switch worse := compareScores(p, usual[max(0, len(usual)-comparedPeriods):], scalars); {
+		case worse == "":
+			usual = append(usual, p)
+		case p.Number >= first:
+			const text = "period %d, %s, scores far worse than the periods before it: %s. If its rows are faulty, add %s " +
+				"to periods in the job, and repeat the command: it then continues from the model before them"
+			exclude := advice.Set("exclude", []string{strings.ReplaceAll(PeriodTimes(p), " to ", "..")})
+			warnings = append(warnings, fmt.Sprintf(text, p.Number, PeriodTimes(p), worse, exclude))
+		}
+	}
+	return warnings
+}
+
+// PeriodTimes returns the time of a period, or its first and its last.
+func PeriodTimes(p report.Period) string {
+	if p.From == p.To {
+		return p.From
+	}
+	return p.From + " to " + p.To
+}
+
+// compareScores describes the first score of a period that is far worse than those of earlier ones, or returns "".
+func compareScores(p report.Period, earlier []report.Period, scalars []string) string {
+	for i, name := range scalars[:min(len(scalars), len(p.Scores))] {
+		var values []float64
+		for _, e := range earlier {
+			if i < len(e.Scores) && !math.IsNaN(float64(e.Scores[i])) {
+				values = append(values, float64(e.Scores[i]))
+			}
+		}
+		if len(values) < fewestCompared {
+			continue
+		}
+		slices.Sort(values)
+		own, median := float64(p.Scores[i]), values[len(values)/2]
+		isWorseLoss := name == "loss" && own > worseLoss*values[len(values)-1]
+		keepsRanking := own-chanceOfRankings >= keptShareOfAUC*(median-chanceOfRankings) // false if one class is missing
+		if isWorseLoss || name == "auc" && values[0] > informativeAUC && !keepsRanking {
+			return fmt.Sprintf("%s %.4f instead of about %.4f", name, own, median)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,140 @@
+// Package nights orders the runs of a job with periods in a store of checkpoints. Such a job has a run, called a night,
+// for each time that its table has grown. The model of the directory is that of the latest night that has finished.
+package nights
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/supply"
+)
+
+// A Checkpoint is one of a night, as far as its metadata describes it.
+type Checkpoint struct {
+	checkpoint.Entry
+	Store *checkpoint.Store
+
+	Night    supply.Night
+	Parts    []byte // as in dataset.Env
+	Period   int    // the number of periods before the one from whose start the next night can begin
+	Finished bool
+}
+
+// meta has the fields of step.Meta and step.DataUse that place a checkpoint. Package step depends on this one.
+type meta struct {
+	Next        string          `json:"next"`
+	Night       supply.Night    `json:"night"`
+	Parts       json.RawMessage `json:"parts"`
+	PeriodStart *struct {
+		Period int `json:"period"`
+	} `json:"period_start"`
+}
+
+// describe reads the metadata of a checkpoint. Its Night is zero unless the job has periods.
+func describe(store *checkpoint.Store, e checkpoint.Entry) (Checkpoint, error) {
+	text, err := store.Meta(e)
+	if err != nil {
+		return Checkpoint{}, err
+	}
+	var m meta
+	if err := json.Unmarshal(text, &m); err != nil {
+		return Checkpoint{}, fmt.Errorf("%s: meta.json: %w", e.Path, err)
+	}
+	c := Checkpoint{Entry: e, Store: store, Night: m.Night, Parts: m.Parts, Period: m.Night.First}
+	if c.Finished = m.Next == "done"; m.PeriodStart != nil {
+		c.Period = m.PeriodStart.Period
+	}
+	return c, nil
+}
+
+// List returns the checkpoints of some runs in a store. It calls skipped for each one whose metadata is unreadable.
+func List(store *checkpoint.Store, runs []checkpoint.Run, skipped func(path string, err error)) ([]Checkpoint, error) {
+	entries, err := store.List()
+	var all []Checkpoint
+	for _, e := range entries {
+		isOfRun := func(r checkpoint.Run) bool { return r.ID == e.Manifest.Trajectory }
+		if e.Err != nil || !slices.ContainsFunc(runs, isOfRun) {
+			continue
+		}
+		if c, err := describe(store, e); err != nil {
+			skipped(e.Path, err)
+		} else {
+			all = append(all, c)
+		}
+	}
+	return all, err
+}
+
+// SortFurthestFirst sorts checkpoints so that the next night has the least to learn again if it begins from the first.
+func SortFurthestFirst(all []Checkpoint) {
+	slices.SortStableFunc(all, func(b, a Checkpoint) int {
+		byStart := cmp.Or(cmp.Compare(a.Night.Revision, b.Night.Revision), cmp.Compare(a.Period, b.Period))
+		return cmp.Or(byStart, a.Night.Compare(b.Night), cmp.Compare(a.Transition, b.Transition))
+	})
+}
+
+// Current returns the run that has the model of a store: the latest night that has finished, or else the latest. It
+// returns nil unless all runs are nights of one job.
+func Current(store *checkpoint.Store, runs []checkpoint.Run) *checkpoint.Run {
+	var current *checkpoint.Run
+	var best Checkpoint
+	for i, r := range runs {
+		if !bytes.Equal(r.Job, runs[0].Job) {
+			return nil
+		}
+		c, err := describe(store, r.Newest)
+		if err != nil { // the checkpoint is corrupt, or was just removed
+			continue
+		}
+		if c.Night == (supply.Night{}) {
+			return nil
+		}
+		isLater := c.Finished == best.Finished && c.Night.Compare(best.Night) > 0
+		if current == nil || isLater || c.Finished && !best.Finished {
+			current, best = &runs[i], c
+		}
+	}
+	return current
+}
+
+// Obsolete returns the checkpoints that are no longer needed once a night has finished. Of the nights before it, only
+// the final checkpoints of the latest keep-1 stay. A keep of 0 keeps all. The result is nil for a run without periods.
+func Obsolete(store *checkpoint.Store, finished [32]byte, keep int) (obsolete []Checkpoint, _ error) {
+	runs, err := store.Trajectories()
+	at := slices.IndexFunc(runs, func(r checkpoint.Run) bool { return r.ID == finished })
+	if at < 0 || keep == 0 || len(runs) == 1 {
+		return nil, err
+	}
+	own, err := describe(store, runs[at].Newest)
+	if err != nil || !own.Finished || own.Night == (supply.Night{}) {
+		return nil, err
+	}
+	job := runs[at].Job
+	runs = slices.DeleteFunc(runs, func(r checkpoint.Run) bool { return !bytes.Equal(r.Job, job) })
+	all, err := List(store, runs, func(string, error) {}) // nothing shows that these are obsolete
+	slices.SortFunc(all, func(a, b Checkpoint) int { return b.Night.Compare(a.Night) })
+	for _, c := range all {
+		switch {
+		case c.Night.Compare(own.Night) >= 0:
+		case c.Finished && keep > 1:
+			keep--
+		default:
+			obsolete = append(obsolete, c)
+		}
+	}
+	return obsolete, err
+}
+
+// Prune removes the checkpoints that [Obsolete] returns.
+func Prune(store *checkpoint.Store, finished [32]byte, keep int) error {
+	obsolete, err := Obsolete(store, finished, keep)
+	for _, c := range obsolete {
+		err = errors.Join(err, store.Remove(c.Manifest.Trajectory, c.Transition))
+	}
+	return err
+}

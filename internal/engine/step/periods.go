@@ -1,0 +1,206 @@
+package step
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// A task with periods scores each period, and then learns it as an epoch. The table's last period may still grow, so
+// the next run, or night, has to learn that one again. The state therefore holds a copy of itself from the start of
+// its current period, and any checkpoint can start a night:
+//
+//	night 1   ─ score 1 ─ learn 1 ─┬─ score 2 ─ learn 2
+//	night 2                        └─ score 2 ─ learn 2, with more rows ─┬─ score 3 ─ learn 3
+//	night 3                                                              └─ ...
+//
+// A night is a fork, whose steps and epochs count from 0. All that decides the bits of a step carries over.
+
+// PeriodStart is the part of [Meta] that a night takes from the start of a period. It is never modified.
+type PeriodStart struct {
+	Period    int     `json:"period"` // the number of periods before it, in all nights
+	Steps     uint64  `json:"steps"`  // likewise
+	GradExps  []int16 `json:"grad_exponents"`
+	TrainExps []int16 `json:"train_exponents"`
+	EvalExps  []int16 `json:"evaluation_exponents"`
+}
+
+const (
+	keptPeriods       = 100 // whose scores a state has
+	periodStartPrefix = "period_start/"
+)
+
+// scoredSteps returns the number of steps whose samples score the period that begins at a step. They are full steps,
+// unless the period has none.
+func (t *Task) scoredSteps(first uint64) int {
+	return max(1, min(t.MostScoredSteps(), t.Plan.PeriodOf(first).Samples.Len()/t.Plan.Global))
+}
+
+// evalMicrobatches returns the number of microbatches of the evaluation after so many steps.
+func (t *Task) evalMicrobatches(step uint64) int {
+	if t.HasPeriods() {
+		return t.scoredSteps(step) * t.Plan.Microbatches(step)
+	}
+	return t.EvalPlan.Microbatches()
+}
+
+// scoredSamples is [Task.samplesOf] for the evaluation of a period. Consecutive microbatches are from one shard.
+func (t *Task) scoredSamples(mb microbatch, list []int) []int {
+	steps := t.scoredSteps(mb.step)
+	return t.Plan.Samples(mb.step+uint64(mb.index%steps), mb.index/steps, list)
+}
+
+// beginPeriod commits the evaluation of a period, after it has copied the state.
+func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelFor) {
+	index := len(s.History)
+	number := t.Supply.Periods.First + index
+	s.PeriodStart = s.startOfPeriod(number)
+	s.allocatePeriodStart()
+	copyVectors(parallel, s.periodStart, s.learned())
+
+	period := t.Supply.Periods.All[index]
+	scored := report.Period{
+		Number: number + 1, From: period.From, To: period.To,
+		Rows: t.Plan.Periods()[index].Samples.Len(), Samples: vd.Count,
+	}
+	for _, x := range t.validated(s, a, vd).Scalars {
+		scored.Scores = append(scored.Scores, report.Number(x))
+	}
+	s.Periods = append(slices.Clone(s.Periods[max(0, len(s.Periods)-keptPeriods+1):]), scored)
+	if !vd.Skip {
+		exact.Commit(s.EvalExps, vd.scalar)
+	}
+	s.Next = Update
+}
+
+// startOfPeriod returns what a night takes from this state, if it begins with the period of a number.
+func (m *Meta) startOfPeriod(number int) *PeriodStart {
+	own := m.Clone()
+	return &PeriodStart{number, m.Inherited + m.Step, own.GradExps, own.TrainExps, own.EvalExps}
+}
+
+// learned returns the parameters and the optimizer state, not copies.
+func (s *State) learned() [][]float32 { return append([][]float32{s.params}, s.slots...) }
+
+// allocatePeriodStart allocates or drops the vectors of the copy, as the metadata says.
+func (s *State) allocatePeriodStart() {
+	if s.PeriodStart == nil {
+		s.periodStart = nil
+		return
+	}
+	for _, v := range s.learned()[len(s.periodStart):] {
+		s.periodStart = append(s.periodStart, pages.Float32s(len(v)))
+	}
+}
+
+// periodStartTensors returns the copy as the tensors of a checkpoint.
+func (t *Task) periodStartTensors(s *State) []checkpoint.Tensor {
+	if s.periodStart == nil {
+		return nil
+	}
+	start := &State{params: s.periodStart[0], slots: s.periodStart[1:], dense: s.dense, denseSlots: s.denseSlots}
+	start.findTables(t)
+	all := append(tensors.Of(t.Trained, "", start.params), t.slotTensors(start)...)
+	for i := range all {
+		all[i].Name = periodStartPrefix + all[i].Name
+	}
+	return all
+}
+
+// periodsChecksum updates crc with the metadata on periods.
+func (m *Meta) periodsChecksum(crc uint32) uint32 {
+	if p := m.PeriodStart; p != nil {
+		crc = crc32.Update(crc, castagnoli, tensors.Bytes([]uint64{uint64(p.Period), p.Steps}))
+		crc = crc32.Update(crc, castagnoli, tensors.Bytes(slices.Concat(p.GradExps, p.TrainExps, p.EvalExps)))
+	}
+	for _, p := range m.Periods {
+		crc = crc32.Update(crc, castagnoli, tensors.Bytes([]uint64{uint64(p.Number), p.Samples}))
+		crc = crc32.Update(crc, castagnoli, tensors.Bytes(p.Scores))
+	}
+	return crc
+}
+
+// NightStart returns the checkpoint that the next night is forked from. It has the state from the start of the period
+// that snap is in. With atEnd, it has the state after that period, which must be the last of a finished night.
+func NightStart(snap *checkpoint.Snapshot, atEnd bool) (*checkpoint.Snapshot, error) {
+	var m Meta
+	if err := json.Unmarshal(snap.Meta, &m); err != nil {
+		return nil, fmt.Errorf("meta.json: %w", err)
+	}
+	from := m.PeriodStart
+	if from == nil { // it is the start of a night
+		return snap, nil
+	}
+	start := &checkpoint.Snapshot{Job: snap.Job, Data: snap.Data, Model: snap.Model}
+	var copied []checkpoint.Tensor
+	for _, x := range snap.State {
+		name, isCopy := strings.CutPrefix(x.Name, periodStartPrefix)
+		if x.Name = name; isCopy {
+			copied = append(copied, x)
+		} else {
+			start.State = append(start.State, x)
+		}
+	}
+	if atEnd {
+		from = m.startOfPeriod(from.Period + 1)
+	} else {
+		start.Model, start.State = replaced(start.Model, copied), replaced(start.State, copied)
+	}
+	isLater := func(p report.Period) bool { return p.Number > from.Period }
+	var err error
+	start.Meta, err = json.Marshal(Meta{
+		Inherited: from.Steps, GradExps: from.GradExps, TrainExps: from.TrainExps, EvalExps: from.EvalExps,
+		Periods: slices.DeleteFunc(m.Periods, isLater),
+	})
+	return start, err
+}
+
+// replaced returns some tensors, each replaced by the one of its name among others, if there is one.
+func replaced(all, others []checkpoint.Tensor) []checkpoint.Tensor {
+	all = slices.Clone(all)
+	for i := range all {
+		if x, ok := checkpoint.Find(others, all[i].Name); ok {
+			all[i] = x
+		}
+	}
+	return all
+}
+
+// beginNight completes the initial state of a task with periods.
+func (t *Task) beginNight(s *State) error {
+	s.Next = Evaluate
+	if isOwnStart := t.from != nil && t.from.Transition == 0 && bytes.Equal(t.from.Job, t.canonical); isOwnStart {
+		var m Meta
+		if err := json.Unmarshal(t.from.Meta, &m); err != nil {
+			return fmt.Errorf("the start of the run: meta.json: %w", err)
+		}
+		if len(m.GradExps) != len(s.GradExps) || len(m.TrainExps) != len(s.TrainExps) || len(m.EvalExps) != len(s.EvalExps) {
+			return fmt.Errorf("the start of the run: meta.json has the exponents of another model")
+		}
+		s.Inherited, s.Periods = m.Inherited, m.Periods
+		s.GradExps, s.TrainExps, s.EvalExps = m.GradExps, m.TrainExps, m.EvalExps
+	}
+	t.earlierSteps = s.Inherited
+	return nil
+}
+
+// IsOtherNight reports whether a run with a canonical job, which is not this run, is a night of the same job.
+func (t *Task) IsOtherNight(run [32]byte, canonical []byte) bool {
+	return t.HasPeriods() && run != t.Trajectory && bytes.Equal(canonical, t.canonical)
+}
+
+// stepKey returns the number that keys the random numbers of a step.
+func (t *Task) stepKey(step uint64) uint64 { return t.earlierSteps + step }
+
+// LacksStart reports whether the task is a night after the first that was built without its initial state. It must not
+// be trained.
+func (t *Task) LacksStart() bool { return t.Night().First > 0 && t.from == nil }

@@ -1,0 +1,152 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/engine/nights"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
+)
+
+// A job with periods has a run, or night, for each time that its table has grown. Where the next one begins depends on
+// the parts that are there now, so it is decided when the data is opened. docs/design/periods.md has the rules.
+
+// findNights returns the checkpoints of a job's nights, with the furthest first. A bucket may have later ones than the
+// directory.
+func (l Loader) findNights(ctx context.Context, j *job.Job, e Existing) ([]nights.Checkpoint, error) {
+	all, err := nights.List(e.sameIn, e.same, l.ReportCorrupt)
+	if err == nil && l.Remote != nil && e.sameIn == e.store {
+		uploaded, remoteErr := l.uploadedNights(ctx, j)
+		if all = append(all, uploaded...); remoteErr != nil {
+			l.notify("warning: the run continues from its own directory, since the bucket cannot be read: %v", remoteErr)
+		}
+	}
+	if err == nil && all == nil {
+		err = StateError{fmt.Errorf("no intact checkpoint in %s (to train from scratch, use another --dir)", e.sameIn.Dir())}
+	}
+	nights.SortFurthestFirst(all)
+	return all, err
+}
+
+func (l Loader) uploadedNights(ctx context.Context, j *job.Job) (all []nights.Checkpoint, _ error) {
+	remote, failed, err := l.Remote(ctx)
+	if err != nil {
+		return nil, errors.Join(failed(), err)
+	}
+	_, same, err := l.runsOf(ctx, j, remote)
+	if err == nil {
+		all, err = nights.List(remote, same, l.ReportCorrupt)
+	}
+	return all, errors.Join(failed(), err)
+}
+
+// HasNights reports whether the job has periods and checkpoints. Unless Parts is set, [Loader.Prepare] then decides
+// where the run begins.
+func (o Origin) HasNights() bool { return o.nights != nil }
+
+// ofNight sets From and Parts for a job that has nights. If the parts are given, it only finds their initial state.
+func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, notes []dataset.Note, err error) {
+	if o.From != nil || l.Env.Peers != nil { // other nodes have decided
+		return o, nil, nil
+	}
+	if o.Parts != nil {
+		o.From, err = startWithParts(o.nights, o.Parts)
+		return o, nil, err
+	}
+	options, err := trait.Of(j.Data).Periods(task.DataEnv(j, l.Env))
+	if err != nil {
+		return o, nil, DataError{Err: j.Blame("data", err)}
+	}
+	latest := slices.MaxFunc(o.nights, func(a, b nights.Checkpoint) int { return a.Night.Compare(b.Night) }).Night
+	for left := slices.Clone(o.nights); len(left) > 0; {
+		night, err := continueFrom(ctx, options.(parts.Options), left, latest)
+		if err != nil {
+			return o, nil, DataError{Err: j.Blame("data", err)}
+		}
+		o.Parts = night.Bound
+		if night.From < 0 {
+			return o, night.Notes, nil
+		}
+		from := left[night.From]
+		o.From, err = l.startAfter(from, night)
+		if !errors.As(err, new(*checkpoint.Damage)) || files.MayBeIntact(err) {
+			return o, append(night.Notes, describeNight(from, night)), err
+		}
+		l.ReportCorrupt(from.Path, err)
+		left = slices.Delete(left, night.From, night.From+1)
+	}
+	return o, nil, StateError{fmt.Errorf("no intact checkpoint in %s", o.sameIn.Dir())}
+}
+
+func continueFrom(
+	ctx context.Context, o parts.Options, all []nights.Checkpoint, latest supply.Night,
+) (*parts.Night, error) {
+	var starts []parts.Start
+	for _, c := range all {
+		starts = append(starts, parts.Start{Bound: c.Parts, Period: c.Period, Finished: c.Finished})
+	}
+	return parts.Continue(ctx, o, starts, latest)
+}
+
+// startAfter returns the initial state of a night that begins from a checkpoint, or that resumes its night.
+func (l Loader) startAfter(from nights.Checkpoint, night *parts.Night) (*checkpoint.Snapshot, error) {
+	if night.Resumes {
+		return startOfNight(from)
+	}
+	snap, err := from.Store.Load(from.Path)
+	if err == nil {
+		snap, err = step.NightStart(snap, night.AtEnd)
+	}
+	if err != nil {
+		return nil, StateError{err}
+	}
+	return snap, nil
+}
+
+// startOfNight returns the initial state of a checkpoint's night, or nil if that has begun from scratch.
+func startOfNight(c nights.Checkpoint) (*checkpoint.Snapshot, error) {
+	start, err := ForkStart(c.Store, c.Manifest.Trajectory)
+	if start == nil && err == nil && c.Night.First > 0 {
+		const text = "%s is missing (restore it, or run the command again when the table has new parts)"
+		err = StateError{fmt.Errorf(text, c.Store.Path(c.Manifest.Trajectory, 0))}
+	}
+	return start, err
+}
+
+// startWithParts returns the initial state of the night that is bound to some parts. It returns nil if that night
+// begins from scratch, or is unknown here.
+func startWithParts(all []nights.Checkpoint, bound []byte) (*checkpoint.Snapshot, error) {
+	wanted, _, err := parts.Identify(bound)
+	if err != nil {
+		return nil, StateError{err}
+	}
+	for _, c := range all {
+		if has, _, err := parts.Identify(c.Parts); err == nil && has == wanted {
+			return startOfNight(c)
+		}
+	}
+	return nil, nil
+}
+
+// describeNight says where a night begins.
+func describeNight(from nights.Checkpoint, night *parts.Night) dataset.Note {
+	switch {
+	case night.Resumes && from.Finished:
+		return dataset.Note{Text: "the table has no new parts, so the model stays as it is"}
+	case night.Resumes:
+		return dataset.Note{Text: "the table has no new parts, so the interrupted run resumes"}
+	case night.AtEnd:
+		return dataset.Note{Text: fmt.Sprintf("continuing after period %d, from %s", from.Period+1, from.Path)}
+	}
+	return dataset.Note{Text: fmt.Sprintf("continuing from the start of period %d, which %s has", from.Period+1, from.Path)}
+}

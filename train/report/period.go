@@ -1,0 +1,12 @@
+package report
+
+// Period holds the scores of a period of a table that is learned in the order of time. They are those of the model
+// before it has learned the period.
+type Period struct {
+	Number  int      `json:"period"`  // counts from 1, across all runs that continue each other
+	From    string   `json:"from"`    // the time at which its first row group begins
+	To      string   `json:"to"`      // the same for its last row group
+	Rows    int      `json:"rows"`    // in the period
+	Samples uint64   `json:"samples"` // the number of those that were scored
+	Scores  []Number `json:"scores"`  // the loss and the metrics, in the order of Task.Scalars
+}
