@@ -51,9 +51,9 @@ func (p *probe) detectPeriods(ctx context.Context, rows Table, table *parts.Tabl
 	spec := g.Spec.(*CSV)
 	spec.InPlace, spec.Periods, spec.Missing = true, periods, "median" // later rows may lack values
 	g.sampled = p.env.sampled
-	const text = "The table is learned in the order of %s, one period at a time, and each period is scored before it " +
-		"is learned. When the table has new parts, train the same job again (--periods off shuffles all rows instead)"
-	g.Notes = append([]string{fmt.Sprintf(text, diag.List(periods.By))}, g.Notes...)
+	const order = "The table is learned in the order of %s, one period at a time (--periods off shuffles all rows)"
+	const nights = "When the table has new parts, the same command continues with them"
+	g.Notes = append([]string{fmt.Sprintf(order, diag.List(periods.By)), nights}, g.Notes...)
 	return g, nil
 }
 

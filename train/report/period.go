@@ -4,9 +4,12 @@ package report
 // before it has learned the period.
 type Period struct {
 	Number  int      `json:"period"`  // counts from 1, across all runs that continue each other
-	From    string   `json:"from"`    // the time at which its first row group begins
-	To      string   `json:"to"`      // the same for its last row group
+	From    string   `json:"from"`    // its earliest time
+	To      string   `json:"to"`      // its latest time
 	Rows    int      `json:"rows"`    // in the period
 	Samples uint64   `json:"samples"` // the number of those that were scored
 	Scores  []Number `json:"scores"`  // the loss and the metrics, in the order of Task.Scalars
+
+	// LastGroup is the time at which its last row group begins. The range From..LastGroup excludes the period in a job.
+	LastGroup string `json:"last_group"`
 }

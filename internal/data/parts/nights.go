@@ -169,7 +169,8 @@ func (p *Part) passKey() record.Key { return record.OfBytes([]byte(p.Name)).With
 
 // isPassed reports whether a part has no row group after the earlier periods, and none without a time.
 func (s *successor) isPassed(p *Part) bool {
-	return !slices.ContainsFunc(p.Times, func(t Time) bool { return t == "" || t.compare(s.Periods.After) > 0 })
+	isOpen := func(i Interval) bool { return i.From == "" || i.From.compare(s.Periods.After) > 0 }
+	return !slices.ContainsFunc(p.Times, isOpen)
 }
 
 // passedParts returns the keys of the parts that earlier nights have seen, and that need not be read again.
@@ -203,8 +204,8 @@ func (s *successor) unseenUntil(until Time) (names []string, rows int) {
 	}
 	for _, p := range s.Parts {
 		before := rows
-		for number, t := range p.Times {
-			if t != "" && t.compare(until) <= 0 && !s.Periods.excludes(t) && !seen[p.passKey()] {
+		for number, interval := range p.Times {
+			if t := interval.From; t != "" && t.compare(until) <= 0 && !s.Periods.excludes(t) && !seen[p.passKey()] {
 				rows += p.Rows[number]
 			}
 		}

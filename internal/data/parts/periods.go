@@ -64,7 +64,11 @@ func (p *Periods) validate(parts []Part) error {
 	return nil
 }
 
-func (g *group) time() Time { return g.part.Times[g.number] }
+// time returns when a row group begins, which decides its period.
+func (g *group) time() Time { return g.part.Times[g.number].From }
+
+// end returns the latest time in a row group.
+func (g *group) end() Time { return g.part.Times[g.number].To }
 
 // arrange returns those of some row groups that are learned, in their order. The parts are sorted by name.
 func (p *Periods) arrange(all []group) []group {
@@ -98,6 +102,17 @@ func rowsIn(groups []group) (rows int) {
 
 func lastTime(groups []group) Time { return groups[len(groups)-1].time() }
 
+// latestEnd returns the latest time in some row groups.
+func latestEnd(groups []group) Time {
+	latest := lastTime(groups)
+	for _, g := range groups {
+		if g.end().compare(latest) > 0 {
+			latest = g.end()
+		}
+	}
+	return latest
+}
+
 // night returns the position of a binding with periods among the nights of its job.
 func (b *Binding) night() supply.Night {
 	p := b.Periods
@@ -112,8 +127,9 @@ func (b *Binding) describePeriods() *supply.Periods {
 	described, end := &supply.Periods{Night: b.night()}, 0
 	for _, groups := range b.Periods.cut(b.groups()) {
 		end += rowsIn(groups)
-		period := supply.Period{End: end, From: string(groups[0].time()), To: string(lastTime(groups))}
-		described.All = append(described.All, period)
+		described.All = append(described.All, supply.Period{
+			End: end, From: string(groups[0].time()), To: string(latestEnd(groups)), LastGroup: string(lastTime(groups)),
+		})
 	}
 	return described
 }
@@ -164,9 +180,7 @@ func (t *Table) listDated(ctx context.Context, isWanted func(*Part) bool) (map[s
 		file := files[p.Name]
 		t.stored[p.Name] = source.Visible(f.Columns(), file.Schema)
 		t.setPartition(p, file, t.stored[p.Name], t.options.Needs.Beyond(t.stored[p.Name]))
-		for _, interval := range intervalsOf(f, file.Values(), t.options.Cut.By) {
-			p.Times = append(p.Times, interval.From)
-		}
+		p.Times = intervalsOf(f, file.Values(), t.options.Cut.By)
 	})
 	if err != nil {
 		return nil, err
@@ -185,7 +199,7 @@ func (t *Table) noteUndated() {
 	var names []string
 	for _, p := range t.Parts {
 		for number, rows := range p.Rows {
-			if rows > 0 && p.Times[number] == "" {
+			if rows > 0 && p.Times[number].From == "" {
 				names = append(names, p.Name)
 				break
 			}
@@ -229,7 +243,8 @@ func (t *Table) bindFitted(ctx context.Context, files map[string]*source.File) (
 
 // dropUnlearned drops the parts of which no row group is learned.
 func (b *Binding) dropUnlearned() {
-	b.Parts = slices.DeleteFunc(b.Parts, func(p Part) bool { return !slices.ContainsFunc(p.Times, b.Periods.has) })
+	isLearned := func(i Interval) bool { return b.Periods.has(i.From) }
+	b.Parts = slices.DeleteFunc(b.Parts, func(p Part) bool { return !slices.ContainsFunc(p.Times, isLearned) })
 }
 
 // noteLaterColumns names the columns that the fitted parts lack.

@@ -61,7 +61,7 @@ type Part struct {
 	// Sampled holds the digests of the row groups from which the preprocessing was fitted, by their number in the part.
 	Sampled map[int]record.Key `json:"sampled,omitempty"`
 
-	Times []Time `json:"times,omitempty"` // of each row group, if the table has periods
+	Times []Interval `json:"times,omitempty"` // of each row group, if the table has periods
 }
 
 // A Binding lists the parts of a table. A run stores it, and reads no other parts.
@@ -100,7 +100,7 @@ func (b *Binding) hashPeriods(h io.Writer) {
 func (b *Binding) Len(s split.Split) (n int) {
 	for _, p := range b.Parts {
 		for i := 0; p.Split == s && i < len(p.Rows); i++ {
-			if b.Periods == nil || b.Periods.has(p.Times[i]) {
+			if b.Periods == nil || b.Periods.has(p.Times[i].From) {
 				n += p.Rows[i]
 			}
 		}

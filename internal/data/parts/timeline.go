@@ -63,12 +63,8 @@ func (t *Table) Timeline(ctx context.Context, cut Cut) (line Timeline, _ error) 
 	dated := newTable(t.options)
 	dated.store, dated.versions, dated.footers = t.store, t.versions, maps.Clone(t.footers)
 	dated.Parts, dated.Periods = slices.Clone(t.Parts), &Periods{Rows: cut.Rows}
-	ends := map[groupName]Time{}
 	err := dated.eachFooter(ctx, func(i int, f *footer) {
-		p := &dated.Parts[i]
-		for number, interval := range intervalsOf(f, p.Partition, cut.By) {
-			p.Times, ends[groupName{p.Name, number}] = append(p.Times, interval.From), interval.To
-		}
+		dated.Parts[i].Times = intervalsOf(f, dated.Parts[i].Partition, cut.By)
 	})
 	if err != nil {
 		return line, err
@@ -82,7 +78,7 @@ func (t *Table) Timeline(ctx context.Context, cut Cut) (line Timeline, _ error) 
 		}
 		line.LastClosed = lastTime(groups)
 		for _, g := range groups {
-			if ends[groupName{g.part.Name, g.number}].compare(periods[i+1][0].time()) > 0 {
+			if g.end().compare(periods[i+1][0].time()) > 0 {
 				line.Overlapping += g.rows
 			}
 		}

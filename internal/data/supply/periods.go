@@ -12,7 +12,9 @@ type Periods struct {
 // A Period is a range of the samples.
 type Period struct {
 	End      int    // the index of the sample after its last
-	From, To string // the times at which its first and its last group begin, as a job's exclude takes them
+	From, To string // its earliest and its latest time
+
+	LastGroup string // the time at which its last group begins
 }
 
 // A Night says which of its data a run has. The zero value is that of data without periods.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/train/report"
@@ -66,7 +65,7 @@ func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings 
 		case p.Number >= first:
 			const text = "period %d, %s, scores far worse than the periods before it: %s. If its rows are faulty, add %s " +
 				"to periods in the job, and repeat the command: it then continues from the model before them"
-			exclude := advice.Set("exclude", []string{strings.ReplaceAll(PeriodTimes(p), " to ", "..")})
+			exclude := advice.Set("exclude", []string{joinTimes(p.From, "..", p.LastGroup)})
 			warnings = append(warnings, fmt.Sprintf(text, p.Number, PeriodTimes(p), worse, exclude))
 		}
 	}
@@ -74,11 +73,13 @@ func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings 
 }
 
 // PeriodTimes returns the time of a period, or its first and its last.
-func PeriodTimes(p report.Period) string {
-	if p.From == p.To {
-		return p.From
+func PeriodTimes(p report.Period) string { return joinTimes(p.From, " to ", p.To) }
+
+func joinTimes(first, separator, last string) string {
+	if first == last {
+		return first
 	}
-	return p.From + " to " + p.To
+	return first + separator + last
 }
 
 // compareScores describes the first score of a period that is far worse than those of earlier ones, or returns "".

@@ -69,7 +69,7 @@ func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelF
 
 	period := t.Supply.Periods.All[index]
 	scored := report.Period{
-		Number: number + 1, From: period.From, To: period.To,
+		Number: number + 1, From: period.From, To: period.To, LastGroup: period.LastGroup,
 		Rows: t.Plan.Periods()[index].Samples.Len(), Samples: vd.Count,
 	}
 	for _, x := range t.validated(s, a, vd).Scalars {

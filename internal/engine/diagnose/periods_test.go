@@ -1,0 +1,53 @@
+package diagnose
+
+import (
+	"math"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// periodsWith returns periods of a number of scored samples, each with a loss and an AUC.
+func periodsWith(samples uint64, scores ...[2]report.Number) (all []report.Period) {
+	for i, s := range scores {
+		day := strconv.Itoa(10 * (i + 1))
+		all = append(all, report.Period{Number: i + 1, From: day, To: day, LastGroup: day, Samples: samples, Scores: s[:]})
+	}
+	return all
+}
+
+func TestTheFinalScoresAreThoseOfTheLastPeriods(t *testing.T) {
+	nan := report.Number(math.NaN())
+	all := periodsWith(75_000, [2]report.Number{9, 9}, [2]report.Number{7, 7}, [2]report.Number{1, 0.5}, [2]report.Number{5, nan})
+	all[3].Samples = 25_000
+	if last, means := LastPeriods(all); len(last) != 2 || means[0] != 2 || means[1] != 0.5 {
+		t.Errorf("the final scores are %v of %d periods, want [2 0.5] of 2", means, len(last))
+	}
+	if last, _ := LastPeriods(all[:1]); last != nil {
+		t.Error("the first period, which random weights have scored, gives final scores")
+	}
+}
+
+func TestOnlyAFarWorsePeriodOfThisNightGetsAWarning(t *testing.T) {
+	usual := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.52, 0.68}, {0.48, 0.72}}
+	for name, c := range map[string]struct {
+		scores  [2]report.Number
+		samples uint64
+		first   int
+		want    string
+	}{
+		"somewhat worse":    {[2]report.Number{0.6, 0.62}, 1000, 1, ""},
+		"a high loss":       {[2]report.Number{0.9, 0.7}, 1000, 1, "loss 0.9000 instead of about 0.5000"},
+		"shuffled targets":  {[2]report.Number{0.6, 0.51}, 1000, 5, "auc 0.5100 instead of about 0.7000"},
+		"few samples":       {[2]report.Number{0.9, 0.5}, 100, 1, ""},
+		"of an older night": {[2]report.Number{0.9, 0.5}, 1000, 6, ""},
+	} {
+		all := periodsWith(c.samples, append(usual[:4:4], c.scores)...)
+		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}), "\n")
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: the warning is %q, want one with %q", name, got, c.want)
+		}
+	}
+}
