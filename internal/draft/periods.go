@@ -11,8 +11,10 @@ import (
 
 // This file plans the run on a table with periods. The table grows, so no field depends on where the run ends.
 
-// periodsOptimizer is the optimizer of the dense layers.
-const periodsOptimizer = "{adamw: {learning_rate: 0.003, weight_decay: 0.1}} # constant, since later periods will follow"
+// periodsOptimizer is the optimizer of the dense layers. Any period may be the last, and a rate that falls within each
+// steadies the mean prediction.
+const periodsOptimizer = "{adamw: {learning_rate: {schedule: linear, initial: 0.005}, weight_decay: 0.1}} " +
+	"# the schedule starts again in each period"
 
 func (d subject) hasPeriods() bool {
 	table, ok := d.Spec.(*dataset.CSV)
