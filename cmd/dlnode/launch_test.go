@@ -136,9 +136,10 @@ func sigkill(ts *testscript.TestScript, args []string) {
 
 // model NAME sets a variable to the SHA-256 of the model that the last command printed.
 func model(ts *testscript.TestScript, args []string) {
-	found := regexp.MustCompile(`model SHA-256 +([0-9a-f]{64})`).FindStringSubmatch(ts.ReadFile("stdout"))
+	printed := ts.ReadFile("stdout") + ts.ReadFile("stderr")
+	found := regexp.MustCompile(`model SHA-256 +([0-9a-f]{64})`).FindStringSubmatch(printed)
 	if found == nil {
-		ts.Fatalf("no SHA-256 on standard output")
+		ts.Fatalf("the command has printed no SHA-256")
 	}
 	ts.Setenv(args[0], found[1])
 }
