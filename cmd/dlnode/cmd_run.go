@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -35,6 +36,7 @@ type nodeFlags struct {
 	shared, supervised bool
 	joins              bool // the command is dlnode join
 	end                endFlags
+	parts              []byte      // of the table, as in dataset.Env; nil except for a trial with periods
 	inputs             *run.Inputs // replace the files that the job names; nil except for a trial on a host
 
 	events, logFormatSet bool
@@ -80,6 +82,13 @@ func newRunCommand(m *Main) *cobra.Command {
 		return err
 	}
 	c.Flags().VarPF(funcFlag{"file", readInputs}, "inputs", "", "`file` that locates the data and weights that 'dlnode tune --hosts' has sent").Hidden = true
+	readOrigin := func(path string) error {
+		origin, err := files.ReadJSON[tuner.Origin](path)
+		cmd.parts = origin.Parts
+		return err
+	}
+	const originUsage = "`file` that lists the parts of the table which all trials of a search read"
+	c.Flags().VarPF(funcFlag{"file", readOrigin}, "search-origin", "", originUsage).Hidden = true
 	return c
 }
 
@@ -167,6 +176,7 @@ func (f *nodeFlags) check() error {
 func (f *nodeFlags) options() (o runner.Options, err error) {
 	o = f.node
 	o.Loader = f.loader().With(f.inputs)
+	o.Loader.Env.Parts = f.parts
 	o.Stay = f.end.after == afterStay
 	o.Background = f.background
 	o.AwaitsDisk = f.stderr.interactive()

@@ -11,7 +11,7 @@ import (
 
 // tuneInitFlags are the flags that tune shares with init.
 var tuneInitFlags = slices.Concat(
-	[]string{"from", "task", "target", "ids", "where", "prompt", "encoding", "optimizer", "output"},
+	[]string{"from", "task", "target", "ids", "where", "periods", "prompt", "encoding", "optimizer", "output"},
 	draft.SettingNames,
 )
 

@@ -132,6 +132,7 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	"saved RUN": saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,
 	"exits CODE COMMAND...": exits, "same A B...": same, "said FILE LINES": said, "lacks FILE OTHER": lacks, "rows FILE N": benchRows, "conforms FILE": conforms,
 	"scores MODEL [--on=DATA] [--against=MODEL]": sameScoresInGo,
+	"finalscore SEARCH TRAIN":                    finalScore,
 	// Advice.
 	"follow FILE PATTERN [COMMAND]...": follow, "apply FILE PATTERN JOB TO": applyEdit,
 	// Waiting.

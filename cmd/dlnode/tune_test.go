@@ -29,6 +29,16 @@ func found(ts *testscript.TestScript, args []string) {
 	ts.Setenv(args[0], sums[0]+"; "+sums[1])
 }
 
+// finalscore SEARCH TRAIN checks that the output of a search has the final loss in the output of a run with periods as
+// its best score.
+func finalScore(ts *testscript.TestScript, args []string) {
+	best := regexp.MustCompile(`best trial +\d+, val_loss (\S+)`).FindStringSubmatch(ts.ReadFile(args[0]))
+	final := regexp.MustCompile(`final +the last \d+ periods +\d+ +\d+ +(\S+)`).FindStringSubmatch(ts.ReadFile(args[1]))
+	if best == nil || final == nil || best[1] != final[1] {
+		ts.Fatalf("the search has %q, and the run has %q", best, final)
+	}
+}
+
 // port NAME sets NAME to a port of loopback that is free.
 func port(ts *testscript.TestScript, args []string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")

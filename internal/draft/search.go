@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/escape"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -37,7 +38,7 @@ func searchAround(text, file string) (string, error) {
 		objective = stop.Monitor
 	}
 	s := &firstSearch{jobComments.ReplaceAllString(text, ""), []string{"objective: " + objective}}
-	if j.Validation == nil { // only a small corpus and some examples lack it
+	if j.Validation == nil && !task.JobHasPeriods(&j.Maths) { // only a small corpus and some examples lack it
 		s.text += "validation: {split: 0.1} # compares the trials\n"
 	}
 	if j.Pretrained == nil {

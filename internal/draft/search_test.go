@@ -71,3 +71,20 @@ func TestFineTuningTriesFiveSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestASearchAroundAJobWithPeriodsHoldsOutNoRows(t *testing.T) {
+	t.Parallel()
+	const text = `data: {csv: {path: log, in_place: true, target: y, periods: {by: [dt], rows: 100}}}
+model:
+  - dense: {units: 1, activation: sigmoid}
+loss: binary_crossentropy
+optimizer: {adamw: {learning_rate: 0.003}}
+shuffle: shards
+`
+	s := parsedSearch(t, text)
+	j, err := s.Job(s.Suggest(0, nil))
+	check(t, err)
+	if j.Validation != nil || s.Objective.Name != "val_loss" {
+		t.Errorf("validation %v, objective %s", j.Validation, s.Objective.Name)
+	}
+}

@@ -57,6 +57,13 @@ func (d Dir) OpenTrial(ctx context.Context, l run.Loader, r tune.Result) (result
 	if result.Job, err = l.LoadJob(dir.TrialJob()); err != nil {
 		return result, err
 	}
+	search, err := d.Origin()
+	if err != nil {
+		return result, err
+	}
+	if search.Parts != nil {
+		l.Env.Parts = search.Parts
+	}
 	origin, err := l.FindOrigin(ctx, result.Job, dir.Checkpoints(), "")
 	if err != nil {
 		return result, err

@@ -43,6 +43,9 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 		return stored, err
 	}
 	stored.applyTo(s)
+	if stored.Parts != nil {
+		d.loader.Env.Parts = stored.Parts
+	}
 	j, err := s.Job(s.Suggest(0, nil))
 	if err != nil {
 		return stored, &train.ConfigError{Err: err}
@@ -61,6 +64,9 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 	}
 	if !stored.exists() {
 		if err := d.checkValidation(ctx, s, j); err != nil {
+			return stored, err
+		}
+		if err := d.bindPeriods(ctx, &now, j); err != nil {
 			return stored, err
 		}
 	}

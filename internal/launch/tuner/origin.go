@@ -3,6 +3,7 @@ package tuner
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -31,6 +32,9 @@ type Origin struct {
 	// Kept has the values of the trials from before the ranges were last edited, by their number. It has nil for
 	// a trial that had not begun.
 	Kept []tune.Values `json:"kept,omitempty"`
+
+	// Parts binds all trials to the parts that a table with periods had when the search started: see dataset.Env.
+	Parts json.RawMessage `json:"parts,omitempty"`
 }
 
 // Origin returns that of the search in the directory, and the zero value if there is none yet.

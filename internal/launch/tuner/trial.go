@@ -252,6 +252,9 @@ func (r *trial) remember() {
 
 // epoch notes the objective among the values of an epoch. Epochs that come before those that are known are repeated ones.
 func (r *trial) epoch(epoch int, values []train.Value) {
+	if r.hasPeriods() { // only the final score counts
+		return
+	}
 	for _, v := range values {
 		if v.Name == r.t.cfg.Search.Objective.Name && epoch == len(r.curve)+1 {
 			r.curve = append(r.curve, r.scored(float64(v.Value)))
@@ -303,6 +306,9 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 		c.Args = append(c.Args, "--inputs", rundir.Search(cfg.Dir).InputsFile())
 		c.Unsaved = cfg.Guest.Unsaved
 	}
+	if r.t.origin.Parts != nil {
+		c.Args = append(c.Args, "--search-origin", rundir.Search(cfg.Dir).Origin())
+	}
 	r.reach(&c)
 	return fleet.Run(ctx, c)
 }
@@ -323,6 +329,7 @@ func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
 			}
 		},
 	}
+	node.Data.Parts = r.t.data.loader.Env.Parts
 	if cfg.Data.Train != nil {
 		node.Job = nil
 		node.Task, err = train.NewTask(j, cfg.Data.Train, nil)
@@ -344,6 +351,9 @@ func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
 func (r *trial) result(o fleet.Outcome) *tune.Result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if o.Finished && r.hasPeriods() {
+		return r.periodsResult(o.Result)
+	}
 	if o.Finished {
 		r.curve = nil
 		r.history(o.Result)

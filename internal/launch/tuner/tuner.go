@@ -125,6 +125,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 	if err != nil {
 		return nil, err
 	}
+	t.describePeriods()
 	debug.FreeOSMemory() // the model of the first trial is garbage
 	t.budget = newBudget(cfg, supervise.Processors(), memlimit.Spare(), need)
 	if cfg.Started != nil {

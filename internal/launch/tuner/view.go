@@ -146,6 +146,9 @@ func (v *View) trial(s *tune.Search, trial int) (t observe.Trial, err error) {
 		t.State = r.State
 	}
 	t.Age = v.runs[trial].Age().Seconds()
+	if r.Periods != nil { // the scores of early periods are not comparable with final ones
+		return t, nil
+	}
 	for _, e := range r.Epochs {
 		if score, ok := e.Values[s.Objective.Name]; ok {
 			addScore(&t, s.Objective, score)
