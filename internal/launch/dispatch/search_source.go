@@ -36,6 +36,9 @@ func openSearch(ctx context.Context, cfg tuner.Config, log *slog.Logger) (*searc
 	if err != nil {
 		return nil, err
 	}
+	if spec.Origin.Parts != nil { // the table may have grown since the search started
+		cfg.Data.Env.Parts = spec.Origin.Parts
+	}
 	dir := string(rundir.Search(cfg.Dir).Inputs())
 	if err := files.RemoveAll(dir); err != nil { // a command that was killed has left it
 		return nil, err
