@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/speedup"
+	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -144,9 +145,13 @@ func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
 func periodsLeft(t *step.Task, s *step.State, part float64) speedup.Point {
 	done, _ := t.Plan.StepRange(s.Step)
 	p := speedup.Point{Update: float64(t.Plan.Count(s.Step)), Train: float64(t.Plan.N - done)}
-	p.Validation = float64(t.Epochs()-len(s.History)-1) * float64(t.EvalPlan.N)
+	scored := func(period shard.Period) float64 { return float64(min(period.Samples.Len(), t.EvalPlan.N)) }
+	current := t.Plan.PeriodOf(s.Step)
+	for _, later := range t.Plan.Periods()[current.Index+1:] {
+		p.Validation += scored(later)
+	}
 	if p.Validating = s.Next == step.Evaluate; p.Validating {
-		p.Validation += float64((1 - part) * float64(t.EvalPlan.N))
+		p.Validation += float64((1 - part) * scored(current))
 	} else {
 		p.Train -= float64(part * p.Update)
 	}
