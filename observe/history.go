@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // History is a run as recorded in the journals of its nodes. It can follow a run in progress, and needs a few hundred kilobytes
@@ -26,6 +27,7 @@ type merged struct {
 	over     bool                    // the run is finished
 	result   Result                  // if it is
 	base     map[string]train.Number // see Run.Base
+	scored   []report.Period         // see Periods.Scored
 	steps    curve
 	epochs   epochs
 	events   events
@@ -101,6 +103,8 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 		if j.Run == h.merger.Fingerprint() {
 			h.result.Assessment = r.Assessment
 		}
+	case "periods":
+		h.addPeriods(r.Periods)
 	case "base":
 		h.base = byName(r.Values)
 	case "progress":

@@ -19,7 +19,7 @@ const (
 func (h *History) Run() Run {
 	clock := clockOf(h.merger.Processes)
 	r := h.summary(clock)
-	r.Scalars = h.epochs.scalars()
+	r.Scalars = h.scalars()
 	r.Epochs = h.epochs.list(clock, func(*epoch) bool { return true })
 	r.Steps = h.steps.columns(clock, r.State != training, func(*point) bool { return true })
 	r.Events = h.events.list(clock, func(*event) bool { return true })
@@ -38,8 +38,8 @@ func (h *History) changes() Run {
 	r.Epochs = h.epochs.list(clock, func(e *epoch) bool { return take(&e.changed) })
 	r.Steps = h.steps.columns(clock, now.State != training, func(p *point) bool { return take(&p.changed) })
 	r.Events = h.events.list(clock, func(e *event) bool { return take(&e.changed) })
-	if len(r.Epochs) > 0 {
-		r.Scalars = h.epochs.scalars()
+	if len(r.Epochs) > 0 || r.Periods != nil {
+		r.Scalars = h.scalars()
 	}
 	return r
 }
@@ -67,7 +67,7 @@ func (m *merged) touch() {
 // summary returns a Run without epochs, steps and events.
 func (h *History) summary(clock clock) Run {
 	r := Run{ID: h.merger.Fingerprint(), Name: runName(h.dir), Job: h.start.Job, State: h.state(), PositiveClass: h.start.PositiveClass}
-	r.Base, r.Tokens = h.base, h.start.Tokens
+	r.Base, r.Tokens, r.Periods = h.base, h.start.Tokens, h.periods()
 	r.Progress = h.progress(clock, r.State)
 	r.Nodes = h.nodes(r.State, r.Progress)
 	if r.State == finished {
@@ -146,6 +146,7 @@ func (r Run) since(old Run) Run {
 	r.PositiveClass = changed(r.PositiveClass, old.PositiveClass)
 	r.Tokens = changed(r.Tokens, old.Tokens)
 	r.Base = changed(r.Base, old.Base)
+	r.Periods = changed(r.Periods, old.Periods)
 	r.State = changed(r.State, old.State)
 	r.Progress = changed(r.Progress, old.Progress)
 	r.Result = changed(r.Result, old.Result)

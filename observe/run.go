@@ -43,6 +43,8 @@ type Run struct {
 	PositiveClass string `json:"positive_class,omitempty"` // as in train.Status
 	Tokens        bool   `json:"tokens,omitempty"`         // loss and metrics are means over the tokens of a language model
 
+	Periods *Periods `json:"periods,omitempty"` // nil unless the job learns a table in the order of time
+
 	// Base holds the validation results before the first step, such as "val_loss", if the initial weights could already do the task.
 	Base map[string]train.Number `json:"base,omitempty"`
 }

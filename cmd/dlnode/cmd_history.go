@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -95,6 +96,10 @@ func printHistory(m *Main, dirs []string, f tableFlags) error {
 			m.notef("%s: positive class: %s", r.Name, ui.Clean(r.PositiveClass))
 		}
 	}
+	if len(runs) == 1 && runs[0].Periods != nil {
+		m.notef("the val_ scores of each period are from before it was learned (progressive validation)")
+		return periodTable(runs[0]).WriteText(m.stdout)
+	}
 	return summaryTable(runs, histories, names).WriteText(m.stdout)
 }
 
@@ -104,18 +109,55 @@ type runEpoch struct {
 	run *observe.Run
 }
 
+// periodCells returns the number of the epoch's period, and the times of its first and last row groups.
+func (e runEpoch) periodCells() []any {
+	if e.run.Periods == nil {
+		return make([]any, 3)
+	}
+	number := e.run.Periods.Earlier + e.Number
+	p, known := e.run.Periods.Period(number)
+	return []any{number, cellIf(known, p.From), cellIf(known, p.To)}
+}
+
+// periodTable returns the scores of a run's periods, including those of earlier nights, for text output.
+func periodTable(r *observe.Run) *ui.Table {
+	names := slices.Clone(r.Scalars)
+	for _, name := range r.Scalars {
+		names = append(names, "val_"+name)
+	}
+	t := &ui.Table{Columns: append([]string{"period", "time", "rows", "scored"}, names...)}
+	for _, p := range r.Periods.Scored {
+		values := r.PeriodValues(p)
+		isOfPeriod := func(e observe.Epoch) bool { return r.Periods.Earlier+e.Number == p.Number }
+		if i := slices.IndexFunc(r.Epochs, isOfPeriod); i >= 0 {
+			values = r.Epochs[i].Values
+		}
+		row := []any{p.Number, diagnose.PeriodTimes(p), p.Rows, p.Samples}
+		t.Rows = append(t.Rows, append(row, valuesOf(values, names)...))
+	}
+	return t
+}
+
 // epochTable returns all fields of each epoch, for CSV and JSON. Each row repeats the values of its run's base that have the names in base.
 func epochTable(epochs []runEpoch, names, base []string) *ui.Table {
 	t := &ui.Table{Columns: append([]string{"run", "epoch", "step", "time", "seconds", "epoch_seconds", "samples", "nodes", "learning_rate"}, names...)}
 	for _, name := range base {
 		t.Columns = append(t.Columns, "base_"+name)
 	}
+	hasPeriods := slices.ContainsFunc(epochs, func(e runEpoch) bool { return e.run.Periods != nil })
+	if hasPeriods {
+		t.Columns = append(t.Columns, "period", "period_from", "period_to")
+	}
 	for _, e := range epochs {
+		var period []any
+		if hasPeriods {
+			period = e.periodCells()
+		}
 		timed := !e.Time.IsZero()
 		t.Rows = append(t.Rows, slices.Concat([]any{
 			e.run.Name, e.Number, e.Step, cellIf(timed, e.Time.UTC().Format(time.RFC3339)), cellIf(timed, toMillis(e.At)),
 			cellIf(e.Seconds > 0, toMillis(e.Seconds)), e.Samples, cellIf(e.World > 0, e.World), float64(e.LR),
-		}, valuesOf(e.Values, names), valuesOf(e.run.Base, base)))
+		}, valuesOf(e.Values, names), valuesOf(e.run.Base, base), period))
 	}
 	return t
 }

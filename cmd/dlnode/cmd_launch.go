@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
@@ -25,6 +26,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
@@ -315,7 +317,7 @@ type preparedData struct {
 // With --data-cache each node has a cache of its own.
 func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data preparedData, err error) {
 	if cmd.data.From != runner.Peers && cmd.data.CacheBytes != 0 {
-		return data, nil
+		return data, cmd.rotateLogsIf(task.JobHasPeriods(&j.Maths)) // only the nodes know whether a night begins
 	}
 	l := cmd.uploads.Resuming(cmd.loader())
 	l.Env = cmd.data.Env(l.Env, cmd.dir)
@@ -343,7 +345,22 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 			return data, err
 		}
 	}
+	begins, err := journal.BeginsNight(cmd.dir, t)
+	if err := errors.Join(err, cmd.rotateLogsIf(begins)); err != nil {
+		return data, err
+	}
 	return data, loadError(ctx, p.Keep(ctx))
+}
+
+// rotateLogsIf gives the nodes new logs if a night begins.
+func (cmd *launchCommand) rotateLogsIf(begins bool) error {
+	if !begins {
+		return nil
+	}
+	if err := rundir.Dir(cmd.dir).RotateLogs(); err != nil {
+		return fmt.Errorf("the logs of the previous run can't be rotated: %w", err)
+	}
+	return nil
 }
 
 // withForkCommand adds a command to the error about a directory that has another run: it trains the job from that run's last checkpoint,

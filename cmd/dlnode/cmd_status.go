@@ -233,7 +233,8 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 		w.printf("schedule  %s all-reduce\n", ui.Clean(s.AllReduce))
 	}
 	values := joinFunc(journal.Labeled(p.Values, p.Tokens), "", func(v train.Value) string { return ", " + valueText(v) })
-	w.printf("progress  epoch %d/%d, step %d/%d%s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, paceText(s))
+	epoch := ui.EpochName(p.Epoch, p.Epochs, p.Period)
+	w.printf("progress  %s, step %d/%d%s%s\n", epoch, p.Step, p.Steps, values, paceText(s))
 	if s.PositiveClass != "" {
 		w.printf("metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
 	}

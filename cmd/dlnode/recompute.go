@@ -69,7 +69,9 @@ func (r *recompute) open(ctx context.Context) error {
 	}
 	r.found = opened.Checkpoints
 	r.found.Store.Decoder.Known = opened.Snapshot.Model
-	if r.log, err = r.openLog(r.runDir(), runlog.Open); err != nil {
+	fingerprint := fmt.Sprintf("%x", opened.Snapshot.Trajectory[:])
+	open := func(dir string) (*runlog.Log, error) { return runlog.OpenRun(dir, fingerprint) }
+	if r.log, err = r.openLog(r.runDir(), open); err != nil {
 		return err
 	}
 	l := r.loader()

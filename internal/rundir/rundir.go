@@ -17,6 +17,7 @@
 //	    .nodes/                 where the nodes of a shared run meet
 //	    node-1/                 the directory of each node of a launch or a shared run; a single node uses that of the run
 //	        journal.jsonl       its steps and events
+//	        journal.1.jsonl     with periods, those of the previous night; see KeptNights
 //	        about.json          for the live page: the settings and layers,
 //	        past.json           the history from before the node joined,
 //	        samples.json        and example predictions
@@ -78,10 +79,10 @@ const (
 
 // Names returns what dlnode writes directly into a run directory, except for plots and the directories of nodes and of TensorBoard.
 func Names() []string {
-	return []string{
+	return append(earlier(JournalName),
 		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, machinesName, CheckpointsName, scoresName, logsName, rendezvousName,
 		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName, fetchLockName,
-	}
+	)
 }
 
 // A Dir is the directory of a run, or of one of its nodes.

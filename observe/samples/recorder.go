@@ -122,6 +122,9 @@ func (r *Recorder) AddScored(card *scorecard.Card, saved, epochs int) {
 // Watch returns a function for train.Observer.Epoch. The function stops early when ctx is canceled.
 func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	return func(e train.EpochState) {
+		if e.Task.Plan.Periods() != nil { // it has no fixed samples that it has not learned
+			return
+		}
 		r.turn.Lock()
 		defer r.turn.Unlock()
 		if isChats(e.Task) && !r.wanted(e.Epoch.Epoch, e.Last()) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -48,13 +49,22 @@ func (w *Writer) Epoch(e train.EpochState) {
 func (w *Writer) knows(e train.EpochState) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.fingerprint = hex.EncodeToString(e.Task.Trajectory[:])
+	w.setRun(hex.EncodeToString(e.Task.Trajectory[:]))
 	w.do(w.addLosses)
 	if !w.started {
 		return true // there is no log to add it to
 	}
-	old, ok := w.train.losses[int64(e.Epoch.Epoch)]
+	old, ok := w.train.losses[numberOf(e)]
 	return ok && sameLoss(old, e)
+}
+
+// numberOf returns the position of an epoch on the horizontal axis. With periods, that is the number of its period
+// among those of all nights.
+func numberOf(e train.EpochState) int64 {
+	if e.Task.Plan.Periods() == nil {
+		return int64(e.Epoch.Epoch)
+	}
+	return int64(bridge.Of(&e).Task.Night().First + e.Epoch.Epoch)
 }
 
 func sameLoss(old float32, e train.EpochState) bool {
@@ -73,8 +83,12 @@ const (
 // last has weights, so it stands for the others.
 func isChosen(e train.EpochState, limit int) bool {
 	n, epochs := e.Epoch.Epoch, e.Task.Job.Epochs
-	every := max((epochs+limit-1)/limit, int((minSteps+e.Task.StepsPerEpoch()-1)/e.Task.StepsPerEpoch()))
-	together := max(1, localSteps(e)/int(e.Task.StepsPerEpoch()))
+	steps := int(e.Task.StepsPerEpoch())
+	if periods := e.Task.Plan.Periods(); periods != nil {
+		epochs, steps = len(periods), int(periods[len(periods)-1].End)/len(periods)
+	}
+	every := max((epochs+limit-1)/limit, (minSteps+steps-1)/steps)
+	together := max(1, localSteps(e)/steps)
 	return !e.WithinRound && (n <= together || n == epochs || n%every < together)
 }
 
@@ -93,12 +107,12 @@ func (w *Writer) summaries(e train.EpochState) (all []entry) {
 		return slices.ContainsFunc(all, entry.isGradient) || (!hasHistograms || localSteps(e) > 1) && len(all) > 0 // rounds have no gradients
 	}
 	if e.Tensors() == nil {
-		return w.backfill(int64(e.Epoch.Epoch), hasHistograms || hasImages, isComplete)
+		return w.backfill(numberOf(e), hasHistograms || hasImages, isComplete)
 	}
 	if hasHistograms {
 		all = histograms(e)
 		if !isComplete(all) { // this node has joined between the last step and the end of the epoch, or that step was skipped
-			if received := w.backfill(int64(e.Epoch.Epoch), true, isComplete); isComplete(received) {
+			if received := w.backfill(numberOf(e), true, isComplete); isComplete(received) {
 				return received
 			}
 		}
@@ -140,7 +154,7 @@ func (w *Writer) images(e train.EpochState) (all []entry, err error) {
 
 // addEpoch adds an epoch. Its loss comes last, so that the next process completes an epoch that a killed one left incomplete.
 func (w *Writer) addEpoch(e train.EpochState, all []entry) error {
-	number, step := int64(e.Epoch.Epoch), int64(e.Step)
+	number, step := numberOf(e), int64(e.Step)
 	if old, ok := w.train.losses[number]; ok && !sameLoss(old, e) {
 		if err := w.open(number, step); err != nil { // the epoch was recomputed after a rollback
 			return err
@@ -155,6 +169,7 @@ func (w *Writer) addEpoch(e train.EpochState, all []entry) error {
 		l.add(at, number, s.tag, s.value)
 	}
 	scalars := e.Task.Scalars()
+	w.addEarlierPeriods(at, number-int64(e.Epoch.Epoch), scalars)
 	if e.Validation != nil {
 		for i, name := range scalars {
 			w.validation.addScalar(at, number, epochTag(name), float64(e.Validation[i]))
@@ -166,6 +181,18 @@ func (w *Writer) addEpoch(e train.EpochState, all []entry) error {
 		w.train.addScalar(at, number, epochTag(name), float64(e.Train[i]))
 	}
 	return nil
+}
+
+// addEarlierPeriods adds the scores of the periods up to a number, which earlier nights have learned.
+func (w *Writer) addEarlierPeriods(at, last int64, scalars []string) {
+	for _, p := range w.journal.Periods {
+		if int64(p.Number) > last {
+			return
+		}
+		for i, score := range p.Scores[:min(len(p.Scores), len(scalars))] {
+			w.validation.addScalar(at, int64(p.Number), epochTag(scalars[i]), float64(score))
+		}
+	}
 }
 
 // timeOf returns the completion time of a step in Unix milliseconds, or the current time if that is unknown.

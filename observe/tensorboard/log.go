@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -37,7 +38,7 @@ type log struct {
 type checker func(event) bool
 
 const (
-	filePrefix = "events.out.tfevents."
+	filePrefix = rundir.EventFilePrefix
 	draftName  = "rewriting"
 	maxUnsent  = 1 << 16 // bytes at which a rewrite flushes
 )

@@ -108,11 +108,24 @@ func (w *Writer) Line(l train.Line) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if l.Ready != nil {
-		w.fingerprint = l.Ready.Trajectory
+		w.setRun(l.Ready.Trajectory)
 	}
 	if l.Ready != nil || w.tried() && time.Since(w.written) >= writeEvery {
 		w.do(w.addLosses)
 	}
+}
+
+// setRun sets the fingerprint. It changes if the node restarts to join another run, which may have a new journal.
+func (w *Writer) setRun(fingerprint string) {
+	if w.fingerprint != "" && fingerprint != "" && w.fingerprint != fingerprint {
+		w.rereadJournal()
+	}
+	w.fingerprint = fingerprint
+}
+
+// rereadJournal makes addLosses read the journal from its start, and open the logs again.
+func (w *Writer) rereadJournal() {
+	w.journal, w.changes = journal.NewLosses(rundir.Dir(w.cfg.Dir).Journal()), -1
 }
 
 // tried reports whether there was an attempt to write, so that the node is ready.
@@ -145,7 +158,12 @@ func (w *Writer) flush() error {
 // addLosses adds the losses that are new in the journal. If it succeeds, the logs are open.
 func (w *Writer) addLosses() error {
 	w.written = time.Now()
-	if err := w.journal.Update(); err != nil {
+	err := w.journal.Update()
+	if errors.Is(err, journal.ErrReplaced) { // the node has begun another night
+		w.rereadJournal()
+		err = w.journal.Update()
+	}
+	if err != nil {
 		return err
 	}
 	if !w.started || w.changes != w.journal.Changes {

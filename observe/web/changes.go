@@ -57,6 +57,7 @@ func runChanges(from, to observe.Run) runLine {
 	replace(&c.PositiveClass, from.PositiveClass, to.PositiveClass)
 	replace(&c.Tokens, from.Tokens, to.Tokens)
 	replace(&c.Base, from.Base, to.Base)
+	replace(&c.Periods, from.Periods, to.Periods)
 	replace(&c.Confused, from.Confused, to.Confused)
 	replace(&c.Layers, from.Layers, to.Layers)
 	replace(&c.Settings, from.Settings, to.Settings)

@@ -28,7 +28,8 @@ type File struct {
 	History History
 	Add     func(*observe.Run) error // adds data from other files; optional
 
-	run observe.Run
+	run   observe.Run
+	first string // the fingerprint of the first run that was read
 }
 
 // Knows implements Source. There are no other pages.
@@ -75,6 +76,15 @@ func (r *File) aged() observe.Run {
 	return shown
 }
 
+// id returns the ID on the page of a run that was read from the journals. A directory with periods gets another run
+// each night, whose steps and epochs must not be merged with those of the earlier one.
+func (r *File) id(read observe.Run) string {
+	if r.first = cmp.Or(r.first, read.ID); read.Periods == nil || read.ID == r.first {
+		return r.ID
+	}
+	return r.ID + " " + read.ID
+}
+
 // read reads what was written since the last call.
 func (r *File) read() error {
 	news, err := r.History.Poll()
@@ -83,7 +93,7 @@ func (r *File) read() error {
 	}
 	if r.run.ID == "" || isNews(news) {
 		r.run = r.History.Run()
-		r.run.ID, r.run.Layers, r.run.Settings, r.run.Given = r.ID, r.About.Layers, r.About.Settings, r.About.Given
+		r.run.ID, r.run.Layers, r.run.Settings, r.run.Given = r.id(r.run), r.About.Layers, r.About.Settings, r.About.Given
 		r.run.Name, r.run.Tokens = cmp.Or(r.About.Name, r.run.Name), r.About.Tokens
 	}
 	if r.Add != nil {

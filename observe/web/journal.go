@@ -75,5 +75,6 @@ func (f *historyReader) poll() (news bool, err error) {
 
 // isNews reports whether what Poll has returned has any changes.
 func isNews(r observe.Run) bool {
-	return r.Steps != nil || r.Epochs != nil || r.Events != nil || r.Progress != nil || r.Nodes != nil || r.Base != nil || r.State != ""
+	hasResults := r.Steps != nil || r.Epochs != nil || r.Base != nil || r.Periods != nil
+	return hasResults || r.Events != nil || r.Progress != nil || r.Nodes != nil || r.State != ""
 }

@@ -151,6 +151,9 @@ func describe(r *observe.Run, s *train.Status) {
 		}
 	}
 	r.Epochs = allEpochs(r.Epochs, s)
+	if p := s.Progress; p.Period > 0 {
+		r.Periods = cmp.Or(r.Periods, &observe.Periods{Earlier: p.Period - p.Epoch}).With(s.Periods, s.Scalars)
+	}
 	for _, e := range s.History {
 		if e.Confusion != nil {
 			r.Confused = &observe.Confusion{Epoch: e.Epoch, Counts: e.Confusion}

@@ -30,6 +30,9 @@ type Progress struct {
 	Tokens      bool    `json:"tokens,omitempty"`  // Values are means over the tokens of a language model
 	Activity
 
+	// Period is the number of the period that the epoch learns, if the job has periods: see [Period].
+	Period int `json:"period,omitempty"`
+
 	Age float64 `json:"age_seconds,omitempty"` // how long ago the node has measured this progress; absent if it is current
 }
 
@@ -68,4 +71,5 @@ type EpochEnd struct {
 	Values []Value `json:"values"` // mean training loss and metrics, followed by the validation results
 
 	Tokens bool `json:"tokens,omitempty"` // as in Progress
+	Period int  `json:"period,omitempty"` // likewise
 }

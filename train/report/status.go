@@ -36,6 +36,8 @@ type Status struct {
 
 	PositiveClass string `json:"positive_class,omitempty"` // the class that metrics such as recall describe, as in "fraud (precision, recall)"
 
+	Periods []Period `json:"periods,omitempty"` // the scores of the latest periods, if the job has periods
+
 	Machines []MachineStatus `json:"machines,omitempty"` // all hosts or pods of a run with --hosts or --kubernetes
 }
 

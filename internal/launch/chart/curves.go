@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"cmp"
 	"errors"
 	"image/color"
 	"math"
@@ -55,19 +56,19 @@ const validation = "val_"
 func epochPanels(runs []*observe.Run) (all []*panel) {
 	tokens := !slices.ContainsFunc(runs, func(r *observe.Run) bool { return !r.Tokens })
 	for _, name := range numbers(runs) {
-		p := newPanel(strings.ReplaceAll(journal.Label(name, tokens), "_", " "), "epoch", true, false)
+		p := newEpochPanel(strings.ReplaceAll(journal.Label(name, tokens), "_", " "), runs)
 		for i, r := range runs {
 			trained, validated := colours(i, len(runs))
 			p.curve(overEpochs(r, valueNamed(name)), trained, len(runs) > 1)
-			p.curve(fromBase(r, validation+name), validated, false)
+			p.curve(validationCurve(r, validation+name), validated, false)
 		}
 		p.frame(0)
 		all = append(all, p)
 	}
-	if len(all) == 0 {
-		return nil
+	if !slices.ContainsFunc(runs, func(r *observe.Run) bool { return len(r.Epochs) > 0 }) || len(all) == 0 {
+		return all
 	}
-	rate := newPanel("learning rate", "epoch", true, false)
+	rate := newEpochPanel("learning rate", runs)
 	for i, r := range runs {
 		rate.curve(overEpochs(r, func(e observe.Epoch) float64 { return float64(e.LR) }), hue(i), false)
 	}
@@ -106,14 +107,18 @@ func valueNamed(name string) func(observe.Epoch) float64 {
 }
 
 func overEpochs(r *observe.Run, of func(observe.Epoch) float64) (points []point) {
+	earlier := cmp.Or(r.Periods, &observe.Periods{}).Earlier
 	for _, e := range r.Epochs {
-		points = append(points, point{X: float64(e.Number), Y: of(e)})
+		points = append(points, point{X: float64(earlier + e.Number), Y: of(e)})
 	}
 	return points
 }
 
-// fromBase returns the curve of a validation result. It starts at epoch 0 if the run has validated its base.
-func fromBase(r *observe.Run, name string) (points []point) {
+// validationCurve returns the curve of a validation result. It starts at epoch 0 if the run has validated its base.
+func validationCurve(r *observe.Run, name string) (points []point) {
+	if r.Periods != nil {
+		return overPeriods(r, name)
+	}
 	if v, ok := r.Base[name]; ok {
 		points = append(points, point{Y: float64(v)})
 	}
@@ -260,17 +265,20 @@ func (p *panel) faults(r *observe.Run, unit float64) {
 
 // legend returns the legend entries for what the figure shows.
 func legend(runs []*observe.Run) (all []entry) {
-	validated := slices.ContainsFunc(runs, validates)
+	validated, scores := slices.ContainsFunc(runs, validates), "validation"
+	if allHavePeriods(runs) {
+		scores = "progressive validation: each period was scored before it was learned"
+	}
 	switch {
 	case len(runs) > 1:
 		for i, r := range runs {
 			all = append(all, entry{text: r.Name, colour: hue(i)})
 		}
 		if validated {
-			all = append(all, entry{text: "training", colour: faint, dashed: true}, entry{text: "validation", colour: faint})
+			all = append(all, entry{text: "training", colour: faint, dashed: true}, entry{text: scores, colour: faint})
 		}
 	case validated:
-		all = append(all, entry{text: "training", colour: hue(0)}, entry{text: "validation", colour: hue(1)})
+		all = append(all, entry{text: "training", colour: hue(0)}, entry{text: scores, colour: hue(1)})
 	}
 	for _, kind := range []report.EventKind{report.EventLost, report.EventJoined, report.EventLeft} {
 		if slices.ContainsFunc(runs, func(r *observe.Run) bool {
@@ -285,7 +293,7 @@ func legend(runs []*observe.Run) (all []entry) {
 
 // validates reports whether the run has validation metrics.
 func validates(r *observe.Run) bool {
-	return slices.ContainsFunc(r.Epochs, func(e observe.Epoch) bool {
+	return r.Periods != nil || slices.ContainsFunc(r.Epochs, func(e observe.Epoch) bool {
 		for name := range e.Values {
 			if strings.HasPrefix(name, validation) {
 				return true

@@ -32,6 +32,11 @@ func Exists(dir string) bool {
 // journal.ErrSeveralRuns if they belong to different jobs or datasets.
 func Open(dir string) (*Log, error) { return open(dir, journal.ReadTimeline) }
 
+// OpenRun is like Open. Of a job with periods, it prefers the night with the fingerprint run to the latest.
+func OpenRun(dir, run string) (*Log, error) {
+	return open(dir, func(dir string) (*journal.Timeline, error) { return journal.ReadTimelineOf(dir, run) })
+}
+
 // Outline is Open for Explain, which needs no memory for steps.
 func Outline(dir string) (*Log, error) { return open(dir, journal.ReadOutline) }
 

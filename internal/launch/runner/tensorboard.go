@@ -86,7 +86,11 @@ func epochImages(e train.EpochState) (all []tensorboard.Picture, err error) {
 		all = append(all, tensorboard.Picture{Tag: "samples/augmented", Image: sheet})
 	}
 	if n := len(e.Confusion); n > 0 && n <= maxClasses {
-		p, err := chart.Confusion(fmt.Sprintf("epoch %d", e.Epoch.Epoch), e.Confusion, e.Task.ClassNames())
+		title := fmt.Sprintf("epoch %d", e.Epoch.Epoch)
+		if e.Task.Plan.Periods() != nil {
+			title = "before the period was learned"
+		}
+		p, err := chart.Confusion(title, e.Confusion, e.Task.ClassNames())
 		if err != nil {
 			return nil, err
 		}

@@ -12,7 +12,7 @@ import (
 // nodes and steps if they don't fit, then training metrics that have a validation counterpart. The rest continues
 // on a second line: the loss and the validation metrics are never omitted.
 func EpochText(e report.EpochEnd, rate float64, world, width int) string {
-	p := Progress{Epoch: e.Epoch, Epochs: e.Epochs, Step: e.Step, Steps: e.Steps, World: world}
+	p := Progress{Epoch: e.Epoch, Epochs: e.Epochs, Period: e.Period, Step: e.Step, Steps: e.Steps, World: world}
 	parts := []part{{epochText(p), 0}, {stepText(p), rankSteps}}
 	validated := slices.ContainsFunc(e.Values, func(v report.Value) bool { return strings.HasPrefix(v.Name, "val_") })
 	for i, v := range journal.Labeled(e.Values, e.Tokens) {

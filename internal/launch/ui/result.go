@@ -14,8 +14,11 @@ import (
 
 // BestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation
 // loss, or else by the training loss. The log may have skipped that epoch's line. It returns "" if there is no best
-// epoch.
+// epoch, as with periods: their scores are of different rows, and the model is always the last.
 func BestEpoch(j *job.Job, r train.Result) string {
+	if len(r.Periods) > 0 {
+		return ""
+	}
 	monitor, maximize, warmup := "loss", false, 0
 	if len(r.History) > 0 && r.History[0].Validation != nil { // the job need not say so: data may name their validation samples
 		monitor = "val_loss"

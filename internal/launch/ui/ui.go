@@ -36,6 +36,7 @@ func valueOf(v report.Value) Value { return Value{v.Name, float64(v.Value)} }
 type Progress struct {
 	Title         string         // in place of the epoch
 	Epoch, Epochs int            // current epoch, from 1, and their number
+	Period        int            // the period of that epoch, which is shown in its place
 	Step, Steps   uint64         // completed steps of the whole run, and their number
 	Values        []report.Value // losses and metrics, the most important first
 	Rate          float64        // samples per second
@@ -62,7 +63,7 @@ func AgeText(age time.Duration) string {
 func ProgressOf(p *report.Progress) Progress {
 	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: journal.Labeled(p.Values, p.Tokens), World: p.World}
 	shown.Rate, shown.Left, shown.Note = p.Rate, time.Duration(p.Left*float64(time.Second)), doingText(p.Activity)
-	shown.Periodic, shown.Age = p.Node != "", p.AgeDuration()
+	shown.Periodic, shown.Age, shown.Period = p.Node != "", p.AgeDuration(), p.Period
 	if p.Waiting != "" && (p.Part == 0 || p.World > 0) { // a node that copies the state also waits to be admitted
 		shown.Note = "waiting for " + p.Waiting
 	}
@@ -205,7 +206,15 @@ func epochText(p Progress) string {
 	if p.Epochs == 0 {
 		return "starting"
 	}
-	return fmt.Sprintf("epoch %d/%d", p.Epoch, p.Epochs)
+	return EpochName(p.Epoch, p.Epochs, p.Period)
+}
+
+// EpochName names the current epoch, or its period if that is not 0.
+func EpochName(epoch, epochs, period int) string {
+	if period > 0 {
+		return fmt.Sprint("period ", period)
+	}
+	return fmt.Sprintf("epoch %d/%d", epoch, epochs)
 }
 
 // stepText has a constant width during a run, so that the text after it doesn't move.

@@ -22,6 +22,7 @@ type reporter struct {
 
 	events        []report.Event // the last maxEvents, oldest first
 	epochs        map[int]bool   // numbers of the epochs in the journal
+	lastPeriod    int            // the number of the last period in the journal
 	epochTime     epochTime
 	wait          wait
 	activity      activity

@@ -41,6 +41,9 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	if err := a.resumeNumerics(ctx); err != nil {
 		return nil, err
 	}
+	if err := a.beginNight(); err != nil {
+		return nil, err
+	}
 	if a.cfg.fork != nil {
 		a.Report(a.cfg.fork.event())
 	}
@@ -190,8 +193,9 @@ func (a *agent) start(s *step.State) error {
 	a.report.journal.Write(journal.Record{
 		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
 		Text: hex.EncodeToString(a.task.Trajectory[:]), Job: a.task.Job.Name, Epochs: a.task.Epochs(), Steps: a.task.TotalSteps(),
-		PositiveClass: a.task.PositiveText(), Tokens: a.task.PredictsTokens(),
+		PositiveClass: a.task.PositiveText(), Tokens: a.task.PredictsTokens(), Night: journal.NightOf(a.task),
 	})
+	a.report.periods(time.Now(), s.Periods)
 	a.sendReady()
 	return nil
 }

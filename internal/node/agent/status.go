@@ -45,6 +45,7 @@ func (a *agent) updateStatus(now time.Time) {
 		CPUSeconds: cores.CPUTime().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
 		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(), PositiveClass: a.task.PositiveText(),
+		Periods: slices.Clip(s.Periods),
 	}
 	if n := a.host.Node(); n.Ended() && !n.Saving() {
 		status.Model, _ = a.digests()
@@ -156,6 +157,7 @@ func (a *agent) progress(now time.Time) report.Progress {
 		Waiting: cmp.Or(waiting, a.peers.waiting()), Tokens: a.task.PredictsTokens(),
 	}
 	p.Epoch, p.Steps = step.Progress(a.task, s)
+	p.Period = periodOf(a.task, p.Epoch)
 	if v, _ := n.View(); v != nil {
 		p.World = v.World()
 	}

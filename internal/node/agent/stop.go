@@ -58,6 +58,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 		a.beginScoring()
 		a.serveScorers()
 	}
+	a.report.periods(time.Now(), r.Periods)
 	a.report.history(time.Now(), a.task, r.History)
 	end := journal.Record{T: "end", Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
 	if r.Finished {

@@ -205,6 +205,7 @@ func (a *agent) Committed(c replica.Committed) {
 			f.Apply(a.host.Node().State())
 		}
 	}
+	a.report.periods(now, a.host.Node().State().Periods)
 	if c.Epoch != nil && (c.Kind == step.Evaluate || a.task.Validation == nil) {
 		within := step.EpochsWithin(a.host.Node().State().History)
 		for i, e := range within {
@@ -228,6 +229,7 @@ func (a *agent) noteSchedule() {
 // catchUpOnStandby reports the new epochs of a copied state, and schedules a backfill of its losses.
 func (a *agent) catchUpOnStandby(now time.Time) {
 	s := a.host.Node().State()
+	a.report.periods(now, s.Periods)
 	for _, e := range step.CompleteEpochs(s) {
 		if !a.report.epochs[e.Epoch] {
 			a.report.epochTime = epochTime{} // other nodes ended it
@@ -244,8 +246,9 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
 		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Epochs(), Step: e.Step, Steps: steps, Values: values, Tokens: a.task.PredictsTokens(),
+		Period: periodOf(a.task, e.Epoch),
 	}})
-	text := fmt.Sprintf("epoch %d:", e.Epoch) + valuesText(values)
+	text := epochName(a.task, e.Epoch) + ":" + valuesText(values)
 	a.Record(report.Event{Time: now, Kind: string(report.EventEpoch), Generation: generation, Step: e.Step, Text: text})
 }
 

@@ -117,6 +117,19 @@ func (a *appender) adaptTo(f file) error {
 	return nil
 }
 
+// replace closes the file and calls move, which removes it from its path. The next write begins a new journal, with the
+// records that the disk has rejected so far.
+func (a *appender) replace(move func() error) error {
+	if err := errors.Join(a.close(), move()); err != nil {
+		return err
+	}
+	if len(a.records) == 0 || a.records[0].T != "open" {
+		a.records = slices.Insert(a.records, 0, Record{T: "open", Time: time.Now()})
+	}
+	a.size = -1
+	return a.reopen()
+}
+
 func (a *appender) close() error {
 	f := a.file
 	if f == nil {

@@ -17,6 +17,8 @@ type Losses struct {
 	Searched uint64 // losses that are missing up to this step are unavailable: no other node had them either
 	Changes  int    // incremented when an earlier part of All changes: after a rollback, or when an unavailable loss is found
 
+	Periods []report.Period // those that were scored, including those of earlier nights
+
 	tail     *Tail
 	start    uint64 // step from which the node last started training
 	expelled bool   // the last event was this node's expulsion
@@ -45,6 +47,8 @@ func (l *Losses) take(r *Record) {
 		for i, v := range r.Losses {
 			l.set(r.Step+uint64(i), Loss{r.Times[i], float64(v)})
 		}
+	case r.T == "periods":
+		l.Periods = MergePeriods(l.Periods, r.Periods)
 	case r.T == "start":
 		l.start = r.Step
 	case r.EventKind() == report.EventRollback:

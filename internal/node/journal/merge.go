@@ -18,7 +18,8 @@ type Merger struct {
 	Sources   []*Source  // in the order in which they were found
 	Processes []*Process // of all nodes
 
-	dir string
+	dir   string
+	night string // the fingerprint of the night to read, if a journal has it; otherwise that is the latest
 	lineage
 }
 
@@ -32,6 +33,7 @@ type Source struct {
 	Process *Process // the one that wrote the last record read so far
 
 	continues string // fingerprint of the run that the next start continues
+	isNight   bool   // Run is a night of a job with periods
 }
 
 // NewMerger returns a Merger for the directory of one node, or for a directory with a subdirectory for each node.
@@ -62,6 +64,9 @@ func (m *Merger) Update(reset func(), each func(*Source, *Record)) error {
 // read reports whether a new record undoes state changes. final is as in Tail.scan.
 func (m *Merger) read(final bool, each func(*Source, *Record)) (undone bool, err error) {
 	paths, err := Paths(m.dir)
+	if err == nil {
+		paths, err = m.nightPaths(paths)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -103,7 +108,7 @@ func (m *Merger) add(s *Source, r *Record) (undone bool) {
 		s.continues = cmp.Or(r.Run, s.continues)
 		return m.addRollback(r)
 	case r.T == "start":
-		s.Run, s.Node = r.Text, cmp.Or(r.Node, s.Node)
+		s.Run, s.Node, s.isNight = r.Text, cmp.Or(r.Node, s.Node), r.Night != nil
 		return m.addStart(s, r)
 	}
 	return false

@@ -23,7 +23,8 @@ const MaxLine = 1 << 20
 // Record is a line of a journal. T is its type, which determines the fields that are set:
 //
 //	open   a process opened the journal: its first line
-//	start  it starts training: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps
+//	start  it starts training: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps;
+//	       Night if the job has periods
 //	event  Kind, Text, About, Generation, View, Step, Millis; Run before a start that continues or replaces another run
 //	step   the state changed: Transition, Kind, Step, Generation, World, Lo, Hi, Units, Rank, Repeat, Nonfinite, Doubted,
 //	       Samples, Millis, Waited, Read, Loss, Watch; for an update also Gradient and Own
@@ -33,6 +34,7 @@ const MaxLine = 1 << 20
 //	base   the validation of the initial weights of a fine-tuning: Values, Node (that computed or sent them)
 //	epoch  an epoch ended, with its evaluation: Epoch, Step, Samples, LR, Values; Millis, Waited and
 //	       Read of the steps of it that this node took part in
+//	periods  the scores of periods that the process has not written yet, including those of earlier nights: Periods
 //	assessment  the run is finished, and its model was compared with a baseline: Assessment, Transition, Step
 //	error  stands for a record that could not be encoded: Text
 //	end    the process exited cleanly: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
@@ -84,6 +86,9 @@ type Record struct {
 	Tokens        bool               `json:"tokens,omitempty"`         // see report.Progress
 	Assessment    *report.Assessment `json:"assessment,omitempty"`
 	Activity      *report.Activity   `json:"activity,omitempty"`
+
+	Night   *Night          `json:"night,omitempty"`
+	Periods []report.Period `json:"periods,omitempty"`
 
 	Number uint64 `json:"n,omitempty"`   // sequence number, starting at 1
 	Sum    string `json:"sum,omitempty"` // checksum, chained to that of the previous line; always the last field

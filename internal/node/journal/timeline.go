@@ -33,19 +33,23 @@ type generation struct {
 
 // ReadTimeline reads the journals in the run directory of a node, or of a launch with a subdirectory for each node. The error wraps
 // fs.ErrNotExist if there is none.
-func ReadTimeline(dir string) (*Timeline, error) {
-	return readTimeline(dir, func(*Record) bool { return true })
+func ReadTimeline(dir string) (*Timeline, error) { return ReadTimelineOf(dir, "") }
+
+// ReadTimelineOf is like ReadTimeline. If the directory has journals of the night with the fingerprint run, it reads
+// these instead of those of the latest night.
+func ReadTimelineOf(dir, run string) (*Timeline, error) {
+	return readTimeline(&Merger{dir: dir, night: run}, func(*Record) bool { return true })
 }
 
 // ReadOutline is like ReadTimeline, but keeps only starts, ends and events that are not Routine, so it needs no memory for steps.
 func ReadOutline(dir string) (*Timeline, error) {
-	return readTimeline(dir, func(r *Record) bool {
+	return readTimeline(NewMerger(dir), func(r *Record) bool {
 		return r.T == "start" || r.T == "end" || r.T == "event" && !Routine(r.EventKind())
 	})
 }
 
-func readTimeline(dir string, keep func(*Record) bool) (*Timeline, error) {
-	t := &Timeline{Merger: NewMerger(dir), openings: map[generation]*Record{}}
+func readTimeline(m *Merger, keep func(*Record) bool) (*Timeline, error) {
+	t := &Timeline{Merger: m, openings: map[generation]*Record{}}
 	runs := map[*Process]string{}
 	if err := t.ReadAll(func(s *Source, r *Record) {
 		if (r.T == "step" || r.T == "end") && r.Time.After(t.advanced) {

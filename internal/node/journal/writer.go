@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -162,6 +163,16 @@ func (w *Writer) Then(f func()) {
 	defer w.mu.Unlock()
 	w.after = append(w.after, f)
 	w.wake.Send()
+}
+
+// Rotate writes the records so far, and continues in a new journal: see rundir.Dir.RotateJournal.
+func (w *Writer) Rotate() error {
+	done := make(chan error, 1)
+	w.Then(func() { done <- w.out.replace(rundir.Dir(filepath.Dir(w.path)).RotateJournal) })
+	if err := <-done; err != nil {
+		return fmt.Errorf("the journal of the previous run can't be rotated: %w", err)
+	}
+	return nil
 }
 
 // Unwritten returns the text that the disk has rejected until Close. [AppendLines] continues the journal with it.

@@ -21,7 +21,7 @@ export function startChoices(changed) {
       'label',
       {},
       h('input', { type: 'radio', name: 'axis', value: by, checked: options.by === by, onchange: () => set('by', by) }),
-      h('span', {}, by),
+      h('span', { id: 'by-' + by }, by),
     ),
   );
   const amount = h('output', {}, smoothingText());

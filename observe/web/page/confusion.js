@@ -1,6 +1,7 @@
 // The confusion matrix and a list of the most frequent errors.
 import { byId, h, show } from './dom.js';
 import { integer, percent, plural } from './format.js';
+import { epochText } from './periods.js';
 import { ink } from './theme.js';
 
 const readable = 20; // maximum number of classes for which the counts are printed
@@ -20,7 +21,7 @@ export function showConfusion(run) {
       'div',
       { class: 'head' },
       h('h2', { id: 'confusion-title' }, 'Confusion matrix'),
-      h('span', { class: 'note' }, `${matrix.part ?? 'validation'}, ${some}epoch ${matrix.epoch}`),
+      h('span', { class: 'note' }, `${matrix.part ?? 'validation'}, ${some}${epochText(run, matrix.epoch)}`),
     ),
     names.length <= readable ? tableOf(matrix.counts, names) : heatmapOf(matrix.counts),
     mistakes(matrix.counts, names),

@@ -5,8 +5,10 @@ import { nearest } from './reduce.js';
 import { value, metric, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
 import { isLossLike } from './data.js';
+import { periodAt, periodText, placeOf } from './periods.js';
 
 const few = 8; // maximum number of runs for which all curves are drawn
+const labelLength = 10; // characters that fit between two ticks
 const calm = 0.003; // minimum smoothing of per-step curves, as a fraction of the axis; their range is drawn as a band
 
 // spanOf returns the smoothing window as a fraction of the axis. The cube gives finer control over small windows.
@@ -16,6 +18,8 @@ const spanOf = ({ smoothing }) => smoothing ** 3 / 12;
 function axisOf(run, by) {
   const perEpoch = run.stepsPerEpoch();
   if (by === 'time') return { column: 'at', factor: 1, of: (thing) => thing.at };
+  if (by === 'epoch' && run.periods)
+    return { column: 'period', factor: 1, of: (thing) => thing.period ?? placeOf(run, thing.step) };
   if (by === 'step' || !perEpoch) return { column: 'step', factor: 1, of: (thing) => thing.step };
   return { column: 'step', factor: 1 / perEpoch, of: (thing) => thing.step / perEpoch };
 }
@@ -29,16 +33,33 @@ function linesOf(run, scalar, options, look, many) {
     name,
     xs: points.map(axis.of),
     factor: 1,
+    from: startOf(run, name, options),
     ys: points.map((e) => e.values[name]),
     style: { smoothing: spanOf(options), opacity: look.opacity, width: look.width, mark: look.mark, ...style },
   });
   const lines = [];
   const hasSteps = scalar === 'loss' && run.steps.step.length > 0;
   if (hasSteps) lines.push({ ...column(run, options, 'loss', stepStyle(run, look, many)), name: 'step' });
-  const isValidated = [...base, ...run.epochs].some((e) => 'val_' + scalar in e.values);
+  const isValidated = !!run.periods || [...base, ...run.epochs].some((e) => 'val_' + scalar in e.values);
+  const validated = run.periods ? scoredPeriods(run, placed, options) : [...base, ...placed];
   if (!many || !(hasSteps || isValidated)) lines.push(epochs(placed, scalar, { colour: look.colour }));
-  if (isValidated && !(many && hasSteps)) lines.push(epochs([...base, ...placed], 'val_' + scalar, { colour: look.second, dash: [5, 4] }));
+  if (isValidated && !(many && hasSteps)) lines.push(epochs(validated, 'val_' + scalar, { colour: look.second, dash: [5, 4] }));
   return lines;
+}
+
+// scoredPeriods returns the points of a progressive validation. Those of earlier nights have no step and no time.
+// It omits the first period, which the initial weights have scored.
+function scoredPeriods(run, epochs, { by }) {
+  if (by === 'epoch') return run.periods.scored.filter((p) => p.period > 1);
+  return epochs.filter((e) => run.periods.earlier + e.epoch > 1);
+}
+
+const byPeriod = (runs, { by }) => by === 'epoch' && runs.length > 0 && runs.every((r) => r.periods);
+
+// startOf returns the position before which a line has no values. Of earlier nights, only the scores are known.
+function startOf(run, name, options) {
+  if (!byPeriod([run], options)) return -Infinity;
+  return name.startsWith('val_') ? 1.5 : run.periods.earlier;
 }
 
 // stepStyle draws the per-step curve behind the per-epoch curve, if there is one.
@@ -54,6 +75,7 @@ function column(run, options, name, style) {
     run,
     name,
     fine: true,
+    from: startOf(run, name, options),
     xs: run.steps[axis.column],
     factor: axis.factor,
     ys: run.steps[name],
@@ -72,7 +94,7 @@ export function figureOf(runs, options, look, chosen) {
     title: title(s, chosen),
     height: tall[i ? 1 : 0],
     log: options.log && isLossLike(s), // a log scale would only distort scores between 0 and 1
-    empty: 'after the first epoch',
+    empty: `after the first ${chosen.periods ? 'period' : 'epoch'}`,
     lines: ordered.flatMap((r) => linesOf(r, s, options, look(r), many)),
   }));
   const measured = (many ? [chosen] : runs).filter((r) => r.steps.step.length);
@@ -106,7 +128,21 @@ export function figureOf(runs, options, look, chosen) {
   const marks = marksOf(chosen, options);
   const stops = [...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)].sort((a, b) => a - b);
   const xTitle = options.by === 'time' ? 'training time' : options.by;
-  return { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops };
+  const figure = { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops };
+  return byPeriod(runs, options) ? { ...figure, ...periodAxis(runs, figure.hi) } : figure;
+}
+
+// periodAxis includes the periods of earlier nights. It labels the periods of a single run with their times.
+function periodAxis(runs, learned) {
+  const numbers = runs.flatMap((r) => r.periods.scored.map((p) => p.period));
+  const lo = Math.min(...runs.map((r) => r.periods.earlier), ...numbers.filter((n) => n > 1));
+  const hi = Math.max(learned, lo + 1, ...numbers);
+  const spaced = (from, to, n) => multiples(from, to, Math.max(1, roundUp((to - from) / n)));
+  if (runs.length > 1) return { lo, hi, xTitle: 'period', ticks: spaced };
+  const timeOf = (n) => periodAt(runs[0], n)?.from;
+  const share = Math.min(1, labelLength / (timeOf(numbers.at(-1))?.length || 1));
+  const ticks = (from, to, n) => spaced(from, to, Math.max(1, n * share)).filter(timeOf);
+  return { lo, hi, xTitle: 'period', ticks, format: timeOf };
 }
 
 function rangeOfRuns(runs, { by }) {
@@ -137,12 +173,14 @@ function marksOf(run, { by }) {
 function stopsOf(runs, { by }) {
   const longest = runs.reduce((a, b) => (b.epochs.length > a.epochs.length ? b : a), runs[0]);
   if (!longest) return [];
+  if (byPeriod(runs, { by })) return longest.periods.scored.map((p) => p.period);
   const axis = axisOf(longest, by);
   return longest.epochs.length ? longest.epochs.map(axis.of) : longest.steps[axis.column].map((x) => x * axis.factor);
 }
 
 // valueAt returns the point of a line nearest to x, or its last point if x is null. An epoch may have no value.
 export function valueAt(line, x) {
+  if (x != null && x < line.from) return null;
   const i = x == null ? line.ys.findLastIndex((y) => y !== undefined) : nearest(line.xs, x / line.factor);
   return i < 0 ? null : { x: line.xs[i] * line.factor, y: line.ys[i] };
 }
@@ -153,8 +191,10 @@ export function placeText(x, run, { by }, marks, near) {
   const i = nearest(run.steps[axis.column], x / axis.factor);
   const perEpoch = run.stepsPerEpoch();
   const parts = [];
-  if (i >= 0) {
-    if (perEpoch) parts.push(`epoch ${(run.steps.step[i] / perEpoch).toFixed(1)}`);
+  if (byPeriod([run], { by })) parts.push(periodText(run, Math.max(1, Math.round(x))));
+  else if (i >= 0) {
+    if (run.periods) parts.push(periodText(run, Math.ceil(run.steps.period[i])));
+    else if (perEpoch) parts.push(`epoch ${(run.steps.step[i] / perEpoch).toFixed(1)}`);
     parts.push(`step ${integer(run.steps.step[i])}`, clock(run.steps.at[i]));
   } else parts.push(by === 'time' ? duration(x) : `${by} ${Math.round(x)}`);
   const distance = (m) => Math.abs(m.x - x);
@@ -166,7 +206,8 @@ export function placeText(x, run, { by }, marks, near) {
 }
 
 const names = { step: 'steps', samples_per_second: '', world: '' };
-const nameOf = (line) => names[line.name] ?? (line.name.startsWith('val_') ? 'validation' : 'training');
+const validationName = (run) => (run.periods ? 'progressive validation' : 'validation');
+const nameOf = (line) => names[line.name] ?? (line.name.startsWith('val_') ? validationName(line.run) : 'training');
 const formats = { samples_per_second: si, world: String, step: value };
 const textOf = (line, y) => formats[line.name]?.(y) ?? metric(line.name, y);
 

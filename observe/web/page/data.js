@@ -1,4 +1,5 @@
 // The state that the stream has reported so far. observe/run.go describes the fields and how updates are merged.
+import { placeOf } from './periods.js';
 
 // Columns of the curves within epochs, by their names in the stream.
 const columns = ['step', 'at', 'loss', 'samples_per_second', 'world'];
@@ -40,10 +41,19 @@ class Run {
     if (rest.progress && rest.progress.at !== this.progress?.at) this.heardAt = performance.now(); // of the elapsed time
     Object.assign(this, rest);
     if (base) this.base = numbers(base);
+    if (rest.periods) this.takePeriods(rest.periods);
     if (epochs) this.takeEpochs(epochs);
     if (steps) this.takeSteps(steps);
     if (events) this.takeEvents(events);
     if (predictions) this.takePredictions(predictions);
+    if (this.periods) this.steps.period = this.steps.step.map((step) => placeOf(this, step));
+  }
+
+  // takePeriods names the scores of each period as the values of an epoch are named.
+  takePeriods({ scored, final, ...rest }) {
+    const values = (p) => numbers(Object.fromEntries(this.scalars.map((name, i) => ['val_' + name, p.scores?.[i]])));
+    const all = (scored ?? []).map((p) => ({ ...p, values: values(p) }));
+    this.periods = { ...rest, scored: all, final: final && numbers(final) };
   }
 
   takeEpochs(epochs) {
@@ -75,7 +85,9 @@ class Run {
 
   // modelEpoch returns the epoch whose weights are the run's model: the best one with early_stopping.restore_best, else the last.
   // Until the stream reports the best epoch, it is computed by the rule of early stopping. Restored initial weights are epoch 0.
+  // With periods, the values are the final scores.
   modelEpoch() {
+    if (this.periods) return this.periods.final && { values: this.periods.final };
     if (this.result?.restored_base && this.base) return { epoch: 0, values: this.base };
     const reported = this.epochs.find((e) => e.epoch === this.result?.best_epoch);
     const stopping = (name) => this.settings?.['early_stopping.' + name];

@@ -1,6 +1,7 @@
 // The curves as a table, for screen readers and for copying values.
 import { byId, h, show, list, write } from './dom.js';
 import { columnFormat, metric, clock, title, integer } from './format.js';
+import { timesOf } from './periods.js';
 
 let run, box;
 
@@ -10,36 +11,55 @@ export function showEpochs(shown) {
     box = h(
       'details',
       { class: 'epochs', ontoggle: fill },
-      h('summary', {}, 'Metrics per epoch'),
+      h('summary'),
       h('div', { class: 'scroll' }, h('table', {}, h('thead', {}, h('tr')), h('tbody'))),
     );
     byId('curves').append(box);
   }
-  show(box, run.epochs.length > 0);
+  write(box.firstChild, `Metrics per ${run.periods ? 'period' : 'epoch'}`);
+  show(box, (run.periods?.scored ?? run.epochs).length > 0);
   fill();
 }
 
-function fill() {
-  if (!box.open) return;
+function epochTable() {
   const names = [...new Set(run.epochs.flatMap((e) => Object.keys(e.values)))];
   const formats = names.map((n) => columnFormat(run.epochs.map((e) => e.values[n])));
   const rate = columnFormat(run.epochs.map((e) => e.learning_rate));
   const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...names.map((n, i) => metric(n, e.values[n], formats[i])), rate(e.learning_rate)];
+  const head = ['epoch', 'step', 'time', ...names.map((n) => title(n, run)), 'learning rate'];
+  return { head, rows: run.epochs.map(cells) };
+}
+
+// periodTable has the scores of the periods, including those of earlier nights.
+function periodTable() {
+  const all = run.periods.scored;
+  const names = run.scalars.map((n) => 'val_' + n);
+  const formats = names.map((n) => columnFormat(all.map((p) => p.values[n])));
+  const scores = (p) => names.map((n, i) => metric(n, p.values[n], formats[i]));
+  return {
+    head: ['period', 'time', 'rows', 'scored', ...names.map((n) => title(n, run))],
+    rows: all.map((p) => [p.period, timesOf(p), integer(p.rows), integer(p.samples), ...scores(p)]),
+  };
+}
+
+function fill() {
+  if (!box.open) return;
+  const { head, rows } = run.periods ? periodTable() : epochTable();
   list(
     box.querySelector('thead tr'),
-    ['epoch', 'step', 'time', ...names.map((n) => title(n, run)), 'learning rate'],
+    head,
     (t) => t,
     (t) => h('th', { scope: 'col' }, t),
   );
   list(
     box.querySelector('tbody'),
-    [...run.epochs].reverse(),
-    (e) => e.epoch,
+    rows.reverse(),
+    (cells) => cells[0],
     () => h('tr'),
-    (tr, e) => {
+    (tr, cells) => {
       list(
         tr,
-        cells(e).map((text, i) => ({ text, i })),
+        cells.map((text, i) => ({ text, i })),
         (c) => c.i,
         (c) => h(c.i ? 'td' : 'th', c.i ? {} : { scope: 'row' }),
         (td, c) => write(td, c.text),

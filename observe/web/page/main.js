@@ -39,6 +39,8 @@ function showRun(runs, run) {
   const heading = byId(runs.length > 1 ? 'which' : 'overview'); // that names the run
   if (heading.nextElementSibling !== byId('lead')) heading.after(byId('lead'));
   showRuns(runs);
+  show(byId('progressive'), !!run.periods);
+  write(byId('by-epoch'), runs.every((r) => r.periods) ? 'period' : 'epoch');
   figure.draw(figureOf(shownRuns(runs), options, lookOf(runs), run));
   showComparison(runs);
   for (const part of [showEffect, showNodes, showEvents, showConfusion, showPredictions, showLayers, showSettings, showEpochs]) part(run);

@@ -3,6 +3,7 @@ import { byId, h, write, show, list } from './dom.js';
 import { value, metric, si, duration, integer, percent, title, capital, plural } from './format.js';
 import { isFinished, isLossLike, number } from './data.js';
 import { scoreFormat } from './effect.js';
+import { epochText, finalText } from './periods.js';
 
 const heartbeat = 5; // seconds between two updates of the elapsed time within a slow step
 const leadingScores = 2; // the table below the header has all
@@ -11,7 +12,7 @@ const endProbability = 'end_token_probability'; // recipe.EndProbability: a diag
 // headline returns the name of a run's main metric: the first one, on the validation set if there is one.
 export function headline(run) {
   const scalar = run.scalars.find((s) => s !== 'loss') ?? 'loss';
-  return run.epochs.some((e) => 'val_' + scalar in e.values) ? 'val_' + scalar : scalar;
+  return run.periods || run.epochs.some((e) => 'val_' + scalar in e.values) ? 'val_' + scalar : scalar;
 }
 
 // leading returns the names of the scalars in the header: the main metric and the loss.
@@ -91,13 +92,19 @@ function summary(runs) {
 
 const subtitle = (run) => stateText(run) + (run.positive_class ? `  ·  positive class: ${run.positive_class}` : '');
 
+function placeText(run, p) {
+  if (isFinished(run)) {
+    const epochs = run.periods ? `up to ${epochText(run, p.epoch)}` : plural(run.epochs.length || p.epoch, 'epoch');
+    return `${epochs}, ${plural(p.step, 'step')}`;
+  }
+  const epoch = run.periods ? epochText(run, p.epoch) : `epoch ${p.epoch} of ${p.epochs}`;
+  return `${epoch}, step ${integer(p.step)} of ${integer(p.steps)}`;
+}
+
 export function stateText(run) {
   const p = run.progress;
   const state = run.state === 'waiting' && run.waiting ? `waiting for ${run.waiting.replace(/^waiting for /, '')}` : run.state;
-  const place =
-    p && !isFinished(run)
-      ? `epoch ${p.epoch} of ${p.epochs}, step ${integer(p.step)} of ${integer(p.steps)}`
-      : p && `${plural(run.epochs.length || p.epoch, 'epoch')}, ${plural(p.step, 'step')}`;
+  const place = p && placeText(run, p);
   const doing = !isFinished(run) && p?.doing;
   const part = doing && p.part && `${doing === 'training' ? 'next step ' : ''}${percent(p.part, 0)} done`;
   const age = run.state === 'stopped' && run.waiting?.endsWith(' ago') && run.waiting;
@@ -109,7 +116,10 @@ export function stateText(run) {
 function figuresOf(run) {
   const model = run.modelEpoch();
   const figures = run.tokens && run.result?.scores ? scoreFigures(run.result.scores) : [];
-  if (model) {
+  if (model && run.periods) {
+    const note = finalText(run);
+    figures.push(...leading(run).map((s) => ({ name: title(s, run), value: metric(s, model.values[s]), note })));
+  } else if (model) {
     const scalars = leading(run);
     const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
     const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best model, ';

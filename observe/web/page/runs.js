@@ -152,7 +152,9 @@ export function showComparison(runs) {
       { name: 'run', of: (r) => r.name || r.id, head: true },
       { name: 'state', of: (r) => capital(r.state) },
       { name: title(scalar, runs[0]), of: result, text: columnFormat(runs.map(result)) },
-      { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
+      runs.every((r) => r.periods)
+        ? { name: 'last period', of: (r) => r.periods.scored.at(-1)?.period }
+        : { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
       { name: 'time', of: (r) => (isFinished(r) ? r.progress?.at : r.epochs[r.epochs.length - 1]?.at), text: duration },
       ...differing(runs).map((name) => ({ name, of: (r) => r.settings?.[name], text: setting })),
     ],
