@@ -93,7 +93,8 @@ func (r *File) read() error {
 	}
 	if r.run.ID == "" || isNews(news) {
 		r.run = r.History.Run()
-		r.run.ID, r.run.Layers, r.run.Settings, r.run.Given = r.id(r.run), r.About.Layers, r.About.Settings, r.About.Given
+		r.run.ID = r.id(r.run)
+		r.run.Layers, r.run.Settings, r.run.Given = r.About.Layers, r.About.Settings, r.About.Given
 		r.run.Name, r.run.Tokens = cmp.Or(r.About.Name, r.run.Name), r.About.Tokens
 	}
 	if r.Add != nil {

@@ -83,8 +83,8 @@ func TestRotationRemovesOnlyTheOwnEventFiles(t *testing.T) {
 	writeNight(t, string(dir), "job", "a", 1, 1)
 	own := filepath.Join(dir.TrainEvents(), rundir.EventFilePrefix+"1.dlnode.2")
 	foreign := filepath.Join(dir.TrainEvents(), rundir.EventFilePrefix+"1.host.2")
-	err := errors.Join(os.Mkdir(dir.TrainEvents(), 0o777), os.WriteFile(own, nil, 0o666), os.WriteFile(foreign, nil, 0o666))
-	if err != nil {
+	err := os.Mkdir(dir.TrainEvents(), 0o777)
+	if err = errors.Join(err, os.WriteFile(own, nil, 0o666), os.WriteFile(foreign, nil, 0o666)); err != nil {
 		t.Fatal(err)
 	}
 	writeNight(t, string(dir), "job", "b", 2, 1)

@@ -23,8 +23,8 @@ const MaxLine = 1 << 20
 // Record is a line of a journal. T is its type, which determines the fields that are set:
 //
 //	open   a process opened the journal: its first line
-//	start  it starts training: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps;
-//	       Night if the job has periods
+//	start  it starts training: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps
+//	       and Night if the job has periods
 //	event  Kind, Text, About, Generation, View, Step, Millis; Run before a start that continues or replaces another run
 //	step   the state changed: Transition, Kind, Step, Generation, World, Lo, Hi, Units, Rank, Repeat, Nonfinite, Doubted,
 //	       Samples, Millis, Waited, Read, Loss, Watch; for an update also Gradient and Own

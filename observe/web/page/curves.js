@@ -43,7 +43,8 @@ function linesOf(run, scalar, options, look, many) {
   const isValidated = !!run.periods || [...base, ...run.epochs].some((e) => 'val_' + scalar in e.values);
   const validated = run.periods ? scoredPeriods(run, placed, options) : [...base, ...placed];
   if (!many || !(hasSteps || isValidated)) lines.push(epochs(placed, scalar, { colour: look.colour }));
-  if (isValidated && !(many && hasSteps)) lines.push(epochs(validated, 'val_' + scalar, { colour: look.second, dash: [5, 4] }));
+  if (isValidated && !(many && hasSteps))
+    lines.push(epochs(validated, 'val_' + scalar, { colour: look.second, dash: [5, 4] }));
   return lines;
 }
 

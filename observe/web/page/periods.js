@@ -1,4 +1,5 @@
-// The periods of a run that learns a table in the order of time. Each epoch is a period; observe.Periods has the fields.
+// The periods of a run that learns a table in the order of time. Each epoch is a period.
+// observe.Periods has the fields.
 
 // timesOf returns the time of a period, or its first and its last.
 export const timesOf = (p) => (p.from === p.to ? p.from : `${p.from} to ${p.to}`);
