@@ -32,7 +32,6 @@ type Search struct {
 	id          string
 	constraints []constraint // satisfied by every trial
 	space       *node        // the job, with a parameter at each range; nil for a search built in Go
-	hasPeriods  bool         // the job learns its table in the order of time, so it has no validation split
 	shape       *Shape       // of the samples; nil if unknown
 
 	//lint:ignore U1000 package bridge calls the promoted methods

@@ -8,7 +8,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -19,7 +18,6 @@ func (s *Search) validate(key, section *yaml.Node, constraints []string) error {
 	if err := s.checkWork(key.Line); err != nil {
 		return err
 	}
-	s.hasPeriods = s.cutsIntoPeriods()
 	if err := s.blame(key, section, s.imply()); err != nil {
 		return err
 	}
@@ -80,24 +78,31 @@ func countValues(n *yaml.Node) int {
 	return count
 }
 
-// cutsIntoPeriods reports whether the first valid job of the search learns its table in the order of time.
-func (s *Search) cutsIntoPeriods() bool {
-	for _, v := range s.samples(30) {
-		if j, err := s.Job(v); err == nil {
-			return trait.Of(j.Data).Periods != nil
+// tableWithPeriods returns the path of the job's table, such as data.csv, or "" if the job has no periods.
+func (s *Search) tableWithPeriods() string {
+	data := s.space.field("data")
+	if data == nil {
+		return ""
+	}
+	for i, kind := range data.keys {
+		if periods := data.items[i].field("periods"); periods != nil && !periods.isNull() {
+			return "data." + kind.Value
 		}
 	}
-	return false
+	return ""
 }
+
+func (n *node) isNull() bool { return n.yaml != nil && n.yaml.ShortTag() == "!!null" }
 
 // imply adds the validation split and the metric that the objective needs to the job.
 func (s *Search) imply() error {
 	metric, validated := strings.CutPrefix(s.Objective.Name, "val_")
-	if s.hasPeriods && !validated {
+	hasPeriods := s.tableWithPeriods() != ""
+	if hasPeriods && !validated {
 		const want = "val_%s, since trials with periods are compared by progressive validation"
 		return field.Check(false, "objective", s.Objective.Name, want, metric)
 	}
-	if validated && !s.hasPeriods && s.space.field("validation", "validation_split") == nil {
+	if validated && !hasPeriods && s.space.field("validation", "validation_split") == nil {
 		s.space.add("validation", &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{
 			{Kind: yaml.ScalarNode, Value: "split"}, {Kind: yaml.ScalarNode, Value: "0.1"}}})
 	}
@@ -287,7 +292,7 @@ func (s *Search) incomparable(p *Param) string {
 			return path == f || strings.HasPrefix(path, f+".") || strings.HasPrefix(path, f+"[")
 		})
 	}
-	switch {
+	switch table := s.tableWithPeriods(); {
 	case is("name", "numerics"):
 		return "cannot be a range: it is not a hyperparameter"
 	case is("validation", "validation_split") && measured != s.Objective.Name:
@@ -295,9 +300,9 @@ func (s *Search) incomparable(p *Param) string {
 	case is("loss", "label_smoothing", "class_weight", "balance_classes", "outputs") && measured == "loss",
 		is("outputs") && strings.HasSuffix(path, ".loss") && strings.HasSuffix(measured, "_loss"):
 		return "cannot be a range: trials with different losses cannot be compared by " + s.Objective.Name + " (set tune.objective to a metric, such as val_accuracy)"
-	case s.hasPeriods && is("data.csv.periods", "data.csv.path", "data.csv.partitions", "data.csv.where"):
+	case table != "" && is(table+".periods", table+".path", table+".partitions", table+".where"):
 		return "cannot be a range: trials with different periods cannot be compared by " + s.Objective.Name
-	case s.hasPeriods && is("epochs", "steps_per_epoch"):
+	case table != "" && is("epochs", "steps_per_epoch"):
 		return "cannot be a range with periods, which are all learned once"
 	case is("epochs") && s.Stop != "none":
 		return "cannot be a range with tune.stop: " + s.Stop + ", which decides how long each trial is trained"
