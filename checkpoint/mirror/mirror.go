@@ -27,6 +27,10 @@ type Config struct {
 	// MayBeAway lets Open and Restore succeed while the service is unreachable or rejects the credentials. Set it if the run has local
 	// checkpoints.
 	MayBeAway bool
+
+	// Obsolete returns the checkpoints of other runs that a run replaces. It is called after each upload, with the
+	// complete checkpoints in Objects, and its result is removed. It may be nil.
+	Obsolete func(uploaded *checkpoint.Store, run [32]byte) ([]checkpoint.Entry, error)
 }
 
 // Mirror uploads checkpoints to Objects in the background, one at a time. At most one is pending; a newer one replaces it. It is safe
@@ -255,7 +259,7 @@ func (m *Mirror) setTrouble(err error) {
 	m.mu.Unlock()
 	if isNew {
 		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried",
-			"to", m.objects, "error", err)
+			"to", m.objects.String(), "error", err)
 	}
 }
 
@@ -344,12 +348,12 @@ func (m *Mirror) settled(o *offer, err error) bool {
 	case errors.Is(err, errSuperseded):
 		m.log.Debug("skipped the upload of an old checkpoint", "version", o.version, "reason", err)
 	case rejected(err):
-		m.log.Error("a checkpoint was not uploaded", "to", m.objects, "error", err)
+		m.log.Error("a checkpoint was not uploaded", "to", m.objects.String(), "error", err)
 	case err != nil:
 		return false
 	}
 	if m.Trouble() != nil {
-		m.log.Info("checkpoint uploads have resumed", "to", m.objects, "after", time.Since(m.failing).Round(time.Second))
+		m.log.Info("checkpoint uploads have resumed", "to", m.objects.String(), "after", time.Since(m.failing).Round(time.Second))
 	}
 	m.failing = time.Time{}
 	m.setTrouble(nil)

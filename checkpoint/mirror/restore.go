@@ -33,7 +33,8 @@ func (cfg Config) Store(ctx context.Context) (store *checkpoint.Store, failed fu
 func (m *Mirror) Restore(ctx context.Context, local *checkpoint.Store, run [32]byte, continued func(checkpoint.Run) bool) ([]checkpoint.Skipped, error) {
 	skipped, err := m.restore(ctx, local, run, continued)
 	if err != nil && m.cfg.MayBeAway && ctx.Err() == nil && transient(err) {
-		m.log.Warn("remote checkpoints can't be read; resuming from the local checkpoints", "from", m.objects, "error", err)
+		m.log.Warn("remote checkpoints can't be read; resuming from the local checkpoints",
+			"from", m.objects.String(), "error", err)
 		err = nil
 	}
 	if err != nil {
@@ -110,7 +111,7 @@ func (f download) run(ctx context.Context) (skipped []checkpoint.Skipped, err er
 		if _, err := f.local.Save(snap); err != nil {
 			return skipped, err
 		}
-		f.m.log.Info("downloaded a checkpoint", "from", f.m.objects, "step", snap.Step)
+		f.m.log.Info("downloaded a checkpoint", "from", f.m.objects.String(), "step", snap.Step)
 		if !f.all {
 			have = max(have, v)
 		}

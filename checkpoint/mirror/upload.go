@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -53,7 +54,7 @@ func (m *Mirror) upload(ctx context.Context, o *offer) error {
 	if err := m.send(ctx, o, e); err != nil {
 		return err
 	}
-	if err := m.prune(ctx, o); err != nil {
+	if err := errors.Join(m.prune(ctx, o), m.removeObsolete(ctx, o.run)); err != nil {
 		m.reportUnpruned(err)
 	}
 	return nil
@@ -343,6 +344,48 @@ func (m *Mirror) prune(ctx context.Context, o *offer) error {
 	}
 	for _, v := range (checkpoint.Policy{Keep: m.cfg.Keep}).Victims(complete, o.version) {
 		err = errors.Join(err, m.remove(ctx, remote[v]))
+	}
+	return err
+}
+
+// removeObsolete removes the checkpoints that Config.Obsolete returns for a run.
+func (m *Mirror) removeObsolete(ctx context.Context, run [32]byte) error {
+	if m.cfg.Obsolete == nil {
+		return nil
+	}
+	reader := newReadFS(ctx, Config{Objects: m.objects}, reportAfter) // the next upload tries again
+	defer reader.wait.Close()
+	uploaded, err := checkpoint.Open(reader, m.objects.String())
+	if err != nil {
+		return err
+	}
+	obsolete, err := m.cfg.Obsolete(uploaded, run)
+	if err = cmp.Or(reader.err, err); err != nil {
+		return err
+	}
+	byRun := map[[32]byte][]uint64{}
+	for _, e := range obsolete {
+		byRun[e.Manifest.Trajectory] = append(byRun[e.Manifest.Trajectory], e.Transition)
+	}
+	for other, victims := range byRun {
+		err = errors.Join(err, m.removeOfRun(ctx, other, victims))
+	}
+	return err
+}
+
+// removeOfRun removes some checkpoints of an obsolete run. It first removes those without a manifest, since nothing
+// leads to them once the run has no complete checkpoint.
+func (m *Mirror) removeOfRun(ctx context.Context, run [32]byte, victims []uint64) error {
+	remote, err := m.list(ctx, run)
+	for _, f := range remote {
+		if !f.complete() {
+			err = errors.Join(err, m.remove(ctx, f))
+		}
+	}
+	for _, v := range victims {
+		if err == nil {
+			err = m.remove(ctx, remote[v])
+		}
 	}
 	return err
 }

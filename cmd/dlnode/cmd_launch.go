@@ -110,7 +110,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	defer lock.Release() // also released when the process exits
 	dir := rundir.Dir(cmd.dir).Checkpoints()
 	cmd.checkpoints.Bucket = cmd.checkpoints.Of(j, cmd.dir).Bucket
-	cmd.uploads, err = remote.Open(ctx, cmd.checkpoints.Bucket, dir, j.Checkpoint.Keep, nil)
+	cmd.uploads, err = remote.Open(ctx, cmd.checkpoints.Bucket, dir, j, nil)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/nights"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/run"
@@ -95,8 +97,8 @@ type Uploads struct {
 	Mirror  *mirror.Mirror
 }
 
-// Open checks that a bucket is writable, and starts uploading the checkpoints in dir to it.
-func Open(ctx context.Context, address, dir string, keep int, log *slog.Logger) (u Uploads, err error) {
+// Open checks that a bucket is writable, and starts uploading the checkpoints of a job in dir to it.
+func Open(ctx context.Context, address, dir string, j *job.Job, log *slog.Logger) (u Uploads, err error) {
 	if address == "" {
 		return u, nil
 	}
@@ -112,8 +114,23 @@ func Open(ctx context.Context, address, dir string, keep int, log *slog.Logger) 
 	if err != nil {
 		return u, err
 	}
-	u.Mirror, err = mirror.Open(ctx, mirror.Config{Objects: u.objects, Keep: keep, Log: log, MayBeAway: len(runs) > 0})
+	cfg := mirror.Config{Objects: u.objects, Keep: j.Checkpoint.Keep, Log: log, MayBeAway: len(runs) > 0}
+	if task.JobHasPeriods(&j.Maths) {
+		cfg.Obsolete = earlierNights(cfg.Keep)
+	}
+	u.Mirror, err = mirror.Open(ctx, cfg)
 	return u, classify(err)
+}
+
+// earlierNights returns the mirror.Config.Obsolete of a job with periods.
+func earlierNights(keep int) func(*checkpoint.Store, [32]byte) ([]checkpoint.Entry, error) {
+	return func(uploaded *checkpoint.Store, night [32]byte) (entries []checkpoint.Entry, _ error) {
+		obsolete, err := nights.Obsolete(uploaded, night, keep)
+		for _, c := range obsolete {
+			entries = append(entries, c.Entry)
+		}
+		return entries, err
+	}
 }
 
 // Close waits until the last checkpoint is uploaded, or ctx is canceled. The error reports that a finished run is only on this

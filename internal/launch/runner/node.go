@@ -225,7 +225,7 @@ func ServeHealth(addr string, log *slog.Logger) (*agent.Health, error) {
 // train runs the configured node, waits until its checkpoints are in their bucket, and reports the result.
 func (n *node) train(ctx context.Context) error {
 	bucketLog := eventLog(n.out, report.EventBucket)
-	uploads, err := remote.Open(ctx, n.Checkpoints.Bucket, n.Checkpoints.Dir, n.Job.Checkpoint.Keep, bucketLog)
+	uploads, err := remote.Open(ctx, n.Checkpoints.Bucket, n.Checkpoints.Dir, n.Job, bucketLog)
 	if err != nil {
 		return err
 	}
