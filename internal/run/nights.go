@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,33 +22,50 @@ import (
 // A job with periods has a run, or night, for each time that its table has grown. Where the next one begins depends on
 // the parts that are there now, so it is decided when the data is opened. docs/design/periods.md has the rules.
 
-// findNights returns the checkpoints of a job's nights, with the furthest first. A bucket may have later ones than the
+// findNights sets the checkpoints of a job's nights, with the furthest first. A bucket may have later ones than the
 // directory.
-func (l Loader) findNights(ctx context.Context, j *job.Job, e Existing) ([]nights.Checkpoint, error) {
-	all, err := nights.List(e.sameIn, e.same, l.ReportCorrupt)
-	if err == nil && l.Remote != nil && e.sameIn == e.store {
-		uploaded, remoteErr := l.uploadedNights(ctx, j)
-		if all = append(all, uploaded...); remoteErr != nil {
-			l.notify("warning: the run continues from its own directory, since the bucket cannot be read: %v", remoteErr)
+func (l Loader) findNights(ctx context.Context, j *job.Job, o *Origin) (err error) {
+	o.nights, err = l.listNights(o.sameIn, o.same, o.failed)
+	if err == nil && l.Remote != nil && o.sameIn == o.store {
+		if err := l.addUploadedNights(ctx, j, o); err != nil {
+			l.notify("warning: the run continues from its own directory, since the bucket cannot be read: %v", err)
 		}
 	}
-	if err == nil && all == nil {
-		err = StateError{fmt.Errorf("no intact checkpoint in %s (to train from scratch, use another --dir)", e.sameIn.Dir())}
+	if err == nil && o.nights == nil {
+		const text = "no intact checkpoint in %s (to train from scratch, use another --dir)"
+		err = StateError{fmt.Errorf(text, o.sameIn.Dir())}
 	}
-	nights.SortFurthestFirst(all)
-	return all, err
+	nights.SortFurthestFirst(o.nights)
+	return err
 }
 
-func (l Loader) uploadedNights(ctx context.Context, j *job.Job) (all []nights.Checkpoint, _ error) {
+// addUploadedNights adds the checkpoints in the bucket, unless that fails.
+func (l Loader) addUploadedNights(ctx context.Context, j *job.Job, o *Origin) error {
 	remote, failed, err := l.Remote(ctx)
 	if err != nil {
-		return nil, errors.Join(failed(), err)
+		return cmp.Or(failed(), err)
 	}
 	_, same, err := l.runsOf(ctx, j, remote)
-	if err == nil {
-		all, err = nights.List(remote, same, l.ReportCorrupt)
+	if err != nil {
+		return cmp.Or(failed(), err)
 	}
-	return all, errors.Join(failed(), err)
+	uploaded, err := l.listNights(remote, same, failed)
+	if err == nil {
+		o.nights, o.failed = append(o.nights, uploaded...), failed
+	}
+	return err
+}
+
+// listNights returns the checkpoints of some runs. It does not take the failure of a bucket for corruption.
+func (l Loader) listNights(
+	in *checkpoint.Store, runs []checkpoint.Run, failed func() error,
+) ([]nights.Checkpoint, error) {
+	all, err := nights.List(in, runs, func(path string, err error) {
+		if failed() == nil {
+			l.ReportCorrupt(path, err)
+		}
+	})
+	return all, cmp.Or(failed(), err)
 }
 
 // HasNights reports whether the job has periods and checkpoints. Unless Parts is set, [Loader.Prepare] then decides
@@ -61,7 +79,7 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 	}
 	if o.Parts != nil {
 		o.From, err = startWithParts(o.nights, o.Parts)
-		return o, nil, err
+		return o, nil, cmp.Or(o.failed(), err)
 	}
 	options, err := trait.Of(j.Data).Periods(task.DataEnv(j, l.Env))
 	if err != nil {
@@ -79,6 +97,9 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 		}
 		from := left[night.From]
 		o.From, err = l.startAfter(from, night)
+		if failed := o.failed(); failed != nil {
+			return o, nil, failed
+		}
 		if !errors.As(err, new(*checkpoint.Damage)) || files.MayBeIntact(err) {
 			return o, append(night.Notes, describeNight(from, night)), err
 		}

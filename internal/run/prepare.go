@@ -40,7 +40,7 @@ func (l Loader) FindOrigin(ctx context.Context, j *job.Job, dir, fork string) (O
 	}
 	if task.JobHasPeriods(&j.Maths) && len(existing.same) > 0 { // only the first night reads fork
 		o := Origin{Existing: existing}
-		o.nights, err = l.findNights(ctx, j, existing)
+		err = l.findNights(ctx, j, &o)
 		return o, err
 	}
 	o := Origin{Existing: existing, Fork: fork}

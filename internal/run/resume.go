@@ -21,6 +21,7 @@ type Existing struct {
 	runs   []checkpoint.Run  // all in the directory
 	same   []checkpoint.Run  // those of the job; there are several if the run was extended
 	sameIn *checkpoint.Store // the store that has them: store, or the remote one
+	failed func() error      // as in locate.Checkpoints, for sameIn
 }
 
 // FindRun finds the run of a job in a checkpoint directory or, if it isn't there, in the remote store. The run may have a different
@@ -30,7 +31,7 @@ func (l Loader) FindRun(ctx context.Context, j *job.Job, dir string) (Existing, 
 	if err != nil {
 		return Existing{}, err
 	}
-	e := Existing{store: store, sameIn: store}
+	e := Existing{store: store, sameIn: store, failed: func() error { return nil }}
 	e.runs, e.same, err = l.runsOf(ctx, j, store)
 	if err != nil || len(e.same) > 0 || l.Remote == nil {
 		return e, err
@@ -38,7 +39,7 @@ func (l Loader) FindRun(ctx context.Context, j *job.Job, dir string) (Existing, 
 	remote, failed, err := l.Remote(ctx)
 	if err == nil {
 		_, e.same, err = l.runsOf(ctx, j, remote)
-		e.sameIn = remote
+		e.sameIn, e.failed = remote, failed
 	}
 	return e, errors.Join(failed(), err)
 }
