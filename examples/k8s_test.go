@@ -16,3 +16,10 @@ func TestBothKubernetesWorkloadsTrainTheSameJob(t *testing.T) {
 		t.Errorf("%s differs from %s", second, first)
 	}
 }
+
+func TestTheJobOfTheCronJobIsValid(t *testing.T) {
+	const path = "../deploy/k8s/cronjob/job.yaml"
+	if _, err := job.Parse(path, []byte(read(t, path))); err != nil {
+		t.Error(err)
+	}
+}

@@ -21,7 +21,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// objects of one run. Exactly one of job and set is there.
+// objects of one run. Exactly one of job, cron and set is there.
 type objects struct {
 	service corev1.Service
 	monitor *monitoringv1.PodMonitor   // nil without the component for Prometheus
@@ -30,6 +30,7 @@ type objects struct {
 	policy  networkingv1.NetworkPolicy
 	budget  policyv1.PodDisruptionBudget
 	job     *batchv1.Job
+	cron    *batchv1.CronJob
 	set     *appsv1.StatefulSet
 }
 
@@ -59,6 +60,9 @@ func decode(stream []byte) (o objects, err error) {
 		case "batch/v1 Job":
 			o.job = new(batchv1.Job)
 			to = o.job
+		case "batch/v1 CronJob":
+			o.cron = new(batchv1.CronJob)
+			to = o.cron
 		case "apps/v1 StatefulSet":
 			o.set = new(appsv1.StatefulSet)
 			to = o.set
@@ -73,8 +77,11 @@ func decode(stream []byte) (o objects, err error) {
 }
 
 func (o objects) pod() corev1.PodTemplateSpec {
-	if o.job != nil {
+	switch {
+	case o.job != nil:
 		return o.job.Spec.Template
+	case o.cron != nil:
+		return o.cron.Spec.JobTemplate.Spec.Template
 	}
 	return o.set.Spec.Template
 }
@@ -92,7 +99,7 @@ func load(t *testing.T, fs filesys.FileSystem, dir string) objects {
 	return o
 }
 
-var workloads = []string{"../job", "../statefulset"}
+var workloads = []string{"../cronjob", "../job", "../statefulset"}
 
 func TestTheRenderedFileIsCurrent(t *testing.T) {
 	have, err := os.ReadFile(rendered)
@@ -131,7 +138,8 @@ func TestTwoRunsFitIntoOneNamespace(t *testing.T) {
 func withSuffix(t *testing.T, dir, suffix, more string) filesys.FileSystem {
 	t.Helper()
 	fs := filesys.MakeFsInMemory()
-	for _, d := range []string{"base", "base/pod", "command", "egress", "job", "monitoring", "openshift", "statefulset"} {
+	const dirs = "base base/pod command cronjob cronjob/template egress job monitoring openshift statefulset"
+	for d := range strings.FieldsSeq(dirs) {
 		files, err := os.ReadDir("../" + d)
 		if err != nil {
 			t.Fatal(err)
@@ -170,9 +178,13 @@ func checkNames(t *testing.T, o objects, name string) {
 		"selector of the zone spread": pod.Spec.TopologySpreadConstraints[0].LabelSelector.MatchLabels[label],
 		"selector of the host spread": pod.Spec.TopologySpreadConstraints[1].LabelSelector.MatchLabels[label],
 	}
-	if o.job != nil {
+	switch {
+	case o.job != nil:
 		same["job"], same["subdomain"] = o.job.Name, pod.Spec.Subdomain
-	} else {
+	case o.cron != nil:
+		same["cron job"], same["subdomain"] = o.cron.Name, pod.Spec.Subdomain
+		same["label of the jobs"] = o.cron.Spec.JobTemplate.Labels[label]
+	default:
 		same["set"], same["service of the set"] = o.set.Name, o.set.Spec.ServiceName
 		same["selector of the set"] = o.set.Spec.Selector.MatchLabels[label]
 	}
@@ -272,6 +284,27 @@ func TestThePodsOfTheCommandHaveOnlyTheirVolume(t *testing.T) {
 	c := pod.Spec.Containers[0]
 	if len(pod.Spec.Volumes) > 0 || len(c.Env) != 1 || !strings.HasPrefix(c.Args[len(c.Args)-1], mount(c, "data")+"/") {
 		t.Errorf("the pod has the volumes %v, the variables %v and the arguments %q", pod.Spec.Volumes, c.Env, c.Args)
+	}
+}
+
+// The volumes of a night are new, so only a bucket carries the state to the next night.
+func TestEachNightContinuesTheOneBefore(t *testing.T) {
+	o := load(t, withSuffix(t, "../cronjob", "", ""), "/k8s/mine")
+	if o.job != nil {
+		t.Error("a Job would train beside those of the CronJob")
+	}
+	if policy := o.cron.Spec.ConcurrencyPolicy; policy != batchv1.ForbidConcurrent {
+		t.Errorf("the concurrency policy is %q", policy)
+	}
+	var job struct{ Checkpoint struct{ Dir string } }
+	if err := yaml.Unmarshal([]byte(o.files.Data["job.yaml"]), &job); err != nil {
+		t.Fatal(err)
+	}
+	if dir := job.Checkpoint.Dir; !strings.HasPrefix(dir, "s3://") {
+		t.Errorf("the checkpoints are in %q", dir)
+	}
+	if from := o.pod().Spec.Containers[0].EnvFrom; len(from) != 1 || from[0].SecretRef.Name != "bucket" {
+		t.Errorf("the pods get their credentials from %v", from)
 	}
 }
 

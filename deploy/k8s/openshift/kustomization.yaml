@@ -7,3 +7,5 @@ patches:
     target: {kind: Job}
   - path: user.yaml
     target: {kind: StatefulSet}
+  - path: cronjob.yaml
+    target: {kind: CronJob}
