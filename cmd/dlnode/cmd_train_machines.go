@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -96,21 +97,17 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context, node runner.Request
 		cmd.stdout.printf("%s", objects)
 		return result, err
 	}
-	hasOpenNight := task.JobHasPeriods(&node.Job.Maths) && dispatch.IsDispatched(node.Dir)
 	signaled, err := cmd.attached(ctx, cmd.elsewhere, func(ctx context.Context) (err error) {
-		result, err = dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
-		if hasOpenNight && (err == nil || err == dispatch.ErrFinished) && !notify.Closed(cmd.elsewhere.Stop) {
-			cmd.stderr.messagef("\nThat run had begun earlier; looking for newer parts.\n")
-			result, err = dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
-		}
+		result, err = cmd.dispatchNights(ctx, node)
 		return err
 	})
 	if notify.Closed(cmd.elsewhere.Stop) {
 		result.Saved = nil // Ctrl-C skips the scores
 	}
-	switch {
-	case err == dispatch.ErrFinished:
-		node.Page.Addr = "off" // a node on this machine only reports the result
+	switch finished, _ := errors.AsType[*dispatch.FinishedError](err); {
+	case finished != nil:
+		node.Page.Addr = "off"                 // a node on this machine only reports the result
+		node.Loader.Env.Parts = finished.Parts // it must not learn a part that has just arrived
 		return cmd.train(ctx, node)
 	case is[*dispatch.DetachedError](err):
 		cmd.stderr.messagef("%v\n", err)
@@ -119,6 +116,22 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context, node runner.Request
 		return result, errInterrupted
 	}
 	return result, err
+}
+
+// dispatchNights is like dispatch.Train. If the machines still have an earlier night of a job with periods, it
+// completes that night first, and then trains on the parts that have arrived since.
+func (cmd *trainCommand) dispatchNights(ctx context.Context, node runner.Request) (runner.Result, error) {
+	hasOpenNight := task.JobHasPeriods(&node.Job.Maths) && dispatch.IsDispatched(node.Dir)
+	result, err := dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
+	hasFinished := err == nil || is[*dispatch.FinishedError](err)
+	if !hasOpenNight || !hasFinished || notify.Closed(cmd.elsewhere.Stop) {
+		return result, err
+	}
+	if err := dispatch.CheckCollected(node.Dir); err != nil {
+		return result, err
+	}
+	cmd.stderr.messagef("\nThat run had begun earlier; looking for newer parts.\n")
+	return dispatch.Train(ctx, node, *cmd.elsewhere, cmd.newReporter())
 }
 
 // prepareHosts finds the programs for the hosts of o, which may be nil. dir is the likely run directory. Unless it

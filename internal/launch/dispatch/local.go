@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"log/slog"
@@ -179,4 +180,10 @@ func (l *local) needs(k Kubernetes) (memory, storage int64) {
 	return memoryOf(l.task, k.CPUs), storageOf(l.task, (k.Pods+1)/2) // half of the pods may be away, or slow
 }
 
-func (l *local) fingerprint() [32]byte { return l.task.Trajectory }
+// fingerprint is the same for all nights of a job, so that they share the objects that a user has applied.
+func (l *local) fingerprint() [32]byte {
+	if l.task.HasPeriods() {
+		return sha256.Sum256(l.task.Job.Canonical())
+	}
+	return l.task.Trajectory
+}

@@ -3,11 +3,11 @@ package dispatch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -16,8 +16,12 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// ErrFinished is the error of [Train] for a run whose final model is on this machine.
-var ErrFinished = errors.New("the run has already finished")
+// FinishedError is the error of [Train] for a run whose final model is on this machine.
+type FinishedError struct {
+	Parts []byte // as in dataset.Env; with periods, they tell the finished night from a later one
+}
+
+func (*FinishedError) Error() string { return "the run has already finished" }
 
 // Train trains the run that node describes on other machines, or attaches to the run if they already have it. Otherwise
 // it is like runner.Run.
@@ -50,7 +54,7 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 		return result, err
 	}
 	if l.finished {
-		return result, cmp.Or(s.collect(ctx, dir, rec), ErrFinished)
+		return result, cmp.Or[error](s.collect(ctx, dir, rec), &FinishedError{l.task.Supply.Binding})
 	}
 	if rec == nil {
 		rec = newRecord(dir)
@@ -79,6 +83,14 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 		result.Saved = nil
 	}
 	return result, finish(result, node, r)
+}
+
+// CheckCollected returns an error if a run is still on its machines, so that no other run can take its record.
+func CheckCollected(dir string) error {
+	if !IsDispatched(dir) {
+		return nil
+	}
+	return fmt.Errorf("%w\n%s", errObjectsLeft, advice.To("To delete them", stopCommand(rundir.Dir(dir))))
 }
 
 // train launches a run, and returns the result that was fetched.
