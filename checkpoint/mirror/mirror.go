@@ -353,7 +353,8 @@ func (m *Mirror) settled(o *offer, err error) bool {
 		return false
 	}
 	if m.Trouble() != nil {
-		m.log.Info("checkpoint uploads have resumed", "to", m.objects.String(), "after", time.Since(m.failing).Round(time.Second))
+		m.log.Info("checkpoint uploads have resumed", "to", m.objects.String(),
+			"after", time.Since(m.failing).Round(time.Second))
 	}
 	m.failing = time.Time{}
 	m.setTrouble(nil)
