@@ -22,7 +22,13 @@ func (t *Task) Sharded() bool { return t.Plan.Shards != nil }
 func (t *Task) ReadsRemoteShards() bool { return t.Sharded() && dataset.Remote(t.Train) }
 
 // ShardsOf returns the shards that some units of a full step read.
-func ShardsOf(t *Task, units shard.Range) shard.Range { return t.microbatchesOf(0, units) }
+func ShardsOf(t *Task, units shard.Range) shard.Range {
+	if t.HasPeriods() && t.Job.Sync != nil && units.Len() > 0 { // a night may have no full step
+		shards, workers := t.Plan.MaxMicrobatches(), t.Job.Sync.VirtualWorkers
+		return shard.Range{Lo: units.Lo * shards / workers, Hi: units.Hi * shards / workers}
+	}
+	return t.microbatchesOf(0, units)
+}
 
 // UpdateShare returns the share of the update at a step, for a rank that has the given units of a full step.
 func UpdateShare(t *Task, step uint64, units shard.Range) shard.Range {
@@ -31,6 +37,10 @@ func UpdateShare(t *Task, step uint64, units shard.Range) shard.Range {
 
 // EvaluationShare returns the microbatches of the evaluation at a step that are in proportion to some shards.
 func EvaluationShare(t *Task, step uint64, shards shard.Range) shard.Range {
+	if t.HasPeriods() { // a period that is shorter than a step has only the first shards
+		steps := t.scoredSteps(step)
+		return clip(shard.Range{Lo: shards.Lo * steps, Hi: shards.Hi * steps}, t.evalMicrobatches(step))
+	}
 	all, microbatches := int64(t.Plan.MaxMicrobatches()), int64(t.evalMicrobatches(step))
 	start := func(k int) int { return int((int64(k)*microbatches + all - 1) / all) }
 	return shard.Range{Lo: start(shards.Lo), Hi: start(shards.Hi)}
@@ -43,6 +53,9 @@ func clip(r shard.Range, n int) shard.Range { return shard.Range{Lo: min(r.Lo, n
 func (t *Task) shardOf(mb microbatch) int {
 	if mb.kind == Update {
 		return mb.index
+	}
+	if t.HasPeriods() {
+		return mb.index / t.scoredSteps(mb.step)
 	}
 	return int(int64(mb.index) * int64(t.Plan.MaxMicrobatches()) / int64(t.evalMicrobatches(mb.step)))
 }
