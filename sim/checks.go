@@ -21,7 +21,7 @@ import (
 // times. A violation ends the schedule and is reported under the name of the check:
 //
 //	digest      all states of one version are equal, on all nodes and disks and at all times
-//	samples     a step uses the same samples each time it is computed; an epoch uses each sample once
+//	samples     a step uses the same samples each time it is computed; an epoch or a period uses each of its samples once
 //	shards      no two members read the same shard, and a node on standby none, unless no node has lent the samples
 //	regress     no process goes back to an earlier version; a restart finds what was reported as durable
 //	base        all views that validate the initial state get the same results
@@ -397,6 +397,10 @@ func (k *checks) atTheEnd() (finished int) {
 // epochSamples checks that each epoch used exactly the samples of the dataset.
 func (k *checks) epochSamples() {
 	task := k.c.workload.Task
+	if task.HasPeriods() {
+		k.periodSamples()
+		return
+	}
 	perEpoch := task.StepsPerEpoch()
 	var used []uint64
 	var steps, checked uint64

@@ -134,8 +134,12 @@ func (k *checks) readsShard(p *process, shard int) {
 
 // trainingShard returns the shard of a training sample.
 func trainingShard(t *step.Task, i int) int {
+	var at uint64
+	if t.HasPeriods() {
+		at = periodWith(t, i).First
+	}
 	return sort.Search(t.Plan.MaxMicrobatches(), func(k int) bool {
-		_, end := t.Plan.Shard(k)
+		_, end := t.Plan.ShardAt(at, k)
 		return i < end
 	})
 }
@@ -150,6 +154,9 @@ func validationShard(t *step.Task, i int) int {
 // with the loaded ones.
 func (p *process) borrowedIDs(a *step.Attempt, r shard.Range) (ids []uint64) {
 	t := p.task
+	if a.Kind == step.Evaluate && t.HasPeriods() {
+		return scoredIDs(t, t.Plan.PeriodOf(a.Step), r)
+	}
 	if a.Kind == step.Evaluate {
 		return p.c.workload.validation[min(r.Lo*t.EvalPlan.Micro, t.EvalPlan.N):min(r.Hi*t.EvalPlan.Micro, t.EvalPlan.N)]
 	}
