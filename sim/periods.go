@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -9,6 +8,20 @@ import (
 )
 
 // In a workload with periods, each epoch has samples of its own, and an evaluation of some of them comes before it.
+
+// scoringSpeedup is how much faster a microbatch of a period is scored than learned, since that needs no backward pass.
+const scoringSpeedup = 3
+
+// longestEvaluation returns the cost of a task's longest evaluation, in microbatches of an update.
+func longestEvaluation(t *step.Task) (cost int) {
+	if !t.HasPeriods() {
+		return t.EvalPlan.Microbatches()
+	}
+	for _, p := range t.Plan.Periods() {
+		cost = max(cost, p.Samples.Len()/t.Plan.Micro/scoringSpeedup)
+	}
+	return cost
+}
 
 // periodWith returns the period of a training sample.
 func periodWith(t *step.Task, i int) shard.Period {
@@ -33,8 +46,7 @@ func (k *checks) periodSamples() {
 	t, version := k.c.workload.Task, uint64(0)
 	next := func(kind step.Kind) []uint64 {
 		if version++; k.kinds[version] != kind {
-			known := slices.Sorted(maps.Keys(k.kinds))
-			k.fail("samples", "version %d is of kind %q instead of %q; known are %v", version, k.kinds[version], kind, known)
+			k.fail("samples", "version %d is of kind %q instead of %q", version, k.kinds[version], kind)
 		}
 		return k.usedIDs[version]
 	}

@@ -579,6 +579,9 @@ func (p *process) computeTime(r shard.Range) time.Duration {
 	}
 	d := p.c.between(p.c.opt.Compute/2, p.c.opt.Compute)
 	share := 3 * float64(r.Len()) / float64(step.MostUnits(p.task)) // relative to a third of the step
+	if p.task.HasPeriods() && p.state().Next == step.Evaluate {
+		share /= scoringSpeedup
+	}
 	return time.Duration(float64(d) * max(p.slowdown, min(share*p.slowdown, 40)))
 }
 

@@ -184,9 +184,10 @@ func (o *Options) sometimesSlow() {
 	alone := 3 * o.Compute // a step of a single node
 	o.FormBound += 5 * alone
 	o.EndBound += alone
-	if t := o.Workload.Task; t.Validation != nil { // the pass in progress may be a validation, computed by one node while the others copy the state
+	// The pass in progress may be an evaluation, computed by one node while the others copy the state.
+	if t := o.Workload.Task; t.Validation != nil || t.HasPeriods() {
 		units := step.MostUnits(t)
-		longer := alone * time.Duration(max(0, t.EvalPlan.Microbatches()-units)) / time.Duration(units)
+		longer := alone * time.Duration(max(0, longestEvaluation(t)-units)) / time.Duration(units)
 		o.FormBound, o.EndBound = o.FormBound+2*longer, o.EndBound+2*longer // the first one is computed twice
 	}
 }
