@@ -26,6 +26,7 @@ func (l Loader) exactTask(ctx context.Context, run *Run, j *job.Job, fork string
 	if err != nil {
 		return nil, err
 	}
+	l.Env.Parts = step.DataUseOf(run.Snapshot).Parts // a night has only some parts, and any table may have grown
 	t, _, err := l.begin(ctx, j, Origin{From: from, Fork: fork})
 	if err != nil {
 		return nil, err
