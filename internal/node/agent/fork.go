@@ -23,6 +23,7 @@ type joinedFork struct {
 	node, addr string               // that sent it
 	run        [32]byte             // fingerprint of the run that this node was started for
 	reread     bool                 // the fork has another preprocessing or other parts than that run
+	isNight    bool                 // the fork is another night of a job with periods
 }
 
 // adoptFork copies the initial state of the fork that another node trains, if that is why this node stopped.
@@ -32,19 +33,27 @@ func (a *agent) adoptFork(ended error) {
 		return
 	}
 	start, err := a.copyStartFrom(a.ctx, other.Addr, a.task.Job.Name)
+	if err != nil && a.task.HasPeriods() { // package startup tries again
+		a.log.Info("cannot copy the initial state of the other node's run", "from", other.Node, "error", err)
+		return
+	}
 	if err != nil {
 		a.log.Warn("cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork", "from", other.Node, "error", err)
 		return
 	}
 	reread := a.task.HasPeriods() || sha256.Sum256(start.Data) != a.task.Identity().Meaning
-	a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, reread}
+	a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, reread, a.task.HasPeriods()}
 }
 
 // event reports the source of the initial state. Its Run field links the two runs in the node's journal.
 func (f *joinedFork) event() report.Event {
+	does := " trains a fork of a checkpoint"
+	if f.isNight {
+		does = " continues the job from another checkpoint, or with other parts"
+	}
 	return report.Event{
 		Time: time.Now(), Kind: string(report.EventFork), Node: f.node, Run: hex.EncodeToString(f.run[:]),
-		Text: f.node + " trains a fork of a checkpoint; this node joins it with a copy of its initial state",
+		Text: f.node + does + "; this node joins it with a copy of its initial state",
 	}
 }
 

@@ -68,8 +68,10 @@ func (h *Host) compareRuns(s unanswered) {
 			case e == nil: // a process of this run has that address now
 			case night != nil && h.yieldsToNight(s, night):
 				h.node.Abort(now, errorForNight(e, night))
-			case night != nil: // that node restarts with this night, unless it has trained
+			case night != nil && s.Fact.Transition == 0 && s.Fact.Entry == 0: // that node restarts with this night
 				h.node.Views().Ignore(s.Fact.Node())
+			case night != nil:
+				h.ignore(now, e, s.Fact)
 			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
 			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil:
 				s.next = now.Add(askAgain) // both may adopt the third run
@@ -79,12 +81,17 @@ func (h *Host) compareRuns(s unanswered) {
 			case isSenior || e.Fork:
 				h.node.Abort(now, e)
 			default:
-				h.node.Views().Ignore(s.Fact.Node())
-				text := e.Error() + "; this node ignores it"
-				h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: s.Fact.ID, Text: text})
+				h.ignore(now, e, s.Fact)
 			}
 		})
 	})
+}
+
+// ignore reports a node of another run, and continues without it.
+func (h *Host) ignore(now time.Time, e *IncompatibleError, other view.Fact) {
+	h.node.Views().Ignore(other.Node())
+	text := e.Error() + "; this node ignores it"
+	h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: other.ID, Text: text})
 }
 
 // askUnanswered repeats the request to live nodes that have not answered.
