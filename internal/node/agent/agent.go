@@ -72,6 +72,9 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 			returns++
 			cfg.fork = nil
 		default:
+			if cfg.LastPeers != nil {
+				cfg.LastPeers(a.lastPeers)
+			}
 			return r, err
 		}
 		cfg.Gossip.Incarnation, cfg.Gossip.Join = 0, slices.Concat(seeds, a.lastPeers)

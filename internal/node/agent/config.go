@@ -48,6 +48,8 @@ type Hooks struct {
 	Accepted func(context.Context, *step.Task)
 	// Reopen builds the task again for the initial state of a fork that has a different preprocessing.
 	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
+	// LastPeers, if not nil, receives the gossip addresses of the other nodes when this one has ended.
+	LastPeers func(addrs []string)
 	// Sweeps reports whether the unfinished checkpoints that the node finds at its start are those of dead processes.
 	// If it is nil, file locks decide that.
 	Sweeps func() bool

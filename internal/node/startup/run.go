@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -64,6 +65,8 @@ type node struct {
 	opened  []dataset.Dataset
 	ledger  *ledger.Ledger // of a run that begins from another run
 	fitFrom *view.Fact     // the node whose fit the task has; may be nil
+
+	lastPeers []string // see agent.Config.LastPeers
 }
 
 // Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
@@ -137,6 +140,8 @@ func (n *node) adoptParts(ctx context.Context, result report.Result, err error) 
 		case !hasPeriods || !hasOtherParts && (fork == nil || !fork.Fork):
 			return result, err
 		}
+		// The others may have joined this node, which restarts at another address.
+		n.Gossip.Join = slices.Concat(n.Gossip.Join, n.lastPeers)
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
 	return result, err
@@ -178,6 +183,7 @@ func (n *node) setDefaults() error {
 			n.Log.Warn("cannot store the list of the trained records; dlnode eval will need the unchanged data", "error", err)
 		}
 	}
+	n.LastPeers = func(addrs []string) { n.lastPeers = addrs }
 	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
 	if err := adoptOldCopy(n.Dir, n.Loader.Env.KeepDir); err != nil {
@@ -241,7 +247,13 @@ func (n *node) setTask(ctx context.Context) error {
 		return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: bound})
 	}
 	awaits := n.mayJoinFork(origin) && run.LacksWeightsFile(n.Job)
+	mayBeOutdated := n.DataFromPeers && task.JobHasPeriods(&n.Job.Maths) // the cached index may be of an earlier night
 	open := func(ctx context.Context, others dataset.Source) (_ *step.Task, err error) {
+		if mayBeOutdated {
+			if err := files.IgnoreMissing(dataset.ForgetPeers(n.Loader.Env.KeepDir)); err != nil {
+				return nil, err
+			}
+		}
 		origin := origin // a later call must copy the state again
 		if awaits {
 			if origin.From, err = agent.CopyStart(ctx, others); err != nil {
@@ -275,7 +287,6 @@ func (n *node) setTask(ctx context.Context) error {
 	if awaits {
 		n.Log.Info("the weights are not on this machine; copying the initial state from another node")
 	}
-	mayBeOutdated := task.JobHasPeriods(&n.Job.Maths) // the copy may be that of an earlier night
 	isKept := dataset.KeptFromPeers(n.Loader.Env.KeepDir, spec) && !awaits && !mayBeOutdated
 	n.FromPeers = &agent.FromPeers{
 		Job: n.Job, Open: open, Kept: isKept, OwnData: !n.DataFromPeers,
