@@ -95,7 +95,8 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 	from.Coding = parts.Coding{
 		Options: options, Targets: func() []tabular.GivenTarget { return evaluatedTargets(info) },
 		Target: info.Target, Skip: c.OnBroken == "skip", Key: hex.EncodeToString(key[:8]),
-		Where: c.Where, Inherited: t.Inherited, Warned: t.Warned,
+		Where: c.Where, Warned: t.Warned,
+		Inherited: t.Inherited && c.Periods == nil, // a later night has the fit of the first, and warns as that does
 	}
 	from.Unselected, from.CheckSample = t.Unselected, t.unsampled
 	if from.Bound, err = t.encode(); err != nil {

@@ -97,7 +97,7 @@ func (c *CSV) descriptor() descriptor {
 	d := c.describe()
 	d.Set = trait.Set{Samples: trait.Rows, Text: c.TextOptions, Resize: c.resize(&c.Size, &c.Filter, &c.Color), Fields: c.jobFields}
 	if c.Periods != nil {
-		d.Periods = func(env any) (any, error) { return c.periodOptions(env.(Env)) }
+		d.Periods = c.asLog
 	}
 	d.ByTime, d.followsLoss = c.SplitByTime != "", func(int) bool { return true }
 	d.open, d.adopts, d.rows = c.open, allIf(c.accepts), c.tableSource

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/parts"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -73,6 +74,12 @@ func (c *CSV) periodOptions(env Env) (parts.Options, error) {
 		o.Cut, err = c.Periods.cut()
 	}
 	return o, err
+}
+
+// asLog implements [trait.Set.Periods].
+func (c *CSV) asLog(env any) (supply.Log, error) {
+	o, err := c.periodOptions(env.(Env))
+	return parts.Log{Options: o}, err
 }
 
 // addTo adds the field periods of a first job.

@@ -43,8 +43,8 @@ func TestEachPeriodIsVisitedOnceAndBeforeTheNext(t *testing.T) {
 				}
 			}
 		}
-		if slices.Min(visits) != 1 || slices.Max(visits) != 1 {
-			t.Fatalf("%+v %v: the samples are visited %d to %d times", whole, ends, slices.Min(visits), slices.Max(visits))
+		if fewest, most := slices.Min(visits), slices.Max(visits); fewest != 1 || most != 1 {
+			t.Fatalf("%+v %v: the samples are visited %d to %d times", whole, ends, fewest, most)
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 // times. A violation ends the schedule and is reported under the name of the check:
 //
 //	digest      all states of one version are equal, on all nodes and disks and at all times
-//	samples     a step uses the same samples each time it is computed; an epoch or a period uses each of its samples once
+//	samples     a step uses the same samples each time it is computed; an epoch or a period uses each once
 //	shards      no two members read the same shard, and a node on standby none, unless no node has lent the samples
 //	regress     no process goes back to an earlier version; a restart finds what was reported as durable
 //	base        all views that validate the initial state get the same results

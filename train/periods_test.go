@@ -136,7 +136,7 @@ func TestNightlyRunsEndWithTheModelAndTheScoresOfOneRun(t *testing.T) {
 				t.Fatalf("the last night has learned %d of %d periods", len(nightly.History), len(whole.Periods))
 			}
 			if nightly.ModelSHA256 != whole.ModelSHA256 {
-				t.Errorf("the nights end with the model %s, and one run with %s", nightly.ModelSHA256, whole.ModelSHA256)
+				t.Errorf("the nights end with %s, and one run with %s", nightly.ModelSHA256, whole.ModelSHA256)
 			}
 			if got, want := fmt.Sprint(nightly.Periods), fmt.Sprint(whole.Periods); got != want {
 				t.Errorf("the nights have the scores\n%s\nand one run has\n%s", got, want)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
-	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -33,7 +32,11 @@ func printPeriods(out *printer, all []report.Period, scalars []string, most int)
 	for _, p := range last {
 		rows, samples = rows+p.Rows, samples+p.Samples
 	}
-	add(means, "final", fmt.Sprint("the last ", ui.Plural(len(last), "period")), rows, samples)
+	which := "the last period"
+	if len(last) > 1 {
+		which = fmt.Sprintf("the last %d periods", len(last))
+	}
+	add(means, "final", which, rows, samples)
 	out.table(t)
 }
 

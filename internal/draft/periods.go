@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -29,7 +30,8 @@ func (r Request) hintsForPeriods() (dataset.Hints, error) {
 	case hints.Periods == "":
 		hints.Periods = "off"
 	default:
-		return hints, SettingError{fmt.Errorf("--epochs cannot be combined with --periods, which are each learned once")}
+		const text = "--epochs cannot be combined with --periods, which are each learned once"
+		return hints, SettingError{errors.New(text)}
 	}
 	return hints, nil
 }

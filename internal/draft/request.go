@@ -53,7 +53,8 @@ func (r Request) withSettings(text string) (string, *job.Job, error) {
 // ForFiles returns the text of a job for the data at a path.
 func (r Request) ForFiles(ctx context.Context, path string) (text string, err error) {
 	if r.From != "" && r.Hints.Periods != "" {
-		return "", SettingError{errors.New("--periods cannot be combined with --from (to continue a job with periods, train it again)")}
+		const text = "--periods cannot be combined with --from (to continue a job with periods, train it again)"
+		return "", SettingError{errors.New(text)}
 	}
 	if r.From != "" {
 		defer func() { err = family.BlameTemplate(r.From, err) }()

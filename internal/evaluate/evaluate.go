@@ -83,7 +83,8 @@ type Result struct {
 	Threshold     float64         `json:"threshold,omitempty"`
 	PerTarget     []TargetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
 
-	// Periods has the scores of a run that has learned its table in the order of time. Values has those of the last ones.
+	// Periods has the scores of a run that has learned its table in the order of time.
+	// Values has those of the last ones.
 	Periods []report.Period `json:"periods,omitempty"`
 
 	Assessment *report.Assessment `json:"assessment"`

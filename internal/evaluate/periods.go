@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A run with periods holds out no records. Its scores are those that its state has, from before each period was learned.
+// A run with periods holds out no records. Its state has the scores from before each period was learned.
 
 // progressiveSplit is the Result.Split of these scores.
 const progressiveSplit = "progressive"
@@ -26,7 +26,8 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	}
 	if flag := e.flagForRecords(); flag != "" {
 		const text = "%s needs held-out records, but the model has learned all periods of its table. %s"
-		return nil, run.Invalid(text, flag, advice.To("To use later rows", advice.Dlnode("eval", e.Model.Name).Flag("on", "DATA")))
+		command := advice.Dlnode("eval", e.Model.Name).Flag("on", "DATA")
+		return nil, run.Invalid(text, flag, advice.To("To use later rows", command))
 	}
 	maths, err := e.Model.Maths()
 	if err != nil {

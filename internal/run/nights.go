@@ -9,7 +9,6 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/nights"
@@ -77,17 +76,17 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 	if o.From != nil || l.Env.Peers != nil { // other nodes have decided
 		return o, nil, nil
 	}
-	if o.Parts != nil {
-		o.From, err = startWithParts(o.nights, o.Parts)
-		return o, nil, cmp.Or(o.failed(), err)
-	}
-	options, err := trait.Of(j.Data).Periods(task.DataEnv(j, l.Env))
+	log, err := trait.Of(j.Data).Periods(task.DataEnv(j, l.Env))
 	if err != nil {
 		return o, nil, DataError{Err: j.Blame("data", err)}
 	}
+	if o.Parts != nil {
+		o.From, err = startWithParts(log, o.nights, o.Parts)
+		return o, nil, cmp.Or(o.failed(), err)
+	}
 	latest := slices.MaxFunc(o.nights, func(a, b nights.Checkpoint) int { return a.Night.Compare(b.Night) }).Night
 	for left := slices.Clone(o.nights); len(left) > 0; {
-		night, err := continueFrom(ctx, options.(parts.Options), left, latest)
+		night, err := continueFrom(ctx, log, left, latest)
 		if err != nil {
 			return o, nil, DataError{Err: j.Blame("data", err)}
 		}
@@ -110,17 +109,17 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 }
 
 func continueFrom(
-	ctx context.Context, o parts.Options, all []nights.Checkpoint, latest supply.Night,
-) (*parts.Night, error) {
-	var starts []parts.Start
+	ctx context.Context, log supply.Log, all []nights.Checkpoint, latest supply.Night,
+) (*supply.NextNight, error) {
+	var starts []supply.Start
 	for _, c := range all {
-		starts = append(starts, parts.Start{Bound: c.Parts, Period: c.Period, Finished: c.Finished})
+		starts = append(starts, supply.Start{Bound: c.Parts, Period: c.Period, Finished: c.Finished})
 	}
-	return parts.Continue(ctx, o, starts, latest)
+	return log.Continue(ctx, starts, latest)
 }
 
 // startAfter returns the initial state of a night that begins from a checkpoint, or that resumes its night.
-func (l Loader) startAfter(from nights.Checkpoint, night *parts.Night) (*checkpoint.Snapshot, error) {
+func (l Loader) startAfter(from nights.Checkpoint, night *supply.NextNight) (*checkpoint.Snapshot, error) {
 	if night.Resumes {
 		return startOfNight(from)
 	}
@@ -146,13 +145,13 @@ func startOfNight(c nights.Checkpoint) (*checkpoint.Snapshot, error) {
 
 // startWithParts returns the initial state of the night that is bound to some parts. It returns nil if that night
 // begins from scratch, or is unknown here.
-func startWithParts(all []nights.Checkpoint, bound []byte) (*checkpoint.Snapshot, error) {
-	wanted, _, err := parts.Identify(bound)
+func startWithParts(log supply.Log, all []nights.Checkpoint, bound []byte) (*checkpoint.Snapshot, error) {
+	wanted, err := log.Identify(bound)
 	if err != nil {
 		return nil, StateError{err}
 	}
 	for _, c := range all {
-		if has, _, err := parts.Identify(c.Parts); err == nil && has == wanted {
+		if has, err := log.Identify(c.Parts); err == nil && has == wanted {
 			return startOfNight(c)
 		}
 	}
@@ -160,7 +159,7 @@ func startWithParts(all []nights.Checkpoint, bound []byte) (*checkpoint.Snapshot
 }
 
 // describeNight says where a night begins.
-func describeNight(from nights.Checkpoint, night *parts.Night) dataset.Note {
+func describeNight(from nights.Checkpoint, night *supply.NextNight) dataset.Note {
 	switch {
 	case night.Resumes && from.Finished:
 		return dataset.Note{Text: "the table has no new parts, so the model stays as it is"}
@@ -169,5 +168,6 @@ func describeNight(from nights.Checkpoint, night *parts.Night) dataset.Note {
 	case night.AtEnd:
 		return dataset.Note{Text: fmt.Sprintf("continuing after period %d, from %s", from.Period+1, from.Path)}
 	}
-	return dataset.Note{Text: fmt.Sprintf("continuing from the start of period %d, which %s has", from.Period+1, from.Path)}
+	const text = "continuing from the start of period %d, which %s has"
+	return dataset.Note{Text: fmt.Sprintf(text, from.Period+1, from.Path)}
 }

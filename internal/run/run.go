@@ -87,7 +87,8 @@ func (r *Run) Unfinished() string {
 		return r.Checkpoints.UnfinishedSearch
 	}
 	if state.PeriodStart != nil {
-		return fmt.Sprintf("this model is from an unfinished run, which has reached period %d", state.PeriodStart.Period+1)
+		const text = "this model is from an unfinished run, which has reached period %d"
+		return fmt.Sprintf(text, state.PeriodStart.Period+1)
 	}
 	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
 }

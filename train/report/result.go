@@ -44,8 +44,8 @@ type Result struct {
 	// recorded them.
 	Base []Number `json:"base,omitempty"`
 
-	// Periods has the scores of the latest periods, if the job learns a table in the order of time. It includes those of
-	// the runs that this one continues.
+	// Periods has the scores of the latest periods, if the job learns a table in the order of time. It includes
+	// those of the runs that this one continues.
 	Periods []Period `json:"periods,omitempty"`
 
 	// Standby reports that the node left while it was on standby, so the run may be far ahead of Step.

@@ -58,7 +58,8 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 	if err != nil {
 		return err
 	}
-	if ids = append(ids, sure...); l.periods != nil {
+	ids = append(ids, sure...)
+	if l.periods != nil {
 		l.embedAll(ids, integers)
 		return nil
 	}

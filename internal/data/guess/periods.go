@@ -16,7 +16,8 @@ func (l *evidence) embedAll(ids, quantities []int) {
 		quantities = nil
 	}
 	isTime := func(i int) bool { return slices.Contains(l.periods, l.Header[i]) }
-	ids = slices.Concat(ids, quantities, l.unused(func(i int) bool { return l.hasCategories(i) && l.repeats(i, 1, someRepeats) }))
+	isCategorical := func(i int) bool { return l.hasCategories(i) && l.repeats(i, 1, someRepeats) }
+	ids = slices.Concat(ids, quantities, l.unused(isCategorical))
 	if ids = slices.DeleteFunc(ids, isTime); len(ids) > 0 {
 		l.embed(ids, quantities)
 	}

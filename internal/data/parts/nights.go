@@ -14,26 +14,13 @@ import (
 
 // This file decides what a run on a table with periods learns, given the checkpoints of its earlier nights.
 
-// A Start is a checkpoint of an earlier night. It has the state from before one of that night's periods.
-type Start struct {
-	Bound    []byte // as in Options
-	Period   int    // the number of that period among those of all nights
-	Finished bool   // it also has the state after that period, which was the night's last
-}
+// A Log is the [supply.Log] of a table with periods.
+type Log struct{ Options }
 
-// A Night is the result of [Continue].
-type Night struct {
-	From    int    // the index of the Start that it begins from; -1 if it begins from scratch
-	Resumes bool   // it is the night of that Start, since the table has the same parts
-	AtEnd   bool   // it begins from the state after the Start's period, and not from the one before
-	Bound   []byte // as in Options; that of the Start, with other parts
-	Notes   diag.Log
-}
-
-// Continue returns the night that follows some starts, which are sorted with the furthest first. latest is the greatest
-// of their nights. The night begins from the first start that has learned nothing of what the job now excludes.
-func Continue(ctx context.Context, o Options, starts []Start, latest supply.Night) (*Night, error) {
-	reachesFirst := false
+// Continue implements [supply.Log]. The night begins from the first start that has learned nothing of what the job now
+// excludes.
+func (l Log) Continue(ctx context.Context, starts []supply.Start, latest supply.Night) (*supply.NextNight, error) {
+	o, reachesFirst := l.Options, false
 	for i, start := range starts {
 		var earlier Binding
 		if err := decodeBinding(start.Bound, &earlier); err != nil {
@@ -58,14 +45,15 @@ func Continue(ctx context.Context, o Options, starts []Start, latest supply.Nigh
 	}
 	if !reachesFirst {
 		const text = "no checkpoint is from before the rows that periods.exclude names, or that are gone " +
-			"(undo that change, or train from scratch with another --dir; checkpoint.keep sets how many nights are kept)"
+			"(undo that change, or train from scratch with another --dir; " +
+			"checkpoint.keep sets how many nights are kept)"
 		return nil, fmt.Errorf("%s: %s", o.Path, text)
 	}
 	return restart(ctx, o, starts[len(starts)-1], latest)
 }
 
 // restart returns a night that learns the whole table again, with the preprocessing of a start.
-func restart(ctx context.Context, o Options, start Start, latest supply.Night) (*Night, error) {
+func restart(ctx context.Context, o Options, start supply.Start, latest supply.Night) (*supply.NextNight, error) {
 	var earlier Binding
 	if err := decodeBinding(start.Bound, &earlier); err != nil {
 		return nil, err
@@ -79,18 +67,18 @@ func restart(ctx context.Context, o Options, start Start, latest supply.Night) (
 	t.dropUnlearned()
 	t.Notes.Note("no checkpoint is from before the excluded rows, so training restarts with the first period")
 	bound, err := rebound(start.Bound, &t.Binding)
-	return &Night{From: -1, Bound: bound, Notes: t.Notes}, err
+	return &supply.NextNight{From: -1, Bound: bound, Notes: t.Notes}, err
 }
 
 // A successor is the table of the night after a start.
 type successor struct {
 	*Table
-	start   Start
+	start   supply.Start
 	earlier *Binding
 	left    []group // the row groups of the earlier night from the start's period on
 }
 
-func newSuccessor(o Options, earlier *Binding, start Start) (*successor, error) {
+func newSuccessor(o Options, earlier *Binding, start supply.Start) (*successor, error) {
 	if earlier.Periods == nil {
 		return nil, fmt.Errorf("the run's list of parts has no periods")
 	}
@@ -120,7 +108,7 @@ func (s *successor) hasLearnedExcluded() bool {
 
 // plan lists the table, and returns the night. It returns nil if no rows are left to learn. mayResume says whether the
 // start is the furthest.
-func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Night) (*Night, error) {
+func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Night) (*supply.NextNight, error) {
 	var passed []record.Key
 	wasPassed := s.passedParts()
 	_, err := s.listDated(ctx, func(p *Part) bool {
@@ -132,7 +120,7 @@ func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Nigh
 	if err != nil {
 		return nil, err
 	}
-	night := &Night{}
+	night := &supply.NextNight{}
 	s.noteLate(len(passed) < len(wasPassed))
 	if night.AtEnd = s.hasLostRows(); night.AtEnd {
 		p := s.Periods
@@ -280,14 +268,11 @@ func rebound(bound []byte, b *Binding) ([]byte, error) {
 	return json.Marshal(fields)
 }
 
-// Identify returns the fingerprint of the binding in a value of Options.Bound, and its night if it has periods.
-func Identify(bound []byte) (fingerprint [sha256.Size]byte, night supply.Night, err error) {
+// Identify implements [supply.Log].
+func (Log) Identify(bound []byte) ([sha256.Size]byte, error) {
 	var b Binding
 	if err := decodeBinding(bound, &b); err != nil {
-		return fingerprint, night, err
+		return [sha256.Size]byte{}, err
 	}
-	if b.Periods != nil {
-		night = b.night()
-	}
-	return b.Fingerprint(), night, nil
+	return b.Fingerprint(), nil
 }

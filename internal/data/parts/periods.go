@@ -128,7 +128,8 @@ func (b *Binding) describePeriods() *supply.Periods {
 	for _, groups := range b.Periods.cut(b.groups()) {
 		end += rowsIn(groups)
 		described.All = append(described.All, supply.Period{
-			End: end, From: string(groups[0].time()), To: string(latestEnd(groups)), LastGroup: string(lastTime(groups)),
+			End: end, From: string(groups[0].time()), To: string(latestEnd(groups)),
+			LastGroup: string(lastTime(groups)),
 		})
 	}
 	return described

@@ -57,8 +57,8 @@ type Column struct {
 
 	// Clamp marks a trend: the value is limited to the range of Seen before it is normalized.
 	Clamp bool `json:"clamp,omitempty"`
-	// If Period is not 0, the feature is sin(2π (value + Phase) / Period). A cycle, such as the hour of a date, has two
-	// adjacent features: its sine, and its cosine, whose Phase is a quarter of the Period.
+	// If Period is not 0, the feature is sin(2π (value + Phase) / Period). A cycle, such as the hour of a date,
+	// has two adjacent features: its sine, and its cosine, whose Phase is a quarter of the Period.
 	Period float64 `json:"period,omitempty"`
 	Phase  float64 `json:"phase,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
 // Samples says what a sample is. The value names such data in messages.
@@ -34,8 +35,8 @@ type Set struct {
 
 	TestSplit *float64 // the job field "test_split"
 
-	// Periods is nil unless the spec has periods. It returns the parts.Options of the table, given a dataset.Env.
-	Periods func(env any) (options any, err error)
+	// Periods is nil unless the spec has periods. It is given a dataset.Env.
+	Periods func(env any) (supply.Log, error)
 
 	// Fields returns the data section of a first job. published says that a published model provides the preprocessing.
 	Fields func(published bool) Fields

@@ -13,7 +13,8 @@ import (
 // counts.
 
 const (
-	finalSamples     = 100_000 // the final scores are those of so many periods as have that many scored samples
+	finalRows        = 100_000 // the final scores are those of so many periods as have that many rows
+	countedRows      = 50_000  // of one period, since no more are scored
 	comparedPeriods  = 10      // with which a period is compared
 	fewestCompared   = 2
 	fewestToJudge    = 500 // scored samples of a period
@@ -32,9 +33,9 @@ func scoredPeriods(all []report.Period) []report.Period {
 // scored samples. Both are nil if no period was scored by a trained model.
 func LastPeriods(all []report.Period) (last []report.Period, means []report.Number) {
 	last = scoredPeriods(all)
-	first, samples := len(last), uint64(0)
-	for ; first > 0 && samples < finalSamples; first-- {
-		samples += last[first-1].Samples
+	first, rows := len(last), 0
+	for ; first > 0 && rows < finalRows; first-- {
+		rows += min(last[first-1].Rows, countedRows) // unlike Samples, this is the same for all trials of a search
 	}
 	if last = last[first:]; len(last) == 0 {
 		return nil, nil
@@ -63,8 +64,9 @@ func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings 
 		case worse == "":
 			usual = append(usual, p)
 		case p.Number >= first:
-			const text = "period %d, %s, scores far worse than the periods before it: %s. If its rows are faulty, add %s " +
-				"to periods in the job, and repeat the command: it then continues from the model before them"
+			const text = "period %d, %s, scores far worse than the periods before it: %s. " +
+				"If its rows are faulty, add %s to periods in the job, and repeat the command: " +
+				"it then continues from the model before them"
 			exclude := advice.Set("exclude", []string{joinTimes(p.From, "..", p.LastGroup)})
 			warnings = append(warnings, fmt.Sprintf(text, p.Number, PeriodTimes(p), worse, exclude))
 		}
@@ -97,7 +99,7 @@ func compareScores(p report.Period, earlier []report.Period, scalars []string) s
 		slices.Sort(values)
 		own, median := float64(p.Scores[i]), values[len(values)/2]
 		isWorseLoss := name == "loss" && own > worseLoss*values[len(values)-1]
-		keepsRanking := own-chanceOfRankings >= keptShareOfAUC*(median-chanceOfRankings) // false if one class is missing
+		keepsRanking := own-chanceOfRankings >= keptShareOfAUC*(median-chanceOfRankings) // false for NaN
 		if isWorseLoss || name == "auc" && values[0] > informativeAUC && !keepsRanking {
 			return fmt.Sprintf("%s %.4f instead of about %.4f", name, own, median)
 		}

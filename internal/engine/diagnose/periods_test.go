@@ -13,14 +13,16 @@ import (
 func periodsWith(samples uint64, scores ...[2]report.Number) (all []report.Period) {
 	for i, s := range scores {
 		day := strconv.Itoa(10 * (i + 1))
-		all = append(all, report.Period{Number: i + 1, From: day, To: day, LastGroup: day, Samples: samples, Scores: s[:]})
+		all = append(all, report.Period{
+			Number: i + 1, From: day, To: day, LastGroup: day, Rows: 80_000, Samples: samples, Scores: s[:],
+		})
 	}
 	return all
 }
 
 func TestTheFinalScoresAreThoseOfTheLastPeriods(t *testing.T) {
 	nan := report.Number(math.NaN())
-	all := periodsWith(75_000, [2]report.Number{9, 9}, [2]report.Number{7, 7}, [2]report.Number{1, 0.5}, [2]report.Number{5, nan})
+	all := periodsWith(75_000, [][2]report.Number{{9, 9}, {7, 7}, {1, 0.5}, {5, nan}}...)
 	all[3].Samples = 25_000
 	if last, means := LastPeriods(all); len(last) != 2 || means[0] != 2 || means[1] != 0.5 {
 		t.Errorf("the final scores are %v of %d periods, want [2 0.5] of 2", means, len(last))

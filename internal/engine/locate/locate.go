@@ -138,7 +138,8 @@ func standalone(path string) (*Checkpoints, error) {
 type AmbiguousError struct{ error }
 
 // SelectRun reduces c to the checkpoints of a single run. Of runs that differ only in when they end, it keeps the one that got
-// furthest, and of the nights of a job with periods, the last that has finished. Any other mix of runs is an AmbiguousError.
+// furthest, and of the nights of a job with periods, the last that has finished. Any other mix of runs is an
+// AmbiguousError.
 func (c *Checkpoints) SelectRun() error {
 	var dirs []string // one per run
 	for _, e := range c.Entries {
@@ -164,7 +165,8 @@ func (c *Checkpoints) SelectRun() error {
 }
 
 func (c *Checkpoints) keepRun(r checkpoint.Run) {
-	c.Entries = slices.DeleteFunc(c.Entries, func(e checkpoint.Entry) bool { return parent(e.Path) != parent(r.Newest.Path) })
+	isOfOtherRun := func(e checkpoint.Entry) bool { return parent(e.Path) != parent(r.Newest.Path) }
+	c.Entries = slices.DeleteFunc(c.Entries, isOfOtherRun)
 }
 
 // parent is filepath.Dir without cleaning, which would alter a URL.

@@ -46,7 +46,8 @@ func describe(store *checkpoint.Store, e checkpoint.Entry) (Checkpoint, error) {
 		return Checkpoint{}, fmt.Errorf("%s: meta.json: %w", e.Path, err)
 	}
 	c := Checkpoint{Entry: e, Store: store, Night: m.Night, Parts: m.Parts, Period: m.Night.First}
-	if c.Finished = m.Next == "done"; m.PeriodStart != nil {
+	c.Finished = m.Next == "done"
+	if m.PeriodStart != nil {
 		c.Period = m.PeriodStart.Period
 	}
 	return c, nil

@@ -100,7 +100,8 @@ func (t *Task) hasMicrobatch(mb microbatch) bool {
 	case mb.kind == Evaluate && t.Validation != nil:
 		return contains(shard.Range{Hi: t.EvalPlan.Microbatches()}, mb.index)
 	case mb.kind == Evaluate && t.HasPeriods():
-		return mb.step == t.Plan.PeriodOf(mb.step).First && contains(shard.Range{Hi: t.evalMicrobatches(mb.step)}, mb.index)
+		beginsPeriod := mb.step == t.Plan.PeriodOf(mb.step).First
+		return beginsPeriod && contains(shard.Range{Hi: t.evalMicrobatches(mb.step)}, mb.index)
 	}
 	return false
 }

@@ -144,7 +144,8 @@ func NightStart(snap *checkpoint.Snapshot, atEnd bool) (*checkpoint.Snapshot, er
 	var copied []checkpoint.Tensor
 	for _, x := range snap.State {
 		name, isCopy := strings.CutPrefix(x.Name, periodStartPrefix)
-		if x.Name = name; isCopy {
+		x.Name = name
+		if isCopy {
 			copied = append(copied, x)
 		} else {
 			start.State = append(start.State, x)
@@ -183,7 +184,8 @@ func (t *Task) beginNight(s *State) error {
 		if err := json.Unmarshal(t.from.Meta, &m); err != nil {
 			return fmt.Errorf("the start of the run: meta.json: %w", err)
 		}
-		if len(m.GradExps) != len(s.GradExps) || len(m.TrainExps) != len(s.TrainExps) || len(m.EvalExps) != len(s.EvalExps) {
+		if len(m.GradExps) != len(s.GradExps) || len(m.TrainExps) != len(s.TrainExps) ||
+			len(m.EvalExps) != len(s.EvalExps) {
 			return fmt.Errorf("the start of the run: meta.json has the exponents of another model")
 		}
 		s.Inherited, s.Periods = m.Inherited, m.Periods

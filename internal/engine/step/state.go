@@ -150,7 +150,7 @@ func StateFor(t *Task, m Meta) *State {
 	return s
 }
 
-// setMeta sets the metadata, and allocates or drops the optional vectors accordingly. The caller then fills the vectors.
+// setMeta sets the metadata, and allocates or drops the optional vectors accordingly. The caller then fills them.
 func (s *State) setMeta(m Meta) {
 	s.Meta = m
 	s.forgetChecksums()
@@ -179,7 +179,8 @@ func CopyState(dst, src *State, parallel ParallelFor) {
 // EpochEnded returns the epoch that the last state change has ended or evaluated, nil if it
 // did neither. k is that change's kind, s the state after it.
 func EpochEnded(s *State, k Kind) *report.Epoch {
-	if n := len(s.History); n > 0 && (k == Evaluate && s.PeriodStart == nil || k == Update && s.Step == s.History[n-1].Step) {
+	validatesEpoch := k == Evaluate && s.PeriodStart == nil
+	if n := len(s.History); n > 0 && (validatesEpoch || k == Update && s.Step == s.History[n-1].Step) {
 		e := s.History[n-1]
 		return &e
 	}
@@ -207,7 +208,8 @@ func Progress(t *Task, s *State) (epoch int, steps uint64) {
 	return len(s.History), s.Step
 }
 
-// Vectors lists the vectors of a state, not copies: parameters, optimizer state, and any best weights or start of a period.
+// Vectors lists the vectors of a state, not copies: parameters, optimizer state, and any best weights or start of a
+// period.
 func Vectors(s *State) [][]float32 {
 	all := append(s.learned(), s.periodStart...)
 	if s.best != nil {

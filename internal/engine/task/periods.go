@@ -24,7 +24,7 @@ func JobHasPeriods(j *job.Maths) bool { return trait.Of(j.Data).Periods != nil }
 // HasPeriods reports whether the task learns its data in the order of time.
 func (t *Task) HasPeriods() bool { return t.Plan.Periods() != nil }
 
-// planPeriods sets Plan and EvalPlan if the job trains on periods. EvalPlan is then only the largest of the evaluations.
+// planPeriods sets Plan and EvalPlan if the job trains on periods. EvalPlan is then the largest evaluation.
 func (t *Task) planPeriods() error {
 	j, periods := t.Job, t.Supply.Periods
 	if t.evaluates || !JobHasPeriods(&j.Maths) {
@@ -55,6 +55,7 @@ func (t *Task) MostScoredSteps() int { return (scoredSamples + t.Plan.Global - 1
 func checkPeriods(j *job.Job) error {
 	const isScored = "is not used with periods, each of which is scored before it is learned (remove the field)"
 	const learnsAll = "cannot be combined with periods, which are all learned once (remove the field)"
+	needsShards := "periods need " + advice.Set("shuffle", job.ShuffleShards).String()
 	var errs []error
 	for _, f := range []struct {
 		name    string
@@ -68,7 +69,7 @@ func checkPeriods(j *job.Job) error {
 		{"steps_per_epoch", j.StepsPerEpoch != 0, learnsAll},
 		{"balance_classes", j.BalanceClasses, "would change as a table with periods grows (use class_weight)"},
 		{"sync.local_steps", cmp.Or(j.Sync, &job.Sync{}).LocalSteps > 1, "must be 1 with periods"},
-		{"shuffle", j.Shuffle != job.ShuffleShards, "periods need " + advice.Set("shuffle", job.ShuffleShards).String()},
+		{"shuffle", j.Shuffle != job.ShuffleShards, needsShards},
 	} {
 		if f.isSet {
 			errs = append(errs, j.Blame(f.name, errors.New(f.problem)))

@@ -144,7 +144,8 @@ func (l *local) recordContinuation(e report.Event) error {
 	w.Write(journal.Record{T: "event", Time: now, Node: node, Kind: e.Kind, Text: e.Text, Step: e.Step, Run: e.Run})
 	w.Write(journal.Record{
 		T: "start", Time: now, Node: node, Transition: l.version, Step: l.step, Text: hex.EncodeToString(t.Trajectory[:]),
-		Job: t.Job.Name, Epochs: t.Epochs(), Steps: t.TotalSteps(), PositiveClass: t.PositiveText(), Tokens: t.PredictsTokens(),
+		Job: t.Job.Name, Epochs: t.Epochs(), Steps: t.TotalSteps(),
+		PositiveClass: t.PositiveText(), Tokens: t.PredictsTokens(),
 	})
 	w.Write(journal.Record{T: "end", Time: now, Node: node, Transition: l.version, Step: l.step, Text: "left the run to its machines"})
 	return w.Close()

@@ -51,7 +51,8 @@ func (a *agent) startAssessment(ctx context.Context) {
 // assess assesses the model of a final state. The scores of periods are in the state, so they need no data.
 func (a *agent) assess(ctx context.Context, s *step.State) *report.Assessment {
 	if a.task.HasPeriods() {
-		return &report.Assessment{Warnings: diagnose.PeriodWarnings(s.Periods, a.task.Night().First+1, a.task.Scalars())}
+		warnings := diagnose.PeriodWarnings(s.Periods, a.task.Night().First+1, a.task.Scalars())
+		return &report.Assessment{Warnings: warnings}
 	}
 	limited, cancel := context.WithTimeout(ctx, assessTimeout)
 	defer cancel()

@@ -192,7 +192,8 @@ func (a *agent) start(s *step.State) error {
 	}
 	a.report.journal.Write(journal.Record{
 		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
-		Text: hex.EncodeToString(a.task.Trajectory[:]), Job: a.task.Job.Name, Epochs: a.task.Epochs(), Steps: a.task.TotalSteps(),
+		Text: hex.EncodeToString(a.task.Trajectory[:]), Job: a.task.Job.Name,
+		Epochs: a.task.Epochs(), Steps: a.task.TotalSteps(),
 		PositiveClass: a.task.PositiveText(), Tokens: a.task.PredictsTokens(), Night: journal.NightOf(a.task),
 	})
 	a.report.periods(time.Now(), s.Periods)

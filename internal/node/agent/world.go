@@ -245,7 +245,8 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	values := journal.EpochValues(a.task.Scalars(), e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
-		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Epochs(), Step: e.Step, Steps: steps, Values: values, Tokens: a.task.PredictsTokens(),
+		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Epochs(), Step: e.Step, Steps: steps,
+		Values: values, Tokens: a.task.PredictsTokens(),
 		Period: periodOf(a.task, e.Epoch),
 	}})
 	text := epochName(a.task, e.Epoch) + ":" + valuesText(values)

@@ -344,7 +344,7 @@ func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	}
 	n.ownShards()
 	var shares []string
-	for rank, r := range g.pace.Assign(step.MostUnits(n.task), 0) { // of a full step: the last one of an epoch can be short
+	for rank, r := range g.pace.Assign(step.MostUnits(n.task), 0) { // of a full step: an epoch's last can be short
 		shares = append(shares, fmt.Sprintf("%s %d", g.view.Members[rank].ID, r.Len()))
 	}
 	n.report(now, report.EventPace, "", "microbatches by speed: "+strings.Join(shares, ", "), 0)
