@@ -109,7 +109,7 @@ type runEpoch struct {
 	run *observe.Run
 }
 
-// periodCells returns the number of the epoch's period, and the times of its first and last row groups.
+// periodCells returns the number of the epoch's period, and its earliest and latest time.
 func (e runEpoch) periodCells() []any {
 	if e.run.Periods == nil {
 		return make([]any, 3)
