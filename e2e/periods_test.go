@@ -246,7 +246,7 @@ func TestANodeDoesNotJoinARunThatLacksItsHistory(t *testing.T) {
 	f.night("current")
 	f.addParts(2)
 	want := f.fromScratch(1)
-	f.removeDays(4)
+	f.removeDays(1)
 
 	f.haltAt(2)
 	empty := f.start("empty", rig.Node{})

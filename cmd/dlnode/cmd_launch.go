@@ -18,7 +18,6 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
@@ -317,7 +316,7 @@ type preparedData struct {
 // With --data-cache each node has a cache of its own.
 func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data preparedData, err error) {
 	if cmd.data.From != runner.Peers && cmd.data.CacheBytes != 0 {
-		return data, cmd.rotateLogsIf(task.JobHasPeriods(&j.Maths)) // only the nodes know whether a night begins
+		return data, nil
 	}
 	l := cmd.uploads.Resuming(cmd.loader())
 	l.Env = cmd.data.Env(l.Env, cmd.dir)

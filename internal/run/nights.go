@@ -31,7 +31,7 @@ func (l Loader) findNights(ctx context.Context, j *job.Job, o *Origin) (err erro
 		}
 	}
 	if err == nil && o.nights == nil {
-		const text = "no intact checkpoint in %s (to train from scratch, use another --dir)"
+		const text = "no intact checkpoint in %s (to train from scratch, use another --dir or checkpoint.dir)"
 		err = StateError{fmt.Errorf(text, o.sameIn.Dir())}
 	}
 	nights.SortFurthestFirst(o.nights)

@@ -40,6 +40,20 @@ func (d Dir) RotateJournal() error {
 	return rotate(d.Journal())
 }
 
+// RemoveJournal removes a node's journal and its event files, and then the directories that are left empty.
+func (d Dir) RemoveJournal() error {
+	if err := d.removeEventFiles(); err != nil {
+		return err
+	}
+	err := files.Remove(d.Journal())
+	for _, dir := range []string{d.path(TrainEventsName), d.path(ValidationEventsName), string(d)} {
+		if entries, missing := os.ReadDir(dir); missing == nil && len(entries) == 0 {
+			err = errors.Join(err, files.Remove(dir))
+		}
+	}
+	return err
+}
+
 // RotateLogs makes the logs of the nodes of a launch those of the previous night.
 func (d Dir) RotateLogs() error {
 	if err := files.Root(d).CheckLinks(logsName); err != nil {

@@ -17,57 +17,85 @@ import (
 // A Log is the [supply.Log] of a table with periods.
 type Log struct{ Options }
 
-// Continue implements [supply.Log]. The night begins from the first start that has learned nothing of what the job now
-// excludes.
+// fromScratch is the advice for rows that no night can learn.
+const fromScratch = "train from scratch with another --dir, and with another checkpoint.dir if that is a bucket"
+
+// Continue implements [supply.Log]. The night begins from the first start whose state agrees with the job's exclusions.
 func (l Log) Continue(ctx context.Context, starts []supply.Start, latest supply.Night) (*supply.NextNight, error) {
-	o, reachesFirst := l.Options, false
+	var undone []group // what the starts that are passed over have learned
+	reachesFirst := false
 	for i, start := range starts {
 		var earlier Binding
 		if err := decodeBinding(start.Bound, &earlier); err != nil {
 			return nil, err
 		}
-		s, err := newSuccessor(o, &earlier, start)
+		if err := earlier.checkTimes(l.Options); err != nil {
+			return nil, err
+		}
+		s, err := newSuccessor(l.Options, &earlier, start)
 		if err != nil {
 			return nil, err
+		}
+		if s.agreesOnExclusions() {
+			night, err := s.plan(ctx, i == 0, latest)
+			if err != nil {
+				return nil, err
+			}
+			if night != nil {
+				s.noteForgotten(undone)
+				night.From, night.Notes = i, s.Notes
+				return night, nil
+			}
 		}
 		reachesFirst = reachesFirst || earlier.Periods.First == 0
-		if s.hasLearnedExcluded() {
-			continue
-		}
-		night, err := s.plan(ctx, i == 0, latest)
-		if err != nil {
-			return nil, err
-		}
-		if night != nil {
-			night.From = i
-			return night, nil
-		}
+		undone = append(undone, earlier.groups()...)
 	}
 	if !reachesFirst {
-		const text = "no checkpoint is from before the rows that periods.exclude names, or that are gone " +
-			"(undo that change, or train from scratch with another --dir; " +
-			"checkpoint.keep sets how many nights are kept)"
-		return nil, fmt.Errorf("%s: %s", o.Path, text)
+		const text = "%s: no checkpoint is from before the rows that periods.exclude has gained or lost, or that are " +
+			"gone (undo that change, or %s; checkpoint.keep sets how many nights are kept)"
+		return nil, fmt.Errorf(text, l.Path, fromScratch)
 	}
-	return restart(ctx, o, starts[len(starts)-1], latest)
+	return l.restart(ctx, starts[len(starts)-1], latest, undone)
 }
 
 // restart returns a night that learns the whole table again, with the preprocessing of a start.
-func restart(ctx context.Context, o Options, start supply.Start, latest supply.Night) (*supply.NextNight, error) {
+func (l Log) restart(
+	ctx context.Context, start supply.Start, latest supply.Night, undone []group,
+) (*supply.NextNight, error) {
 	var earlier Binding
 	if err := decodeBinding(start.Bound, &earlier); err != nil {
 		return nil, err
 	}
-	t := newTable(o)
+	t := newTable(l.Options)
 	if _, err := t.listDated(ctx, func(*Part) bool { return true }); err != nil {
 		return nil, err
 	}
 	t.Columns, t.Filtered = earlier.Columns, earlier.Filtered
-	t.Periods = &Periods{Rows: o.Cut.Rows, Exclude: o.Cut.Exclude, Revision: latest.Revision + 1}
+	t.Periods = &Periods{Rows: l.Cut.Rows, Exclude: l.Cut.Exclude, Revision: latest.Revision + 1}
 	t.dropUnlearned()
-	t.Notes.Note("no checkpoint is from before the excluded rows, so training restarts with the first period")
+	t.Notes.Note("no checkpoint is from before the changed rows, so training restarts with the first period, " +
+		"from the initial weights of the job and not from those of a --fork")
+	t.noteForgotten(undone)
 	bound, err := rebound(start.Bound, &t.Binding)
 	return &supply.NextNight{From: -1, Bound: bound, Notes: t.Notes}, err
+}
+
+// noteForgotten warns of row groups that were learned, and that a night which goes back cannot learn again.
+func (t *Table) noteForgotten(undone []group) {
+	var times []string
+	listed := t.groups()
+	for _, g := range undone {
+		hasTime := func(own group) bool { return own.part.Times[own.number].has(g.time()) }
+		if t.Periods.has(g.time()) && !slices.ContainsFunc(listed, hasTime) {
+			times = append(times, string(g.time()))
+		}
+	}
+	slices.Sort(times)
+	if times != nil {
+		const text = "the new model lacks the rows of %s, which were learned, but are gone " +
+			"(to keep them, stop this run and restore their parts)"
+		t.Notes.Warn(text, diag.List(slices.Compact(times)))
+	}
 }
 
 // A successor is the table of the night after a start.
@@ -99,11 +127,24 @@ func newSuccessor(o Options, earlier *Binding, start supply.Start) (*successor, 
 	return s, nil
 }
 
-// hasLearnedExcluded reports whether the state before the start's period may have learned what the job now excludes.
-func (s *successor) hasLearnedExcluded() bool {
-	return slices.ContainsFunc(s.Periods.Exclude, func(i Interval) bool {
-		return i.From.compare(s.Periods.After) <= 0 && !slices.Contains(s.earlier.Periods.Exclude, i)
-	})
+// agreesOnExclusions reports whether the job excludes the same times before the start's period as the start has.
+func (s *successor) agreesOnExclusions() bool {
+	now, was, until := s.Periods.Exclude, s.earlier.Periods.Exclude, s.Periods.After
+	return coversUntil(now, was, until) && coversUntil(was, now, until)
+}
+
+// coversUntil reports whether each of some intervals lies within an outer one, as far as it precedes or reaches a time.
+func coversUntil(outer, intervals []Interval, until Time) bool {
+	for _, i := range intervals {
+		if i.To.compare(until) > 0 {
+			i.To = until
+		}
+		covers := func(o Interval) bool { return o.has(i.From) && o.has(i.To) }
+		if i.From.compare(until) <= 0 && !slices.ContainsFunc(outer, covers) {
+			return false
+		}
+	}
+	return true
 }
 
 // plan lists the table, and returns the night. It returns nil if no rows are left to learn. mayResume says whether the
@@ -131,7 +172,6 @@ func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Nigh
 	slices.Sort(s.Periods.Passed)
 	s.dropUnlearned()
 	s.noteLaterColumns()
-	night.Notes = s.Notes
 	groups := s.groups()
 	switch {
 	case mayResume && slices.EqualFunc(groups, s.left, isSameGroup):
@@ -155,9 +195,9 @@ func isSameGroup(a, b group) bool {
 // passKey identifies a part without its footer.
 func (p *Part) passKey() record.Key { return record.OfBytes([]byte(p.Name)).With(record.Key(p.Size)) }
 
-// isPassed reports whether a part has no row group after the earlier periods, and none without a time.
+// isPassed reports whether a part has no row group after the earlier periods.
 func (s *successor) isPassed(p *Part) bool {
-	isOpen := func(i Interval) bool { return i.From == "" || i.From.compare(s.Periods.After) > 0 }
+	isOpen := func(i Interval) bool { return i.From.compare(s.Periods.After) > 0 }
 	return !slices.ContainsFunc(p.Times, isOpen)
 }
 
@@ -215,8 +255,8 @@ func (s *successor) noteLate(someAreGone bool) {
 		s.Notes.Note(text, diag.List(names), rows, s.Periods.After)
 	default:
 		const text = "%d rows have arrived for periods that are already learned, up to %s, and are left out: %s " +
-			"(to learn them, train from scratch with another --dir)"
-		s.Notes.Warn(text, rows, s.Periods.After, diag.List(names))
+			"(to learn them, %s)"
+		s.Notes.Warn(text, rows, s.Periods.After, diag.List(names), fromScratch)
 	}
 }
 

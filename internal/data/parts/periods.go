@@ -188,7 +188,29 @@ func (t *Table) listDated(ctx context.Context, isWanted func(*Part) bool) (map[s
 	}
 	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return !t.maySelect(p.Partition) })
 	t.noteUndated()
-	return files, nil
+	return files, t.checkTimes(t.options)
+}
+
+// checkTimes returns an error if the job has dates where the table has integers, or the reverse.
+func (b *Binding) checkTimes(o Options) error {
+	given := []Time{o.Cut.FitUntil}
+	for _, i := range o.Cut.Exclude {
+		given = append(given, i.From, i.To)
+	}
+	for _, p := range b.Parts {
+		for _, own := range p.Times {
+			if own.From == "" {
+				continue
+			}
+			differs := func(other Time) bool { return other != "" && other.isDay() != own.From.isDay() }
+			if at := slices.IndexFunc(given, differs); at >= 0 {
+				const text = "periods: the time %s must have the form of those in %s, such as %s"
+				return fmt.Errorf(text, given[at], o.Path, own.From)
+			}
+			return nil
+		}
+	}
+	return nil
 }
 
 // whatGivesTime ends the messages about row groups without a time.

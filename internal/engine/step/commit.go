@@ -57,14 +57,13 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel
 // endEpochs adds the epoch that has ended to the history, and any that ended within the same round.
 func (t *Task) endEpochs(s *State) {
 	means, steps := EpochMeans(t, s), t.StepsPerEpoch()
-	for isLast := false; !isLast; {
-		end := t.EpochEnd(len(s.History) + 1)
-		isLast = end == s.Step
+	for epoch := len(s.History) + 1; epoch <= t.Epochs() && t.EpochEnd(epoch) <= s.Step; epoch++ {
+		end := t.EpochEnd(epoch)
 		e := report.Epoch{Epoch: len(s.History) + 1, Step: end, Samples: s.Samples, LR: report.Number(t.rate(s, end-1)), Train: means, WithinRound: end < s.Step}
 		if e.WithinRound {
 			e.Samples = t.plannedCount(end-steps, steps)
 		}
-		if t.HasPeriods() {
+		if len(s.Periods) > 0 {
 			e.Validation = s.Periods[len(s.Periods)-1].Scores
 		}
 		s.Samples -= e.Samples

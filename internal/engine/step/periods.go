@@ -61,7 +61,7 @@ func (t *Task) scoredSamples(mb microbatch, list []int) []int {
 
 // beginPeriod commits the evaluation of a period, after it has copied the state.
 func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelFor) {
-	index := len(s.History)
+	index := t.Plan.PeriodOf(s.Step).Index
 	number := t.Supply.Periods.First + index
 	s.PeriodStart = s.startOfPeriod(number)
 	s.allocatePeriodStart()

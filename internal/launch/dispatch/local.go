@@ -121,14 +121,17 @@ func (l *local) load(ctx context.Context) error {
 	return l.dir.RememberJob(l.jobFile)
 }
 
-// pruneNights removes the checkpoints of earlier nights that the fetched one makes obsolete.
+// pruneNights removes the checkpoints and the journals of earlier nights that the fetched one makes obsolete.
 func (l *local) pruneNights() {
 	store, err := checkpoint.Open(checkpoint.OS(), l.checkpoints)
 	if err == nil {
 		err = nights.Prune(store, l.task.Trajectory, l.task.Job.Checkpoint.Keep)
 	}
+	if l.task.HasPeriods() {
+		err = errors.Join(err, journal.PruneNights(string(l.dir)))
+	}
 	if err != nil { // it only costs space
-		l.log.Warn("cannot remove the checkpoints of earlier runs", "error", err)
+		l.log.Warn("cannot remove the files of earlier runs", "error", err)
 	}
 }
 

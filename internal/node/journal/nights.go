@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"path/filepath"
 	"slices"
 
@@ -78,6 +79,31 @@ func BeginsNight(dir string, t *step.Task) (bool, error) {
 		starts = append(starts, firstStart(path))
 	}
 	return isOtherNight(latestStart(starts), startOf(t)), files.IgnoreMissing(err)
+}
+
+// PruneNights removes the journals in a run directory that precede the latest night by more than [rundir.KeptNights].
+// It is for the copies from other machines, which get new directories in each night.
+func PruneNights(dir string) error {
+	paths, err := Paths(dir)
+	if err != nil {
+		return files.IgnoreMissing(err)
+	}
+	starts := map[string]Record{}
+	for _, path := range paths {
+		starts[path] = firstStart(path)
+	}
+	slices.SortFunc(paths, func(a, b string) int { return starts[b].Time.Compare(starts[a].Time) })
+	var kept []string
+	for _, path := range paths {
+		switch start := starts[path]; {
+		case !isOtherNight(starts[paths[0]], start), slices.Contains(kept, start.Text):
+		case len(kept) < rundir.KeptNights:
+			kept = append(kept, start.Text)
+		default:
+			err = errors.Join(err, rundir.Dir(filepath.Dir(path)).RemoveJournal())
+		}
+	}
+	return err
 }
 
 // IsOfOtherNight reports whether the journal in the directory of a node is that of another night of a task's job.

@@ -93,3 +93,19 @@ func TestRotationRemovesOnlyTheOwnEventFiles(t *testing.T) {
 		t.Errorf("files %v, error %v", left, err)
 	}
 }
+
+func TestOnlyTheCopiesOfTheLatestNightsAreKept(t *testing.T) {
+	dir := t.TempDir()
+	writeNight(t, filepath.Join(dir, "node-other"), "another job", "x", 1, 1)
+	for day, run := range []string{"a", "b", "c", "d", "e"} {
+		writeNight(t, filepath.Join(dir, "node-1"+run), "job", run, day+1, 1)
+		writeNight(t, filepath.Join(dir, "node-2"+run), "job", run, day+1, 1)
+	}
+	if err := PruneNights(dir); err != nil {
+		t.Fatal(err)
+	}
+	left, err := filepath.Glob(filepath.Join(dir, "node-*"))
+	if err != nil || len(left) != 9 || filepath.Base(left[0]) != "node-1b" || filepath.Base(left[4]) != "node-2b" {
+		t.Errorf("%v are left, error %v; want all but those of night a", left, err)
+	}
+}

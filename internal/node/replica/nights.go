@@ -25,14 +25,15 @@ func (h *Host) otherNight(answer []byte) *step.Identity {
 func (h *Host) yieldsToNight(s unanswered, other *step.Identity) bool {
 	own := h.task.Night()
 	// The other node may have begun alone without checkpoints, after the older parts were deleted.
-	endsBeforeOwn := other.Night.Revision <= own.Revision && other.Night.Rows <= own.Rows-h.task.Plan.N
+	lacksHistory := other.Night.Revision <= own.Revision && other.Night.Rows < own.Rows &&
+		other.Night.First == 0 && own.First > 0
 	switch {
 	case !s.wasNew:
 		return false
 	case s.Fact.Finished:
 		return other.Night.Compare(own) >= 0
 	case s.Fact.Transition > 0 || s.Fact.Entry != 0:
-		return !endsBeforeOwn
+		return !lacksHistory
 	}
 	order := cmp.Or(other.Night.CompareStarts(own), other.Night.Compare(own))
 	return cmp.Or(order, bytes.Compare(s.Fact.Trajectory[:], h.task.Trajectory[:])) > 0
