@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -106,6 +107,10 @@ func (p *probe) timeCandidates(ctx context.Context, table *parts.Table) ([][]str
 		}
 		by[i] = table.Columns[at]
 	}
+	if calendar := table.Calendar(); slices.Index(calendar, by[0]) > 0 {
+		const text = "periods: the values of %s repeat in each %s (use --periods %s)"
+		return nil, fmt.Errorf(text, by[0], calendar[slices.Index(calendar, by[0])-1], strings.Join(calendar, ","))
+	}
 	return [][]string{by}, nil
 }
 
@@ -118,8 +123,8 @@ func obstacleTo(line parts.Timeline, rows int) string {
 			"begins with the year, and a column needs Parquet statistics)"
 		return fmt.Sprintf(text, rows-line.Rows, rows)
 	case line.Periods < fewestPeriods:
-		const text = "its row groups form only %d of the %d periods that are needed, and a day is never divided " +
-			"(sort or partition it by time, or wait for more days)"
+		const text = "its row groups form only %d of the %d periods that are needed, and neither a row group " +
+			"nor a day is divided (sort or partition it by time, write smaller row groups, or wait for more days)"
 		return fmt.Sprintf(text, line.Periods, fewestPeriods)
 	case line.Overlapping > rows/mostOverlapping:
 		return "the times of its row groups overlap (sort or partition it by time)"

@@ -22,7 +22,7 @@ func printEvaluation(out *printer, r *evaluate.Result) {
 		return
 	}
 	if !run.IsPublished(r.Checkpoint) {
-		t.add("trained", fmt.Sprintf("%d steps, %d epochs", r.Step, r.Epoch))
+		t.add("trained", cmp.Or(r.Reached, fmt.Sprintf("%d steps, %d epochs", r.Step, r.Epoch)))
 	}
 	if r.RestoredBase {
 		t.add("weights", "restored from before training")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -67,12 +68,19 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	if errors.Is(why.Err, supply.ErrBroken) { // it names the part, and the ways to continue
 		return why.Err
 	}
+	hasPeriods := task.JobHasPeriods(&f.Job.Maths) // its data is meant to change
+	if hasPeriods && !why.Rejected {
+		return why.Err
+	}
 	dir, _ := run.CheckpointDir(f.Job, f.Dir)
 	successor := f.Successor()
 	if newest, _ := run.NewestRun(dir); newest == nil && why.Elsewhere == nil && (successor.IsZero() || !why.Invalid) {
 		return why.Err
 	}
 	c := f.Loader.Changes(ctx, f.Job, dir, why.Elsewhere)
+	if hasPeriods {
+		c.Records, c.Samples = nil, 0
+	}
 	lines := slices.Concat(c.Base, c.Fields, c.Records, c.Classes)
 	noWayOn := lines == nil || !c.Restarts && !c.Forks
 	switch {

@@ -14,6 +14,7 @@ import (
 	"iter"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
@@ -86,6 +87,7 @@ type Result struct {
 	// Periods has the scores of a run that has learned its table in the order of time.
 	// Values has those of the last ones.
 	Periods []report.Period `json:"periods,omitempty"`
+	Reached string          `json:"-"` // the last period that the model has learned; "" without periods
 
 	Assessment *report.Assessment `json:"assessment"`
 
@@ -185,6 +187,7 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	}
 	r, t := &e.result, e.set.task
 	r.Checkpoint, r.Step, r.Epoch = e.Model.Path, e.Model.Snapshot.Step, e.Model.Snapshot.Epoch
+	r.Reached = nights.Reached(e.Model.Snapshot.Meta)
 	r.Split, r.On, r.Threshold = e.set.source.Split, e.Data.Path, e.Threshold
 	r.Samples, r.LeftOut, r.Trained, r.Related = e.set.data.Len(), e.set.leftOut, e.set.trained, e.set.related
 	r.ClassNames, r.Positives, r.PositiveClass, r.Language = t.ClassNames(), t.Positives(), t.PositiveText(), t.PredictsTokens()

@@ -23,7 +23,6 @@ const fromScratch = "train from scratch with another --dir, and with another che
 // Continue implements [supply.Log]. The night begins from the first start whose state agrees with the job's exclusions.
 func (l Log) Continue(ctx context.Context, starts []supply.Start, latest supply.Night) (*supply.NextNight, error) {
 	var undone []group // what the starts that are passed over have learned
-	reachesFirst := false
 	for i, start := range starts {
 		var earlier Binding
 		if err := decodeBinding(start.Bound, &earlier); err != nil {
@@ -47,18 +46,13 @@ func (l Log) Continue(ctx context.Context, starts []supply.Start, latest supply.
 				return night, nil
 			}
 		}
-		reachesFirst = reachesFirst || earlier.Periods.First == 0
 		undone = append(undone, earlier.groups()...)
-	}
-	if !reachesFirst {
-		const text = "%s: no checkpoint is from before the rows that periods.exclude has gained or lost, or that are " +
-			"gone (undo that change, or %s; checkpoint.keep sets how many nights are kept)"
-		return nil, fmt.Errorf(text, l.Path, fromScratch)
 	}
 	return l.restart(ctx, starts[len(starts)-1], latest, undone)
 }
 
-// restart returns a night that learns the whole table again, with the preprocessing of a start.
+// restart returns a night that learns the whole table again, with the preprocessing of a start. It fails if rows from
+// before that start's night are gone.
 func (l Log) restart(
 	ctx context.Context, start supply.Start, latest supply.Night, undone []group,
 ) (*supply.NextNight, error) {
@@ -70,9 +64,19 @@ func (l Log) restart(
 	if _, err := t.listDated(ctx, func(*Part) bool { return true }); err != nil {
 		return nil, err
 	}
+	was := earlier.Periods
+	older := Binding{Parts: t.Parts, Periods: &Periods{Rows: was.Rows, Exclude: was.Exclude, Until: was.After}}
+	if rowsIn(older.groups()) < was.Before {
+		const text = "%s: no checkpoint is from before the change to periods.exclude or to the table, and older rows " +
+			"are gone (undo that change, or %s; checkpoint.keep sets how many nights are kept)"
+		return nil, fmt.Errorf(text, l.Path, fromScratch)
+	}
 	t.Columns, t.Filtered = earlier.Columns, earlier.Filtered
 	t.Periods = &Periods{Rows: l.Cut.Rows, Exclude: l.Cut.Exclude, Revision: latest.Revision + 1}
 	t.dropUnlearned()
+	if len(t.Parts) == 0 {
+		return nil, fmt.Errorf("%s has no rows to learn (restore its parts, or shorten periods.exclude)", l.Path)
+	}
 	t.Notes.Note("no checkpoint is from before the changed rows, so training restarts with the first period, " +
 		"from the initial weights of the job and not from those of a --fork")
 	t.noteForgotten(undone)

@@ -19,6 +19,17 @@ var calendarKeys = []string{"year", "month", "day", "hour"}
 // timeName matches the folded names of columns whose integers may be times.
 var timeName = regexp.MustCompile(`(^|[^a-z])(ts|dt|ds|day|hour|epoch|at)$|time|date`)
 
+// Calendar returns the partitions that give a time together, such as year, month and day.
+func (t *Table) Calendar() (calendar []string) {
+	keys := slices.Collect(maps.Keys(t.trainingGroups()[0].part.Partition))
+	for _, unit := range calendarKeys {
+		if at := match.Column(keys, unit); at >= 0 {
+			calendar = append(calendar, keys[at])
+		}
+	}
+	return calendar
+}
+
 // TimeCandidates returns the partitions and the columns that may give the time of a row group, the likeliest first.
 // The table must have no periods.
 func (t *Table) TimeCandidates(ctx context.Context) (all [][]string, _ error) {
@@ -28,12 +39,7 @@ func (t *Table) TimeCandidates(ctx context.Context) (all [][]string, _ error) {
 		return nil, err
 	}
 	keys := slices.Sorted(maps.Keys(part.Partition))
-	var calendar []string
-	for _, unit := range calendarKeys {
-		if at := match.Column(keys, unit); at >= 0 {
-			calendar = append(calendar, keys[at])
-		}
-	}
+	calendar := t.Calendar()
 	number := slices.IndexFunc(part.Rows, func(rows int) bool { return rows > 0 })
 	for _, name := range slices.Concat(keys, f.Columns()) {
 		low, _ := boundsOf(f, part.Partition, name, number)

@@ -16,6 +16,7 @@ const (
 	finalRows        = 100_000 // the final scores are those of so many periods as have that many rows
 	countedRows      = 50_000  // of one period, since no more are scored
 	comparedPeriods  = 10      // with which a period is compared
+	mostBadInARow    = 3
 	fewestCompared   = 2
 	fewestToJudge    = 500 // scored samples of a period
 	worseLoss        = 1.5 // times the usual loss is far worse
@@ -52,18 +53,27 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 	return last, means
 }
 
-// PeriodWarnings warns of each period from the number first on that has scored far worse than the periods before it.
-// scalars has the names of the scores.
+// PeriodWarnings warns of periods that have scored far worse than those before them. It covers the periods from the
+// number first on, and the last few of earlier nights. scalars has the names of the scores.
+//
+// A faulty period harms the model, and so the scores of the next. Of several bad periods in a row, only the first is
+// therefore named. If they go on, the data has changed for good, and they become the usual ones.
 func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings []string) {
 	var usual []report.Period
+	bad := 0 // periods in a row
 	for _, p := range scoredPeriods(all) {
 		if p.Samples < fewestToJudge {
 			continue
 		}
-		switch worse := compareScores(p, usual[max(0, len(usual)-comparedPeriods):], scalars); {
-		case worse == "":
+		worse := compareScores(p, usual[max(0, len(usual)-comparedPeriods):], scalars)
+		bad++
+		if worse == "" {
+			bad = 0
+		}
+		if bad == 0 || bad > mostBadInARow {
 			usual = append(usual, p)
-		case p.Number >= first:
+		}
+		if bad == 1 && p.Number > first-comparedPeriods {
 			const text = "period %d, %s, scores far worse than the periods before it: %s. " +
 				"If its rows are faulty, add %s to periods in the job, and repeat the command: " +
 				"it then continues from the model before them"
@@ -100,7 +110,11 @@ func compareScores(p report.Period, earlier []report.Period, scalars []string) s
 		own, median := float64(p.Scores[i]), values[len(values)/2]
 		isWorseLoss := name == "loss" && own > worseLoss*values[len(values)-1]
 		keepsRanking := own-chanceOfRankings >= keptShareOfAUC*(median-chanceOfRankings) // false for NaN
-		if isWorseLoss || name == "auc" && values[0] > informativeAUC && !keepsRanking {
+		isWorseAUC := name == "auc" && values[0] > informativeAUC && !keepsRanking
+		switch {
+		case isWorseAUC && math.IsNaN(own):
+			return "all of its scored rows have the same class"
+		case isWorseLoss, isWorseAUC:
 			return fmt.Sprintf("%s %.4f instead of about %.4f", name, own, median)
 		}
 	}

@@ -32,7 +32,7 @@ func TestTheFinalScoresAreThoseOfTheLastPeriods(t *testing.T) {
 	}
 }
 
-func TestOnlyAFarWorsePeriodOfThisNightGetsAWarning(t *testing.T) {
+func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 	usual := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.52, 0.68}, {0.48, 0.72}}
 	for name, c := range map[string]struct {
 		scores  [2]report.Number
@@ -44,12 +44,22 @@ func TestOnlyAFarWorsePeriodOfThisNightGetsAWarning(t *testing.T) {
 		"a high loss":       {[2]report.Number{0.9, 0.7}, 1000, 1, "loss 0.9000 instead of about 0.5000"},
 		"shuffled targets":  {[2]report.Number{0.6, 0.51}, 1000, 5, "auc 0.5100 instead of about 0.7000"},
 		"few samples":       {[2]report.Number{0.9, 0.5}, 100, 1, ""},
-		"of an older night": {[2]report.Number{0.9, 0.5}, 1000, 6, ""},
+		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, "period 5"},
+		"long ago":          {[2]report.Number{0.9, 0.5}, 1000, 15, ""},
+		"one class":         {[2]report.Number{0.3, report.Number(math.NaN())}, 1000, 5, "the same class"},
 	} {
 		all := periodsWith(c.samples, append(usual[:4:4], c.scores)...)
 		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}), "\n")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: the warning is %q, want one with %q", name, got, c.want)
 		}
+	}
+}
+
+func TestThePeriodAfterAFaultyOneIsNotBlamed(t *testing.T) {
+	scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, {1, 0.4}, {0.5, 0.7}}
+	got := PeriodWarnings(periodsWith(1000, scores...), 5, []string{"loss", "auc"})
+	if len(got) != 1 || !strings.HasPrefix(got[0], "period 4,") {
+		t.Errorf("the warnings are %q, want one of period 4", got)
 	}
 }

@@ -1,11 +1,13 @@
 package locate
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -54,8 +56,13 @@ func ProgressOf(dir rundir.Dir) (Progress, error) {
 		return Progress{}, err
 	}
 	step := last.Manifest.Step
+	meta, err := found.Store.Meta(last.Entry)
+	if err != nil {
+		return Progress{}, err
+	}
+	text := cmp.Or(nights.Reached(meta), fmt.Sprint("step ", step))
 	final, err := found.isFinal(last.Entry)
-	return Progress{Step: step, Text: fmt.Sprint("step ", step), Saved: info.ModTime(), Finished: final}, err
+	return Progress{Step: step, Text: text, Saved: info.ModTime(), Finished: final}, err
 }
 
 func searchProgress(dir rundir.Search) (p Progress, err error) {

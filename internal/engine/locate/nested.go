@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
@@ -28,6 +29,11 @@ func lastSaveIn(dir rundir.Dir) (last lastSave, ok bool) {
 	found, err := listWithin(dir.Checkpoints(), dir.Checkpoints())
 	if err != nil {
 		return last, false
+	}
+	if runs, err := found.Store.Trajectories(); err == nil { // each night counts its steps from 0
+		if current := nights.Current(found.Store, runs); current != nil {
+			found.keepRun(*current)
+		}
 	}
 	for _, e := range found.Entries {
 		if e.Err == nil && compareProgress(e, last.Entry) >= 0 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // A Checkpoint is one of a night, as far as its metadata describes it.
@@ -138,4 +139,15 @@ func Prune(store *checkpoint.Store, finished [32]byte, keep int) error {
 		err = errors.Join(err, store.Remove(c.Manifest.Trajectory, c.Transition))
 	}
 	return err
+}
+
+// Reached returns the period that a state has reached, such as "period 10, up to 2025-03-14". text is the state's
+// metadata. The result is "" for a run without periods.
+func Reached(text []byte) string {
+	var m struct{ Periods []report.Period }
+	if json.Unmarshal(text, &m) != nil || len(m.Periods) == 0 { // those who load the state report corrupt metadata
+		return ""
+	}
+	last := m.Periods[len(m.Periods)-1]
+	return fmt.Sprintf("period %d, up to %s", last.Number, last.To)
 }
