@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // This file decides whether the first job for a table of Parquet parts has periods.
@@ -108,8 +109,9 @@ func (p *probe) timeCandidates(ctx context.Context, table *parts.Table) ([][]str
 		by[i] = table.Columns[at]
 	}
 	if calendar := table.Calendar(); slices.Index(calendar, by[0]) > 0 {
-		const text = "periods: the values of %s repeat in each %s (use --periods %s)"
-		return nil, fmt.Errorf(text, by[0], calendar[slices.Index(calendar, by[0])-1], strings.Join(calendar, ","))
+		const text = "periods: the values of %s repeat in each %s (use %s)"
+		larger := calendar[slices.Index(calendar, by[0])-1]
+		return nil, fmt.Errorf(text, by[0], larger, advice.Flag("periods", strings.Join(calendar, ",")))
 	}
 	return [][]string{by}, nil
 }

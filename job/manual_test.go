@@ -337,6 +337,9 @@ func defaultText(v reflect.Value) string {
 // the field.
 func typeText(t reflect.Type, name string) string {
 	link := func(text string) string {
+		if name == "periods" {
+			return "[" + text + "](data.md#periods)"
+		}
 		return "[" + text + "](#" + strings.NewReplacer("kernel_regularizer", "regularizers", "text_options", "text_csv").Replace(name) + ")"
 	}
 	switch t {

@@ -175,6 +175,7 @@ func checkField(field string) error {
 	for _, section := range []string{
 		"{%s}", "data: {csv: {%s}}", "data: {chats: {%s}}", "data: {image_folder: {%s}}", "data: {npz: {%s}}",
 		"model: [dense: {%s}]", "outputs: [{%s}]", "early_stopping: {%s}", "optimizer: {adamw: {%s}}",
+		"data: {csv: {periods: {%s}}}",
 	} {
 		_, err := job.Parse("job.yaml", fmt.Appendf(nil, section, advice.Set(field, "x")))
 		if err == nil || !strings.Contains(err.Error(), "unknown field") {

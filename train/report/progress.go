@@ -30,7 +30,7 @@ type Progress struct {
 	Tokens      bool    `json:"tokens,omitempty"`  // Values are means over the tokens of a language model
 	Activity
 
-	// Period is the number of the period that the epoch learns, if the job has periods: see [Period].
+	// Period is the number of the period that the epoch learns, if the job has periods.
 	Period int `json:"period,omitempty"`
 
 	Age float64 `json:"age_seconds,omitempty"` // how long ago the node has measured this progress; absent if it is current

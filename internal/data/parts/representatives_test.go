@@ -14,7 +14,8 @@ func TestFewOfManySampledRowGroupsRepresentATable(t *testing.T) {
 		part.Sampled[number] = 1
 	}
 	for version, want := range map[int][]int{10: {0, 10, 20, 30, 40, 50, 60, 70}, 11: {10, 30, 50, 70}} {
-		s := &Set{groups: (&Binding{Parts: []Part{part}}).groups()}
+		b := &Binding{Parts: []Part{part}}
+		s := &Set{Binding: b, groups: b.groups()}
 		s.coding.Options.Numerics = version
 		var got []int
 		for group, represents := range s.representativeGroups() {
