@@ -47,9 +47,6 @@ func (b *writer) tableOptimizer(f firstJob) {
 	batch := float64(cmp.Or(f.Settings.count(BatchSize), f.globalBatch()))
 	epsilon := twoDigits(min(largestEpsilon, 1/(batch*batch)))
 	rate := "0.1"
-	if f.hasPeriods() { // the rate never falls, and large steps would follow each passing event
-		rate = "0.05"
-	}
 	if f.Earlier != nil { // the accumulators start again, so large steps would undo what the rows have learned
 		rate = "0.02"
 	}

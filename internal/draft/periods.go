@@ -14,7 +14,7 @@ import (
 
 // periodsOptimizer is the optimizer of the dense layers. Any period may be the last, and a rate that falls within each
 // steadies the mean prediction.
-const periodsOptimizer = "{adamw: {learning_rate: {schedule: linear, initial: 0.002}, weight_decay: 0.1}} " +
+const periodsOptimizer = "{adamw: {learning_rate: {schedule: linear, initial: 0.005}, weight_decay: 0.1}} " +
 	"# the schedule starts again in each period"
 
 func (d subject) hasPeriods() bool {
