@@ -364,7 +364,7 @@ func (c *CSV) describeFor(o *Other, table *parts.Table) (*CSV, *manifest, error)
 func tableNotes(table *parts.Table) diag.Log {
 	notes := table.Notes
 	if n := len(table.Others); n > 0 {
-		const text = "the run keeps the parts that it began with, and does not learn %d other Parquet files, " +
+		const text = "the run keeps the parts that it began with, and does not read %d other Parquet files, " +
 			"such as %s (to train on them, run 'dlnode train DATA --from RUN --output NAME.yaml'; " +
 			"a job with periods learns new parts whenever it is run again)"
 		notes.Warn(text, n, table.Others[n-1])
