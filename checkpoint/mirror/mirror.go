@@ -28,9 +28,14 @@ type Config struct {
 	// checkpoints.
 	MayBeAway bool
 
-	// Obsolete returns the checkpoints of other runs that a run replaces. It is called after each upload, with the
-	// complete checkpoints in Objects, and its result is removed. It may be nil.
-	Obsolete func(uploaded *checkpoint.Store, run [32]byte) ([]checkpoint.Entry, error)
+	// Retention says which checkpoints of other runs are removed after each upload. If it is nil, none are.
+	Retention Retention
+}
+
+// A Retention decides which runs replace others.
+type Retention interface {
+	// Obsolete returns the checkpoints of other runs that a run replaces. uploaded has the complete checkpoints.
+	Obsolete(uploaded *checkpoint.Store, run [32]byte) ([]checkpoint.Entry, error)
 }
 
 // Mirror uploads checkpoints to Objects in the background, one at a time. At most one is pending; a newer one replaces it. It is safe

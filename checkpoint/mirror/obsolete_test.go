@@ -12,8 +12,10 @@ import (
 
 var successor = [32]byte{'S'}
 
-// replacedBy is a Config.Obsolete by which any complete checkpoint of a run replaces all other runs.
-func replacedBy(uploaded *checkpoint.Store, id [32]byte) ([]checkpoint.Entry, error) {
+// onlyTheLatest is a Retention by which any complete checkpoint of a run replaces all other runs.
+type onlyTheLatest struct{}
+
+func (onlyTheLatest) Obsolete(uploaded *checkpoint.Store, id [32]byte) ([]checkpoint.Entry, error) {
 	entries, err := uploaded.List()
 	isOwn := func(e checkpoint.Entry) bool { return e.Manifest.Trajectory == id }
 	if !slices.ContainsFunc(entries, isOwn) {
@@ -31,7 +33,7 @@ func uploadSuccessor(t *testing.T, s *service, requests int) bool {
 	if _, err := local.Save(snap); err != nil {
 		t.Fatal(err)
 	}
-	m, err := mirror.Open(t.Context(), mirror.Config{Objects: c, Keep: 2, Obsolete: replacedBy})
+	m, err := mirror.Open(t.Context(), mirror.Config{Objects: c, Keep: 2, Retention: onlyTheLatest{}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -348,9 +348,9 @@ func (m *Mirror) prune(ctx context.Context, o *offer) error {
 	return err
 }
 
-// removeObsolete removes the checkpoints that Config.Obsolete returns for a run.
+// removeObsolete removes the checkpoints that Config.Retention returns for a run.
 func (m *Mirror) removeObsolete(ctx context.Context, run [32]byte) error {
-	if m.cfg.Obsolete == nil {
+	if m.cfg.Retention == nil {
 		return nil
 	}
 	reader := newReadFS(ctx, Config{Objects: m.objects}, reportAfter) // the next upload tries again
@@ -359,7 +359,7 @@ func (m *Mirror) removeObsolete(ctx context.Context, run [32]byte) error {
 	if err != nil {
 		return err
 	}
-	obsolete, err := m.cfg.Obsolete(uploaded, run)
+	obsolete, err := m.cfg.Retention.Obsolete(uploaded, run)
 	if err = cmp.Or(reader.err, err); err != nil {
 		return err
 	}

@@ -116,21 +116,21 @@ func Open(ctx context.Context, address, dir string, j *job.Job, log *slog.Logger
 	}
 	cfg := mirror.Config{Objects: u.objects, Keep: j.Checkpoint.Keep, Log: log, MayBeAway: len(runs) > 0}
 	if task.JobHasPeriods(&j.Maths) {
-		cfg.Obsolete = earlierNights(cfg.Keep)
+		cfg.Retention = keptNights(cfg.Keep)
 	}
 	u.Mirror, err = mirror.Open(ctx, cfg)
 	return u, classify(err)
 }
 
-// earlierNights returns the mirror.Config.Obsolete of a job with periods.
-func earlierNights(keep int) func(*checkpoint.Store, [32]byte) ([]checkpoint.Entry, error) {
-	return func(uploaded *checkpoint.Store, night [32]byte) (entries []checkpoint.Entry, _ error) {
-		obsolete, err := nights.Obsolete(uploaded, night, keep)
-		for _, c := range obsolete {
-			entries = append(entries, c.Entry)
-		}
-		return entries, err
+// keptNights is the mirror.Retention of a job with periods, which keeps so many nights.
+type keptNights int
+
+func (keep keptNights) Obsolete(uploaded *checkpoint.Store, night [32]byte) (entries []checkpoint.Entry, _ error) {
+	obsolete, err := nights.Obsolete(uploaded, night, int(keep))
+	for _, c := range obsolete {
+		entries = append(entries, c.Entry)
 	}
+	return entries, err
 }
 
 // Close waits until the last checkpoint is uploaded, or ctx is canceled. The error reports that a finished run is only on this
