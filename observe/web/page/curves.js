@@ -4,8 +4,8 @@ import { multiples, roundUp, timeStep } from './scale.js';
 import { nearest } from './reduce.js';
 import { value, metric, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
-import { isLossLike } from './data.js';
-import { periodAt, periodText, placeOf } from './periods.js';
+import { isLossLike, placeOf } from './data.js';
+import { periodAt, periodText } from './periods.js';
 
 const few = 8; // maximum number of runs for which all curves are drawn
 const labelLength = 10; // characters that fit between two ticks

@@ -1,8 +1,23 @@
 // The state that the stream has reported so far. observe/run.go describes the fields and how updates are merged.
-import { placeOf } from './periods.js';
 
 // Columns of the curves within epochs, by their names in the stream.
 const columns = ['step', 'at', 'loss', 'samples_per_second', 'world'];
+
+// placeOf returns the position of a step among the periods: period n is learned from n − 1 to n.
+// The periods that have not ended are assumed to have equal lengths.
+export function placeOf(run, step) {
+  const { epochs, progress } = run;
+  let [lo, hi] = [0, epochs.length];
+  while (lo < hi) {
+    const middle = (lo + hi) >> 1;
+    if (epochs[middle].step < step) lo = middle + 1;
+    else hi = middle;
+  }
+  const from = epochs[lo - 1] ?? { epoch: 0, step: 0 };
+  const to = epochs[lo] ?? { epoch: progress?.epochs ?? 0, step: progress?.steps ?? 0 };
+  const part = to.step > from.step ? (step - from.step) / (to.step - from.step) : 0;
+  return run.periods.earlier + from.epoch + part * (to.epoch - from.epoch);
+}
 
 // number parses a train.Number, which is a string if it is not finite.
 export function number(x) {

@@ -22,19 +22,3 @@ export function finalText(run) {
   const n = run.periods.final_periods;
   return `progressive, last ${n === 1 ? 'period' : `${n} periods`}`;
 }
-
-// placeOf returns the position of a step among the periods: period n is learned from n − 1 to n.
-// The periods that have not ended are assumed to have equal lengths.
-export function placeOf(run, step) {
-  const { epochs, progress } = run;
-  let [lo, hi] = [0, epochs.length];
-  while (lo < hi) {
-    const middle = (lo + hi) >> 1;
-    if (epochs[middle].step < step) lo = middle + 1;
-    else hi = middle;
-  }
-  const from = epochs[lo - 1] ?? { epoch: 0, step: 0 };
-  const to = epochs[lo] ?? { epoch: progress?.epochs ?? 0, step: progress?.steps ?? 0 };
-  const part = to.step > from.step ? (step - from.step) / (to.step - from.step) : 0;
-  return run.periods.earlier + from.epoch + part * (to.epoch - from.epoch);
-}
