@@ -241,8 +241,12 @@ func (r *Fitted) spell() {
 		}
 	}
 	spec := &r.Options
-	spec.Target, spec.SampleWeight, spec.Grouping.Group = one(spec.Target), one(spec.SampleWeight), one(spec.Grouping.Group)
-	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Texts, &spec.IDs, &spec.Ignore} {
+	spec.Target, spec.SampleWeight = one(spec.Target), one(spec.SampleWeight)
+	spec.Grouping.Group = one(spec.Grouping.Group)
+	for _, list := range []*[]string{
+		&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names,
+		&spec.Pictures, &spec.Texts, &spec.IDs, &spec.Ignore,
+	} {
 		spellAll(list)
 	}
 	spellAll(&spec.Trends)

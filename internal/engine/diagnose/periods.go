@@ -57,7 +57,7 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 // number first on, and the last few of earlier nights. scalars has the names of the scores.
 //
 // A faulty period harms the model, and so the scores of the next. Of several bad periods in a row, only the first is
-// therefore named. If they go on, the data has changed for good, and they become the usual ones.
+// therefore named. If the bad scores continue, the data has changed for good, and they count as usual.
 func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings []string) {
 	var usual []report.Period
 	bad := 0 // periods in a row
