@@ -48,8 +48,8 @@ type CSV struct {
 	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // categorical feature columns; if this or numeric is set, only the listed columns are used
 	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
 	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
-	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1) or "none"
-	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the options of Normalize, or "log" to standardize the logarithm of a single positive target; predictions and mean errors are reported in the original units, but the loss is not
+	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "robust" (median 0, interquartile range 1), "minmax" (0 to 1) or "none"
+	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets: "standard", "minmax", "none", or "log" to standardize the logarithm of a single positive target; predictions and mean errors are reported in the original units, but the loss is not
 	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case missing categorical values are treated as a separate category
 	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // additional missing-value markers, for all columns ([-999, unknown]) or per column ({age: [99], income: [-1, declined]})
 	Decimal         string   `yaml:"decimal,later=auto" json:"decimal,omitempty"`                       // decimal separator: "point", "comma", or "auto" to detect it
@@ -73,6 +73,9 @@ type CSV struct {
 	// Numeric columns with a long tail, such as counts. A value x becomes log(1 + |x|), with the sign of x, before it
 	// is normalized.
 	Log1p []string `yaml:"log1p,later,omitempty" json:"log1p,omitempty"`
+
+	// Regression targets that cannot be negative, such as counts and prices. A prediction below 0 becomes 0.
+	NonNegative []string `yaml:"non_negative,later,omitempty" json:"non_negative,omitempty"`
 
 	// The cycles of date columns that are features, such as {time: [hour, weekday]}: "hour", "weekday", "day" (of the
 	// month) and "month". Each is encoded as a sine and a cosine. The field dates does not apply to these columns.
@@ -126,6 +129,10 @@ func (t *labeledRows) csvGuess() *Guess {
 	spec.Names, spec.Log1p = t.Categories, t.Log1p
 	spec.Cycles, spec.Trends = t.Cycles, t.Trends
 	spec.IDs, spec.Numeric, spec.IDBins = t.IDs, t.NumericIDs, t.IDBins
+	spec.NonNegative = t.NonNegative
+	if t.HasNumbers {
+		spec.Normalize = tabular.Robust
+	}
 	if t.LogTarget {
 		spec.NormalizeTarget = "log"
 	}
@@ -162,6 +169,8 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("numeric", c.Numeric, "IDs that are also numeric features")
 	}
 	f.Add("log1p", c.Log1p, "columns with a long tail, of which the model gets log(1 + x)")
+	f.Add("normalize", unless(c.Normalize, "standard"), "each numeric column gets median 0 and interquartile range 1")
+	f.Add("non_negative", c.NonNegative, "targets whose predictions are at least 0")
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
 	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
@@ -195,7 +204,7 @@ func (c *CSV) Validate() error {
 		c.check(), c.checkInPlace(), c.checkPeriods(), c.RowRoles.validate(o.TargetNames()),
 		field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
-		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
+		field.OneOf("normalize", c.Normalize, "standard", tabular.Robust, "minmax", "none"),
 		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none", "log"),
 		field.Check(o.NormalizeTarget != "log" || len(c.Targets) < 2, "normalize_target", o.NormalizeTarget, "standard, minmax or none with several targets"),
 		field.OneOf("missing", o.Missing, "error", "drop", "mean", "median"),
@@ -214,6 +223,9 @@ func (c *CSV) Validate() error {
 		errs = append(errs, field.Given("target", c.Target, "the name of a column"))
 	} else {
 		errs = append(errs, field.Check(c.Target == "", "targets", c.Targets, "either target or targets"))
+	}
+	for i, name := range c.NonNegative {
+		errs = append(errs, field.OneOf(fmt.Sprintf("non_negative[%d]", i), name, o.TargetNames()...))
 	}
 	seen := map[string]bool{c.Target: true}
 	for _, list := range o.Lists() {
@@ -268,7 +280,7 @@ func (c *CSV) options(env Env) tabular.Options {
 		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
 		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
 		IDs:      c.IDs, IDBins: cmp.Or(c.IDBins, tabular.DefaultIDBins),
-		Log1p:  c.Log1p,
+		Log1p: c.Log1p, NonNegative: c.NonNegative,
 		Cycles: c.Cycles, Trends: c.Trends,
 		Numerics: numerics.Of(env.Numerics),
 	}
@@ -294,6 +306,10 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	}
 	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
 		return nil, nil, err
+	}
+	if (c.Normalize == tabular.Robust || len(c.NonNegative) > 0) && numerics.NoColumnRanges.In(env.Numerics) {
+		const text = "normalize: robust and non_negative are not supported by runs with numerics: %d (start a new run)"
+		return nil, nil, fmt.Errorf(text, env.Numerics)
 	}
 	if len(c.Log1p) > 0 && numerics.NoColumnRanges.In(env.Numerics) {
 		return nil, nil, fmt.Errorf("log1p: not supported by runs with numerics: %d (start a new run)", env.Numerics)

@@ -188,6 +188,7 @@ func (m *Maths) NetworkFor(info dataset.Info) (nn.Spec, error) {
 	}
 	spec.Siamese = info.Texts() > 0
 	spec.SparseSteps = info.Tagged()
+	selectContinuous(spec.Layers, info)
 	for _, p := range info.Inputs {
 		spec.Inputs = append(spec.Inputs, nn.Input{Name: p.Name, Shape: p.Shape})
 	}
@@ -197,5 +198,6 @@ func (m *Maths) NetworkFor(info dataset.Info) (nn.Spec, error) {
 	for i := range spec.Outputs {
 		spec.Outputs[i].Target = nn.Target{Len: info.Labels[i].Len, Classes: info.Labels[i].Classes, Sequence: info.Labels[i].Sequence}
 	}
+	addFloors(&spec, info)
 	return spec, nil
 }

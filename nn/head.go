@@ -20,6 +20,7 @@ type Output struct {
 
 	Decision Decision      // as in [Spec]
 	Scales   []TargetScale // as in [Spec]
+	Floors   []float32     // as in [Spec]
 }
 
 // head is an output of a model with its loss. Most models have one.
@@ -45,6 +46,7 @@ type head struct {
 	inLogits  bool      // the gradient of the loss overwrites the logits, since outputs may be wide
 	smoothing float64   // label smoothing
 	weights   []float64 // of classes; nil: none
+	floors    []float32 // as in Spec
 
 	scoring
 }
@@ -82,10 +84,12 @@ func (h *head) meanOf(number func(p, y []float32) float64, p, y []float32) float
 func (b *builder) addHeads(spec Spec, target Target) error {
 	if len(spec.Outputs) == 0 {
 		h := &head{loss: spec.Loss, lossWeight: 1, target: target, smoothing: spec.LabelSmoothing, weights: slices.Clone(spec.ClassWeights)}
+		h.floors = slices.Clone(spec.Floors)
 		return b.addHead(h, len(b.m.stages)-1)
 	}
 	for _, o := range spec.Outputs {
 		h := &head{name: o.Layer, loss: o.Loss, lossWeight: o.LossWeight, target: o.Target, smoothing: o.LabelSmoothing, weights: slices.Clone(o.ClassWeights)}
+		h.floors = slices.Clone(o.Floors)
 		if h.lossWeight == 0 {
 			h.lossWeight = 1
 		}
@@ -134,10 +138,26 @@ func (b *builder) addHead(h *head, stage int) error {
 	if err := h.fitWeights(); err != nil {
 		return fmt.Errorf("loss %s %w", h.loss, err)
 	}
+	if h.floors != nil && len(h.floors) != h.output {
+		return fmt.Errorf("the output has %d values, but its targets have %d", h.output, len(h.floors))
+	}
 	s.keepLogits(h)
 	b.m.heads = append(b.m.heads, h)
 	b.m.output += h.output
 	return nil
+}
+
+// raiseToFloors applies [Spec.Floors] to the outputs of a batch.
+func (m *Model) raiseToFloors(out []float32) {
+	for _, h := range m.heads {
+		for j, floor := range h.floors {
+			for i := h.at + j; i < len(out); i += m.output {
+				if out[i] < floor {
+					out[i] = floor
+				}
+			}
+		}
+	}
 }
 
 // keepLogits keeps the last activation from running in place if the loss is computed from its input.

@@ -47,6 +47,10 @@ func start(name string, s rng.Stream, shape []int, dst []float32) []func() {
 	if v, ok := constantOf(name); ok {
 		return constant(v)(s, shape, dst)
 	}
+	if limit, ok := argumentOf("within", name); ok {
+		variance := float64(float64(limit)*float64(limit)) / 3
+		return scaled(uniform, func(_, _ float64) float64 { return variance })(s, shape, dst)
+	}
 	switch name {
 	case forgetBias:
 		return serial(startForgetting)(s, shape, dst)
@@ -102,9 +106,15 @@ func startForgetting(_ rng.Stream, _ []int, dst []float32) {
 	fill(dst[len(dst)/4:len(dst)/2], 1)
 }
 
+// within returns the name of the uniform distribution in [-limit, limit). Jobs cannot name it.
+func within(limit float64) string { return "within(" + strconv.FormatFloat(limit, 'g', -1, 32) + ")" }
+
 // constantOf parses constant(VALUE).
-func constantOf(initializer string) (float32, bool) {
-	text, ok := strings.CutPrefix(initializer, "constant(")
+func constantOf(initializer string) (float32, bool) { return argumentOf("constant", initializer) }
+
+// argumentOf parses NAME(VALUE).
+func argumentOf(name, initializer string) (float32, bool) {
+	text, ok := strings.CutPrefix(initializer, name+"(")
 	text, closed := strings.CutSuffix(text, ")")
 	v, err := strconv.ParseFloat(text, 32)
 	return float32(v), ok && closed && err == nil && !math.IsNaN(v) && !math.IsInf(v, 0)

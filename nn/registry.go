@@ -51,6 +51,7 @@ var layerKinds = map[string]func() LayerSpec{
 	"multi_head_attention":         func() LayerSpec { return NewMultiHeadAttention(0, 0) },
 	"multiply":                     func() LayerSpec { return &Multiply{} },
 	"normalization":                func() LayerSpec { return &Normalization{} },
+	"numeric_embedding":            func() LayerSpec { return NewNumericEmbedding() },
 	"patch_position_embedding":     func() LayerSpec { return NewPatchPositionEmbedding() },
 	"permute":                      func() LayerSpec { return &Permute{} },
 	"position_embedding":           func() LayerSpec { return NewPositionEmbedding(0) },
@@ -93,6 +94,7 @@ var activations = map[string]activation{
 	"relu":         byOutput(kernel.ReLU, kernel.ReLUGrad),               // rectified linear unit: max(x, 0)
 	"relu6":        byOutput(kernel.ReLU6, kernel.ReLU6Grad),             // min(max(x, 0), 6)
 	"sigmoid":      byOutput(kernel.Sigmoid, kernel.SigmoidGrad),         // 1/(1 + e^-x)
+	"soft_clip":    byInput(kernel.SoftClip, kernel.SoftClipGrad),        // x/√(1 + (x/3)²), which limits outliers to ±3
 	"softmax":      {add: addSoftmax},                                    // e^x divided by its sum over the last axis, which gives class probabilities
 	"softplus":     byOutput(kernel.Softplus, kernel.SoftplusGrad),       // log(1 + e^x)
 	"swish":        byInput(kernel.Swish32, kernel.Swish32Grad),          // x/(1 + e^-x), also called SiLU

@@ -42,6 +42,9 @@ type Spec struct {
 	Decision Decision
 	// Scales describes each value of a label, so that regression metrics are in the units of the targets. It may be nil.
 	Scales []TargetScale
+	// Floors has the least value of each unit of the output, which may be -Inf. It applies outside training only, so
+	// that a unit below its floor keeps its gradient. It may be nil.
+	Floors []float32
 	// PoolSteps makes metrics such as accuracy a mean over the unmasked timesteps of all samples, instead of a mean of per-sample
 	// means. It has no effect before numerics version 4.
 	PoolSteps bool

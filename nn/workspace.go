@@ -269,6 +269,9 @@ func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (ou
 	if len(w.heads) > 0 && !w.aborted {
 		w.out = w.outputs()
 	}
+	if !train && !w.aborted {
+		w.m.raiseToFloors(w.out)
+	}
 	if w.y != nil && !w.aborted {
 		w.skipPadding()
 		w.score()

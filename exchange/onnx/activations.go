@@ -15,6 +15,7 @@ var activations = map[string]func(g *graph, x string) string{
 	"relu":         func(g *graph, x string) string { return g.on("Relu", x) },
 	"relu6":        func(g *graph, x string) string { return g.on("Clip", x, g.scalar(0), g.scalar(6)) },
 	"sigmoid":      func(g *graph, x string) string { return g.on("Sigmoid", x) },
+	"soft_clip":    softClip,
 	"softmax":      func(g *graph, x string) string { return g.node("Softmax", []string{x}, integer("axis", -1)) },
 	"softplus":     func(g *graph, x string) string { return g.on("Softplus", x) },
 	"swish":        func(g *graph, x string) string { return g.on("Mul", x, g.on("Sigmoid", x)) },
@@ -24,6 +25,12 @@ var activations = map[string]func(g *graph, x string) string{
 // hardSigmoid is x/6 + 1/2, clipped to [0, 1].
 func hardSigmoid(g *graph, x string) string {
 	return g.node("HardSigmoid", []string{x}, number("alpha", 1.0/6), number("beta", 0.5))
+}
+
+// softClip is 3x/√(x² + 9). Beyond the bounds of its Clip, the result is ±3 already, and the square could overflow.
+func softClip(g *graph, x string) string {
+	x = g.on("Clip", x, g.scalar(-1e9), g.scalar(1e9))
+	return g.on("Div", g.on("Mul", x, g.scalar(3)), g.on("Sqrt", g.on("Add", g.on("Mul", x, x), g.scalar(9))))
 }
 
 // gelu is x·Φ(x) = x/2·(1 + erf(x/√2)). The Gelu operator is too new for most runtimes.

@@ -87,7 +87,8 @@ func network(snap *checkpoint.Snapshot, input []int) (spec nn.Spec, prep *datase
 	if steps := prep.Preprocess; input != nil && steps != nil && steps.TakesNumbers() && !steps.Array.Normalizes() {
 		prep.Input = input // the layers may accept other shapes than that of the training samples
 	}
-	if spec, err = trained.NetworkFor(dataset.Info{Inputs: prep.Inputs, Labels: prep.Labels}); err != nil {
+	info := dataset.Info{Inputs: prep.Inputs, Labels: prep.Labels, Preprocess: prep.Preprocess}
+	if spec, err = trained.NetworkFor(info); err != nil {
 		return spec, nil, err
 	}
 	if prep.Input == nil {

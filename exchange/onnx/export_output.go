@@ -2,6 +2,8 @@ package onnx
 
 import (
 	"cmp"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -42,12 +44,19 @@ func (e *exporter) output(m *Model, o recipe.Output, v *value) {
 
 // restored undoes the standardization of the target columns.
 func (g *graph) restored(y string, targets []dataset.Column) string {
-	var scale, center []float64
+	var scale, center, floors []float64
 	for _, c := range targets {
-		scale, center = append(scale, c.Scale), append(center, c.Center)
+		floor := math.Inf(-1)
+		if c.NonNegative {
+			floor = 0
+		}
+		scale, center, floors = append(scale, c.Scale), append(center, c.Center), append(floors, floor)
 	}
 	y = g.on("Mul", g.cast(y, onnxpb.Double), g.doubles("output/scale", scale...))
 	y = g.on("Add", y, g.doubles("output/center", center...))
+	if slices.ContainsFunc(targets, func(c dataset.Column) bool { return c.NonNegative }) {
+		y = g.on("Max", y, g.doubles("output/floor", floors...))
+	}
 	if targets[0].Log { // then it is the only target
 		y = g.on("Exp", y)
 	}

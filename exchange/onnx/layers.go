@@ -13,6 +13,8 @@ func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
 	switch l := layer.(type) {
 	case *nn.Dense:
 		v = e.dense(l, at)
+	case *nn.NumericEmbedding:
+		v = e.numericEmbedding(l, at)
 	case *nn.Shared:
 		v = e.reversed(l, at)
 	case *nn.Dropout, *nn.SpatialDropout2D: // the identity during inference

@@ -68,6 +68,10 @@ var avx512Functions = map[string]any{
 	"hardSwishGrad":      hardSwishGradAVX512,
 	"softplus":           softplusAVX512,
 	"softplusGrad":       softplusGradAVX512,
+	"softClip":           softClipAVX512,
+	"softClipGrad":       softClipGradAVX512,
+	"wave":               waveAVX512,
+	"waveGrad":           waveGradAVX512,
 	"leaky":              leakyAVX512,
 	"prelu":              preluAVX512,
 	"preluGrad":          preluGradAVX512,
@@ -192,6 +196,10 @@ func hardSwishAVX512(dst, x []float32)
 func hardSwishGradAVX512(dx, dy, x []float32)
 func softplusAVX512(dst, x []float32)
 func softplusGradAVX512(dx, dy, y []float32)
+func softClipAVX512(dst, x []float32)
+func softClipGradAVX512(dx, dy, x []float32)
+func waveAVX512(dst, x []float32)
+func waveGradAVX512(dx, dy, x []float32)
 func leakyAVX512(dst, x, y []float32, slope float32)
 func preluAVX512(dst, x, slope []float32)
 func preluGradAVX512(dx, dy, x, slope []float32)

@@ -59,6 +59,7 @@
 //	lstm.go, gru.go, gate.go          recurrent cells and their gates
 //	activation.go, explog.go, gelu*   activations, and the functions that they are made of
 //	swish32.go, softplus.go, hard.go  further activations
+//	soft_clip.go, wave.go             soft clipping; the sines of numeric embeddings
 //	prelu.go, drop.go                 PReLU and dropout
 //	norm.go, rows.go, squares.go      normalizations over columns and over rows; sums of squares
 //	vector.go, blend.go, maximum.go   element-wise arithmetic

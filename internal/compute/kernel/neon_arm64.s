@@ -32667,6 +32667,655 @@ underone:
 done:
 	RET
 
+TEXT ·softClipVec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst_base+0(FP), R1
+	MOVD x_base+24(FP), R25
+	MOVD x_len+32(FP), R2
+
+many:
+	CMP $8, R2
+	BLT undermany
+	FMOVQ 0(R25), F0
+	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 16(R25), F2
+	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
+	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
+	FMOVQ 2000(R0), F4
+	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
+	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
+	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
+	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
+	FMOVQ 2016(R0), F0
+	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
+	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
+	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
+	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
+	FMOVQ 2000(R0), F0
+	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
+	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
+	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
+	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
+	FMOVQ 2016(R0), F0
+	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
+	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
+	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
+	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
+	WORD $0x6e64dc80 // fmul v0.2d, v4.2d, v4.2d
+	WORD $0x6e65dca3 // fmul v3.2d, v5.2d, v5.2d
+	FMOVQ 2032(R0), F6
+	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	WORD $0x6ee1f800 // fsqrt v0.2d, v0.2d
+	WORD $0x6ee1f863 // fsqrt v3.2d, v3.2d
+	FMOVQ 1776(R0), F6
+	WORD $0x6e60fcc0 // fdiv v0.2d, v6.2d, v0.2d
+	WORD $0x6e63fcc3 // fdiv v3.2d, v6.2d, v3.2d
+	WORD $0x6e62dc46 // fmul v6.2d, v2.2d, v2.2d
+	WORD $0x6e61dc27 // fmul v7.2d, v1.2d, v1.2d
+	FMOVQ 2032(R0), F8
+	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x6ee1f8c6 // fsqrt v6.2d, v6.2d
+	WORD $0x6ee1f8e7 // fsqrt v7.2d, v7.2d
+	FMOVQ 1776(R0), F8
+	WORD $0x6e66fd06 // fdiv v6.2d, v8.2d, v6.2d
+	WORD $0x6e67fd07 // fdiv v7.2d, v8.2d, v7.2d
+	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
+	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
+	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
+	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616860 // fcvtn2 v0.4s, v3.2d
+	FMOVQ 64(R0), F3
+	WORD $0x4e20e404 // fcmeq v4.4s, v0.4s, v0.4s
+	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
+	FMOVQ F0, 0(R1)
+	WORD $0x0e616840 // fcvtn v0.2s, v2.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 16(R1)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	SUB $8, R2, R2
+	JMP many
+
+undermany:
+
+one:
+	CMP $4, R2
+	BLT underone
+	FMOVQ 0(R25), F0
+	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 2000(R0), F2
+	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
+	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
+	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
+	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
+	FMOVQ 2016(R0), F0
+	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
+	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
+	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
+	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
+	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
+	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
+	FMOVQ 2032(R0), F4
+	WORD $0x4e64d400 // fadd v0.2d, v0.2d, v4.2d
+	WORD $0x4e64d421 // fadd v1.2d, v1.2d, v4.2d
+	WORD $0x6ee1f800 // fsqrt v0.2d, v0.2d
+	WORD $0x6ee1f821 // fsqrt v1.2d, v1.2d
+	FMOVQ 1776(R0), F4
+	WORD $0x6e60fc80 // fdiv v0.2d, v4.2d, v0.2d
+	WORD $0x6e61fc81 // fdiv v1.2d, v4.2d, v1.2d
+	WORD $0x6e60dc40 // fmul v0.2d, v2.2d, v0.2d
+	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 0(R1)
+	ADD $16, R1, R1
+	ADD $16, R25, R25
+	SUB $4, R2, R2
+	JMP one
+
+underone:
+	CBZ R2, done
+	NEG R2, R2
+	ADD R2<<2, R0, R2
+	FMOVQ 32(R2), F0
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R2
+	NEGW R2, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
+	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
+	FMOVQ 2000(R0), F2
+	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
+	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
+	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
+	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
+	FMOVQ 2016(R0), F1
+	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
+	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
+	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
+	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
+	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
+	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
+	FMOVQ 2032(R0), F4
+	WORD $0x4e64d400 // fadd v0.2d, v0.2d, v4.2d
+	WORD $0x4e64d421 // fadd v1.2d, v1.2d, v4.2d
+	WORD $0x6ee1f800 // fsqrt v0.2d, v0.2d
+	WORD $0x6ee1f821 // fsqrt v1.2d, v1.2d
+	FMOVQ 1776(R0), F4
+	WORD $0x6e60fc80 // fdiv v0.2d, v4.2d, v0.2d
+	WORD $0x6e61fc81 // fdiv v1.2d, v4.2d, v1.2d
+	WORD $0x6e60dc40 // fmul v0.2d, v2.2d, v0.2d
+	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
+	WORD $0x0e61681e // fcvtn v30.2s, v0.2d
+	WORD $0x4e61683e // fcvtn2 v30.4s, v1.2d
+	FMOVQ 64(R0), F0
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30
+
+done:
+	RET
+
+TEXT ·softClipGradVec256(SB), $0-72
+	MOVD $constants<>(SB), R0
+	MOVD dx_base+0(FP), R1
+	MOVD dy_base+24(FP), R2
+	MOVD x_base+48(FP), R25
+	MOVD x_len+56(FP), R3
+
+many:
+	CMP $8, R3
+	BLT undermany
+	FMOVQ 0(R25), F0
+	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 16(R25), F2
+	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
+	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
+	FMOVQ 2000(R0), F4
+	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
+	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
+	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
+	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
+	FMOVQ 2016(R0), F0
+	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
+	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
+	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
+	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
+	FMOVQ 2000(R0), F0
+	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
+	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
+	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
+	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
+	FMOVQ 2016(R0), F0
+	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
+	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
+	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
+	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
+	WORD $0x6e64dc80 // fmul v0.2d, v4.2d, v4.2d
+	WORD $0x6e65dca3 // fmul v3.2d, v5.2d, v5.2d
+	FMOVQ 2032(R0), F4
+	WORD $0x4e64d400 // fadd v0.2d, v0.2d, v4.2d
+	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
+	WORD $0x6ee1f800 // fsqrt v0.2d, v0.2d
+	WORD $0x6ee1f863 // fsqrt v3.2d, v3.2d
+	FMOVQ 1776(R0), F4
+	WORD $0x6e60fc80 // fdiv v0.2d, v4.2d, v0.2d
+	WORD $0x6e63fc83 // fdiv v3.2d, v4.2d, v3.2d
+	WORD $0x6e62dc42 // fmul v2.2d, v2.2d, v2.2d
+	WORD $0x6e61dc21 // fmul v1.2d, v1.2d, v1.2d
+	FMOVQ 2032(R0), F4
+	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
+	WORD $0x4e64d421 // fadd v1.2d, v1.2d, v4.2d
+	WORD $0x6ee1f842 // fsqrt v2.2d, v2.2d
+	WORD $0x6ee1f821 // fsqrt v1.2d, v1.2d
+	FMOVQ 1776(R0), F4
+	WORD $0x6e62fc82 // fdiv v2.2d, v4.2d, v2.2d
+	WORD $0x6e61fc81 // fdiv v1.2d, v4.2d, v1.2d
+	WORD $0x6e60dc04 // fmul v4.2d, v0.2d, v0.2d
+	WORD $0x6e63dc65 // fmul v5.2d, v3.2d, v3.2d
+	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
+	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
+	WORD $0x6e62dc44 // fmul v4.2d, v2.2d, v2.2d
+	WORD $0x6e61dc25 // fmul v5.2d, v1.2d, v1.2d
+	WORD $0x6e62dc82 // fmul v2.2d, v4.2d, v2.2d
+	WORD $0x6e61dca1 // fmul v1.2d, v5.2d, v1.2d
+	FMOVQ 0(R2), F4
+	WORD $0x0e617885 // fcvtl v5.2d, v4.2s
+	WORD $0x4e617884 // fcvtl2 v4.2d, v4.4s
+	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
+	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
+	FMOVQ 16(R2), F4
+	WORD $0x0e617885 // fcvtl v5.2d, v4.2s
+	WORD $0x4e617884 // fcvtl2 v4.2d, v4.4s
+	WORD $0x6e65dc42 // fmul v2.2d, v2.2d, v5.2d
+	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616860 // fcvtn2 v0.4s, v3.2d
+	FMOVQ 64(R0), F3
+	WORD $0x4e20e404 // fcmeq v4.4s, v0.4s, v0.4s
+	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
+	FMOVQ F0, 0(R1)
+	WORD $0x0e616840 // fcvtn v0.2s, v2.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 16(R1)
+	ADD $32, R1, R1
+	ADD $32, R2, R2
+	ADD $32, R25, R25
+	SUB $8, R3, R3
+	JMP many
+
+undermany:
+
+one:
+	CMP $4, R3
+	BLT underone
+	FMOVQ 0(R25), F0
+	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 2000(R0), F2
+	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
+	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
+	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
+	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
+	FMOVQ 2016(R0), F0
+	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
+	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
+	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
+	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
+	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
+	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
+	FMOVQ 2032(R0), F2
+	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
+	WORD $0x4e62d421 // fadd v1.2d, v1.2d, v2.2d
+	WORD $0x6ee1f800 // fsqrt v0.2d, v0.2d
+	WORD $0x6ee1f821 // fsqrt v1.2d, v1.2d
+	FMOVQ 1776(R0), F2
+	WORD $0x6e60fc40 // fdiv v0.2d, v2.2d, v0.2d
+	WORD $0x6e61fc41 // fdiv v1.2d, v2.2d, v1.2d
+	WORD $0x6e60dc02 // fmul v2.2d, v0.2d, v0.2d
+	WORD $0x6e61dc23 // fmul v3.2d, v1.2d, v1.2d
+	WORD $0x6e60dc40 // fmul v0.2d, v2.2d, v0.2d
+	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
+	FMOVQ 0(R2), F2
+	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
+	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
+	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
+	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 0(R1)
+	ADD $16, R1, R1
+	ADD $16, R2, R2
+	ADD $16, R25, R25
+	SUB $4, R3, R3
+	JMP one
+
+underone:
+	CBZ R3, done
+	NEG R3, R3
+	ADD R3<<2, R0, R3
+	FMOVQ 32(R3), F0
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R3
+	NEGW R3, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
+	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
+	FMOVQ 2000(R0), F2
+	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
+	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
+	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
+	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
+	FMOVQ 2016(R0), F1
+	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
+	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
+	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
+	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
+	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
+	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
+	FMOVQ 2032(R0), F2
+	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
+	WORD $0x4e62d421 // fadd v1.2d, v1.2d, v2.2d
+	WORD $0x6ee1f800 // fsqrt v0.2d, v0.2d
+	WORD $0x6ee1f821 // fsqrt v1.2d, v1.2d
+	FMOVQ 1776(R0), F2
+	WORD $0x6e60fc40 // fdiv v0.2d, v2.2d, v0.2d
+	WORD $0x6e61fc41 // fdiv v1.2d, v2.2d, v1.2d
+	WORD $0x6e60dc02 // fmul v2.2d, v0.2d, v0.2d
+	WORD $0x6e61dc23 // fmul v3.2d, v1.2d, v1.2d
+	WORD $0x6e60dc40 // fmul v0.2d, v2.2d, v0.2d
+	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x0e617bc2 // fcvtl v2.2d, v30.2s
+	WORD $0x4e617bc3 // fcvtl2 v3.2d, v30.4s
+	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
+	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
+	WORD $0x0e61681e // fcvtn v30.2s, v0.2d
+	WORD $0x4e61683e // fcvtn2 v30.4s, v1.2d
+	FMOVQ 64(R0), F0
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30
+
+done:
+	RET
+
+TEXT ·waveVec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst_base+0(FP), R1
+	MOVD x_base+24(FP), R25
+	FMOVQ 64(R0), F0
+	MOVD x_len+32(FP), R2
+
+loop:
+	CMP $8, R2
+	BLT underloop
+	FLDPQ 0(R25), (F1, F2)
+	FMOVQ 2048(R0), F3
+	FMOVQ 2064(R0), F4
+	WORD $0x6ea4e425 // fcmgt v5.4s, v1.4s, v4.4s
+	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
+	WORD $0x6ea4e441 // fcmgt v1.4s, v2.4s, v4.4s
+	WORD $0x6e621c81 // bsl v1.16b, v4.16b, v2.16b
+	FMOVQ 2080(R0), F2
+	WORD $0x6ea5e444 // fcmgt v4.4s, v2.4s, v5.4s
+	WORD $0x6e651c44 // bsl v4.16b, v2.16b, v5.16b
+	WORD $0x6ea1e445 // fcmgt v5.4s, v2.4s, v1.4s
+	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
+	WORD $0x4e23d481 // fadd v1.4s, v4.4s, v3.4s
+	WORD $0x4e23d4a2 // fadd v2.4s, v5.4s, v3.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea3d442 // fsub v2.4s, v2.4s, v3.4s
+	WORD $0x4ea1d481 // fsub v1.4s, v4.4s, v1.4s
+	WORD $0x4ea2d4a2 // fsub v2.4s, v5.4s, v2.4s
+	FMOVQ 2096(R0), F3
+	WORD $0x4ea1d464 // fsub v4.4s, v3.4s, v1.4s
+	WORD $0x4ea2d463 // fsub v3.4s, v3.4s, v2.4s
+	FMOVQ 2112(R0), F5
+	WORD $0x4ea1d4a6 // fsub v6.4s, v5.4s, v1.4s
+	WORD $0x4ea2d4a5 // fsub v5.4s, v5.4s, v2.4s
+	WORD $0x6ea1e487 // fcmgt v7.4s, v4.4s, v1.4s
+	WORD $0x6e641c27 // bsl v7.16b, v1.16b, v4.16b
+	WORD $0x6ea2e461 // fcmgt v1.4s, v3.4s, v2.4s
+	WORD $0x6e631c41 // bsl v1.16b, v2.16b, v3.16b
+	WORD $0x6ea6e4e2 // fcmgt v2.4s, v7.4s, v6.4s
+	WORD $0x6e661ce2 // bsl v2.16b, v7.16b, v6.16b
+	WORD $0x6ea5e423 // fcmgt v3.4s, v1.4s, v5.4s
+	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
+	FMOVQ 2128(R0), F1
+	WORD $0x6e22dc44 // fmul v4.4s, v2.4s, v2.4s
+	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
+	FMOVQ 2144(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e24cc27 // fmla v7.4s, v1.4s, v4.4s
+	WORD $0x4e25cc26 // fmla v6.4s, v1.4s, v5.4s
+	FMOVQ 2160(R0), F1
+	VMOV V1.B16, V8.B16
+	WORD $0x4e24cce8 // fmla v8.4s, v7.4s, v4.4s
+	WORD $0x4e25ccc1 // fmla v1.4s, v6.4s, v5.4s
+	FMOVQ 2176(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e24cd07 // fmla v7.4s, v8.4s, v4.4s
+	WORD $0x4e25cc26 // fmla v6.4s, v1.4s, v5.4s
+	FMOVQ 2192(R0), F1
+	VMOV V1.B16, V8.B16
+	WORD $0x4e24cce8 // fmla v8.4s, v7.4s, v4.4s
+	WORD $0x4e25ccc1 // fmla v1.4s, v6.4s, v5.4s
+	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
+	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
+	WORD $0x4e22e443 // fcmeq v3.4s, v2.4s, v2.4s
+	WORD $0x4e21e424 // fcmeq v4.4s, v1.4s, v1.4s
+	WORD $0x6ee31c02 // bif v2.16b, v0.16b, v3.16b
+	WORD $0x6ee41c01 // bif v1.16b, v0.16b, v4.16b
+	FSTPQ (F2, F1), 0(R1)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	SUB $8, R2, R2
+	JMP loop
+
+underloop:
+	CBZ R2, done
+	NEG R2, R2
+	ADD R2<<2, R0, R2
+	FLDPQ 32(R2), (F1, F2)
+	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
+	WORD $0x4eb1b821 // addv s1, v1.4s
+	FMOVS F1, R2
+	NEGW R2, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	FMOVQ 2048(R0), F1
+	FMOVQ 2064(R0), F2
+	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
+	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
+	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
+	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
+	FMOVQ 2080(R0), F2
+	WORD $0x6ea3e445 // fcmgt v5.4s, v2.4s, v3.4s
+	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
+	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
+	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
+	WORD $0x4e21d4a2 // fadd v2.4s, v5.4s, v1.4s
+	WORD $0x4e21d464 // fadd v4.4s, v3.4s, v1.4s
+	WORD $0x4ea1d442 // fsub v2.4s, v2.4s, v1.4s
+	WORD $0x4ea1d481 // fsub v1.4s, v4.4s, v1.4s
+	WORD $0x4ea2d4a2 // fsub v2.4s, v5.4s, v2.4s
+	WORD $0x4ea1d461 // fsub v1.4s, v3.4s, v1.4s
+	FMOVQ 2096(R0), F3
+	WORD $0x4ea2d464 // fsub v4.4s, v3.4s, v2.4s
+	WORD $0x4ea1d463 // fsub v3.4s, v3.4s, v1.4s
+	FMOVQ 2112(R0), F5
+	WORD $0x4ea2d4a6 // fsub v6.4s, v5.4s, v2.4s
+	WORD $0x4ea1d4a5 // fsub v5.4s, v5.4s, v1.4s
+	WORD $0x6ea2e487 // fcmgt v7.4s, v4.4s, v2.4s
+	WORD $0x6e641c47 // bsl v7.16b, v2.16b, v4.16b
+	WORD $0x6ea1e462 // fcmgt v2.4s, v3.4s, v1.4s
+	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
+	WORD $0x6ea6e4e1 // fcmgt v1.4s, v7.4s, v6.4s
+	WORD $0x6e661ce1 // bsl v1.16b, v7.16b, v6.16b
+	WORD $0x6ea5e443 // fcmgt v3.4s, v2.4s, v5.4s
+	WORD $0x6e651c43 // bsl v3.16b, v2.16b, v5.16b
+	FMOVQ 2128(R0), F2
+	WORD $0x6e21dc24 // fmul v4.4s, v1.4s, v1.4s
+	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
+	FMOVQ 2144(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e24cc47 // fmla v7.4s, v2.4s, v4.4s
+	WORD $0x4e25cc46 // fmla v6.4s, v2.4s, v5.4s
+	FMOVQ 2160(R0), F2
+	VMOV V2.B16, V8.B16
+	WORD $0x4e24cce8 // fmla v8.4s, v7.4s, v4.4s
+	WORD $0x4e25ccc2 // fmla v2.4s, v6.4s, v5.4s
+	FMOVQ 2176(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e24cd07 // fmla v7.4s, v8.4s, v4.4s
+	WORD $0x4e25cc46 // fmla v6.4s, v2.4s, v5.4s
+	FMOVQ 2192(R0), F2
+	VMOV V2.B16, V8.B16
+	WORD $0x4e24cce8 // fmla v8.4s, v7.4s, v4.4s
+	WORD $0x4e25ccc2 // fmla v2.4s, v6.4s, v5.4s
+	WORD $0x6e21dd1e // fmul v30.4s, v8.4s, v1.4s
+	WORD $0x6e23dc5f // fmul v31.4s, v2.4s, v3.4s
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e2 // fcmeq v2.4s, v31.4s, v31.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
+TEXT ·waveGradVec256(SB), $0-72
+	MOVD $constants<>(SB), R0
+	MOVD dx_base+0(FP), R1
+	MOVD dy_base+24(FP), R25
+	MOVD x_base+48(FP), R2
+	FMOVQ 64(R0), F0
+	MOVD x_len+56(FP), R3
+
+loop:
+	CMP $8, R3
+	BLT underloop
+	FLDPQ 0(R25), (F1, F2)
+	FLDPQ 0(R2), (F3, F4)
+	FMOVQ 2048(R0), F5
+	FMOVQ 2064(R0), F6
+	WORD $0x6ea6e467 // fcmgt v7.4s, v3.4s, v6.4s
+	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
+	WORD $0x6ea6e483 // fcmgt v3.4s, v4.4s, v6.4s
+	WORD $0x6e641cc3 // bsl v3.16b, v6.16b, v4.16b
+	FMOVQ 2080(R0), F4
+	WORD $0x6ea7e486 // fcmgt v6.4s, v4.4s, v7.4s
+	WORD $0x6e671c86 // bsl v6.16b, v4.16b, v7.16b
+	WORD $0x6ea3e487 // fcmgt v7.4s, v4.4s, v3.4s
+	WORD $0x6e631c87 // bsl v7.16b, v4.16b, v3.16b
+	WORD $0x4e25d4c3 // fadd v3.4s, v6.4s, v5.4s
+	WORD $0x4e25d4e4 // fadd v4.4s, v7.4s, v5.4s
+	WORD $0x4ea5d463 // fsub v3.4s, v3.4s, v5.4s
+	WORD $0x4ea5d484 // fsub v4.4s, v4.4s, v5.4s
+	WORD $0x4ea3d4c3 // fsub v3.4s, v6.4s, v3.4s
+	WORD $0x4ea4d4e4 // fsub v4.4s, v7.4s, v4.4s
+	FMOVQ 896(R0), F5
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x4e251c84 // and v4.16b, v4.16b, v5.16b
+	FMOVQ 2208(R0), F5
+	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
+	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
+	FMOVQ 2128(R0), F5
+	WORD $0x6e23dc66 // fmul v6.4s, v3.4s, v3.4s
+	WORD $0x6e24dc87 // fmul v7.4s, v4.4s, v4.4s
+	FMOVQ 2144(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e26cca9 // fmla v9.4s, v5.4s, v6.4s
+	WORD $0x4e27cca8 // fmla v8.4s, v5.4s, v7.4s
+	FMOVQ 2160(R0), F5
+	VMOV V5.B16, V10.B16
+	WORD $0x4e26cd2a // fmla v10.4s, v9.4s, v6.4s
+	WORD $0x4e27cd05 // fmla v5.4s, v8.4s, v7.4s
+	FMOVQ 2176(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e26cd49 // fmla v9.4s, v10.4s, v6.4s
+	WORD $0x4e27cca8 // fmla v8.4s, v5.4s, v7.4s
+	FMOVQ 2192(R0), F5
+	VMOV V5.B16, V10.B16
+	WORD $0x4e26cd2a // fmla v10.4s, v9.4s, v6.4s
+	WORD $0x4e27cd05 // fmla v5.4s, v8.4s, v7.4s
+	WORD $0x6e23dd43 // fmul v3.4s, v10.4s, v3.4s
+	WORD $0x6e24dca4 // fmul v4.4s, v5.4s, v4.4s
+	FMOVQ 2224(R0), F5
+	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
+	WORD $0x6e25dc84 // fmul v4.4s, v4.4s, v5.4s
+	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
+	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
+	WORD $0x4e21e423 // fcmeq v3.4s, v1.4s, v1.4s
+	WORD $0x4e22e444 // fcmeq v4.4s, v2.4s, v2.4s
+	WORD $0x6ee31c01 // bif v1.16b, v0.16b, v3.16b
+	WORD $0x6ee41c02 // bif v2.16b, v0.16b, v4.16b
+	FSTPQ (F1, F2), 0(R1)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	ADD $32, R2, R2
+	SUB $8, R3, R3
+	JMP loop
+
+underloop:
+	CBZ R3, done
+	NEG R3, R3
+	ADD R3<<2, R0, R3
+	FLDPQ 32(R3), (F1, F2)
+	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
+	WORD $0x4eb1b821 // addv s1, v1.4s
+	FMOVS F1, R3
+	NEGW R3, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V1.B16
+	VMOV V31.B16, V2.B16
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	FMOVQ 2048(R0), F3
+	FMOVQ 2064(R0), F4
+	WORD $0x6ea4e7c5 // fcmgt v5.4s, v30.4s, v4.4s
+	WORD $0x6e7e1c85 // bsl v5.16b, v4.16b, v30.16b
+	WORD $0x6ea4e7e6 // fcmgt v6.4s, v31.4s, v4.4s
+	WORD $0x6e7f1c86 // bsl v6.16b, v4.16b, v31.16b
+	FMOVQ 2080(R0), F4
+	WORD $0x6ea5e487 // fcmgt v7.4s, v4.4s, v5.4s
+	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
+	WORD $0x6ea6e485 // fcmgt v5.4s, v4.4s, v6.4s
+	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
+	WORD $0x4e23d4e4 // fadd v4.4s, v7.4s, v3.4s
+	WORD $0x4e23d4a6 // fadd v6.4s, v5.4s, v3.4s
+	WORD $0x4ea3d484 // fsub v4.4s, v4.4s, v3.4s
+	WORD $0x4ea3d4c3 // fsub v3.4s, v6.4s, v3.4s
+	WORD $0x4ea4d4e4 // fsub v4.4s, v7.4s, v4.4s
+	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
+	FMOVQ 896(R0), F5
+	WORD $0x4e251c84 // and v4.16b, v4.16b, v5.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FMOVQ 2208(R0), F5
+	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
+	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
+	FMOVQ 2128(R0), F5
+	WORD $0x6e24dc86 // fmul v6.4s, v4.4s, v4.4s
+	WORD $0x6e23dc67 // fmul v7.4s, v3.4s, v3.4s
+	FMOVQ 2144(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e26cca9 // fmla v9.4s, v5.4s, v6.4s
+	WORD $0x4e27cca8 // fmla v8.4s, v5.4s, v7.4s
+	FMOVQ 2160(R0), F5
+	VMOV V5.B16, V10.B16
+	WORD $0x4e26cd2a // fmla v10.4s, v9.4s, v6.4s
+	WORD $0x4e27cd05 // fmla v5.4s, v8.4s, v7.4s
+	FMOVQ 2176(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e26cd49 // fmla v9.4s, v10.4s, v6.4s
+	WORD $0x4e27cca8 // fmla v8.4s, v5.4s, v7.4s
+	FMOVQ 2192(R0), F5
+	VMOV V5.B16, V10.B16
+	WORD $0x4e26cd2a // fmla v10.4s, v9.4s, v6.4s
+	WORD $0x4e27cd05 // fmla v5.4s, v8.4s, v7.4s
+	WORD $0x6e24dd44 // fmul v4.4s, v10.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FMOVQ 2224(R0), F5
+	WORD $0x6e25dc84 // fmul v4.4s, v4.4s, v5.4s
+	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
+	WORD $0x6e24dc3e // fmul v30.4s, v1.4s, v4.4s
+	WORD $0x6e23dc5f // fmul v31.4s, v2.4s, v3.4s
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e2 // fcmeq v2.4s, v31.4s, v31.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
 TEXT ·leakyVec256(SB), $0-76
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
@@ -33272,7 +33921,7 @@ block:
 	MOVD R4, R5
 	CMP $128, R4
 	BLT slow
-	FMOVQ 2000(R0), F0
+	FMOVQ 2240(R0), F0
 	FMOVQ 0(R0), F1
 	VMOV V1.B16, V2.B16
 	FMOVQ 0(R0), F3
@@ -33327,21 +33976,21 @@ test:
 	CMP $512, R5
 	BLT test
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 2016(R0), F7
+	FMOVQ 2256(R0), F7
 	WORD $0x6ea76c28 // umin v8.4s, v1.4s, v7.4s
 	WORD $0x6ea76c47 // umin v7.4s, v2.4s, v7.4s
 	WORD $0x6ea88c21 // cmeq v1.4s, v1.4s, v8.4s
 	WORD $0x6ea78c42 // cmeq v2.4s, v2.4s, v7.4s
 	WORD $0x4ea11c01 // orr v1.16b, v0.16b, v1.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 2032(R0), F2
+	FMOVQ 2272(R0), F2
 	WORD $0x6ea26c67 // umin v7.4s, v3.4s, v2.4s
 	WORD $0x6ea26c82 // umin v2.4s, v4.4s, v2.4s
 	WORD $0x6ea78c63 // cmeq v3.4s, v3.4s, v7.4s
 	WORD $0x6ea28c82 // cmeq v2.4s, v4.4s, v2.4s
 	WORD $0x4ea31c21 // orr v1.16b, v1.16b, v3.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 2048(R0), F2
+	FMOVQ 2288(R0), F2
 	WORD $0x6ea26ca3 // umin v3.4s, v5.4s, v2.4s
 	WORD $0x6ea26cc2 // umin v2.4s, v6.4s, v2.4s
 	WORD $0x6ea38ca3 // cmeq v3.4s, v5.4s, v3.4s
@@ -33357,11 +34006,11 @@ test:
 slow:
 	SUB R5, R4, R4
 	FMOVQ 64(R0), F0
-	FMOVQ 2000(R0), F1
-	FMOVQ 2016(R0), F2
-	FMOVQ 2032(R0), F3
-	FMOVQ 2000(R0), F4
-	FMOVQ 2032(R0), F5
+	FMOVQ 2240(R0), F1
+	FMOVQ 2256(R0), F2
+	FMOVQ 2272(R0), F3
+	FMOVQ 2240(R0), F4
+	FMOVQ 2272(R0), F5
 
 vector:
 	CMP $8, R5
@@ -34374,10 +35023,10 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R3), (F2, F3)
-	FMOVQ 2064(R0), F4
+	FMOVQ 2304(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 2080(R0), F6
+	FMOVQ 2320(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
@@ -34390,16 +35039,16 @@ loop:
 	WORD $0x4e611c68 // bic v8.16b, v3.16b, v1.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
 	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
-	FMOVQ 2096(R0), F3
+	FMOVQ 2336(R0), F3
 	WORD $0x6ea3e4e9 // fcmgt v9.4s, v7.4s, v3.4s
 	WORD $0x6e671c69 // bsl v9.16b, v3.16b, v7.16b
 	WORD $0x6ea3e507 // fcmgt v7.4s, v8.4s, v3.4s
 	WORD $0x6e681c67 // bsl v7.16b, v3.16b, v8.16b
 	WORD $0x4e29d523 // fadd v3.4s, v9.4s, v9.4s
 	WORD $0x4e27d4e7 // fadd v7.4s, v7.4s, v7.4s
-	FMOVQ 2112(R0), F8
-	FMOVQ 2112(R0), F9
-	FMOVQ 2128(R0), F10
+	FMOVQ 2352(R0), F8
+	FMOVQ 2352(R0), F9
+	FMOVQ 2368(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -34407,16 +35056,16 @@ loop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 2144(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2160(R0), F12
+	FMOVQ 2400(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2176(R0), F8
-	FMOVQ 2112(R0), F10
-	FMOVQ 2112(R0), F12
-	FMOVQ 2128(R0), F13
+	FMOVQ 2416(R0), F8
+	FMOVQ 2352(R0), F10
+	FMOVQ 2352(R0), F12
+	FMOVQ 2368(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcc6e // fmla v14.4s, v3.4s, v13.4s
 	WORD $0x4e2dccec // fmla v12.4s, v7.4s, v13.4s
@@ -34424,14 +35073,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2144(R0), F15
+	FMOVQ 2384(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 2160(R0), F15
+	FMOVQ 2400(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 2176(R0), F10
-	FMOVQ 2192(R0), F13
+	FMOVQ 2416(R0), F10
+	FMOVQ 2432(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cd0f // fmla v15.4s, v8.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -34439,7 +35088,7 @@ loop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e23cd48 // fmla v8.4s, v10.4s, v3.4s
 	WORD $0x4e27cd4d // fmla v13.4s, v10.4s, v7.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2448(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -34447,7 +35096,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e23cd10 // fmla v16.4s, v8.4s, v3.4s
 	WORD $0x4e27cdaa // fmla v10.4s, v13.4s, v7.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V8.B16, V17.B16
@@ -34455,7 +35104,7 @@ loop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e23ce0f // fmla v15.4s, v16.4s, v3.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2096(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -34492,12 +35141,12 @@ loop:
 	WORD $0x4ea5d588 // fsub v8.4s, v12.4s, v5.4s
 	WORD $0x4e2ecc66 // fmla v6.4s, v3.4s, v14.4s
 	WORD $0x4e2ccce8 // fmla v8.4s, v7.4s, v12.4s
-	FMOVQ 2256(R0), F3
+	FMOVQ 2480(R0), F3
 	WORD $0x4e23d4c7 // fadd v7.4s, v6.4s, v3.4s
 	WORD $0x4e23d503 // fadd v3.4s, v8.4s, v3.4s
 	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
 	WORD $0x6e23fd03 // fdiv v3.4s, v8.4s, v3.4s
-	FMOVQ 2240(R0), F9
+	FMOVQ 2096(R0), F9
 	WORD $0x6e29dcca // fmul v10.4s, v6.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea6e4a6 // fcmgt v6.4s, v5.4s, v6.4s
@@ -34519,10 +35168,10 @@ loop:
 	WORD $0x6e21dc81 // fmul v1.4s, v4.4s, v1.4s
 	FLDPQ 0(R2), (F2, F3)
 	FLDPQ 0(R4), (F4, F5)
-	FMOVQ 2064(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6ea2e4c7 // fcmgt v7.4s, v6.4s, v2.4s
 	WORD $0x6ea3e4c6 // fcmgt v6.4s, v6.4s, v3.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2320(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
@@ -34530,10 +35179,10 @@ loop:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2064(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6ea4e469 // fcmgt v9.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2320(R0), F10
 	WORD $0x6eaae48b // fcmgt v11.4s, v4.4s, v10.4s
 	WORD $0x6e641d4b // bsl v11.16b, v10.16b, v4.16b
 	WORD $0x6eaae4a4 // fcmgt v4.4s, v5.4s, v10.4s
@@ -34541,9 +35190,9 @@ loop:
 	FMOVQ 80(R0), F5
 	WORD $0x6e251d6a // eor v10.16b, v11.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 2112(R0), F5
-	FMOVQ 2112(R0), F11
-	FMOVQ 2128(R0), F12
+	FMOVQ 2352(R0), F5
+	FMOVQ 2352(R0), F11
+	FMOVQ 2368(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccd0d // fmla v13.4s, v8.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -34551,16 +35200,16 @@ loop:
 	WORD $0x4ea5d565 // fsub v5.4s, v11.4s, v5.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 2144(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 2160(R0), F14
+	FMOVQ 2400(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 2176(R0), F5
-	FMOVQ 2112(R0), F12
-	FMOVQ 2112(R0), F14
-	FMOVQ 2128(R0), F15
+	FMOVQ 2416(R0), F5
+	FMOVQ 2352(R0), F12
+	FMOVQ 2352(R0), F14
+	FMOVQ 2368(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd50 // fmla v16.4s, v10.4s, v15.4s
 	WORD $0x4e2fcc8e // fmla v14.4s, v4.4s, v15.4s
@@ -34568,14 +35217,14 @@ loop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 2144(R0), F17
+	FMOVQ 2384(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 2160(R0), F17
+	FMOVQ 2400(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 2176(R0), F12
-	FMOVQ 2192(R0), F15
+	FMOVQ 2416(R0), F12
+	FMOVQ 2432(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e28ccb1 // fmla v17.4s, v5.4s, v8.4s
 	VMOV V15.B16, V18.B16
@@ -34583,7 +35232,7 @@ loop:
 	VMOV V15.B16, V5.B16
 	WORD $0x4e2acd85 // fmla v5.4s, v12.4s, v10.4s
 	WORD $0x4e24cd8f // fmla v15.4s, v12.4s, v4.4s
-	FMOVQ 2208(R0), F12
+	FMOVQ 2448(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e28ce33 // fmla v19.4s, v17.4s, v8.4s
 	VMOV V12.B16, V17.B16
@@ -34591,7 +35240,7 @@ loop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e2accb2 // fmla v18.4s, v5.4s, v10.4s
 	WORD $0x4e24cdec // fmla v12.4s, v15.4s, v4.4s
-	FMOVQ 2224(R0), F5
+	FMOVQ 2464(R0), F5
 	VMOV V5.B16, V15.B16
 	WORD $0x4e28ce6f // fmla v15.4s, v19.4s, v8.4s
 	VMOV V5.B16, V19.B16
@@ -34599,7 +35248,7 @@ loop:
 	VMOV V5.B16, V17.B16
 	WORD $0x4e2ace51 // fmla v17.4s, v18.4s, v10.4s
 	WORD $0x4e24cd85 // fmla v5.4s, v12.4s, v4.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2096(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e28cdf2 // fmla v18.4s, v15.4s, v8.4s
 	VMOV V12.B16, V15.B16
@@ -34665,16 +35314,16 @@ loop:
 	WORD $0x4e621c26 // bic v6.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 2096(R0), F2
+	FMOVQ 2336(R0), F2
 	WORD $0x6ea2e4a7 // fcmgt v7.4s, v5.4s, v2.4s
 	WORD $0x6e651c47 // bsl v7.16b, v2.16b, v5.16b
 	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
 	WORD $0x6e661c45 // bsl v5.16b, v2.16b, v6.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2112(R0), F6
-	FMOVQ 2112(R0), F7
-	FMOVQ 2128(R0), F8
+	FMOVQ 2352(R0), F6
+	FMOVQ 2352(R0), F7
+	FMOVQ 2368(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -34682,26 +35331,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2144(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2160(R0), F10
+	FMOVQ 2400(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2176(R0), F6
-	FMOVQ 2192(R0), F8
+	FMOVQ 2416(R0), F6
+	FMOVQ 2432(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccca // fmla v10.4s, v6.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2448(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2240(R0), F6
+	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -34714,12 +35363,12 @@ loop:
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 2256(R0), F2
+	FMOVQ 2480(R0), F2
 	WORD $0x4e22d505 // fadd v5.4s, v8.4s, v2.4s
 	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e22fd42 // fdiv v2.4s, v10.4s, v2.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2096(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -34770,10 +35419,10 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2080(R0), F4
+	FMOVQ 2320(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -34786,16 +35435,16 @@ underloop:
 	WORD $0x4e611fe6 // bic v6.16b, v31.16b, v1.16b
 	WORD $0x4e3e1c27 // and v7.16b, v1.16b, v30.16b
 	WORD $0x4e3f1c21 // and v1.16b, v1.16b, v31.16b
-	FMOVQ 2096(R0), F8
+	FMOVQ 2336(R0), F8
 	WORD $0x6ea8e4a9 // fcmgt v9.4s, v5.4s, v8.4s
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
 	WORD $0x6ea8e4c5 // fcmgt v5.4s, v6.4s, v8.4s
 	WORD $0x6e661d05 // bsl v5.16b, v8.16b, v6.16b
 	WORD $0x4e29d526 // fadd v6.4s, v9.4s, v9.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2112(R0), F8
-	FMOVQ 2112(R0), F9
-	FMOVQ 2128(R0), F10
+	FMOVQ 2352(R0), F8
+	FMOVQ 2352(R0), F9
+	FMOVQ 2368(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -34803,16 +35452,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 2144(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2160(R0), F12
+	FMOVQ 2400(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2176(R0), F8
-	FMOVQ 2112(R0), F10
-	FMOVQ 2112(R0), F12
-	FMOVQ 2128(R0), F13
+	FMOVQ 2416(R0), F8
+	FMOVQ 2352(R0), F10
+	FMOVQ 2352(R0), F12
+	FMOVQ 2368(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccce // fmla v14.4s, v6.4s, v13.4s
 	WORD $0x4e2dccac // fmla v12.4s, v5.4s, v13.4s
@@ -34820,14 +35469,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2144(R0), F15
+	FMOVQ 2384(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 2160(R0), F15
+	FMOVQ 2400(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 2176(R0), F10
-	FMOVQ 2192(R0), F13
+	FMOVQ 2416(R0), F10
+	FMOVQ 2432(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -34835,7 +35484,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
 	WORD $0x4e25cd4d // fmla v13.4s, v10.4s, v5.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2448(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -34843,7 +35492,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cd10 // fmla v16.4s, v8.4s, v6.4s
 	WORD $0x4e25cdaa // fmla v10.4s, v13.4s, v5.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -34851,7 +35500,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e26ce0f // fmla v15.4s, v16.4s, v6.4s
 	WORD $0x4e25cd48 // fmla v8.4s, v10.4s, v5.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2096(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -34888,12 +35537,12 @@ underloop:
 	WORD $0x4ea3d588 // fsub v8.4s, v12.4s, v3.4s
 	WORD $0x4e2eccc4 // fmla v4.4s, v6.4s, v14.4s
 	WORD $0x4e2ccca8 // fmla v8.4s, v5.4s, v12.4s
-	FMOVQ 2256(R0), F5
+	FMOVQ 2480(R0), F5
 	WORD $0x4e25d486 // fadd v6.4s, v4.4s, v5.4s
 	WORD $0x4e25d505 // fadd v5.4s, v8.4s, v5.4s
 	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
-	FMOVQ 2240(R0), F9
+	FMOVQ 2096(R0), F9
 	WORD $0x6e29dc8a // fmul v10.4s, v4.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea4e464 // fcmgt v4.4s, v3.4s, v4.4s
@@ -34925,10 +35574,10 @@ underloop:
 	VMOV V31.B16, V3.B16
 	MOVD R4, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F4
+	FMOVQ 2304(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6ea3e484 // fcmgt v4.4s, v4.4s, v3.4s
-	FMOVQ 2080(R0), F6
+	FMOVQ 2320(R0), F6
 	WORD $0x6ea6e447 // fcmgt v7.4s, v2.4s, v6.4s
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
 	WORD $0x6ea6e462 // fcmgt v2.4s, v3.4s, v6.4s
@@ -34936,10 +35585,10 @@ underloop:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231ce6 // eor v6.16b, v7.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2064(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6ebee467 // fcmgt v7.4s, v3.4s, v30.4s
 	WORD $0x6ebfe463 // fcmgt v3.4s, v3.4s, v31.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2320(R0), F8
 	WORD $0x6ea8e7c9 // fcmgt v9.4s, v30.4s, v8.4s
 	WORD $0x6e7e1d09 // bsl v9.16b, v8.16b, v30.16b
 	WORD $0x6ea8e7ea // fcmgt v10.4s, v31.4s, v8.4s
@@ -34947,9 +35596,9 @@ underloop:
 	FMOVQ 80(R0), F8
 	WORD $0x6e281d29 // eor v9.16b, v9.16b, v8.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
-	FMOVQ 2112(R0), F10
-	FMOVQ 2112(R0), F11
-	FMOVQ 2128(R0), F12
+	FMOVQ 2352(R0), F10
+	FMOVQ 2352(R0), F11
+	FMOVQ 2368(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccccd // fmla v13.4s, v6.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -34957,16 +35606,16 @@ underloop:
 	WORD $0x4eaad56a // fsub v10.4s, v11.4s, v10.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 2144(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 2160(R0), F14
+	FMOVQ 2400(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 2176(R0), F10
-	FMOVQ 2112(R0), F12
-	FMOVQ 2112(R0), F14
-	FMOVQ 2128(R0), F15
+	FMOVQ 2416(R0), F10
+	FMOVQ 2352(R0), F12
+	FMOVQ 2352(R0), F14
+	FMOVQ 2368(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd30 // fmla v16.4s, v9.4s, v15.4s
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
@@ -34974,14 +35623,14 @@ underloop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 2144(R0), F17
+	FMOVQ 2384(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 2160(R0), F17
+	FMOVQ 2400(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 2176(R0), F12
-	FMOVQ 2192(R0), F15
+	FMOVQ 2416(R0), F12
+	FMOVQ 2432(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e26cd51 // fmla v17.4s, v10.4s, v6.4s
 	VMOV V15.B16, V18.B16
@@ -34989,7 +35638,7 @@ underloop:
 	VMOV V15.B16, V10.B16
 	WORD $0x4e29cd8a // fmla v10.4s, v12.4s, v9.4s
 	WORD $0x4e28cd8f // fmla v15.4s, v12.4s, v8.4s
-	FMOVQ 2208(R0), F12
+	FMOVQ 2448(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e26ce33 // fmla v19.4s, v17.4s, v6.4s
 	VMOV V12.B16, V17.B16
@@ -34997,7 +35646,7 @@ underloop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e29cd52 // fmla v18.4s, v10.4s, v9.4s
 	WORD $0x4e28cdec // fmla v12.4s, v15.4s, v8.4s
-	FMOVQ 2224(R0), F10
+	FMOVQ 2464(R0), F10
 	VMOV V10.B16, V15.B16
 	WORD $0x4e26ce6f // fmla v15.4s, v19.4s, v6.4s
 	VMOV V10.B16, V19.B16
@@ -35005,7 +35654,7 @@ underloop:
 	VMOV V10.B16, V17.B16
 	WORD $0x4e29ce51 // fmla v17.4s, v18.4s, v9.4s
 	WORD $0x4e28cd8a // fmla v10.4s, v12.4s, v8.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2096(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e26cdf2 // fmla v18.4s, v15.4s, v6.4s
 	VMOV V12.B16, V15.B16
@@ -35079,16 +35728,16 @@ underloop:
 	WORD $0x4e601fe2 // bic v2.16b, v31.16b, v0.16b
 	WORD $0x4e3e1c04 // and v4.16b, v0.16b, v30.16b
 	WORD $0x4e3f1c00 // and v0.16b, v0.16b, v31.16b
-	FMOVQ 2096(R0), F5
+	FMOVQ 2336(R0), F5
 	WORD $0x6ea5e427 // fcmgt v7.4s, v1.4s, v5.4s
 	WORD $0x6e611ca7 // bsl v7.16b, v5.16b, v1.16b
 	WORD $0x6ea5e441 // fcmgt v1.4s, v2.4s, v5.4s
 	WORD $0x6e621ca1 // bsl v1.16b, v5.16b, v2.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e21d421 // fadd v1.4s, v1.4s, v1.4s
-	FMOVQ 2112(R0), F5
-	FMOVQ 2112(R0), F7
-	FMOVQ 2128(R0), F8
+	FMOVQ 2352(R0), F5
+	FMOVQ 2352(R0), F7
+	FMOVQ 2368(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cc27 // fmla v7.4s, v1.4s, v8.4s
@@ -35096,26 +35745,26 @@ underloop:
 	WORD $0x4ea5d4e5 // fsub v5.4s, v7.4s, v5.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2144(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 2160(R0), F10
+	FMOVQ 2400(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 2176(R0), F5
-	FMOVQ 2192(R0), F8
+	FMOVQ 2416(R0), F5
+	FMOVQ 2432(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccaa // fmla v10.4s, v5.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 2208(R0), F5
+	FMOVQ 2448(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 2240(R0), F5
+	FMOVQ 2096(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
@@ -35128,12 +35777,12 @@ underloop:
 	WORD $0x4ea5d4ea // fsub v10.4s, v7.4s, v5.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27cc2a // fmla v10.4s, v1.4s, v7.4s
-	FMOVQ 2256(R0), F1
+	FMOVQ 2480(R0), F1
 	WORD $0x4e21d502 // fadd v2.4s, v8.4s, v1.4s
 	WORD $0x4e21d541 // fadd v1.4s, v10.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e21fd41 // fdiv v1.4s, v10.4s, v1.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2096(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4a8 // fcmgt v8.4s, v5.4s, v8.4s
@@ -35175,7 +35824,7 @@ TEXT ·lstmBackwardVec256(SB), $0-192
 	MOVD dh_base+144(FP), R25
 	MOVD dc_base+168(FP), R7
 	FMOVQ 1744(R0), F0
-	FMOVQ 2272(R0), F1
+	FMOVQ 2496(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD c_len+104(FP), R8
 
@@ -35467,10 +36116,10 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R2), (F2, F3)
-	FMOVQ 2064(R0), F4
+	FMOVQ 2304(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 2080(R0), F6
+	FMOVQ 2320(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
@@ -35478,10 +36127,10 @@ loop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2064(R0), F1
+	FMOVQ 2304(R0), F1
 	WORD $0x6ea2e427 // fcmgt v7.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2320(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
@@ -35489,9 +36138,9 @@ loop:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2112(R0), F3
-	FMOVQ 2112(R0), F9
-	FMOVQ 2128(R0), F10
+	FMOVQ 2352(R0), F3
+	FMOVQ 2352(R0), F9
+	FMOVQ 2368(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -35499,16 +36148,16 @@ loop:
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 2144(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 2160(R0), F12
+	FMOVQ 2400(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 2176(R0), F3
-	FMOVQ 2112(R0), F10
-	FMOVQ 2112(R0), F12
-	FMOVQ 2128(R0), F13
+	FMOVQ 2416(R0), F3
+	FMOVQ 2352(R0), F10
+	FMOVQ 2352(R0), F12
+	FMOVQ 2368(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcd0e // fmla v14.4s, v8.4s, v13.4s
 	WORD $0x4e2dcc4c // fmla v12.4s, v2.4s, v13.4s
@@ -35516,14 +36165,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2144(R0), F15
+	FMOVQ 2384(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 2160(R0), F15
+	FMOVQ 2400(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 2176(R0), F10
-	FMOVQ 2192(R0), F13
+	FMOVQ 2416(R0), F10
+	FMOVQ 2432(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cc6f // fmla v15.4s, v3.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -35531,7 +36180,7 @@ loop:
 	VMOV V13.B16, V3.B16
 	WORD $0x4e28cd43 // fmla v3.4s, v10.4s, v8.4s
 	WORD $0x4e22cd4d // fmla v13.4s, v10.4s, v2.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2448(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -35539,7 +36188,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e28cc70 // fmla v16.4s, v3.4s, v8.4s
 	WORD $0x4e22cdaa // fmla v10.4s, v13.4s, v2.4s
-	FMOVQ 2224(R0), F3
+	FMOVQ 2464(R0), F3
 	VMOV V3.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V3.B16, V17.B16
@@ -35547,7 +36196,7 @@ loop:
 	VMOV V3.B16, V15.B16
 	WORD $0x4e28ce0f // fmla v15.4s, v16.4s, v8.4s
 	WORD $0x4e22cd43 // fmla v3.4s, v10.4s, v2.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2096(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -35608,16 +36257,16 @@ loop:
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 2096(R0), F4
+	FMOVQ 2336(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2112(R0), F6
-	FMOVQ 2112(R0), F7
-	FMOVQ 2128(R0), F8
+	FMOVQ 2352(R0), F6
+	FMOVQ 2352(R0), F7
+	FMOVQ 2368(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -35625,26 +36274,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2144(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2160(R0), F10
+	FMOVQ 2400(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2176(R0), F6
-	FMOVQ 2192(R0), F8
+	FMOVQ 2416(R0), F6
+	FMOVQ 2432(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2448(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2240(R0), F6
+	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -35657,12 +36306,12 @@ loop:
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 2256(R0), F4
+	FMOVQ 2480(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2096(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -35719,10 +36368,10 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2080(R0), F4
+	FMOVQ 2320(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -35730,10 +36379,10 @@ underloop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2064(R0), F1
+	FMOVQ 2304(R0), F1
 	WORD $0x6ebee425 // fcmgt v5.4s, v1.4s, v30.4s
 	WORD $0x6ebfe421 // fcmgt v1.4s, v1.4s, v31.4s
-	FMOVQ 2080(R0), F6
+	FMOVQ 2320(R0), F6
 	WORD $0x6ea6e7c7 // fcmgt v7.4s, v30.4s, v6.4s
 	WORD $0x6e7e1cc7 // bsl v7.16b, v6.16b, v30.16b
 	WORD $0x6ea6e7e8 // fcmgt v8.4s, v31.4s, v6.4s
@@ -35741,9 +36390,9 @@ underloop:
 	FMOVQ 80(R0), F6
 	WORD $0x6e261ce7 // eor v7.16b, v7.16b, v6.16b
 	WORD $0x6e261d06 // eor v6.16b, v8.16b, v6.16b
-	FMOVQ 2112(R0), F8
-	FMOVQ 2112(R0), F9
-	FMOVQ 2128(R0), F10
+	FMOVQ 2352(R0), F8
+	FMOVQ 2352(R0), F9
+	FMOVQ 2368(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -35751,16 +36400,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 2144(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2160(R0), F12
+	FMOVQ 2400(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 2176(R0), F8
-	FMOVQ 2112(R0), F10
-	FMOVQ 2112(R0), F12
-	FMOVQ 2128(R0), F13
+	FMOVQ 2416(R0), F8
+	FMOVQ 2352(R0), F10
+	FMOVQ 2352(R0), F12
+	FMOVQ 2368(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccee // fmla v14.4s, v7.4s, v13.4s
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
@@ -35768,14 +36417,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 2144(R0), F15
+	FMOVQ 2384(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 2160(R0), F15
+	FMOVQ 2400(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 2176(R0), F10
-	FMOVQ 2192(R0), F13
+	FMOVQ 2416(R0), F10
+	FMOVQ 2432(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -35783,7 +36432,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x4e26cd4d // fmla v13.4s, v10.4s, v6.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2448(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -35791,7 +36440,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e27cd10 // fmla v16.4s, v8.4s, v7.4s
 	WORD $0x4e26cdaa // fmla v10.4s, v13.4s, v6.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -35799,7 +36448,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e27ce0f // fmla v15.4s, v16.4s, v7.4s
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2096(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -35868,16 +36517,16 @@ underloop:
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e231c83 // and v3.16b, v4.16b, v3.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 2096(R0), F4
+	FMOVQ 2336(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 2112(R0), F6
-	FMOVQ 2112(R0), F7
-	FMOVQ 2128(R0), F8
+	FMOVQ 2352(R0), F6
+	FMOVQ 2352(R0), F7
+	FMOVQ 2368(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -35885,26 +36534,26 @@ underloop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 2144(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2160(R0), F10
+	FMOVQ 2400(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 2176(R0), F6
-	FMOVQ 2192(R0), F8
+	FMOVQ 2416(R0), F6
+	FMOVQ 2432(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2208(R0), F6
+	FMOVQ 2448(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2224(R0), F8
+	FMOVQ 2464(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2240(R0), F6
+	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -35917,12 +36566,12 @@ underloop:
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 2256(R0), F4
+	FMOVQ 2480(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2096(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -35971,7 +36620,7 @@ TEXT ·gruBackwardVec256(SB), $0-144
 	MOVD h_base+96(FP), R5
 	MOVD dh_base+120(FP), R6
 	FMOVQ 1744(R0), F0
-	FMOVQ 2272(R0), F1
+	FMOVQ 2496(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD h_len+104(FP), R7
 
@@ -44365,53 +45014,53 @@ loop:
 	FMOVQ 896(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 2288(R0), F4
+	FMOVQ 2512(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 2304(R0), F2
+	FMOVQ 2528(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
 	FMOVQ 1744(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 2320(R0), F7
-	FMOVQ 2336(R0), F8
+	FMOVQ 2544(R0), F7
+	FMOVQ 2560(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 2352(R0), F8
-	FMOVQ 2368(R0), F10
+	FMOVQ 2576(R0), F8
+	FMOVQ 2592(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2384(R0), F8
+	FMOVQ 2608(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2400(R0), F10
+	FMOVQ 2624(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2416(R0), F8
+	FMOVQ 2640(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2432(R0), F10
+	FMOVQ 2656(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2448(R0), F8
+	FMOVQ 2672(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2464(R0), F10
+	FMOVQ 2688(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2480(R0), F8
+	FMOVQ 2704(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -44419,12 +45068,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2496(R0), F9
+	FMOVQ 2720(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2512(R0), F9
-	FMOVQ 2528(R0), F10
-	FMOVQ 2544(R0), F11
+	FMOVQ 2736(R0), F9
+	FMOVQ 2048(R0), F10
+	FMOVQ 2752(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -44435,19 +45084,19 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2560(R0), F10
+	FMOVQ 2768(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2576(R0), F11
+	FMOVQ 2784(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2592(R0), F10
+	FMOVQ 2800(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2608(R0), F11
+	FMOVQ 2816(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
@@ -44455,7 +45104,7 @@ loop:
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2624(R0), F7
+	FMOVQ 2832(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
@@ -44494,53 +45143,53 @@ underloop:
 	FMOVQ 896(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 2288(R0), F2
+	FMOVQ 2512(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 2304(R0), F0
+	FMOVQ 2528(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
 	FMOVQ 1744(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 2320(R0), F5
-	FMOVQ 2336(R0), F6
+	FMOVQ 2544(R0), F5
+	FMOVQ 2560(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 2352(R0), F6
-	FMOVQ 2368(R0), F8
+	FMOVQ 2576(R0), F6
+	FMOVQ 2592(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2384(R0), F6
+	FMOVQ 2608(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2400(R0), F8
+	FMOVQ 2624(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2416(R0), F6
+	FMOVQ 2640(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2432(R0), F8
+	FMOVQ 2656(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2448(R0), F6
+	FMOVQ 2672(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2464(R0), F8
+	FMOVQ 2688(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2480(R0), F6
+	FMOVQ 2704(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -44548,12 +45197,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2496(R0), F7
+	FMOVQ 2720(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2512(R0), F7
-	FMOVQ 2528(R0), F8
-	FMOVQ 2544(R0), F9
+	FMOVQ 2736(R0), F7
+	FMOVQ 2048(R0), F8
+	FMOVQ 2752(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -44564,19 +45213,19 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2560(R0), F8
+	FMOVQ 2768(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2576(R0), F9
+	FMOVQ 2784(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2592(R0), F8
+	FMOVQ 2800(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2608(R0), F9
+	FMOVQ 2816(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
@@ -44584,7 +45233,7 @@ underloop:
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2624(R0), F5
+	FMOVQ 2832(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
@@ -44624,53 +45273,53 @@ loop:
 	FMOVQ 896(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 2288(R0), F4
+	FMOVQ 2512(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 2304(R0), F2
+	FMOVQ 2528(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
 	FMOVQ 1744(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 2320(R0), F7
-	FMOVQ 2336(R0), F8
+	FMOVQ 2544(R0), F7
+	FMOVQ 2560(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 2352(R0), F8
-	FMOVQ 2368(R0), F10
+	FMOVQ 2576(R0), F8
+	FMOVQ 2592(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2384(R0), F8
+	FMOVQ 2608(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2400(R0), F10
+	FMOVQ 2624(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2416(R0), F8
+	FMOVQ 2640(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2432(R0), F10
+	FMOVQ 2656(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2448(R0), F8
+	FMOVQ 2672(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2464(R0), F10
+	FMOVQ 2688(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2480(R0), F8
+	FMOVQ 2704(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -44678,12 +45327,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2496(R0), F9
+	FMOVQ 2720(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2512(R0), F9
-	FMOVQ 2528(R0), F10
-	FMOVQ 2544(R0), F11
+	FMOVQ 2736(R0), F9
+	FMOVQ 2048(R0), F10
+	FMOVQ 2752(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -44694,19 +45343,19 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2560(R0), F10
+	FMOVQ 2768(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2576(R0), F11
+	FMOVQ 2784(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2592(R0), F10
+	FMOVQ 2800(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2608(R0), F11
+	FMOVQ 2816(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
@@ -44714,14 +45363,14 @@ loop:
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2624(R0), F7
+	FMOVQ 2832(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x6e28dda8 // fmul v8.4s, v13.4s, v8.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
-	FMOVQ 2640(R0), F9
+	FMOVQ 2848(R0), F9
 	WORD $0x4ea9cca4 // fmls v4.4s, v5.4s, v9.4s
 	WORD $0x4ea9cc62 // fmls v2.4s, v3.4s, v9.4s
 	WORD $0x6e24dd03 // fmul v3.4s, v8.4s, v4.4s
@@ -44761,53 +45410,53 @@ underloop:
 	FMOVQ 896(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 2288(R0), F2
+	FMOVQ 2512(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 2304(R0), F0
+	FMOVQ 2528(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
 	FMOVQ 1744(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 2320(R0), F5
-	FMOVQ 2336(R0), F6
+	FMOVQ 2544(R0), F5
+	FMOVQ 2560(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 2352(R0), F6
-	FMOVQ 2368(R0), F8
+	FMOVQ 2576(R0), F6
+	FMOVQ 2592(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2384(R0), F6
+	FMOVQ 2608(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2400(R0), F8
+	FMOVQ 2624(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2416(R0), F6
+	FMOVQ 2640(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2432(R0), F8
+	FMOVQ 2656(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2448(R0), F6
+	FMOVQ 2672(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2464(R0), F8
+	FMOVQ 2688(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2480(R0), F6
+	FMOVQ 2704(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -44815,12 +45464,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2496(R0), F7
+	FMOVQ 2720(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2512(R0), F7
-	FMOVQ 2528(R0), F8
-	FMOVQ 2544(R0), F9
+	FMOVQ 2736(R0), F7
+	FMOVQ 2048(R0), F8
+	FMOVQ 2752(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -44831,19 +45480,19 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2560(R0), F8
+	FMOVQ 2768(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2576(R0), F9
+	FMOVQ 2784(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2592(R0), F8
+	FMOVQ 2800(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2608(R0), F9
+	FMOVQ 2816(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
@@ -44851,14 +45500,14 @@ underloop:
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2624(R0), F5
+	FMOVQ 2832(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
 	WORD $0x6e26dd66 // fmul v6.4s, v11.4s, v6.4s
 	WORD $0x6e25dd05 // fmul v5.4s, v8.4s, v5.4s
-	FMOVQ 2640(R0), F7
+	FMOVQ 2848(R0), F7
 	WORD $0x4ea7cc62 // fmls v2.4s, v3.4s, v7.4s
 	WORD $0x4ea7cc20 // fmls v0.4s, v1.4s, v7.4s
 	WORD $0x6e22dcc1 // fmul v1.4s, v6.4s, v2.4s
@@ -44897,10 +45546,10 @@ several:
 	FLDPQ 0(R25), (F0, F1)
 	FLDPQ 32(R25), (F2, F3)
 	FLDPQ 64(R25), (F4, F5)
-	FMOVQ 2064(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2320(R0), F8
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
@@ -44908,10 +45557,10 @@ several:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2064(R0), F1
+	FMOVQ 2304(R0), F1
 	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2320(R0), F10
 	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
 	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
 	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
@@ -44919,10 +45568,10 @@ several:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2064(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 2080(R0), F12
+	FMOVQ 2320(R0), F12
 	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
 	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
 	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
@@ -44930,9 +45579,9 @@ several:
 	FMOVQ 80(R0), F5
 	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 2112(R0), F5
-	FMOVQ 2112(R0), F13
-	FMOVQ 2128(R0), F14
+	FMOVQ 2352(R0), F5
+	FMOVQ 2352(R0), F13
+	FMOVQ 2368(R0), F14
 	VMOV V13.B16, V15.B16
 	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
 	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
@@ -44940,16 +45589,16 @@ several:
 	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
-	FMOVQ 2144(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2160(R0), F16
+	FMOVQ 2400(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2176(R0), F5
-	FMOVQ 2112(R0), F14
-	FMOVQ 2112(R0), F16
-	FMOVQ 2128(R0), F17
+	FMOVQ 2416(R0), F5
+	FMOVQ 2352(R0), F14
+	FMOVQ 2352(R0), F16
+	FMOVQ 2368(R0), F17
 	VMOV V16.B16, V18.B16
 	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
 	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
@@ -44957,16 +45606,16 @@ several:
 	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
 	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
-	FMOVQ 2144(R0), F19
+	FMOVQ 2384(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2160(R0), F19
+	FMOVQ 2400(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2176(R0), F14
-	FMOVQ 2112(R0), F17
-	FMOVQ 2112(R0), F19
-	FMOVQ 2128(R0), F20
+	FMOVQ 2416(R0), F14
+	FMOVQ 2352(R0), F17
+	FMOVQ 2352(R0), F19
+	FMOVQ 2368(R0), F20
 	VMOV V19.B16, V21.B16
 	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
 	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
@@ -44974,14 +45623,14 @@ several:
 	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
 	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
 	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
-	FMOVQ 2144(R0), F22
+	FMOVQ 2384(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2160(R0), F22
+	FMOVQ 2400(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2176(R0), F17
-	FMOVQ 2192(R0), F20
+	FMOVQ 2416(R0), F17
+	FMOVQ 2432(R0), F20
 	VMOV V20.B16, V22.B16
 	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
 	VMOV V20.B16, V23.B16
@@ -44993,7 +45642,7 @@ several:
 	VMOV V20.B16, V14.B16
 	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
 	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
-	FMOVQ 2208(R0), F17
+	FMOVQ 2448(R0), F17
 	VMOV V17.B16, V25.B16
 	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
 	VMOV V17.B16, V22.B16
@@ -45005,7 +45654,7 @@ several:
 	VMOV V17.B16, V24.B16
 	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
 	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
-	FMOVQ 2224(R0), F14
+	FMOVQ 2464(R0), F14
 	VMOV V14.B16, V20.B16
 	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
 	VMOV V14.B16, V25.B16
@@ -45017,7 +45666,7 @@ several:
 	VMOV V14.B16, V5.B16
 	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
 	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
-	FMOVQ 2240(R0), F17
+	FMOVQ 2096(R0), F17
 	VMOV V17.B16, V24.B16
 	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
 	VMOV V17.B16, V20.B16
@@ -45075,7 +45724,7 @@ several:
 	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
 	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
 	FLDPQ 0(R25), (F6, F7)
-	FMOVQ 2064(R0), F8
+	FMOVQ 2304(R0), F8
 	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
 	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
 	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
@@ -45089,7 +45738,7 @@ several:
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
 	FSTPQ (F0, F5), 0(R1)
 	FLDPQ 32(R25), (F0, F5)
-	FMOVQ 2064(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
@@ -45103,7 +45752,7 @@ several:
 	WORD $0x6ee61c20 // bif v0.16b, v1.16b, v6.16b
 	FSTPQ (F2, F0), 32(R1)
 	FLDPQ 64(R25), (F0, F1)
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
 	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
 	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
@@ -45127,10 +45776,10 @@ loop:
 	CMP $8, R2
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2080(R0), F4
+	FMOVQ 2320(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -45138,9 +45787,9 @@ loop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2112(R0), F1
-	FMOVQ 2112(R0), F5
-	FMOVQ 2128(R0), F6
+	FMOVQ 2352(R0), F1
+	FMOVQ 2352(R0), F5
+	FMOVQ 2368(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
@@ -45148,26 +45797,26 @@ loop:
 	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2144(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2160(R0), F8
+	FMOVQ 2400(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2176(R0), F1
-	FMOVQ 2192(R0), F6
+	FMOVQ 2416(R0), F1
+	FMOVQ 2432(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2208(R0), F1
+	FMOVQ 2448(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
-	FMOVQ 2224(R0), F6
+	FMOVQ 2464(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2240(R0), F1
+	FMOVQ 2096(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
@@ -45187,7 +45836,7 @@ loop:
 	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	FLDPQ 0(R25), (F2, F3)
-	FMOVQ 2064(R0), F4
+	FMOVQ 2304(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
@@ -45215,10 +45864,10 @@ underloop:
 	FMOVS F0, R2
 	NEGW R2, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F0
+	FMOVQ 2304(R0), F0
 	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
 	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
-	FMOVQ 2080(R0), F2
+	FMOVQ 2320(R0), F2
 	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
@@ -45226,9 +45875,9 @@ underloop:
 	FMOVQ 80(R0), F2
 	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
 	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
-	FMOVQ 2112(R0), F4
-	FMOVQ 2112(R0), F5
-	FMOVQ 2128(R0), F6
+	FMOVQ 2352(R0), F4
+	FMOVQ 2352(R0), F5
+	FMOVQ 2368(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
 	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
@@ -45236,26 +45885,26 @@ underloop:
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2144(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2160(R0), F8
+	FMOVQ 2400(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2176(R0), F4
-	FMOVQ 2192(R0), F6
+	FMOVQ 2416(R0), F4
+	FMOVQ 2432(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2208(R0), F4
+	FMOVQ 2448(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
-	FMOVQ 2224(R0), F6
+	FMOVQ 2464(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2240(R0), F4
+	FMOVQ 2096(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
@@ -45275,7 +45924,7 @@ underloop:
 	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
 	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
@@ -45306,10 +45955,10 @@ several:
 	FLDPQ 0(R25), (F0, F1)
 	FLDPQ 32(R25), (F2, F3)
 	FLDPQ 64(R25), (F4, F5)
-	FMOVQ 2064(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2320(R0), F8
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
@@ -45317,10 +45966,10 @@ several:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2064(R0), F1
+	FMOVQ 2304(R0), F1
 	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2320(R0), F10
 	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
 	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
 	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
@@ -45328,10 +45977,10 @@ several:
 	FMOVQ 80(R0), F3
 	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 2064(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 2080(R0), F12
+	FMOVQ 2320(R0), F12
 	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
 	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
 	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
@@ -45339,9 +45988,9 @@ several:
 	FMOVQ 80(R0), F5
 	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 2112(R0), F5
-	FMOVQ 2112(R0), F13
-	FMOVQ 2128(R0), F14
+	FMOVQ 2352(R0), F5
+	FMOVQ 2352(R0), F13
+	FMOVQ 2368(R0), F14
 	VMOV V13.B16, V15.B16
 	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
 	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
@@ -45349,16 +45998,16 @@ several:
 	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
-	FMOVQ 2144(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2160(R0), F16
+	FMOVQ 2400(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 2176(R0), F5
-	FMOVQ 2112(R0), F14
-	FMOVQ 2112(R0), F16
-	FMOVQ 2128(R0), F17
+	FMOVQ 2416(R0), F5
+	FMOVQ 2352(R0), F14
+	FMOVQ 2352(R0), F16
+	FMOVQ 2368(R0), F17
 	VMOV V16.B16, V18.B16
 	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
 	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
@@ -45366,16 +46015,16 @@ several:
 	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
 	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
-	FMOVQ 2144(R0), F19
+	FMOVQ 2384(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2160(R0), F19
+	FMOVQ 2400(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 2176(R0), F14
-	FMOVQ 2112(R0), F17
-	FMOVQ 2112(R0), F19
-	FMOVQ 2128(R0), F20
+	FMOVQ 2416(R0), F14
+	FMOVQ 2352(R0), F17
+	FMOVQ 2352(R0), F19
+	FMOVQ 2368(R0), F20
 	VMOV V19.B16, V21.B16
 	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
 	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
@@ -45383,14 +46032,14 @@ several:
 	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
 	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
 	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
-	FMOVQ 2144(R0), F22
+	FMOVQ 2384(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2160(R0), F22
+	FMOVQ 2400(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 2176(R0), F17
-	FMOVQ 2192(R0), F20
+	FMOVQ 2416(R0), F17
+	FMOVQ 2432(R0), F20
 	VMOV V20.B16, V22.B16
 	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
 	VMOV V20.B16, V23.B16
@@ -45402,7 +46051,7 @@ several:
 	VMOV V20.B16, V14.B16
 	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
 	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
-	FMOVQ 2208(R0), F17
+	FMOVQ 2448(R0), F17
 	VMOV V17.B16, V25.B16
 	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
 	VMOV V17.B16, V22.B16
@@ -45414,7 +46063,7 @@ several:
 	VMOV V17.B16, V24.B16
 	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
 	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
-	FMOVQ 2224(R0), F14
+	FMOVQ 2464(R0), F14
 	VMOV V14.B16, V20.B16
 	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
 	VMOV V14.B16, V25.B16
@@ -45426,7 +46075,7 @@ several:
 	VMOV V14.B16, V5.B16
 	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
 	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
-	FMOVQ 2240(R0), F17
+	FMOVQ 2096(R0), F17
 	VMOV V17.B16, V24.B16
 	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
 	VMOV V17.B16, V20.B16
@@ -45484,13 +46133,13 @@ several:
 	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
 	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
 	FLDPQ 0(R25), (F6, F7)
-	FMOVQ 2064(R0), F8
+	FMOVQ 2304(R0), F8
 	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
 	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
 	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
 	WORD $0x6e671d06 // bsl v6.16b, v8.16b, v7.16b
 	FMOVQ 1744(R0), F7
-	FMOVQ 2080(R0), F8
+	FMOVQ 2320(R0), F8
 	WORD $0x6ea8e52a // fcmgt v10.4s, v9.4s, v8.4s
 	WORD $0x6e691d0a // bsl v10.16b, v8.16b, v9.16b
 	WORD $0x6ea8e4c9 // fcmgt v9.4s, v6.4s, v8.4s
@@ -45512,13 +46161,13 @@ several:
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
 	FSTPQ (F0, F5), 0(R1)
 	FLDPQ 32(R25), (F0, F5)
-	FMOVQ 2064(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
 	WORD $0x6e651cc0 // bsl v0.16b, v6.16b, v5.16b
 	FMOVQ 1744(R0), F5
-	FMOVQ 2080(R0), F6
+	FMOVQ 2320(R0), F6
 	WORD $0x6ea6e4e8 // fcmgt v8.4s, v7.4s, v6.4s
 	WORD $0x6e671cc8 // bsl v8.16b, v6.16b, v7.16b
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
@@ -45540,13 +46189,13 @@ several:
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 32(R1)
 	FLDPQ 64(R25), (F0, F1)
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
 	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
 	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
 	FMOVQ 1744(R0), F1
-	FMOVQ 2080(R0), F2
+	FMOVQ 2320(R0), F2
 	WORD $0x6ea2e4a6 // fcmgt v6.4s, v5.4s, v2.4s
 	WORD $0x6e651c46 // bsl v6.16b, v2.16b, v5.16b
 	WORD $0x6ea2e405 // fcmgt v5.4s, v0.4s, v2.4s
@@ -45579,10 +46228,10 @@ loop:
 	CMP $8, R3
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 2080(R0), F4
+	FMOVQ 2320(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
@@ -45590,9 +46239,9 @@ loop:
 	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 2112(R0), F1
-	FMOVQ 2112(R0), F5
-	FMOVQ 2128(R0), F6
+	FMOVQ 2352(R0), F1
+	FMOVQ 2352(R0), F5
+	FMOVQ 2368(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
@@ -45600,26 +46249,26 @@ loop:
 	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2144(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2160(R0), F8
+	FMOVQ 2400(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 2176(R0), F1
-	FMOVQ 2192(R0), F6
+	FMOVQ 2416(R0), F1
+	FMOVQ 2432(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2208(R0), F1
+	FMOVQ 2448(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
-	FMOVQ 2224(R0), F6
+	FMOVQ 2464(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 2240(R0), F1
+	FMOVQ 2096(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
@@ -45639,13 +46288,13 @@ loop:
 	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	FLDPQ 0(R25), (F2, F3)
-	FMOVQ 2064(R0), F4
+	FMOVQ 2304(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
 	WORD $0x6e631c82 // bsl v2.16b, v4.16b, v3.16b
 	FMOVQ 1744(R0), F3
-	FMOVQ 2080(R0), F4
+	FMOVQ 2320(R0), F4
 	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
 	WORD $0x6e651c86 // bsl v6.16b, v4.16b, v5.16b
 	WORD $0x6ea4e445 // fcmgt v5.4s, v2.4s, v4.4s
@@ -45682,10 +46331,10 @@ underloop:
 	FMOVS F0, R3
 	NEGW R3, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F0
+	FMOVQ 2304(R0), F0
 	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
 	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
-	FMOVQ 2080(R0), F2
+	FMOVQ 2320(R0), F2
 	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
@@ -45693,9 +46342,9 @@ underloop:
 	FMOVQ 80(R0), F2
 	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
 	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
-	FMOVQ 2112(R0), F4
-	FMOVQ 2112(R0), F5
-	FMOVQ 2128(R0), F6
+	FMOVQ 2352(R0), F4
+	FMOVQ 2352(R0), F5
+	FMOVQ 2368(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
 	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
@@ -45703,26 +46352,26 @@ underloop:
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 2144(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2160(R0), F8
+	FMOVQ 2400(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 2176(R0), F4
-	FMOVQ 2192(R0), F6
+	FMOVQ 2416(R0), F4
+	FMOVQ 2432(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2208(R0), F4
+	FMOVQ 2448(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
-	FMOVQ 2224(R0), F6
+	FMOVQ 2464(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 2240(R0), F4
+	FMOVQ 2096(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
@@ -45742,13 +46391,13 @@ underloop:
 	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
 	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 2064(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
 	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
 	FMOVQ 1744(R0), F2
-	FMOVQ 2080(R0), F5
+	FMOVQ 2320(R0), F5
 	WORD $0x6ea5e466 // fcmgt v6.4s, v3.4s, v5.4s
 	WORD $0x6e631ca6 // bsl v6.16b, v5.16b, v3.16b
 	WORD $0x6ea5e483 // fcmgt v3.4s, v4.4s, v5.4s
@@ -45881,10 +46530,10 @@ TEXT ·softmaxRowsVec256(SB), $0-92
 	LSL $2, R3, R3
 	FMOVS scale+88(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2512(R0), F1
-	FMOVQ 2528(R0), F2
+	FMOVQ 2736(R0), F1
+	FMOVQ 2048(R0), F2
 	MOVD stats_base+24(FP), R4
-	FMOVQ 2656(R0), F3
+	FMOVQ 2864(R0), F3
 
 row:
 	VMOV V3.B16, V4.B16
@@ -45992,14 +46641,14 @@ power:
 	WORD $0x4ea4d58c // fsub v12.4s, v12.4s, v4.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2544(R0), F13
+	FMOVQ 2752(R0), F13
 	WORD $0x6ea8e42e // fcmgt v14.4s, v1.4s, v8.4s
 	WORD $0x6e681c2e // bsl v14.16b, v1.16b, v8.16b
 	WORD $0x6eaae428 // fcmgt v8.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c28 // bsl v8.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d50f // fadd v15.4s, v8.4s, v2.4s
-	FMOVQ 2544(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -46014,7 +46663,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2560(R0), F19
+	FMOVQ 2768(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -46022,7 +46671,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2576(R0), F16
+	FMOVQ 2784(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -46030,7 +46679,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2592(R0), F13
+	FMOVQ 2800(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -46038,7 +46687,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2608(R0), F16
+	FMOVQ 2816(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -46054,14 +46703,14 @@ power:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e31cec8 // fmla v8.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2624(R0), F11
+	FMOVQ 2832(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2624(R0), F14
+	FMOVQ 2832(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -46101,14 +46750,14 @@ powerrest:
 	WORD $0x4ea4d604 // fsub v4.4s, v16.4s, v4.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	FMOVQ 2544(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2544(R0), F19
+	FMOVQ 2752(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea4e42f // fcmgt v15.4s, v1.4s, v4.4s
@@ -46123,7 +46772,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2560(R0), F22
+	FMOVQ 2768(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -46131,7 +46780,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2576(R0), F19
+	FMOVQ 2784(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -46139,7 +46788,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2592(R0), F16
+	FMOVQ 2800(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -46147,7 +46796,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2608(R0), F19
+	FMOVQ 2816(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -46163,14 +46812,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2624(R0), F15
+	FMOVQ 2832(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2624(R0), F17
+	FMOVQ 2832(R0), F17
 	WORD $0x4eb18484 // add v4.4s, v4.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375484 // shl v4.4s, v4.4s, #23
@@ -46212,7 +46861,7 @@ clearend:
 	FMOVQ 944(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 2672(R0), F5
+	FMOVQ 2880(R0), F5
 	WORD $0x6e24fca7 // fdiv v7.4s, v5.4s, v4.4s
 	VMOV V7.S[0], V5.S[0]
 	WORD $0x4e26e486 // fcmeq v6.4s, v4.4s, v6.4s
@@ -46241,8 +46890,8 @@ TEXT ·softmaxRowsGradVec256(SB), $0-120
 	LSL $2, R4, R4
 	FMOVS scale+112(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2512(R0), F1
-	FMOVQ 2528(R0), F2
+	FMOVQ 2736(R0), F1
+	FMOVQ 2048(R0), F2
 	MOVD stats_base+48(FP), R5
 
 row:
@@ -46271,14 +46920,14 @@ power:
 	WORD $0x4ea3d58c // fsub v12.4s, v12.4s, v3.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2544(R0), F13
+	FMOVQ 2752(R0), F13
 	WORD $0x6ea9e42e // fcmgt v14.4s, v1.4s, v9.4s
 	WORD $0x6e691c2e // bsl v14.16b, v1.16b, v9.16b
 	WORD $0x6eaae429 // fcmgt v9.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c29 // bsl v9.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d52f // fadd v15.4s, v9.4s, v2.4s
-	FMOVQ 2544(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -46293,7 +46942,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2560(R0), F19
+	FMOVQ 2768(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -46301,7 +46950,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2576(R0), F16
+	FMOVQ 2784(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -46309,7 +46958,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2592(R0), F13
+	FMOVQ 2800(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -46317,7 +46966,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2608(R0), F16
+	FMOVQ 2816(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -46333,14 +46982,14 @@ power:
 	VMOV V13.B16, V9.B16
 	WORD $0x4e31cec9 // fmla v9.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2624(R0), F11
+	FMOVQ 2832(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2624(R0), F14
+	FMOVQ 2832(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -46395,14 +47044,14 @@ powerrest:
 	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
-	FMOVQ 2544(R0), F16
+	FMOVQ 2752(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2544(R0), F19
+	FMOVQ 2752(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea3e42f // fcmgt v15.4s, v1.4s, v3.4s
@@ -46417,7 +47066,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2560(R0), F22
+	FMOVQ 2768(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -46425,7 +47074,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2576(R0), F19
+	FMOVQ 2784(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -46433,7 +47082,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2592(R0), F16
+	FMOVQ 2800(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -46441,7 +47090,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2608(R0), F19
+	FMOVQ 2816(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -46457,14 +47106,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2624(R0), F15
+	FMOVQ 2832(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2624(R0), F17
+	FMOVQ 2832(R0), F17
 	WORD $0x4eb18463 // add v3.4s, v3.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375463 // shl v3.4s, v3.4s, #23
@@ -46623,8 +47272,8 @@ TEXT ·dropVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
-	FMOVQ 2688(R0), F0
-	FMOVQ 2704(R0), F1
+	FMOVQ 2896(R0), F0
+	FMOVQ 2912(R0), F1
 	FMOVD first+56(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -46641,12 +47290,12 @@ loop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08485 // add v5.2d, v4.2d, v0.2d
 	WORD $0x4ee18486 // add v6.2d, v4.2d, v1.2d
-	FMOVQ 2720(R0), F7
+	FMOVQ 2928(R0), F7
 	WORD $0x4e8618a5 // uzp1 v5.4s, v5.4s, v6.4s
 	WORD $0x4e8718e6 // uzp1 v6.4s, v7.4s, v7.4s
 	WORD $0x2ea6c0a7 // umull v7.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e841888 // uzp1 v8.4s, v4.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c109 // umull v9.2d, v8.2s, v6.2s
@@ -46663,16 +47312,16 @@ loop:
 	WORD $0x6e231d8c // eor v12.16b, v12.16b, v3.16b
 	WORD $0x6e2b1c8b // eor v11.16b, v4.16b, v11.16b
 	WORD $0x6e2c1c84 // eor v4.16b, v4.16b, v12.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e8a1908 // uzp1 v8.4s, v8.4s, v10.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac10c // umull v12.2d, v8.2s, v10.2s
 	WORD $0x6eaac108 // umull2 v8.2d, v8.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac08b // umull v11.2d, v4.2s, v10.2s
@@ -46689,16 +47338,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2a1ce7 // eor v7.16b, v7.16b, v10.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8a1949 // uzp1 v9.4s, v10.4s, v10.4s
 	WORD $0x2ea9c0ca // umull v10.2d, v6.2s, v9.2s
 	WORD $0x6ea9c0c6 // umull2 v6.2d, v6.4s, v9.4s
-	FMOVQ 2736(R0), F9
+	FMOVQ 2944(R0), F9
 	WORD $0x4e8518e5 // uzp1 v5.4s, v7.4s, v5.4s
 	WORD $0x4e891927 // uzp1 v7.4s, v9.4s, v9.4s
 	WORD $0x2ea7c0a9 // umull v9.2d, v5.2s, v7.2s
@@ -46715,16 +47364,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1d08 // eor v8.16b, v8.16b, v13.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e8418e4 // uzp1 v4.4s, v7.4s, v4.4s
 	WORD $0x4e8c1987 // uzp1 v7.4s, v12.4s, v12.4s
 	WORD $0x2ea7c08c // umull v12.2d, v4.2s, v7.2s
 	WORD $0x6ea7c084 // umull2 v4.2d, v4.4s, v7.4s
-	FMOVQ 2736(R0), F7
+	FMOVQ 2944(R0), F7
 	WORD $0x4e881968 // uzp1 v8.4s, v11.4s, v8.4s
 	WORD $0x4e8718e7 // uzp1 v7.4s, v7.4s, v7.4s
 	WORD $0x2ea7c10b // umull v11.2d, v8.2s, v7.2s
@@ -46741,16 +47390,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -46767,16 +47416,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -46793,16 +47442,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e861906 // uzp1 v6.4s, v8.4s, v6.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0a9 // umull v9.2d, v5.2s, v8.2s
@@ -46819,16 +47468,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1ce7 // eor v7.16b, v7.16b, v13.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e841904 // uzp1 v4.4s, v8.4s, v4.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c08c // umull v12.2d, v4.2s, v8.2s
 	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e871967 // uzp1 v7.4s, v11.4s, v7.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0eb // umull v11.2d, v7.2s, v8.2s
@@ -46845,16 +47494,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -46871,16 +47520,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -46899,15 +47548,15 @@ loop:
 	WORD $0x6e231ca3 // eor v3.16b, v5.16b, v3.16b
 	WORD $0x4f605565 // shl v5.2d, v11.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2784(R0), F9
+	FMOVQ 2992(R0), F9
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
-	FMOVQ 2784(R0), F5
+	FMOVQ 2992(R0), F5
 	WORD $0x6e641c45 // bsl v5.16b, v2.16b, v4.16b
 	WORD $0x4f605582 // shl v2.2d, v12.2d, #32
 	WORD $0x4f6054e4 // shl v4.2d, v7.2d, #32
-	FMOVQ 2784(R0), F7
+	FMOVQ 2992(R0), F7
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
-	FMOVQ 2784(R0), F2
+	FMOVQ 2992(R0), F2
 	WORD $0x6e641c62 // bsl v2.16b, v3.16b, v4.16b
 	WORD $0x4ec73923 // zip1 v3.2d, v9.2d, v7.2d
 	WORD $0x4ec238a4 // zip1 v4.2d, v5.2d, v2.2d
@@ -46951,7 +47600,7 @@ loop:
 	WORD $0x6ee51c83 // bif v3.16b, v4.16b, v5.16b
 	WORD $0x6ee61c82 // bif v2.16b, v4.16b, v6.16b
 	FSTPQ (F3, F2), 32(R1)
-	FMOVQ 2800(R0), F2
+	FMOVQ 3008(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $64, R1, R1
@@ -46986,12 +47635,12 @@ underloop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
 	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
-	FMOVQ 2720(R0), F5
+	FMOVQ 2928(R0), F5
 	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
 	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
 	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
 	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
-	FMOVQ 2736(R0), F1
+	FMOVQ 2944(R0), F1
 	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
 	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
 	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
@@ -47008,16 +47657,16 @@ underloop:
 	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
 	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
 	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2736(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
@@ -47034,16 +47683,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2752(R0), F8
+	FMOVQ 2960(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2768(R0), F8
+	FMOVQ 2976(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2720(R0), F8
+	FMOVQ 2928(R0), F8
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
 	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
 	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
-	FMOVQ 2736(R0), F7
+	FMOVQ 2944(R0), F7
 	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
 	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
 	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
@@ -47060,16 +47709,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
 	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
 	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
 	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
-	FMOVQ 2736(R0), F5
+	FMOVQ 2944(R0), F5
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
 	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
@@ -47086,16 +47735,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2752(R0), F8
+	FMOVQ 2960(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2768(R0), F8
+	FMOVQ 2976(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2720(R0), F8
+	FMOVQ 2928(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -47112,16 +47761,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -47138,16 +47787,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2752(R0), F8
+	FMOVQ 2960(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2768(R0), F8
+	FMOVQ 2976(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2720(R0), F8
+	FMOVQ 2928(R0), F8
 	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
 	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
@@ -47164,16 +47813,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
 	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
@@ -47190,16 +47839,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2752(R0), F8
+	FMOVQ 2960(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2768(R0), F8
+	FMOVQ 2976(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2720(R0), F8
+	FMOVQ 2928(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -47216,16 +47865,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2752(R0), F10
+	FMOVQ 2960(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2768(R0), F10
+	FMOVQ 2976(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2720(R0), F10
+	FMOVQ 2928(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -47244,15 +47893,15 @@ underloop:
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2784(R0), F7
+	FMOVQ 2992(R0), F7
 	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
-	FMOVQ 2784(R0), F3
+	FMOVQ 2992(R0), F3
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
 	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
 	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
-	FMOVQ 2784(R0), F5
+	FMOVQ 2992(R0), F5
 	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
-	FMOVQ 2784(R0), F1
+	FMOVQ 2992(R0), F1
 	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
 	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
 	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
@@ -48078,7 +48727,7 @@ TEXT ·pack64Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2816(R0), F0
+	FMOVQ 3024(R0), F0
 	FMOVQ 0(R0), F1
 	FLDPQ 0(R2), (F2, F3)
 	WORD $0x4e201c44 // and v4.16b, v2.16b, v0.16b
@@ -48312,7 +48961,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2816(R0), F5
+	FMOVQ 3024(R0), F5
 	FLDPQ 0(R2), (F7, F8)
 	WORD $0x4e251ce9 // and v9.16b, v7.16b, v5.16b
 	WORD $0x4e251d0a // and v10.16b, v8.16b, v5.16b
@@ -48695,12 +49344,12 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d21 // orr v1.16b, v9.16b, v1.16b
 	WORD $0x4ea01d40 // orr v0.16b, v10.16b, v0.16b
-	FMOVQ 2832(R0), F2
-	FMOVQ 2832(R0), F3
+	FMOVQ 3040(R0), F2
+	FMOVQ 3040(R0), F3
 	WORD $0x4e0200e2 // tbl v2.16b, {v7.16b}, v2.16b
 	WORD $0x4e030103 // tbl v3.16b, {v8.16b}, v3.16b
-	FMOVQ 2848(R0), F4
-	FMOVQ 2864(R0), F5
+	FMOVQ 3056(R0), F4
+	FMOVQ 3072(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -48721,15 +49370,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2880(R0), F3
-	FMOVQ 2880(R0), F4
+	FMOVQ 3088(R0), F3
+	FMOVQ 3088(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 3104(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -48742,7 +49391,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2912(R0), F6
+	FMOVQ 3120(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -48755,7 +49404,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2928(R0), F6
+	FMOVQ 3136(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -48764,12 +49413,12 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2832(R0), F4
-	FMOVQ 2832(R0), F5
+	FMOVQ 3040(R0), F4
+	FMOVQ 3040(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2848(R0), F4
-	FMOVQ 2864(R0), F5
+	FMOVQ 3056(R0), F4
+	FMOVQ 3072(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -48790,15 +49439,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2880(R0), F0
-	FMOVQ 2880(R0), F4
+	FMOVQ 3088(R0), F0
+	FMOVQ 3088(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 3104(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -48811,7 +49460,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2912(R0), F6
+	FMOVQ 3120(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -48824,7 +49473,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2928(R0), F6
+	FMOVQ 3136(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -48834,7 +49483,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2944, R0, R8
+	ADD $3152, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -49067,7 +49716,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2896(R0), F13
+	FMOVQ 3104(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -49080,7 +49729,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2912(R0), F13
+	FMOVQ 3120(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -49093,7 +49742,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2928(R0), F13
+	FMOVQ 3136(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -49109,7 +49758,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2896(R0), F10
+	FMOVQ 3104(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -49122,7 +49771,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 3120(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -49135,7 +49784,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2928(R0), F10
+	FMOVQ 3136(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -49146,7 +49795,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $3088, R0, R8
+	ADD $3296, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -49793,7 +50442,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2896(R0), F13
+	FMOVQ 3104(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -49806,7 +50455,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2912(R0), F13
+	FMOVQ 3120(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -49819,7 +50468,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2928(R0), F13
+	FMOVQ 3136(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -49835,7 +50484,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2896(R0), F10
+	FMOVQ 3104(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -49848,7 +50497,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 3120(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -49861,7 +50510,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2928(R0), F10
+	FMOVQ 3136(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -49872,7 +50521,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $3088, R0, R8
+	ADD $3296, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -50537,7 +51186,7 @@ TEXT ·pack32Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2816(R0), F0
+	FMOVQ 3024(R0), F0
 	FMOVQ 0(R0), F1
 	FMOVQ 0(R2), F2
 	WORD $0x2f20a443 // uxtl v3.2d, v2.2s
@@ -50835,7 +51484,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2816(R0), F5
+	FMOVQ 3024(R0), F5
 	FMOVQ 0(R2), F7
 	WORD $0x2f20a4e8 // uxtl v8.2d, v7.2s
 	WORD $0x6f20a4e7 // uxtl2 v7.2d, v7.4s
@@ -51282,12 +51931,12 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d41 // orr v1.16b, v10.16b, v1.16b
 	WORD $0x4ea01d20 // orr v0.16b, v9.16b, v0.16b
-	FMOVQ 2832(R0), F2
-	FMOVQ 2832(R0), F3
+	FMOVQ 3040(R0), F2
+	FMOVQ 3040(R0), F3
 	WORD $0x4e020102 // tbl v2.16b, {v8.16b}, v2.16b
 	WORD $0x4e0300e3 // tbl v3.16b, {v7.16b}, v3.16b
-	FMOVQ 2848(R0), F4
-	FMOVQ 2864(R0), F5
+	FMOVQ 3056(R0), F4
+	FMOVQ 3072(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -51308,15 +51957,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2880(R0), F3
-	FMOVQ 2880(R0), F4
+	FMOVQ 3088(R0), F3
+	FMOVQ 3088(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 3104(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -51329,7 +51978,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2912(R0), F6
+	FMOVQ 3120(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -51342,7 +51991,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2928(R0), F6
+	FMOVQ 3136(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -51351,12 +52000,12 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2832(R0), F4
-	FMOVQ 2832(R0), F5
+	FMOVQ 3040(R0), F4
+	FMOVQ 3040(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2848(R0), F4
-	FMOVQ 2864(R0), F5
+	FMOVQ 3056(R0), F4
+	FMOVQ 3072(R0), F5
 	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	FMOVQ 160(R0), F6
@@ -51377,15 +52026,15 @@ block:
 	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2880(R0), F0
-	FMOVQ 2880(R0), F4
+	FMOVQ 3088(R0), F0
+	FMOVQ 3088(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2896(R0), F6
+	FMOVQ 3104(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -51398,7 +52047,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2912(R0), F6
+	FMOVQ 3120(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -51411,7 +52060,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2928(R0), F6
+	FMOVQ 3136(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -51421,7 +52070,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2944, R0, R8
+	ADD $3152, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -51658,7 +52307,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2896(R0), F13
+	FMOVQ 3104(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -51671,7 +52320,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2912(R0), F13
+	FMOVQ 3120(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -51684,7 +52333,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2928(R0), F13
+	FMOVQ 3136(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -51700,7 +52349,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2896(R0), F10
+	FMOVQ 3104(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -51713,7 +52362,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 3120(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -51726,7 +52375,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2928(R0), F10
+	FMOVQ 3136(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -51737,7 +52386,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $3088, R0, R8
+	ADD $3296, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -51775,7 +52424,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51812,7 +52461,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51849,7 +52498,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51886,7 +52535,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51923,7 +52572,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51960,7 +52609,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -51997,7 +52646,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52034,7 +52683,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52071,7 +52720,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52108,7 +52757,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52145,7 +52794,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52182,7 +52831,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52219,7 +52868,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52256,7 +52905,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52293,7 +52942,7 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 3232(R0), F10
+	FMOVQ 3440(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
 	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
@@ -52330,7 +52979,7 @@ block:
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
 	WORD $0x6e211c41 // eor v1.16b, v2.16b, v1.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
-	FMOVQ 3232(R0), F2
+	FMOVQ 3440(R0), F2
 	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
 	FMOVQ 192(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
@@ -52931,8 +53580,8 @@ line:
 TEXT ·quantizeVec256(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
-	FMOVQ 2688(R0), F0
-	FMOVQ 2704(R0), F1
+	FMOVQ 2896(R0), F0
+	FMOVQ 2912(R0), F1
 	FMOVD first+32(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -52943,7 +53592,7 @@ loop:
 	CMP $64, R2
 	BLT underloop
 	FMOVQ 896(R0), F2
-	FMOVQ 2272(R0), F3
+	FMOVQ 2496(R0), F3
 	FLDPQ 0(R1), (F4, F5)
 	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
 	WORD $0x4e251c45 // and v5.16b, v2.16b, v5.16b
@@ -53014,12 +53663,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2720(R0), F9
+	FMOVQ 2928(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e83186a // uzp1 v10.4s, v3.4s, v3.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
@@ -53036,16 +53685,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2e1c6e // eor v14.16b, v3.16b, v14.16b
 	WORD $0x6e2f1c6f // eor v15.16b, v3.16b, v15.16b
-	FMOVQ 2752(R0), F16
+	FMOVQ 2960(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2768(R0), F16
+	FMOVQ 2976(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2720(R0), F16
+	FMOVQ 2928(R0), F16
 	WORD $0x4e8d198c // uzp1 v12.4s, v12.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc190 // umull v16.2d, v12.2s, v13.2s
 	WORD $0x6eadc18c // umull2 v12.2d, v12.4s, v13.4s
-	FMOVQ 2736(R0), F13
+	FMOVQ 2944(R0), F13
 	WORD $0x4e8f19ce // uzp1 v14.4s, v14.4s, v15.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc1cf // umull v15.2d, v14.2s, v13.2s
@@ -53062,16 +53711,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2e1d29 // eor v9.16b, v9.16b, v14.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ce // umull v14.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2736(R0), F11
+	FMOVQ 2944(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -53088,16 +53737,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d8c // eor v12.16b, v12.16b, v17.16b
-	FMOVQ 2752(R0), F16
+	FMOVQ 2960(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2768(R0), F16
+	FMOVQ 2976(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2720(R0), F16
+	FMOVQ 2928(R0), F16
 	WORD $0x4e8d1929 // uzp1 v9.4s, v9.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc130 // umull v16.2d, v9.2s, v13.2s
 	WORD $0x6eadc129 // umull2 v9.2d, v9.4s, v13.4s
-	FMOVQ 2736(R0), F13
+	FMOVQ 2944(R0), F13
 	WORD $0x4e8c19ec // uzp1 v12.4s, v15.4s, v12.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc18f // umull v15.2d, v12.2s, v13.2s
@@ -53114,16 +53763,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ae // umull v14.2d, v5.2s, v11.2s
 	WORD $0x6eabc0a5 // umull2 v5.2d, v5.4s, v11.4s
-	FMOVQ 2736(R0), F11
+	FMOVQ 2944(R0), F11
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8b196b // uzp1 v11.4s, v11.4s, v11.4s
 	WORD $0x2eabc0cd // umull v13.2d, v6.2s, v11.2s
@@ -53140,16 +53789,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2752(R0), F16
+	FMOVQ 2960(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2768(R0), F16
+	FMOVQ 2976(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2720(R0), F16
+	FMOVQ 2928(R0), F16
 	WORD $0x4e8c196b // uzp1 v11.4s, v11.4s, v12.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -53166,16 +53815,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e861986 // uzp1 v6.4s, v12.4s, v6.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ce // umull v14.2d, v6.2s, v12.2s
 	WORD $0x6eacc0c6 // umull2 v6.2d, v6.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x4e8519a5 // uzp1 v5.4s, v13.4s, v5.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0ad // umull v13.2d, v5.2s, v12.2s
@@ -53192,16 +53841,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d6b // eor v11.16b, v11.16b, v17.16b
-	FMOVQ 2752(R0), F16
+	FMOVQ 2960(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2768(R0), F16
+	FMOVQ 2976(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2720(R0), F16
+	FMOVQ 2928(R0), F16
 	WORD $0x4e891989 // uzp1 v9.4s, v12.4s, v9.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc130 // umull v16.2d, v9.2s, v12.2s
 	WORD $0x6eacc129 // umull2 v9.2d, v9.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x4e8b19eb // uzp1 v11.4s, v15.4s, v11.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc16f // umull v15.2d, v11.2s, v12.2s
@@ -53218,16 +53867,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e851985 // uzp1 v5.4s, v12.4s, v5.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ae // umull v14.2d, v5.2s, v12.2s
 	WORD $0x6eacc0a5 // umull2 v5.2d, v5.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0cd // umull v13.2d, v6.2s, v12.2s
@@ -53244,16 +53893,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2752(R0), F16
+	FMOVQ 2960(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2768(R0), F16
+	FMOVQ 2976(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2720(R0), F16
+	FMOVQ 2928(R0), F16
 	WORD $0x4e8b198b // uzp1 v11.4s, v12.4s, v11.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -53272,31 +53921,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055e8 // shl v8.2d, v15.2d, #32
 	WORD $0x4f605529 // shl v9.2d, v9.2d, #32
-	FMOVQ 2784(R0), F13
+	FMOVQ 2992(R0), F13
 	WORD $0x6e681d8d // bsl v13.16b, v12.16b, v8.16b
-	FMOVQ 2784(R0), F8
+	FMOVQ 2992(R0), F8
 	WORD $0x6e691cc8 // bsl v8.16b, v6.16b, v9.16b
 	WORD $0x4f605606 // shl v6.2d, v16.2d, #32
 	WORD $0x4f605569 // shl v9.2d, v11.2d, #32
-	FMOVQ 2784(R0), F11
+	FMOVQ 2992(R0), F11
 	WORD $0x6e661ceb // bsl v11.16b, v7.16b, v6.16b
-	FMOVQ 2784(R0), F6
+	FMOVQ 2992(R0), F6
 	WORD $0x6e691ca6 // bsl v6.16b, v5.16b, v9.16b
 	WORD $0x4ecb39a5 // zip1 v5.2d, v13.2d, v11.2d
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 3248(R0), F8
+	FMOVQ 3456(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2096(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 3264(R0), F12
+	FMOVQ 3472(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -53311,10 +53960,10 @@ loop:
 	FSTPQ (F11, F8), 0(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2096(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 3264(R0), F8
+	FMOVQ 3472(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -53327,17 +53976,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 3248(R0), F5
+	FMOVQ 3456(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 2240(R0), F9
+	FMOVQ 2096(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 3264(R0), F9
+	FMOVQ 3472(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -53352,10 +54001,10 @@ loop:
 	FSTPQ (F7, F5), 32(R1)
 	WORD $0x4e21d905 // scvtf v5.4s, v8.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2096(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 3264(R0), F7
+	FMOVQ 3472(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -53368,7 +54017,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 160(R1)
-	FMOVQ 2800(R0), F5
+	FMOVQ 3008(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d
 	WORD $0x4ee58425 // add v5.2d, v1.2d, v5.2d
 	FMOVS k0+24(FP), F7
@@ -53377,12 +54026,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2720(R0), F9
+	FMOVQ 2928(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2736(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
 	WORD $0x6ea6c146 // umull2 v6.2d, v10.4s, v6.4s
@@ -53398,16 +54047,16 @@ loop:
 	WORD $0x6e281dce // eor v14.16b, v14.16b, v8.16b
 	WORD $0x6e2d1c6d // eor v13.16b, v3.16b, v13.16b
 	WORD $0x6e2e1c63 // eor v3.16b, v3.16b, v14.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e8c194a // uzp1 v10.4s, v10.4s, v12.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc14e // umull v14.2d, v10.2s, v12.2s
 	WORD $0x6eacc14a // umull2 v10.2d, v10.4s, v12.4s
-	FMOVQ 2736(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc06d // umull v13.2d, v3.2s, v12.2s
@@ -53424,16 +54073,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2c1d29 // eor v9.16b, v9.16b, v12.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8c198b // uzp1 v11.4s, v12.4s, v12.4s
 	WORD $0x2eabc0cc // umull v12.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2736(R0), F11
+	FMOVQ 2944(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -53450,16 +54099,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d4a // eor v10.16b, v10.16b, v15.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e831923 // uzp1 v3.4s, v9.4s, v3.4s
 	WORD $0x4e8e19c9 // uzp1 v9.4s, v14.4s, v14.4s
 	WORD $0x2ea9c06e // umull v14.2d, v3.2s, v9.2s
 	WORD $0x6ea9c063 // umull2 v3.2d, v3.4s, v9.4s
-	FMOVQ 2736(R0), F9
+	FMOVQ 2944(R0), F9
 	WORD $0x4e8a19aa // uzp1 v10.4s, v13.4s, v10.4s
 	WORD $0x4e891929 // uzp1 v9.4s, v9.4s, v9.4s
 	WORD $0x2ea9c14d // umull v13.2d, v10.2s, v9.2s
@@ -53476,16 +54125,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -53502,16 +54151,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -53528,16 +54177,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e861946 // uzp1 v6.4s, v10.4s, v6.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0cc // umull v12.2d, v6.2s, v10.2s
 	WORD $0x6eaac0c6 // umull2 v6.2d, v6.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0ab // umull v11.2d, v5.2s, v10.2s
@@ -53554,16 +54203,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d29 // eor v9.16b, v9.16b, v15.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e831943 // uzp1 v3.4s, v10.4s, v3.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac06e // umull v14.2d, v3.2s, v10.2s
 	WORD $0x6eaac063 // umull2 v3.2d, v3.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e8919a9 // uzp1 v9.4s, v13.4s, v9.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac12d // umull v13.2d, v9.2s, v10.2s
@@ -53580,16 +54229,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2752(R0), F12
+	FMOVQ 2960(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2768(R0), F12
+	FMOVQ 2976(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2720(R0), F12
+	FMOVQ 2928(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -53606,16 +54255,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2752(R0), F14
+	FMOVQ 2960(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2768(R0), F14
+	FMOVQ 2976(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2720(R0), F14
+	FMOVQ 2928(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2736(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -53634,31 +54283,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055a8 // shl v8.2d, v13.2d, #32
 	WORD $0x4f605463 // shl v3.2d, v3.2d, #32
-	FMOVQ 2784(R0), F11
+	FMOVQ 2992(R0), F11
 	WORD $0x6e681d4b // bsl v11.16b, v10.16b, v8.16b
-	FMOVQ 2784(R0), F8
+	FMOVQ 2992(R0), F8
 	WORD $0x6e631cc8 // bsl v8.16b, v6.16b, v3.16b
 	WORD $0x4f6055c3 // shl v3.2d, v14.2d, #32
 	WORD $0x4f605526 // shl v6.2d, v9.2d, #32
-	FMOVQ 2784(R0), F9
+	FMOVQ 2992(R0), F9
 	WORD $0x6e631ce9 // bsl v9.16b, v7.16b, v3.16b
-	FMOVQ 2784(R0), F3
+	FMOVQ 2992(R0), F3
 	WORD $0x6e661ca3 // bsl v3.16b, v5.16b, v6.16b
 	WORD $0x4ec93965 // zip1 v5.2d, v11.2d, v9.2d
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 3248(R0), F8
+	FMOVQ 3456(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2096(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 3264(R0), F10
+	FMOVQ 3472(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -53673,10 +54322,10 @@ loop:
 	FSTPQ (F9, F8), 64(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2096(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 3264(R0), F8
+	FMOVQ 3472(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -53689,17 +54338,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 3248(R0), F5
+	FMOVQ 3456(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x6f300463 // ushr v3.4s, v3.4s, #16
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2096(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 3264(R0), F8
+	FMOVQ 3472(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -53714,10 +54363,10 @@ loop:
 	FSTPQ (F6, F5), 96(R1)
 	WORD $0x4e21d8e5 // scvtf v5.4s, v7.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 2240(R0), F6
+	FMOVQ 2096(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 3264(R0), F6
+	FMOVQ 3472(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -53732,7 +54381,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 3280(R0), F2
+	FMOVQ 3488(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -55065,10 +55714,10 @@ rotate:
 	WORD $0x4e27d421 // fadd v1.4s, v1.4s, v7.4s
 	WORD $0x6ea46400 // umax v0.4s, v0.4s, v4.4s
 	WORD $0x6ea76463 // umax v3.4s, v3.4s, v7.4s
-	FMOVQ 2272(R0), F4
-	FMOVQ 3296(R0), F5
-	FMOVQ 3312(R0), F6
-	FMOVQ 3328(R0), F7
+	FMOVQ 2496(R0), F4
+	FMOVQ 3504(R0), F5
+	FMOVQ 3520(R0), F6
+	FMOVQ 3536(R0), F7
 	WORD $0x6e27dc00 // fmul v0.4s, v0.4s, v7.4s
 	WORD $0x6e27dc63 // fmul v3.4s, v3.4s, v7.4s
 	WORD $0x6eaa6487 // umax v7.4s, v4.4s, v10.4s
@@ -55099,11 +55748,11 @@ rotate:
 
 round:
 	FLDPQ 0(R2), (F0, F1)
-	FMOVQ 3344(R0), F2
-	FMOVQ 3360(R0), F3
+	FMOVQ 3552(R0), F2
+	FMOVQ 3568(R0), F3
 	FMOVS flip+64(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3376(R0), F5
+	FMOVQ 3584(R0), F5
 	FLDPQ 0(R3), (F6, F7)
 	VMOV V2.B16, V8.B16
 	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
@@ -56296,178 +56945,204 @@ DATA constants<>+1968(SB)/8, $0x3fd999999999999a
 DATA constants<>+1976(SB)/8, $0x3fd999999999999a
 DATA constants<>+1984(SB)/8, $0x3fe5555555555555
 DATA constants<>+1992(SB)/8, $0x3fe5555555555555
-DATA constants<>+2000(SB)/8, $0x0000000100000001
-DATA constants<>+2008(SB)/8, $0x0000000100000001
-DATA constants<>+2016(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+2024(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+2032(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+2040(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+2048(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+2056(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+2064(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+2072(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+2080(SB)/8, $0x42ae000042ae0000
-DATA constants<>+2088(SB)/8, $0x42ae000042ae0000
-DATA constants<>+2096(SB)/8, $0x4120000041200000
-DATA constants<>+2104(SB)/8, $0x4120000041200000
-DATA constants<>+2112(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+2120(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+2128(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+2136(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+2144(SB)/8, $0x3f3172183f317218
-DATA constants<>+2152(SB)/8, $0x3f3172183f317218
-DATA constants<>+2160(SB)/8, $0xb102e308b102e308
-DATA constants<>+2168(SB)/8, $0xb102e308b102e308
-DATA constants<>+2176(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+2184(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+2192(SB)/8, $0x3c091a383c091a38
-DATA constants<>+2200(SB)/8, $0x3c091a383c091a38
-DATA constants<>+2208(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+2216(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+2224(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+2232(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+2240(SB)/8, $0x3f0000003f000000
-DATA constants<>+2248(SB)/8, $0x3f0000003f000000
-DATA constants<>+2256(SB)/8, $0x4000000040000000
-DATA constants<>+2264(SB)/8, $0x4000000040000000
-DATA constants<>+2272(SB)/8, $0x0d8000000d800000
-DATA constants<>+2280(SB)/8, $0x0d8000000d800000
-DATA constants<>+2288(SB)/8, $0x4168000041680000
-DATA constants<>+2296(SB)/8, $0x4168000041680000
-DATA constants<>+2304(SB)/8, $0x40a0000040a00000
-DATA constants<>+2312(SB)/8, $0x40a0000040a00000
-DATA constants<>+2320(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+2328(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+2336(SB)/8, $0x41572c2341572c23
-DATA constants<>+2344(SB)/8, $0x41572c2341572c23
-DATA constants<>+2352(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+2360(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+2368(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+2376(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+2384(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+2392(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+2400(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+2408(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+2416(SB)/8, $0x3dac97513dac9751
-DATA constants<>+2424(SB)/8, $0x3dac97513dac9751
-DATA constants<>+2432(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+2440(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+2448(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+2456(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+2464(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2472(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2480(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2488(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2496(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2504(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2512(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2520(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2528(SB)/8, $0x4b4000004b400000
-DATA constants<>+2536(SB)/8, $0x4b4000004b400000
-DATA constants<>+2544(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2552(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2560(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2568(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2576(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2584(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2592(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2600(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2608(SB)/8, $0x3f3172153f317215
-DATA constants<>+2616(SB)/8, $0x3f3172153f317215
-DATA constants<>+2624(SB)/8, $0x0000007f0000007f
-DATA constants<>+2632(SB)/8, $0x0000007f0000007f
-DATA constants<>+2640(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2648(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2656(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2664(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2672(SB)/8, $0x000000003f800000
-DATA constants<>+2680(SB)/8, $0x0000000000000000
-DATA constants<>+2688(SB)/8, $0x0000000000000000
-DATA constants<>+2696(SB)/8, $0x0000000000000002
-DATA constants<>+2704(SB)/8, $0x0000000000000001
-DATA constants<>+2712(SB)/8, $0x0000000000000003
-DATA constants<>+2720(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2728(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2736(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2744(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2752(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2760(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2768(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2776(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2784(SB)/8, $0x00000000ffffffff
-DATA constants<>+2792(SB)/8, $0x00000000ffffffff
-DATA constants<>+2800(SB)/8, $0x0000000000000004
-DATA constants<>+2808(SB)/8, $0x0000000000000004
-DATA constants<>+2816(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2824(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2832(SB)/8, $0x0d0509010c040800
-DATA constants<>+2840(SB)/8, $0x0f070b030e060a02
-DATA constants<>+2848(SB)/8, $0x0000000400000000
-DATA constants<>+2856(SB)/8, $0x0000000500000001
-DATA constants<>+2864(SB)/8, $0x0000000600000002
-DATA constants<>+2872(SB)/8, $0x0000000700000003
-DATA constants<>+2880(SB)/8, $0x0706030205040100
-DATA constants<>+2888(SB)/8, $0x0f0e0b0a0d0c0908
-DATA constants<>+2896(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2904(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2912(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2920(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2928(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2936(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2944(SB)/8, $0x8080808080808080
-DATA constants<>+2952(SB)/8, $0x8080808080808080
-DATA constants<>+2960(SB)/8, $0x8080808080800800
-DATA constants<>+2968(SB)/8, $0x8080808080808080
-DATA constants<>+2976(SB)/8, $0x8080808009080100
-DATA constants<>+2984(SB)/8, $0x8080808080808080
-DATA constants<>+2992(SB)/8, $0x80800a0908020100
-DATA constants<>+3000(SB)/8, $0x8080808080808080
-DATA constants<>+3008(SB)/8, $0x0b0a090803020100
-DATA constants<>+3016(SB)/8, $0x8080808080808080
-DATA constants<>+3024(SB)/8, $0x0a09080403020100
-DATA constants<>+3032(SB)/8, $0x8080808080800c0b
-DATA constants<>+3040(SB)/8, $0x0908050403020100
-DATA constants<>+3048(SB)/8, $0x808080800d0c0b0a
-DATA constants<>+3056(SB)/8, $0x0806050403020100
-DATA constants<>+3064(SB)/8, $0x80800e0d0c0b0a09
-DATA constants<>+3072(SB)/8, $0x0706050403020100
-DATA constants<>+3080(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+3088(SB)/8, $0x8080808080808080
-DATA constants<>+3096(SB)/8, $0x8080808080808080
-DATA constants<>+3104(SB)/8, $0x8080808080808000
-DATA constants<>+3112(SB)/8, $0x8080808080808001
-DATA constants<>+3120(SB)/8, $0x8080808080800100
-DATA constants<>+3128(SB)/8, $0x8080808080800302
-DATA constants<>+3136(SB)/8, $0x8080808080020100
-DATA constants<>+3144(SB)/8, $0x8080808080050403
-DATA constants<>+3152(SB)/8, $0x8080808003020100
-DATA constants<>+3160(SB)/8, $0x8080808007060504
-DATA constants<>+3168(SB)/8, $0x8080800403020100
-DATA constants<>+3176(SB)/8, $0x8080800908070605
-DATA constants<>+3184(SB)/8, $0x8080050403020100
-DATA constants<>+3192(SB)/8, $0x80800b0a09080706
-DATA constants<>+3200(SB)/8, $0x8006050403020100
-DATA constants<>+3208(SB)/8, $0x800d0c0b0a090807
-DATA constants<>+3216(SB)/8, $0x0706050403020100
-DATA constants<>+3224(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+3232(SB)/8, $0x0f0e0d0c07060504
-DATA constants<>+3240(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+3248(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+3256(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+3264(SB)/8, $0x3780000037800000
-DATA constants<>+3272(SB)/8, $0x3780000037800000
-DATA constants<>+3280(SB)/8, $0x0000000000000008
-DATA constants<>+3288(SB)/8, $0x0000000000000008
-DATA constants<>+3296(SB)/8, $0x4332000043320000
-DATA constants<>+3304(SB)/8, $0x4332000043320000
-DATA constants<>+3312(SB)/8, $0x3a3817033a381703
-DATA constants<>+3320(SB)/8, $0x3a3817033a381703
-DATA constants<>+3328(SB)/8, $0x4050000040500000
-DATA constants<>+3336(SB)/8, $0x4050000040500000
-DATA constants<>+3344(SB)/8, $0x4b4000804b400080
-DATA constants<>+3352(SB)/8, $0x4b4000804b400080
-DATA constants<>+3360(SB)/8, $0x4b4075404b407540
-DATA constants<>+3368(SB)/8, $0x4b4075404b407540
-DATA constants<>+3376(SB)/8, $0xd4002000d4002000
-DATA constants<>+3384(SB)/8, $0xd4002000d4002000
-GLOBL constants<>(SB), RODATA|NOPTR, $3392
+DATA constants<>+2000(SB)/8, $0x47efffffe0000000
+DATA constants<>+2008(SB)/8, $0x47efffffe0000000
+DATA constants<>+2016(SB)/8, $0xc7efffffe0000000
+DATA constants<>+2024(SB)/8, $0xc7efffffe0000000
+DATA constants<>+2032(SB)/8, $0x4022000000000000
+DATA constants<>+2040(SB)/8, $0x4022000000000000
+DATA constants<>+2048(SB)/8, $0x4b4000004b400000
+DATA constants<>+2056(SB)/8, $0x4b4000004b400000
+DATA constants<>+2064(SB)/8, $0x4a0000004a000000
+DATA constants<>+2072(SB)/8, $0x4a0000004a000000
+DATA constants<>+2080(SB)/8, $0xca000000ca000000
+DATA constants<>+2088(SB)/8, $0xca000000ca000000
+DATA constants<>+2096(SB)/8, $0x3f0000003f000000
+DATA constants<>+2104(SB)/8, $0x3f0000003f000000
+DATA constants<>+2112(SB)/8, $0xbf000000bf000000
+DATA constants<>+2120(SB)/8, $0xbf000000bf000000
+DATA constants<>+2128(SB)/8, $0x421e24ac421e24ac
+DATA constants<>+2136(SB)/8, $0x421e24ac421e24ac
+DATA constants<>+2144(SB)/8, $0xc299196dc299196d
+DATA constants<>+2152(SB)/8, $0xc299196dc299196d
+DATA constants<>+2160(SB)/8, $0x42a333b642a333b6
+DATA constants<>+2168(SB)/8, $0x42a333b642a333b6
+DATA constants<>+2176(SB)/8, $0xc2255ddbc2255ddb
+DATA constants<>+2184(SB)/8, $0xc2255ddbc2255ddb
+DATA constants<>+2192(SB)/8, $0x40c90fda40c90fda
+DATA constants<>+2200(SB)/8, $0x40c90fda40c90fda
+DATA constants<>+2208(SB)/8, $0x3e8000003e800000
+DATA constants<>+2216(SB)/8, $0x3e8000003e800000
+DATA constants<>+2224(SB)/8, $0x40c90fdb40c90fdb
+DATA constants<>+2232(SB)/8, $0x40c90fdb40c90fdb
+DATA constants<>+2240(SB)/8, $0x0000000100000001
+DATA constants<>+2248(SB)/8, $0x0000000100000001
+DATA constants<>+2256(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+2264(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+2272(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+2280(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+2288(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+2296(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+2304(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+2312(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+2320(SB)/8, $0x42ae000042ae0000
+DATA constants<>+2328(SB)/8, $0x42ae000042ae0000
+DATA constants<>+2336(SB)/8, $0x4120000041200000
+DATA constants<>+2344(SB)/8, $0x4120000041200000
+DATA constants<>+2352(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+2360(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+2368(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+2376(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+2384(SB)/8, $0x3f3172183f317218
+DATA constants<>+2392(SB)/8, $0x3f3172183f317218
+DATA constants<>+2400(SB)/8, $0xb102e308b102e308
+DATA constants<>+2408(SB)/8, $0xb102e308b102e308
+DATA constants<>+2416(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+2424(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+2432(SB)/8, $0x3c091a383c091a38
+DATA constants<>+2440(SB)/8, $0x3c091a383c091a38
+DATA constants<>+2448(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+2456(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+2464(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+2472(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+2480(SB)/8, $0x4000000040000000
+DATA constants<>+2488(SB)/8, $0x4000000040000000
+DATA constants<>+2496(SB)/8, $0x0d8000000d800000
+DATA constants<>+2504(SB)/8, $0x0d8000000d800000
+DATA constants<>+2512(SB)/8, $0x4168000041680000
+DATA constants<>+2520(SB)/8, $0x4168000041680000
+DATA constants<>+2528(SB)/8, $0x40a0000040a00000
+DATA constants<>+2536(SB)/8, $0x40a0000040a00000
+DATA constants<>+2544(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+2552(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+2560(SB)/8, $0x41572c2341572c23
+DATA constants<>+2568(SB)/8, $0x41572c2341572c23
+DATA constants<>+2576(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+2584(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+2592(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2600(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2608(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2616(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2624(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2632(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2640(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2648(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2656(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2664(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2672(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2680(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2688(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2696(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2704(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2712(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2720(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2728(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2736(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2744(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2752(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2760(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2768(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2776(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2784(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2792(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2800(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2808(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2816(SB)/8, $0x3f3172153f317215
+DATA constants<>+2824(SB)/8, $0x3f3172153f317215
+DATA constants<>+2832(SB)/8, $0x0000007f0000007f
+DATA constants<>+2840(SB)/8, $0x0000007f0000007f
+DATA constants<>+2848(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2856(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2864(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2872(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2880(SB)/8, $0x000000003f800000
+DATA constants<>+2888(SB)/8, $0x0000000000000000
+DATA constants<>+2896(SB)/8, $0x0000000000000000
+DATA constants<>+2904(SB)/8, $0x0000000000000002
+DATA constants<>+2912(SB)/8, $0x0000000000000001
+DATA constants<>+2920(SB)/8, $0x0000000000000003
+DATA constants<>+2928(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2936(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2944(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2952(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2960(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2968(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2976(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2984(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2992(SB)/8, $0x00000000ffffffff
+DATA constants<>+3000(SB)/8, $0x00000000ffffffff
+DATA constants<>+3008(SB)/8, $0x0000000000000004
+DATA constants<>+3016(SB)/8, $0x0000000000000004
+DATA constants<>+3024(SB)/8, $0x7fffffffffffffff
+DATA constants<>+3032(SB)/8, $0x7fffffffffffffff
+DATA constants<>+3040(SB)/8, $0x0d0509010c040800
+DATA constants<>+3048(SB)/8, $0x0f070b030e060a02
+DATA constants<>+3056(SB)/8, $0x0000000400000000
+DATA constants<>+3064(SB)/8, $0x0000000500000001
+DATA constants<>+3072(SB)/8, $0x0000000600000002
+DATA constants<>+3080(SB)/8, $0x0000000700000003
+DATA constants<>+3088(SB)/8, $0x0706030205040100
+DATA constants<>+3096(SB)/8, $0x0f0e0b0a0d0c0908
+DATA constants<>+3104(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+3112(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+3120(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+3128(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+3136(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+3144(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+3152(SB)/8, $0x8080808080808080
+DATA constants<>+3160(SB)/8, $0x8080808080808080
+DATA constants<>+3168(SB)/8, $0x8080808080800800
+DATA constants<>+3176(SB)/8, $0x8080808080808080
+DATA constants<>+3184(SB)/8, $0x8080808009080100
+DATA constants<>+3192(SB)/8, $0x8080808080808080
+DATA constants<>+3200(SB)/8, $0x80800a0908020100
+DATA constants<>+3208(SB)/8, $0x8080808080808080
+DATA constants<>+3216(SB)/8, $0x0b0a090803020100
+DATA constants<>+3224(SB)/8, $0x8080808080808080
+DATA constants<>+3232(SB)/8, $0x0a09080403020100
+DATA constants<>+3240(SB)/8, $0x8080808080800c0b
+DATA constants<>+3248(SB)/8, $0x0908050403020100
+DATA constants<>+3256(SB)/8, $0x808080800d0c0b0a
+DATA constants<>+3264(SB)/8, $0x0806050403020100
+DATA constants<>+3272(SB)/8, $0x80800e0d0c0b0a09
+DATA constants<>+3280(SB)/8, $0x0706050403020100
+DATA constants<>+3288(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+3296(SB)/8, $0x8080808080808080
+DATA constants<>+3304(SB)/8, $0x8080808080808080
+DATA constants<>+3312(SB)/8, $0x8080808080808000
+DATA constants<>+3320(SB)/8, $0x8080808080808001
+DATA constants<>+3328(SB)/8, $0x8080808080800100
+DATA constants<>+3336(SB)/8, $0x8080808080800302
+DATA constants<>+3344(SB)/8, $0x8080808080020100
+DATA constants<>+3352(SB)/8, $0x8080808080050403
+DATA constants<>+3360(SB)/8, $0x8080808003020100
+DATA constants<>+3368(SB)/8, $0x8080808007060504
+DATA constants<>+3376(SB)/8, $0x8080800403020100
+DATA constants<>+3384(SB)/8, $0x8080800908070605
+DATA constants<>+3392(SB)/8, $0x8080050403020100
+DATA constants<>+3400(SB)/8, $0x80800b0a09080706
+DATA constants<>+3408(SB)/8, $0x8006050403020100
+DATA constants<>+3416(SB)/8, $0x800d0c0b0a090807
+DATA constants<>+3424(SB)/8, $0x0706050403020100
+DATA constants<>+3432(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+3440(SB)/8, $0x0f0e0d0c07060504
+DATA constants<>+3448(SB)/8, $0x1f1e1d1c17161514
+DATA constants<>+3456(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3464(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3472(SB)/8, $0x3780000037800000
+DATA constants<>+3480(SB)/8, $0x3780000037800000
+DATA constants<>+3488(SB)/8, $0x0000000000000008
+DATA constants<>+3496(SB)/8, $0x0000000000000008
+DATA constants<>+3504(SB)/8, $0x4332000043320000
+DATA constants<>+3512(SB)/8, $0x4332000043320000
+DATA constants<>+3520(SB)/8, $0x3a3817033a381703
+DATA constants<>+3528(SB)/8, $0x3a3817033a381703
+DATA constants<>+3536(SB)/8, $0x4050000040500000
+DATA constants<>+3544(SB)/8, $0x4050000040500000
+DATA constants<>+3552(SB)/8, $0x4b4000804b400080
+DATA constants<>+3560(SB)/8, $0x4b4000804b400080
+DATA constants<>+3568(SB)/8, $0x4b4075404b407540
+DATA constants<>+3576(SB)/8, $0x4b4075404b407540
+DATA constants<>+3584(SB)/8, $0xd4002000d4002000
+DATA constants<>+3592(SB)/8, $0xd4002000d4002000
+GLOBL constants<>(SB), RODATA|NOPTR, $3600

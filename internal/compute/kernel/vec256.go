@@ -68,6 +68,10 @@ var vec256Functions = map[string]any{
 	"hardSwishGrad":      hardSwishGradVec256,
 	"softplus":           softplusVec256,
 	"softplusGrad":       softplusGradVec256,
+	"softClip":           softClipVec256,
+	"softClipGrad":       softClipGradVec256,
+	"wave":               waveVec256,
+	"waveGrad":           waveGradVec256,
 	"leaky":              leakyVec256,
 	"prelu":              preluVec256,
 	"preluGrad":          preluGradVec256,
@@ -198,6 +202,10 @@ func hardSwishVec256(dst, x []float32)
 func hardSwishGradVec256(dx, dy, x []float32)
 func softplusVec256(dst, x []float32)
 func softplusGradVec256(dx, dy, y []float32)
+func softClipVec256(dst, x []float32)
+func softClipGradVec256(dx, dy, x []float32)
+func waveVec256(dst, x []float32)
+func waveGradVec256(dx, dy, x []float32)
 func leakyVec256(dst, x, y []float32, slope float32)
 func preluVec256(dst, x, slope []float32)
 func preluGradVec256(dx, dy, x, slope []float32)

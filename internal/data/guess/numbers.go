@@ -1,6 +1,7 @@
 package guess
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -84,4 +85,17 @@ func (l *evidence) guessLogarithm(ctx context.Context, targets []int) error {
 		l.note("Column %s is positive and has a long tail, so the model learns its logarithm", l.Header[at])
 	}
 	return err
+}
+
+// guessRanges finds the regression targets that are never negative, and whether there are numeric features to scale.
+func (l *evidence) guessRanges(targets []int) {
+	isNumeric := func(i int) bool { return l.surveys[i].Kind() == column.Number && l.isFeature(i) }
+	l.HasNumbers = l.input == "" && (len(l.unused(isNumeric)) > 0 || l.NumericIDs != nil || l.Trends != nil)
+	for _, i := range targets {
+		s, loss := &l.surveys[i], cmp.Or(l.Losses[l.Header[i]], l.Loss)
+		isAmount := loss == "number" || loss == "" && (len(targets) > 1 || !l.hasClasses(i))
+		if isAmount && !l.LogTarget && s.Kind() == column.Number && s.Stats(s.Seen(column.Comma).N > 0).Low >= 0 {
+			l.NonNegative = append(l.NonNegative, l.Header[i])
+		}
+	}
 }

@@ -34,6 +34,9 @@ type Task struct {
 	MultiLabel string            // separator of the labels, if the target has several in a row
 	LogTarget  bool              // the only target is positive and has a long tail
 
+	NonNegative []string // regression targets without a negative value
+	HasNumbers  bool     // some features are numeric
+
 	Texts       []string // columns of free text
 	TextOptions text.Options
 	OnlyText    bool // one text column is the only feature
@@ -201,6 +204,7 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	if err := l.guessLogarithm(ctx, targets); err != nil {
 		return err
 	}
+	l.guessRanges(targets)
 	return l.clues(targets).check(path)
 }
 

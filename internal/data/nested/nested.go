@@ -66,6 +66,19 @@ func (s *Shape) Parts() (names []string) {
 	return names
 }
 
+// Elements returns the names of those parts that are elements of vectors.
+func (s *Shape) Elements() (names []string) {
+	if s.Len > 0 {
+		return s.Parts()
+	}
+	for i := range s.Keys {
+		for _, name := range s.Keys[i].Elements() {
+			names = append(names, s.Name+"."+name)
+		}
+	}
+	return names
+}
+
 // String describes the values for the user.
 func (s *Shape) String() string {
 	if s.Len > 0 {

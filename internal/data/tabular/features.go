@@ -399,7 +399,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 }
 
 // estimateMedians sets the median of each column that has a range. It reads a random subset of the rows if the table is large.
-// The same rows give the normalization of the columns with Log1p.
+// The same rows give the normalizations of scaling.go.
 func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int) error {
 	const mostValues, fewestRows = 1 << 20, 1000
 	var columns []*Column
@@ -426,9 +426,7 @@ func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int
 		if len(values[k]) > 0 && err == nil {
 			c.Seen.Median, err = r.median(ctx, usable, plans[k], values[k])
 		}
-		if c.Log1p {
-			c.normalizeLog1p(r.Normalize, values[k])
-		}
+		c.normalizeFrom(r.Normalize, values[k])
 	}
 	return err
 }

@@ -31,7 +31,7 @@ type Options struct {
 	TextOptions                                            text.Options
 	MultiLabel, SampleWeight                               string
 	IDs                                                    []string
-	Log1p                                                  []string
+	Log1p, NonNegative                                     []string
 	IDBins                                                 int
 	Trends                                                 []string
 	Cycles                                                 map[string][]string
@@ -250,6 +250,7 @@ func (r *Fitted) spell() {
 		spellAll(list)
 	}
 	spellAll(&spec.Trends)
+	spellAll(&spec.NonNegative)
 	cycles := map[string][]string{}
 	for _, name := range spec.cycleColumns() {
 		cycles[one(name)] = append(cycles[one(name)], spec.Cycles[name]...)

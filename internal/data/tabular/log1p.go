@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
@@ -40,16 +39,3 @@ func (r *Fitted) markLog1p(columns []Column) error {
 
 // isAmount reports whether a feature is the number in its column.
 func (c *Column) isAmount() bool { return len(c.Names) == 0 && !c.Read.Truth && c.Read.Date == "" }
-
-// normalizeLog1p sets Center and Scale from some values of a column with Log1p. how is as for normalize.
-func (c *Column) normalizeLog1p(how string, values frequencies) {
-	var stats column.Stats
-	if len(values) == 0 { // the sample has missed the few rows that have a value
-		values = frequencies{{c.Seen.Low, 1}, {c.Seen.High, 1}}
-	}
-	for _, f := range values {
-		stats.AddCopies(log1p(f.value), f.rows)
-	}
-	stats.Low, stats.High = log1p(c.Seen.Low), log1p(c.Seen.High)
-	c.normalize(how, &stats)
-}

@@ -277,11 +277,22 @@ func (r *Fitted) normalizeTargets(ctx context.Context, usable []int) error {
 		r.log.Detail("target: %s, numeric, from %.6g to %.6g", l.name, stats.Low, stats.High)
 		if r.NormalizeTarget != "log" {
 			l.number.normalize(r.NormalizeTarget, stats)
+			l.number.NonNegative = r.isNonNegative(l.name, stats.Low)
 		} else if err := r.normalizeLogarithm(ctx, l, usable); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isNonNegative reports whether the options declare a target non-negative, and its lowest value agrees.
+func (r *Fitted) isNonNegative(name string, lowest float64) bool {
+	isListed := slices.Contains(r.NonNegative, name)
+	if isListed && lowest < 0 {
+		const text = "non_negative lists the target %s, but a training row has %v, so predictions may be negative too"
+		r.log.Warn(text, name, lowest)
+	}
+	return isListed && lowest >= 0
 }
 
 // normalizeLogarithm standardizes the logarithm of a target. Rows in which it is not positive are rejected when they are encoded.

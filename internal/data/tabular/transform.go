@@ -55,6 +55,8 @@ type Column struct {
 
 	Gaps float64 `json:"gaps,omitempty"` // share of the training rows without a value; 0 before numerics version 11
 
+	// NonNegative marks a target whose predictions are at least 0.
+	NonNegative bool `json:"non_negative,omitempty"`
 	// Clamp marks a trend: the value is limited to the range of Seen before it is normalized.
 	Clamp bool `json:"clamp,omitempty"`
 	// If Period is not 0, the feature is sin(2π (value + Phase) / Period). A cycle, such as the hour of a date,
@@ -167,7 +169,7 @@ func ValidateColumns(all []Column) error {
 	return nil
 }
 
-// normalize sets Center and Scale from the statistics of the column. how is "standard", "minmax" or "none".
+// normalize sets Center and Scale from the statistics of the column, if how is "standard" or "minmax".
 func (c *Column) normalize(how string, stats *column.Stats) {
 	switch how {
 	case "minmax":
@@ -202,8 +204,19 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 	return x, nil
 }
 
+// Floor returns the least normalized prediction for a target: that of 0 if it is NonNegative, and otherwise -Inf.
+func Floor(c *Column) float32 {
+	if !c.NonNegative {
+		return float32(math.Inf(-1))
+	}
+	return float32(-c.Center / c.Scale)
+}
+
 // Restore converts a normalized value to the original units of a column.
 func Restore(c *Column, y float32) float32 {
+	if c.NonNegative && y == Floor(c) { // the rounding error could be negative
+		return 0
+	}
 	v := float64(float64(y)*c.Scale) + c.Center
 	if c.Log {
 		v = fmath.Exp(v)
