@@ -12,6 +12,8 @@ type Adagrad struct {
 	LearningRate            Schedule `yaml:"learning_rate" json:"learning_rate"`                         // learning rate: a number or a [Schedule]
 	InitialAccumulatorValue float64  `yaml:"initial_accumulator_value" json:"initial_accumulator_value"` // initial value of the accumulated squared gradients, at least 0
 	Epsilon                 float64  `yaml:"epsilon" json:"epsilon"`                                     // small constant for numerical stability, added under the square root; above 0
+
+	EMA `yaml:",inline"`
 }
 
 // Kind returns "adagrad".
@@ -19,7 +21,12 @@ func (*Adagrad) Kind() string { return "adagrad" }
 
 // Validate implements [Spec].
 func (s *Adagrad) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkNotNegative("initial_accumulator_value", s.InitialAccumulatorValue), checkPositive("epsilon", s.Epsilon))
+	return errors.Join(
+		s.LearningRate.validate(),
+		checkNotNegative("initial_accumulator_value", s.InitialAccumulatorValue),
+		checkPositive("epsilon", s.Epsilon),
+		s.EMA.validate(),
+	)
 }
 
 func (s *Adagrad) make(_ []Window, version int) (Schedule, rule) {

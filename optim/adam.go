@@ -13,6 +13,8 @@ type Adam struct {
 	Beta1        float64  `yaml:"beta_1" json:"beta_1"`               // exponential decay rate of the first moment estimates, in [0, 1)
 	Beta2        float64  `yaml:"beta_2" json:"beta_2"`               // exponential decay rate of the second moment estimates, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // small constant for numerical stability, added to the denominator; above 0
+
+	EMA `yaml:",inline"`
 }
 
 // AdamW implements [Adam] with decoupled weight decay (Loshchilov and Hutter 2019). Weight decay is applied to all parameters
@@ -24,6 +26,8 @@ type AdamW struct {
 	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // exponential decay rate of the second moment estimates, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // small constant for numerical stability, added to the denominator; above 0
 	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // substrings of the names of tensors to exclude from weight decay; "vectors" matches all biases and other tensors with fewer than two axes
+
+	EMA `yaml:",inline"`
 }
 
 // Kind returns "adam".
@@ -34,12 +38,18 @@ func (*AdamW) Kind() string { return "adamw" }
 
 // Validate implements [Spec].
 func (s *Adam) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkMoments(s.Beta1, s.Beta2, s.Epsilon))
+	return errors.Join(s.LearningRate.validate(), checkMoments(s.Beta1, s.Beta2, s.Epsilon), s.EMA.validate())
 }
 
 // Validate implements [Spec].
 func (s *AdamW) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkNotNegative("weight_decay", s.WeightDecay), checkMoments(s.Beta1, s.Beta2, s.Epsilon), excluded(s.Exclude).validate())
+	return errors.Join(
+		s.LearningRate.validate(),
+		checkNotNegative("weight_decay", s.WeightDecay),
+		checkMoments(s.Beta1, s.Beta2, s.Epsilon),
+		excluded(s.Exclude).validate(),
+		s.EMA.validate(),
+	)
 }
 
 func checkMoments(beta1, beta2, epsilon float64) error {

@@ -11,6 +11,8 @@ type Lamb struct {
 	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // exponential decay rate of the second moment estimates, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // small constant for numerical stability, added to the denominator; above 0
 	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // tensors to exclude from weight decay, as in [AdamW]
+
+	EMA `yaml:",inline"`
 }
 
 // Kind returns "lamb".
@@ -18,7 +20,13 @@ func (*Lamb) Kind() string { return "lamb" }
 
 // Validate implements [Spec].
 func (s *Lamb) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkNotNegative("weight_decay", s.WeightDecay), checkMoments(s.Beta1, s.Beta2, s.Epsilon), excluded(s.Exclude).validate())
+	return errors.Join(
+		s.LearningRate.validate(),
+		checkNotNegative("weight_decay", s.WeightDecay),
+		checkMoments(s.Beta1, s.Beta2, s.Epsilon),
+		excluded(s.Exclude).validate(),
+		s.EMA.validate(),
+	)
 }
 
 func (s *Lamb) make(windows []Window, _ int) (Schedule, rule) {

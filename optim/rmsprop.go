@@ -13,6 +13,8 @@ type RMSprop struct {
 	Rho          float64  `yaml:"rho" json:"rho"`                     // decay rate of the moving average of squared gradients, in [0, 1)
 	Momentum     float64  `yaml:"momentum" json:"momentum"`           // momentum factor, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // small constant for numerical stability, added under the square root; above 0
+
+	EMA `yaml:",inline"`
 }
 
 // Kind returns "rmsprop".
@@ -20,7 +22,13 @@ func (*RMSprop) Kind() string { return "rmsprop" }
 
 // Validate implements [Spec].
 func (s *RMSprop) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkFraction("rho", s.Rho), checkFraction("momentum", s.Momentum), checkPositive("epsilon", s.Epsilon))
+	return errors.Join(
+		s.LearningRate.validate(),
+		checkFraction("rho", s.Rho),
+		checkFraction("momentum", s.Momentum),
+		checkPositive("epsilon", s.Epsilon),
+		s.EMA.validate(),
+	)
 }
 
 func (s *RMSprop) make(_ []Window, version int) (Schedule, rule) {

@@ -5,7 +5,7 @@ package optim
 // SparseAdam. Bias corrections depend on the step, and not on how often a row was updated.
 //
 // The optimizer must have one window, which describes the whole table. Its spec must be an [SGD], [Adagrad], [Adam] or
-// [AdamW], and it must not clip.
+// [AdamW], and it must not clip. Rows have no moving average, so slots omits that of [EMA].
 func (o Optimizer) UpdateRows(rate float64, params, grads []float32, slots [][]float32, step uint64) {
 	switch o.rule.(type) {
 	case *sgd, *adagrad, *adam:

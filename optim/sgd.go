@@ -12,6 +12,8 @@ type SGD struct {
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // learning rate: a number or a [Schedule]
 	Momentum     float64  `yaml:"momentum" json:"momentum"`           // momentum factor, in [0, 1); 0 is plain gradient descent
 	Nesterov     bool     `yaml:"nesterov" json:"nesterov"`           // whether to apply Nesterov's momentum
+
+	EMA `yaml:",inline"`
 }
 
 // Kind returns "sgd".
@@ -19,8 +21,12 @@ func (*SGD) Kind() string { return "sgd" }
 
 // Validate implements [Spec].
 func (s *SGD) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkFraction("momentum", s.Momentum),
-		field.Check(!s.Nesterov || s.Momentum != 0, "nesterov", s.Nesterov, "false, or a momentum above 0"))
+	return errors.Join(
+		s.LearningRate.validate(),
+		checkFraction("momentum", s.Momentum),
+		field.Check(!s.Nesterov || s.Momentum != 0, "nesterov", s.Nesterov, "false, or a momentum above 0"),
+		s.EMA.validate(),
+	)
 }
 
 func (s *SGD) make([]Window, int) (Schedule, rule) {

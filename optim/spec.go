@@ -32,32 +32,34 @@ var kinds = map[string]func() Spec{
 
 // NewAdagrad returns [Adagrad] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewAdagrad(rate float64) *Adagrad { return &Adagrad{Constant(rate), 0.1, 1e-7} }
+func NewAdagrad(rate float64) *Adagrad { return &Adagrad{Constant(rate), 0.1, 1e-7, defaultEMA} }
 
 // NewAdam returns [Adam] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewAdam(rate float64) *Adam { return &Adam{Constant(rate), 0.9, 0.999, 1e-7} }
+func NewAdam(rate float64) *Adam { return &Adam{Constant(rate), 0.9, 0.999, 1e-7, defaultEMA} }
 
 // NewAdamW returns [AdamW] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewAdamW(rate float64) *AdamW { return &AdamW{Constant(rate), 0.004, 0.9, 0.999, 1e-7, nil} }
+func NewAdamW(rate float64) *AdamW {
+	return &AdamW{Constant(rate), 0.004, 0.9, 0.999, 1e-7, nil, defaultEMA}
+}
 
 // NewLamb returns [Lamb] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewLamb(rate float64) *Lamb { return &Lamb{Constant(rate), 0, 0.9, 0.999, 1e-7, nil} }
+func NewLamb(rate float64) *Lamb { return &Lamb{Constant(rate), 0, 0.9, 0.999, 1e-7, nil, defaultEMA} }
 
 // NewRMSprop returns [RMSprop] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewRMSprop(rate float64) *RMSprop { return &RMSprop{Constant(rate), 0.9, 0, 1e-7} }
+func NewRMSprop(rate float64) *RMSprop { return &RMSprop{Constant(rate), 0.9, 0, 1e-7, defaultEMA} }
 
 // NewSGD returns [SGD] with a constant learning rate and the other defaults.
 // The usual rate is 0.01.
-func NewSGD(rate float64) *SGD { return &SGD{Constant(rate), 0, false} }
+func NewSGD(rate float64) *SGD { return &SGD{Constant(rate), 0, false, defaultEMA} }
 
 // NewWhitenedMuon returns [WhitenedMuon] with a constant learning rate and the other defaults.
 // The usual rate is 0.0015.
 func NewWhitenedMuon(rate float64) *WhitenedMuon {
-	return &WhitenedMuon{Constant(rate), 0.7, 0.95, 1e-12}
+	return &WhitenedMuon{Constant(rate), 0.7, 0.95, 1e-12, defaultEMA}
 }
 
 // maker is the Spec of a built-in optimizer.

@@ -29,6 +29,8 @@ type WhitenedMuon struct {
 	Beta2 float64 `yaml:"beta_2" json:"beta_2"`
 	// A small constant in the denominator of Adam, for the tensors that are not factors; above 0.
 	Epsilon float64 `yaml:"epsilon" json:"epsilon"`
+
+	EMA `yaml:",inline"`
 }
 
 // Kind returns "whitened_muon".
@@ -36,7 +38,7 @@ func (*WhitenedMuon) Kind() string { return "whitened_muon" }
 
 // Validate implements [Spec].
 func (s *WhitenedMuon) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkMoments(s.Beta1, s.Beta2, s.Epsilon))
+	return errors.Join(s.LearningRate.validate(), checkMoments(s.Beta1, s.Beta2, s.Epsilon), s.EMA.validate())
 }
 
 func (s *WhitenedMuon) make(windows []Window, _ int) (Schedule, rule) {

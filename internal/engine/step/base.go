@@ -30,7 +30,7 @@ func (t *Task) commitBase(s *State, a *Attempt, vd *Verdict) {
 	for _, x := range BaseResults(t, s, a, vd) {
 		s.Base = append(s.Base, report.Number(x))
 	}
-	s.Next = Update
+	s.setNext(Update)
 }
 
 // baseIsBest reports whether the base is better than the best epoch, by the metric of early stopping, or all epochs have NaN.

@@ -78,13 +78,13 @@ func (t *Task) endOrContinue(s *State) {
 	}
 	switch {
 	case !last && t.HasPeriods():
-		s.Next = Evaluate
+		s.setNext(Evaluate)
 	case !last:
-		s.Next = Update
+		s.setNext(Update)
 	case s.SavedEpoch() != len(s.History):
-		s.Next = Restore
+		s.setNext(Restore)
 	default:
-		s.Next = Finish
+		s.setNext(Finish)
 	}
 }
 

@@ -30,9 +30,9 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 		}
 	case Restore:
 		t.restore(s)
-		s.Next = Finish
+		s.setNext(Finish)
 	case Finish:
-		s.Next = Done
+		s.setNext(Done)
 	}
 }
 
@@ -70,11 +70,10 @@ func (t *Task) endEpochs(s *State) {
 		s.History = append(s.History, e)
 	}
 	clear(s.Running)
-	if t.Validation != nil {
-		s.Next = Evaluate
-		return
+	s.setNext(Evaluate) // also without validation, so that the best weights are those of the model
+	if t.Validation == nil {
+		t.decideNext(s)
 	}
-	t.decideNext(s)
 }
 
 // validated returns the results of a successful evaluation of a state.

@@ -14,7 +14,7 @@ type EpochState struct {
 	report.Epoch // the results of the epoch
 	Task         *Task
 
-	params   []float32 // of the trained part; nil if this process did not have them at the end of the epoch
+	model    modelView // of the trained part; zero if this process did not have it at the end of the epoch
 	gradient []float32 // mean gradient of the last step; nil if it is unknown
 
 	last      bool      // the run ends with this epoch
@@ -26,7 +26,7 @@ type EpochState struct {
 func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochState {
 	state := EpochState{Epoch: e, Task: t, gradient: gradient}
 	if s != nil {
-		state.params, state.last = s.params, s.Next != Update && s.Next != Evaluate
+		state.model, state.last = s.model(), s.Next != Update && s.Next != Evaluate
 	}
 	if s != nil && s.Next == Restore {
 		state.best, state.bestEpoch = s.best, s.SavedEpoch()
@@ -35,7 +35,7 @@ func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochS
 }
 
 // InitialEpoch returns the state before training, as epoch 0.
-func InitialEpoch(t *Task) EpochState { return EpochState{Task: t, params: t.initial().params} }
+func InitialEpoch(t *Task) EpochState { return EpochState{Task: t, model: t.initial().model()} }
 
 // Last reports whether the run ends with this epoch, as far as this process knows.
 func (e EpochState) Last() bool { return e.last }
@@ -47,13 +47,13 @@ func (e EpochState) Restored() (m *inference.Predictor, epoch int) {
 
 // Tensors returns all parameters, in the order of the layers. It is nil if only the results of the epoch are known.
 func (e EpochState) Tensors() (all []report.EpochTensor) {
-	if e.params == nil {
+	if e.model.params == nil {
 		return nil
 	}
 	if f := e.Task.Backbone; f != nil {
 		all = epochTensors(f.Model, f.Params, nil)
 	}
-	return append(all, epochTensors(e.Task.Trained, e.params, e.gradient)...)
+	return append(all, epochTensors(e.Task.Trained, e.model.joined(), e.gradient)...)
 }
 
 func epochTensors(m *nn.Model, params, gradient []float32) (all []report.EpochTensor) {
@@ -69,8 +69,8 @@ func epochTensors(m *nn.Model, params, gradient []float32) (all []report.EpochTe
 }
 
 // Predictor returns the model at the end of the epoch. It is nil if only the results of the epoch are known. It copies the parameters
-// only if the task has a backbone.
-func (e EpochState) Predictor() *inference.Predictor { return e.predictor(e.params) }
+// only if the task has a backbone or a moving average.
+func (e EpochState) Predictor() *inference.Predictor { return e.predictor(e.model.joined()) }
 
 func (e EpochState) predictor(params []float32) *inference.Predictor {
 	if params == nil {
@@ -84,7 +84,9 @@ type EpochMemory struct{ params, gradient, best []float32 }
 
 // Copy returns a copy of e. It is valid until the next call.
 func (m *EpochMemory) Copy(e EpochState, parallel ParallelFor) EpochState {
-	e.params = copyInto(&m.params, e.params, parallel)
+	params := copyInto(&m.params, e.model.params, parallel)
+	copyTensors(e.model.replaced, params, e.model.average)
+	e.model = modelView{params: params}
 	e.gradient = copyInto(&m.gradient, e.gradient, parallel)
 	e.best = copyInto(&m.best, e.best, parallel)
 	return e

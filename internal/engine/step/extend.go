@@ -17,9 +17,7 @@ func (t *Task) restore(s *State) {
 		copy(s.params, s.best)
 		return
 	}
-	for i, x := range s.best {
-		s.params[i], s.best[i] = x, s.params[i]
-	}
+	swap(s.params, s.best)
 }
 
 // restored reports whether the weights of an earlier epoch have been restored.

@@ -65,6 +65,8 @@ func (t *Task) Memory() Memory {
 	}
 	if t.start != nil && t.start.Inherited > 0 {
 		m.Start += t.slotBytes()
+	} else if t.Optimizer.UsesEMA() {
+		m.Start += 4 * int64(t.Trained.NumDenseParams())
 	}
 	var checksums int64
 	for _, table := range t.tables() {

@@ -79,7 +79,7 @@ func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelF
 	if !vd.Skip {
 		exact.Commit(s.EvalExps, vd.scalar)
 	}
-	s.Next = Update
+	s.setNext(Update)
 }
 
 // startOfPeriod returns what a night takes from this state, if it begins with the period of a number.
@@ -108,8 +108,9 @@ func (t *Task) periodStartTensors(s *State) []checkpoint.Tensor {
 		return nil
 	}
 	start := &State{params: s.periodStart[0], slots: s.periodStart[1:], dense: s.dense, denseSlots: s.denseSlots}
+	start.Next, start.averaged = Evaluate, s.averaged
 	start.findTables(t)
-	all := append(tensors.Of(t.Trained, "", start.params), t.slotTensors(start)...)
+	all := slices.Concat(tensors.Of(t.Trained, "", start.params), t.slotTensors(start), start.rawTensors())
 	for i := range all {
 		all[i].Name = periodStartPrefix + all[i].Name
 	}
@@ -178,7 +179,7 @@ func replaced(all, others []checkpoint.Tensor) []checkpoint.Tensor {
 
 // beginNight completes the initial state of a task with periods.
 func (t *Task) beginNight(s *State) error {
-	s.Next = Evaluate
+	s.setNext(Evaluate)
 	if isOwnStart := t.from != nil && t.from.Transition == 0 && bytes.Equal(t.from.Job, t.canonical); isOwnStart {
 		var m Meta
 		if err := json.Unmarshal(t.from.Meta, &m); err != nil {

@@ -45,6 +45,9 @@ func (*rounds) slots(*Task) []string {
 }
 
 func newRounds(t *Task) (*rounds, error) {
+	if t.Optimizer.UsesEMA() {
+		return nil, errors.New("must be 1 with use_ema, which averages the weights of every step")
+	}
 	o := t.Job.Optimizer.(optim.Spec)
 	switch adam := o.(type) {
 	case *optim.Adam:

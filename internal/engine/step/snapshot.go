@@ -23,7 +23,7 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 		Frozen: t.sharedTensors(s), SharedBase: t.sharesBase(), BaseIndex: t.baseIndex, Intermediate: s.Next != Done,
 	}
 	if !t.LacksWeights() {
-		snap.Model = t.ModelTensors(s.params)
+		snap.Model = t.modelTensors(s)
 	}
 	return snap
 }
@@ -66,7 +66,7 @@ func (t *Task) frozenNames() (names map[string]bool, size int64) {
 }
 
 func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {
-	for i, name := range t.scheme.slots(t) {
+	for i, name := range ruleSlots(t.scheme.slots(t), t.Optimizer) {
 		for _, x := range t.Trained.Tensors() {
 			if !x.Sparse {
 				all = append(all, slotTensor(name, x, s.slots[i][x.Off:]))
@@ -87,7 +87,7 @@ func slotTensor(slot string, of nn.Tensor, values []float32) checkpoint.Tensor {
 }
 
 func (t *Task) stateTensors(s *State) []checkpoint.Tensor {
-	all := append(t.slotTensors(s), t.periodStartTensors(s)...)
+	all := slices.Concat(t.slotTensors(s), s.rawTensors(), t.periodStartTensors(s))
 	if s.best != nil {
 		prefix := "best/"
 		if t.keepsLast() && s.restored() {
@@ -134,7 +134,7 @@ func overwrite(t *Task, s *State, snap *checkpoint.Snapshot, fillState func(dst,
 		return fmt.Errorf("meta.json: %w", err)
 	}
 	s.setMeta(m)
-	if err := tensors.Copy(tensors.Of(t.Trained, "", s.params), snap.Model); err != nil {
+	if err := tensors.Copy(s.model().replace(tensors.Of(t.Trained, "", s.params)), snap.Model); err != nil {
 		return err
 	}
 	return fillState(t.stateTensors(s), snap.State)

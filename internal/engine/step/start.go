@@ -22,6 +22,7 @@ func (t *Task) initStart(fill transfer) error {
 	if t.from == nil {
 		if t.Job.Weights == nil {
 			t.InitParams(s.params)
+			s.startAverage()
 		}
 		return nil
 	}
@@ -35,12 +36,18 @@ func (t *Task) initStart(fill transfer) error {
 	if err != nil { // a different optimizer starts from zero
 		s.clearSlots(t)
 		from.State = nil
-	} else if t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
-		from.State = t.slotTensors(s)
 	}
+	s.startAverage()
 	t.from = &from
-	if t.recordsBase() {
-		s.Next = Evaluate
+	if t.recordsBase() || t.HasPeriods() {
+		s.setNext(Evaluate)
+	}
+	if err := s.inheritRaw(from.State); err != nil {
+		return fmt.Errorf("fork: %w", err)
+	}
+	from.Model = t.modelTensors(s)
+	if err == nil && t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
+		from.State = append(t.slotTensors(s), s.rawTensors()...)
 	}
 	if err == nil && len(s.slots) > 0 && t.inheritsSteps() {
 		if s.Inherited, err = optimizerSteps(t.from); err != nil {
@@ -108,7 +115,12 @@ func (t *Task) Start() *State {
 		t.InitParams(s.params)
 	}
 	copy(s.params, t.start.params)
+	s.startAverage()
 	if t.from != nil {
+		raw, average := s.rawAndAverage()
+		startRaw, startAverage := t.start.rawAndAverage()
+		copyTensors(s.averaged, raw, startRaw)
+		copyTensors(s.averaged, average, startAverage)
 		_ = tensors.CopyToZeros(t.slotTensors(s), t.slotTensors(t.start)) // they have the same names and shapes
 	}
 	return s

@@ -5,6 +5,8 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -35,11 +37,12 @@ type State struct {
 	dense      int          // the number of parameters outside the sparse tables
 	denseSlots int          // see slots
 	tables     []stateTable // the sparse tables
+	averaged   []nn.Tensor  // the tensors with a moving average: see ema.go
 
 	inRounds bool // units of work also depend on the second moment
 }
 
-// Params returns the parameters, not a copy: all tensors that training can change.
+// Params returns the parameters, not a copy: all tensors that training can change. See also [ModelParams].
 func (s *State) Params() []float32 { return s.params }
 
 // Slots returns the vectors of the optimizer state, not copies. Without sparse tables, each is as long as Params.
@@ -88,7 +91,7 @@ func (m *Meta) SavedEpoch() int {
 
 // NewState returns the state at version 0, with all vectors zero.
 func NewState(t *Task) *State {
-	s := &State{dense: t.Trained.NumDenseParams(), denseSlots: len(t.scheme.slots(t))}
+	s := &State{dense: t.Trained.NumDenseParams(), denseSlots: len(t.scheme.slots(t)), averaged: t.averagedTensors()}
 	s.allocate(t)
 	_, s.inRounds = t.scheme.(*rounds)
 	s.Meta = Meta{
@@ -140,7 +143,15 @@ func (t *Task) tableSlots() []string {
 	if len(t.tables()) == 0 {
 		return nil
 	}
-	return t.TableOptimizers[0].Slots()
+	return ruleSlots(t.TableOptimizers[0].Slots(), t.TableOptimizers[0])
+}
+
+// ruleSlots returns the names of the vectors of an optimizer's state, without the moving average.
+func ruleSlots(names []string, o optim.Optimizer) []string {
+	if o.UsesEMA() {
+		return names[:len(names)-1]
+	}
+	return names
 }
 
 // StateFor returns a state with the given metadata and zero vectors.

@@ -25,8 +25,9 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	start := Snapshot(t, t.initial())
-	start.Model = all
+	initial := t.initial()
+	start := Snapshot(t, initial)
+	start.Model, start.State = all, t.slotTensors(initial) // without the raw weights of use_ema
 	loaded, err := newTask(t.Job, t.AllData, t.Test, start, (*task.Task).TakeTensors)
 	if err != nil {
 		return nil, err

@@ -74,11 +74,11 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 
 // savedModel returns the final model with its validation set and metrics, or else with the training set.
 func savedModel(t *step.Task, s *step.State) diagnose.Subject {
-	whole, params := t.Runnable(s.Params())
+	whole, params := t.Runnable(step.ModelParams(s))
 	m := diagnose.Subject{Task: whole, Params: params, Data: t.Train, Split: "train", Course: t.Course(&s.Meta)}
 	if t.Validation == nil && t.StartsTrained() {
 		m.Start = func() []float32 {
-			_, params := t.Runnable(t.Start().Params())
+			_, params := t.Runnable(step.ModelParams(t.Start()))
 			return params
 		}
 	}
