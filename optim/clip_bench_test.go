@@ -24,7 +24,7 @@ func BenchmarkClip(b *testing.B) {
 		}
 	})
 	b.Run("adam", func(b *testing.B) {
-		o := New(&Adam{Constant(0.001), 0.9, 0.999, 1e-7}, n, 0)
+		o := New(NewAdam(0.001), n, 0)
 		p, slots := make([]float32, n), newSlots(o, n)
 		b.SetBytes(4 * n)
 		for b.Loop() {

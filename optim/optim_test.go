@@ -19,6 +19,7 @@ import (
 // golden is testdata/optimizers.json, which optimizers.py recorded from PyTorch and Keras.
 type golden struct {
 	Steps     []goldenRun
+	Averages  []goldenRun // whose Params are the moving averages
 	Schedules []struct {
 		Name  string
 		Rates []float64

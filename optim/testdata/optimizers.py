@@ -28,6 +28,7 @@ os.environ["KERAS_BACKEND"] = "torch"
 import keras
 import torch
 from torch.optim import lr_scheduler as sched
+from torch.optim import swa_utils
 
 N, STEPS, CUT = 12, 10, 5
 
@@ -134,6 +135,29 @@ def tuned(name, **schedule):
     return dict(kind="adamw", numerics=3, args=args, clip=limit, added=1e-6, start=start, grads=grads, params=params)
 
 
+def averaged(kind: str, momentum: float, **args: float) -> dict[str, object]:
+    """The parameters of an AveragedModel in ten steps, with the warm-up of TensorFlow's ExponentialMovingAverage."""
+    rng = random.Random(f"averaged {kind} {momentum}")
+    start, grads, params = fractions(rng, 2), [fractions(rng, 1) for _ in range(STEPS)], []
+    model = torch.nn.ParameterList([torch.tensor(start)])
+    opt = RULES[kind](model.parameters(), **args)
+
+    def update(averages: list[torch.Tensor], weights: list[torch.Tensor], updates: torch.Tensor) -> None:
+        t = int(updates)
+        swa_utils.get_ema_multi_avg_fn(min(momentum, t / (t + 9)))(averages, weights, updates)
+
+    average = swa_utils.AveragedModel(model, multi_avg_fn=update)
+    average.update_parameters(model)  # the first call copies
+    for g in grads:
+        model[0].grad = torch.tensor(g)
+        opt.step()
+        average.update_parameters(model)
+        params.append(average.module[0].tolist())
+    schedule = dict(schedule="constant", initial=args["learning_rate"])
+    fields = args | dict(learning_rate=schedule, use_ema=True, ema_momentum=momentum)
+    return dict(torch=torch.__version__, kind=kind, args=fields, start=start, grads=grads, params=params)
+
+
 def rates(name, make):
     opt = torch.optim.SGD([torch.zeros(1, requires_grad=True)], lr=0.1)
     s = make(opt)
@@ -178,6 +202,12 @@ schedules = [
 print('{"torch":"%s","keras":"%s","steps":[' % (torch.__version__, keras.__version__))
 steps = [run(*c) for c in CASES + [(*c, 3) for c in SINCE_3]] + [tuned("cosine", warmup_steps=3), tuned("linear", warmup_ratio=0.25)]
 print(",\n".join(json.dumps(s, separators=(",", ":")) for s in steps))
+print('],"averages":[')
+averages = [
+    averaged("sgd", 0.25, learning_rate=0.1),  # the warm-up ends after three steps
+    averaged("adamw", 0.99, learning_rate=0.01, beta_1=0.9, beta_2=0.999, epsilon=1e-7, weight_decay=0.5),
+]
+print(",\n".join(json.dumps(s, separators=(",", ":")) for s in averages))
 print('],"schedules":[')
 print(",\n".join(json.dumps(s, separators=(",", ":")) for s in schedules))
 print("]}")

@@ -28,6 +28,8 @@ type dependency struct {
 
 var dependencies = []dependency{
 	without("weight_decay", "exclude_from_weight_decay"),
+	without("use_ema", "ema_momentum"),
+	{"use_ema", "on sparse tables, and the job trains nothing else", trainsOnlyTables},
 	without("lora_rank", "lora_alpha"),
 	without("mask_zero", "padding_id"),
 	without("rotary", "rotary_scaling"),
@@ -45,6 +47,10 @@ var dependencies = []dependency{
 // without returns the dependency of some fields on another field of their section.
 func without(needed, fields string) dependency {
 	return dependency{fields, "without " + needed, func(_ *task.Task, s section) bool { return s.lacks(needed) }}
+}
+
+func trainsOnlyTables(t *task.Task, _ section) bool {
+	return !slices.ContainsFunc(t.Model.Tensors(), func(x nn.Tensor) bool { return x.Use == nn.Weight && !x.Sparse })
 }
 
 // idleFields returns one warning for each dependency that the job violates.

@@ -44,6 +44,7 @@
 //	header.go, header_sums.go, costs.go     what ranks report: their sums, and the costs of the next step
 //	judge.go, spotcheck.go                  the verdict on an attempt
 //	commit.go, callbacks.go                 the next state; early stopping and learning rate reduction
+//	ema.go                                  the moving average of the weights, and which of the two a pass gets
 //	metrics.go, metrics_numerics3.go        the loss and the metrics; how they differ up to numerics version 3
 //	solo.go, evaluate.go, epochstate.go     training and evaluation in one process; the model after each epoch
 //	periods.go                              scoring and learning a table in the order of time; starting the next night

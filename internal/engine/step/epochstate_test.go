@@ -34,7 +34,7 @@ func TestEpochStatesHaveTheGradientOfTheLastStep(t *testing.T) {
 				}
 			}
 		}
-		before = slices.Clone(e.params)
+		before = slices.Clone(e.model.params)
 	})
 	if err != nil || epochs != 4 {
 		t.Errorf("%d epochs, want 4 (%v)", epochs, err)
@@ -54,7 +54,7 @@ func TestEpochsOfAnyLengthHaveTheSameSteps(t *testing.T) {
 			t.Fatalf("%d epochs of %d steps: %d steps, want %d", epochs, stepsPerEpoch, task.TotalSteps(), wantSteps)
 		}
 		var last []float32
-		must(FitStates(t.Context(), task, 2, func(e EpochState) { last = slices.Clone(e.params) }))(t)
+		must(FitStates(t.Context(), task, 2, func(e EpochState) { last = slices.Clone(e.model.params) }))(t)
 		return last
 	}
 	if want := trained(3, 0, 21); !slices.Equal(trained(7, 3, 21), want) { // 200 samples in steps of 30

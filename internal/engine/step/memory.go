@@ -15,7 +15,7 @@ import (
 const LargeState = 192 << 20
 
 // Memory is the memory that training allocates on a node, in bytes, excluding the dataset and the program itself. For P parameters in the
-// state and an optimizer with k state vectors:
+// state and an optimizer with k state vectors, of which the average of use_ema is one:
 //
 //	State   4·P·(1+k)   parameters and optimizer state, plus 4·P for the best weights if the job restores them;
 //	                    twice as much with periods

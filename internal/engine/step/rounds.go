@@ -38,24 +38,26 @@ const (
 const (
 	secondMoment = iota
 	outerVelocity
+	movingAverage // only with use_ema
 )
 
-func (*rounds) slots(*Task) []string {
-	return []string{secondMoment: "v", outerVelocity: "outer_momentum"}
+func (*rounds) slots(t *Task) []string {
+	names := []string{secondMoment: "v", outerVelocity: "outer_momentum", movingAverage: "ema"}
+	if !t.Optimizer.UsesEMA() {
+		return names[:movingAverage]
+	}
+	return names
 }
 
 func newRounds(t *Task) (*rounds, error) {
-	if t.Optimizer.UsesEMA() {
-		return nil, errors.New("must be 1 with use_ema, which averages the weights of every step")
-	}
 	o := t.Job.Optimizer.(optim.Spec)
 	switch adam := o.(type) {
 	case *optim.Adam:
 		inner := *adam
-		inner.Beta1, o = 0, &inner
+		inner.Beta1, inner.UseEMA, o = 0, false, &inner
 	case *optim.AdamW:
 		inner := *adam
-		inner.Beta1, o = 0, &inner
+		inner.Beta1, inner.UseEMA, o = 0, false, &inner
 	default:
 		return nil, fmt.Errorf("values above 1 require the optimizer adam or adamw, got %s", o.Kind())
 	}
@@ -166,12 +168,16 @@ func (*rounds) divisor(t *Task, _ uint64) float64 { return float64(t.Job.Sync.Vi
 
 // apply is the outer step. Batch statistics are averaged without momentum.
 func (r *rounds) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
+	first, steps := s.Inherited+s.Step, UpdateSteps(t, s.Step)
 	for _, w := range t.Trained.Tensors() {
 		inPieces(parallel, w.Off, w.Off+w.Len, func(lo, hi int) {
 			params := s.params[lo:hi]
 			switch w.Use {
 			case nn.Weight:
 				kernel.Momentum(params, mean[lo:hi], s.slots[outerVelocity][lo:hi], -1, outerMomentum, true)
+				if t.Optimizer.UsesEMA() {
+					t.Optimizer.Average(s.slots[movingAverage][lo:hi], params, mean[lo:hi], first, steps)
+				}
 			case nn.Statistic:
 				kernel.Blend(params, params, mean[lo:hi], 1, 1)
 			}

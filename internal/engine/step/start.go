@@ -39,7 +39,7 @@ func (t *Task) initStart(fill transfer) error {
 	}
 	s.startAverage()
 	t.from = &from
-	if t.recordsBase() || t.HasPeriods() {
+	if t.recordsBase() || t.HasPeriods() { // before from gets slices of the vectors, which setNext may swap
 		s.setNext(Evaluate)
 	}
 	if err := s.inheritRaw(from.State); err != nil {

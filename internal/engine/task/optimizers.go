@@ -57,6 +57,9 @@ func checkSparse(j *job.Job, model *nn.Model) error {
 	case !updatesRows:
 		const text = "%s cannot update %s (add a sparse_optimizer for it: %s)"
 		return j.Blame("optimizer", fmt.Errorf(text, kind, layer, field.Either(rowOptimizers)))
+	case j.SparseOptimizer != nil && usesEMA(j.SparseOptimizer):
+		const text = "sparse tables are not averaged (remove the field; use_ema of optimizer averages the other layers)"
+		return j.Blame("sparse_optimizer."+kind+".use_ema", errors.New(text))
 	case j.ClipNorm != 0:
 		return j.Blame("clip_norm", fmt.Errorf("is not supported with %s (remove clip_norm)", layer))
 	case j.Sync != nil && j.Sync.LocalSteps > 1:
@@ -64,6 +67,8 @@ func checkSparse(j *job.Job, model *nn.Model) error {
 	}
 	return nil
 }
+
+func usesEMA(optimizer job.Section) bool { return optim.New(optimizer.(optim.Spec), 0, 0).UsesEMA() }
 
 // setOptimizers sets Optimizer and TableOptimizers.
 func (t *Task) setOptimizers() {
