@@ -128,7 +128,7 @@ func TestValidationAndObserversGetTheAverage(t *testing.T) {
 			}
 			loss := must(task.Evaluate(t.Context(), models[e.Step], task.Validation))(t).Scalars[0]
 			if math.Abs(loss-float64(e.Validation[0])) > 1e-6*loss {
-				t.Errorf("%s, step %d: val_loss is %v, but that of the average is %v", name, e.Step, e.Validation[0], loss)
+				t.Errorf("%s, step %d: val_loss is %v, that of the average %v", name, e.Step, e.Validation[0], loss)
 			}
 		}))(t)
 		if !slices.Equal(fit.Params, models[fit.Steps]) {
