@@ -146,6 +146,7 @@
 //	pad_crop.go, sample_map.go              padding, cropping and other linear maps of a sample
 //	embedding.go, tied_embedding.go         token embeddings, and outputs that are tied to them
 //	embedding_sparse.go                     embeddings whose gradient has only the rows that a batch uses
+//	numeric_embedding.go                    embeddings of numeric features
 //	segments.go, token_pooling.go           segment embeddings; one vector for a sequence
 //	position.go, patch_position.go          learned positions
 //	rotary.go, relative_bias.go             positions within attention

@@ -555,6 +555,10 @@ func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 		}
 		return l
 	}
+	if rapid.IntRange(0, 9).Draw(t, "table") == 9 {
+		layers, input = drawnTable(t)
+		return layers, input, 0
+	}
 	if yes.Draw(t, "sequence") {
 		steps, width := rapid.IntRange(1, 5).Draw(t, "time"), 0
 		input = []int{steps, 2}

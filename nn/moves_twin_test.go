@@ -56,6 +56,8 @@ func (tw *batchTwin) moved(l LayerSpec, x [][]float64, shape []int) ([][]float64
 	}
 	tw.mask = nil
 	switch l := l.(type) {
+	case *NumericEmbedding:
+		return each(tw.numericEmbedding(l, c))
 	case *Permute:
 		out := make([]int, len(shape))
 		for i, d := range l.Dims {

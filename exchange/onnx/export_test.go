@@ -44,6 +44,7 @@ var everyLayer = []struct {
 		token_pooling: {mode: last}`},
 	{[]int{5, 2, 4}, `rms_normalization: {zero_centered: true, name: a}, relative_position_bias: {num_heads: 2, name: b},
 		dot_product_attention: {window: 2, inputs: [a, a, a, b]}, flatten`},
+	{[]int{3}, `soft_clip, numeric_embedding: {features: [0, 2]}, numeric_embedding: {output_dim: 1, frequencies: 2}`},
 	{[]int{2, 2, 4}, `patch_position_embedding, layer_normalization, layer_scale, reshape: {target_shape: [4, 5]}, flatten`},
 }
 

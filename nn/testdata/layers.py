@@ -61,6 +61,10 @@ def numbers(t, digits=11):
     return [float(f"{v:.{digits}g}") for v in t.detach().flatten().tolist()]
 
 
+def soft_clip(x: torch.Tensor) -> torch.Tensor:
+    return x / torch.sqrt(1 + (x / 3) ** 2)
+
+
 def keras_layer(kind, arg):
     arg = dict(arg)
     trainable = arg.pop("trainable", True)
@@ -81,7 +85,8 @@ def keras_layer(kind, arg):
         "embedding": K.Embedding, "lstm": K.LSTM, "gru": K.GRU, "batch_normalization": K.BatchNormalization,
         "layer_normalization": K.LayerNormalization, "reshape": K.Reshape,
     }
-    function = lambda name: (lambda x: keras.activations.gelu(x, approximate=True)) if name == "gelu_tanh" else name
+    others = {"gelu_tanh": lambda x: keras.activations.gelu(x, approximate=True), "soft_clip": soft_clip}
+    function = lambda name: others.get(name, name)
     if kind == "activation":
         return K.Activation(function(arg["kind"]))
     if kind == "token_pooling":
@@ -441,6 +446,30 @@ def torch_cases():
 
     seed("adapters")
     yield adapters()
+
+    seed("numeric_embedding")
+    yield numeric_embedding()
+
+
+def numeric_embedding() -> dict[str, object]:
+    """Embeds two of three features, which a dense layer computes, so that their gradients are checked too."""
+    features, waves, size = [0, 2], 5, 3
+    first, last = rounded(nn.Linear(4, 3)), rounded(nn.Linear(3 + len(features) * size, 2))
+    shapes = (len(features), waves), (len(features), waves), (len(features), waves, size)
+    frequency, phase, kernel = (float32(torch.randn(shape)).requires_grad_() for shape in shapes)
+    x, y = float32(torch.randn(6, 4) * 3), float32(torch.randn(6, 2))
+
+    def forward(x: torch.Tensor) -> torch.Tensor:
+        x = soft_clip(first(x))
+        sines = torch.sin(2 * torch.pi * (x[:, features, None] * frequency + phase))
+        return last(torch.cat([x, torch.einsum("nfw,fwd->nfd", sines, kernel).flatten(1)], 1))
+
+    embedding = L("numeric_embedding", output_dim=size, frequencies=waves, features=features)
+    layers = [L("dense", units=3, activation="soft_clip"), embedding, L("dense", units=2)]
+    tensors = [(p, torch.t) for p in first.parameters()]
+    tensors += [(p, torch.clone) for p in (frequency, phase, kernel)]
+    tensors += [(p, torch.t) for p in last.parameters()]
+    return torch_case("numeric_embedding", (4,), layers, forward, tensors, MSE, x, y)
 
 
 class Adapted(nn.Module):

@@ -23,7 +23,8 @@ func elementary(t *testing.T) map[string]func(dst, x []float32) {
 	all := map[string]func(dst, x []float32){}
 	for _, e := range entries() {
 		f, ok := e.run.Interface().(func(dst, x []float32))
-		if !ok || e.name == "add" || e.name == "relu" || e.name == "gelu32" || e.name == "swish32" { // relu makes 0 of NaN, the last two are less exact
+		isLessExact := e.name == "gelu32" || e.name == "swish32" || e.name == "wave" // each has its own test
+		if !ok || e.name == "add" || e.name == "relu" || isLessExact {               // relu makes 0 of NaN
 			continue
 		}
 		all[e.name] = f

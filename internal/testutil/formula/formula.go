@@ -22,10 +22,14 @@ var Functions = map[string]func(x float64) float64{
 	"relu":         func(x float64) float64 { return max(x, 0) },
 	"relu6":        func(x float64) float64 { return min(max(x, 0), 6) },
 	"sigmoid":      func(x float64) float64 { return 1 / (1 + math.Exp(-x)) },
+	"soft_clip":    softClip,
 	"softplus":     func(x float64) float64 { return max(x, 0) + math.Log1p(math.Exp(-math.Abs(x))) },
 	"swish":        func(x float64) float64 { return limited(x, x/(1+math.Exp(-x))) },
 	"tanh":         math.Tanh,
 }
+
+// softClip is the sine of the angle whose tangent is x/3, times 3.
+func softClip(x float64) float64 { return 3 * math.Sin(math.Atan(x/3)) }
 
 // hardSigmoid is a line from 0 at -3 to 1 at 3.
 func hardSigmoid(x float64) float64 { return min(max(x+3, 0), 6) / 6 }
