@@ -8,8 +8,9 @@ import (
 )
 
 // Columns is the fitted preprocessing of a table. It converts a row to the input vector x: the pixels of each image column, the token
-// IDs of each text column, one index per ID column, then one value per numeric column and a one-hot vector per
-// categorical column. Its method Encode fills x from a row, and Cells reconstructs the row from x.
+// IDs of each text column, the indices of each list of IDs, one index per ID column, then one value per numeric column
+// and a one-hot vector per categorical column. Its method Encode fills x from a row, and Cells reconstructs the row
+// from x.
 type Columns = tabular.Transform
 
 // Column is the preprocessing of one feature or target: the categories of a categorical column, or the center and scale of a numeric one.
@@ -35,6 +36,9 @@ func tableInputs(c *Columns) (shape []int, parts []Part) {
 	}
 	for _, name := range tabular.Sequences(c) {
 		parts = append(parts, Part{tabular.InputName(name), []int{c.Tokenizer.MaxLen}})
+	}
+	for _, list := range c.IDLists {
+		parts = append(parts, Part{tabular.ListInput(list.Name), []int{list.MaxLen}})
 	}
 	if len(c.IDs) > 0 {
 		parts = append(parts, Part{tabular.InputIDs, []int{len(c.IDs)}})

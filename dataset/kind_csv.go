@@ -70,6 +70,10 @@ type CSV struct {
 	IDs    []string `yaml:"ids,later,omitempty" json:"ids,omitempty"`         // columns of IDs, which are hashed to the rows of one embedding and form the input "ids"; those that numeric also lists are numeric features too
 	IDBins int      `yaml:"id_bins,later,omitempty" json:"id_bins,omitempty"` // number of rows that the IDs are hashed to, at most 16777216; 1048576 by default
 
+	// Columns whose values are lists of IDs, such as [{column: genres, maxlen: 16, bins: 4096}]. Each is the input
+	// list_COLUMN, for an embedding of its own.
+	IDLists []IDList `yaml:"id_lists,later,omitempty" json:"id_lists,omitempty"`
+
 	// Numeric columns with a long tail, such as counts. A value x becomes log(1 + |x|), with the sign of x, before it
 	// is normalized.
 	Log1p []string `yaml:"log1p,later,omitempty" json:"log1p,omitempty"`
@@ -126,6 +130,7 @@ func (t *labeledRows) csvGuess() *Guess {
 	spec.Names, spec.Log1p = t.Categories, t.Log1p
 	spec.Cycles, spec.Trends = t.Cycles, t.Trends
 	spec.IDs, spec.Numeric, spec.IDBins = t.IDs, t.NumericIDs, t.IDBins
+	spec.IDLists = mapped(t.IDLists, listOf)
 	if t.LogTarget {
 		spec.NormalizeTarget = "log"
 	}
@@ -161,6 +166,7 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("id_bins", cmp.Or(c.IDBins, tabular.DefaultIDBins), "the number of those rows")
 		f.Add("numeric", c.Numeric, "IDs that are also numeric features")
 	}
+	f.Add("id_lists", mapped(c.IDLists, IDList.fields), "a list keeps its last maxlen IDs, which are hashed to bins rows")
 	f.Add("log1p", c.Log1p, "columns with a long tail, of which the model gets log(1 + x)")
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
@@ -234,7 +240,7 @@ func (c *CSV) Validate() error {
 		inputs = append(inputs, name)
 	}
 	errs = append(errs, field.Check(c.TextOptions == nil || len(c.Texts) > 0, "texts", c.Texts, "the text columns, since text_options is set"))
-	errs = append(errs,
+	errs = append(errs, c.checkLists(inputs),
 		field.Check(c.IDBins == 0 || len(c.IDs) > 0, "ids", c.IDs, "the ID columns, since id_bins is set"),
 		field.Check(c.IDBins >= 0 && c.IDBins <= tabular.MaxIDBins, "id_bins", c.IDBins, "1 to 16777216"))
 	if o.Listed() {
@@ -270,6 +276,7 @@ func (c *CSV) options(env Env) tabular.Options {
 		IDs:      c.IDs, IDBins: cmp.Or(c.IDBins, tabular.DefaultIDBins),
 		Log1p:  c.Log1p,
 		Cycles: c.Cycles, Trends: c.Trends,
+		IDLists:  mapped(c.IDLists, IDList.unfitted),
 		Numerics: numerics.Of(env.Numerics),
 	}
 	if c.TextOptions != nil {
@@ -306,7 +313,7 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 		if len(c.Pictures) > 0 {
 			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
 		}
-		if len(c.IDs) > 0 {
+		if len(c.IDs)+len(c.IDLists) > 0 {
 			const text = "ids: ID columns are not supported by runs with numerics: %d (start a new run)"
 			return nil, nil, fmt.Errorf(text, env.Numerics)
 		}
@@ -346,7 +353,7 @@ func (c *CSV) fittingOptions(env Env) tabular.Options {
 }
 
 func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
-	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names, c.IDs)
+	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names, c.IDs, mapped(c.IDLists, IDList.name))
 	src, err := c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
 	src.Needs, src.Format.Select = c.needs(env, other), c.selection(env, other, src.Filter)
 	return src, err

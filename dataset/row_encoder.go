@@ -32,6 +32,7 @@ const (
 	AlteredID      = column.AlteredID
 	EmptyColumn    = column.EmptyColumn
 	SmallerScale   = column.SmallerScale
+	TruncatedList  = column.TruncatedList
 )
 
 // RowEncoder fills x, of length [Preprocessing.InputLen], from the fields of a table row. It calls warn, unless that is nil, for each

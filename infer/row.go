@@ -29,7 +29,7 @@ import (
 //   - a [time.Duration], which a numeric column without a unit reads as seconds
 //   - a [fmt.Stringer], which is read by its text unless it is a float
 //   - a [database/sql.Null], or another [database/sql/driver.Valuer] that is none of the above
-//   - a slice, an array or a map of such values, for a column of vectors or objects
+//   - a slice, an array or a map of such values, for a column of vectors, objects or lists of IDs
 //
 // The value of an image column is the path of an image file, which Predict opens. A server must not let its clients
 // choose it.
@@ -72,6 +72,9 @@ func (r *rowReader) init(t *dataset.Columns) {
 	}
 	for _, at := range places[len(places)-len(t.IDs):] {
 		r.formats[at].isID = true
+	}
+	for _, at := range places[len(places)-len(t.IDs)-len(t.IDLists):][:len(t.IDLists)] {
+		r.formats[at].isNested = true
 	}
 	for _, shape := range t.Nested {
 		if at, isRead := index[shape.Name]; isRead {

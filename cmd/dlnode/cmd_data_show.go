@@ -251,6 +251,9 @@ func printPreprocessing(out *printer, d dataset.Dataset, texts int) error {
 		for _, name := range p.Table.Texts {
 			t.add(name, fmt.Sprintf("token ids, sequence length %d, vocabulary size %d", p.Table.Tokenizer.MaxLen, p.Table.Tokenizer.Vocabulary()))
 		}
+		for _, c := range p.Table.IDLists {
+			t.add(c.Name, fmt.Sprintf("list of up to %d IDs, each hashed to one of %d rows", c.MaxLen, c.Bins))
+		}
 		for _, c := range p.Table.IDs {
 			t.add(c.Name, fmt.Sprintf("ID, hashed to one of %d rows", p.Table.IDBins))
 		}

@@ -17,6 +17,7 @@ const (
 	AlteredID                         // the ID has lost digits, or has another form than all IDs of the training rows
 	EmptyColumn                       // none of many rows has a value, unlike the training rows
 	SmallerScale                      // the numbers of many rows are far smaller than those of the training rows
+	TruncatedList                     // the list has more IDs than the model reads
 )
 
 // Warning describes a field that was encoded, but for which the model's prediction may be wrong.

@@ -41,17 +41,20 @@ func (e *exporter) inputs(m *Model, parts []nn.Input, prep *dataset.Preprocessin
 	return values
 }
 
-// stepsOf returns the preprocessing of input i. A table has one input per image column and per text column, one for
-// the ID columns, and one for all other columns.
+// stepsOf returns the preprocessing of input i. A table has one input per image column, per text column and per list
+// of IDs, one for the ID columns, and one for all other columns.
 func stepsOf(p *dataset.Preprocess, i int) *dataset.Preprocess {
-	switch {
-	case p == nil || p.Table == nil:
+	if p == nil || p.Table == nil {
 		return p
+	}
+	switch list := i - len(p.Table.Pictures) - len(p.Table.Texts); {
 	case i < len(p.Table.Pictures):
 		return &dataset.Preprocess{Image: &p.Table.Pictures[i].Steps}
-	case i < len(p.Table.Pictures)+len(p.Table.Texts):
+	case list < 0:
 		return &dataset.Preprocess{Text: p.Table.Tokenizer}
-	case i == len(p.Table.Pictures)+len(p.Table.Texts) && len(p.Table.IDs) > 0:
+	case list < len(p.Table.IDLists):
+		return &dataset.Preprocess{Table: &dataset.Columns{IDLists: p.Table.IDLists[list : list+1]}}
+	case list == len(p.Table.IDLists) && len(p.Table.IDs) > 0:
 		return &dataset.Preprocess{Table: &dataset.Columns{IDs: p.Table.IDs, IDBins: p.Table.IDBins}}
 	}
 	return &dataset.Preprocess{Table: &dataset.Columns{Columns: p.Table.Columns}}
@@ -127,6 +130,13 @@ func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb
 	case p.Text != nil:
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d words, 0 for none; metadata has the vocabulary and how a text becomes words", p.Text.MaxLen)
+		return onnxpb.Int64
+	case len(p.Table.IDLists) > 0:
+		v.ids = in.Name
+		const text = "for each of the last %d IDs of the list, 1 + XXH64 of %s=ID modulo %d, then zeros; " +
+			"nulls are left out, and an empty list has one empty ID"
+		list := p.Table.IDLists[0]
+		in.Content = fmt.Sprintf(text, list.MaxLen, list.Name, list.Bins-1)
 		return onnxpb.Int64
 	case len(p.Table.IDs) > 0:
 		v.ids = in.Name

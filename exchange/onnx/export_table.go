@@ -26,7 +26,16 @@ func describeTable(props map[string]string, t *dataset.Columns) {
 	}
 	if ids != nil {
 		props["id_columns"], props["id_bins"] = encoded(ids), strconv.Itoa(t.IDBins)
-	} else if len(columns) == 0 {
+	}
+	lists := map[string]listInfo{}
+	for _, c := range t.IDLists {
+		info := columnInfo{Name: c.Name, NA: c.NA, Marks: true, Path: paths[c.Name], Classes: t.Classes[c.Name]}
+		lists[tabular.ListInput(c.Name)] = listInfo{info, c.MaxLen, c.Bins}
+	}
+	if len(lists) > 0 {
+		props["id_lists"] = encoded(lists)
+	}
+	if len(columns)+len(ids)+len(lists) == 0 {
 		columns = nil // programs expect null for a table of only images and texts
 	}
 	missing, yes, no := column.Spellings()
@@ -53,6 +62,13 @@ type columnInfo struct {
 	Part         string         `json:"part,omitempty"`
 	Zone         string         `json:"zone,omitempty"`
 	MonthFirst   bool           `json:"month_first,omitempty"`
+}
+
+// listInfo describes a column with lists of IDs. The description of its input says how they are hashed.
+type listInfo struct {
+	columnInfo
+	MaxLen int `json:"maxlen"`
+	Bins   int `json:"bins"`
 }
 
 // columnRules explains the fields of columnInfo to someone who has only the file.

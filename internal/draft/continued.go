@@ -138,9 +138,13 @@ func (e *earlierJob) checkHints(h dataset.Hints, spec *dataset.CSV) error {
 	if targets := strings.Join(spec.ToPredict(), ","); h.Target != "" && h.Target != targets {
 		return SettingError{fmt.Errorf(text, "target", e.run, targets)}
 	}
-	isNew := func(name string) bool { return !slices.Contains(spec.IDs, name) }
+	ids := slices.Clone(spec.IDs)
+	for _, list := range spec.IDLists {
+		ids = append(ids, list.Column)
+	}
+	isNew := func(name string) bool { return !slices.Contains(ids, name) }
 	if h.IDs != "" && slices.ContainsFunc(strings.Split(h.IDs, ","), isNew) {
-		return SettingError{fmt.Errorf(text, "ids", e.run, strings.Join(spec.IDs, ","))}
+		return SettingError{fmt.Errorf(text, "ids", e.run, strings.Join(ids, ","))}
 	}
 	return nil
 }

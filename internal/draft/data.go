@@ -65,6 +65,16 @@ func entry(f trait.Field) string {
 		return f.Key + ": " + list(v)
 	case map[string][]string:
 		return f.Key + ": " + advice.YAML(v)
+	case []trait.Fields:
+		var items []string
+		for _, item := range v {
+			var entries []string
+			for _, member := range item {
+				entries = append(entries, entry(member))
+			}
+			items = append(items, "{"+strings.Join(entries, ", ")+"}")
+		}
+		return f.Key + ": [" + strings.Join(items, ", ") + "]"
 	}
 	return f.Key + ": " + strings.ReplaceAll(fmt.Sprint(f.Value), " ", ", ") // a list of integers needs commas
 }

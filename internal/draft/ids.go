@@ -3,6 +3,7 @@ package draft
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	table "github.com/dlnode/dlnode/internal/data/tabular"
@@ -11,19 +12,42 @@ import (
 // This file writes the embedding for the ID columns of a table, and its optimizer. bench/tables compares the scores
 // with other models.
 
+// hasIDs reports whether a table has IDs, in columns or in lists.
 func hasIDs(d subject) bool {
 	_, _, bins := d.Info.IDs()
-	return bins > 0
+	return bins > 0 || len(idLists(d.Info)) > 0
 }
 
-func isIDs(d subject, p dataset.Part) bool { return hasIDs(d) && p.Name == table.InputIDs }
+func idLists(info dataset.Info) []dataset.IDListColumn {
+	if info.Preprocess == nil || info.Preprocess.Table == nil {
+		return nil
+	}
+	return info.Preprocess.Table.IDLists
+}
 
-// idLayers returns the layers that turn the IDs of a sample into one vector. The table starts with zeros, so that an ID
-// that was not trained on contributes nothing.
-func idLayers(d subject) network {
+// listIndex returns the index of an input among the lists of IDs, or -1.
+func listIndex(d subject, p dataset.Part) int {
+	isInput := func(c dataset.IDListColumn) bool { return table.ListInput(c.Name) == p.Name }
+	return slices.IndexFunc(idLists(d.Info), isInput)
+}
+
+// isIDs reports whether an input holds the ID columns, or a list of IDs.
+func isIDs(d subject, p dataset.Part) bool {
+	_, _, bins := d.Info.IDs()
+	return bins > 0 && p.Name == table.InputIDs || listIndex(d, p) >= 0
+}
+
+// idLayers returns the layers that turn an input of IDs into one vector. A table starts with zeros, so that an ID that
+// was not trained on contributes nothing.
+func idLayers(d subject, p dataset.Part) network {
 	lo, hi, bins := d.Info.IDs()
-	const embedding = "embedding: {input_dim: %d, output_dim: %d, sparse: true, embeddings_initializer: zeros}"
-	return network{fmt.Sprintf(embedding, bins, embeddingWidth(hi-lo, d.Samples)), "flatten: {}"}
+	lists := idLists(d.Info)
+	width := embeddingWidth(hi-lo+len(lists), d.Samples)
+	const embedding = "embedding: {input_dim: %d, output_dim: %d, sparse: true, embeddings_initializer: zeros%s}"
+	if k := listIndex(d, p); k >= 0 {
+		return network{fmt.Sprintf(embedding, lists[k].Bins, width, ", mask_zero: true"), "global_average_pooling1d: {}"}
+	}
+	return network{fmt.Sprintf(embedding, bins, width, ""), "flatten: {}"}
 }
 
 // embeddingWidth returns the size of the vector of an ID. Many columns get narrower vectors, since the time of a step

@@ -59,7 +59,7 @@ func features(d subject, k kind) (n network) {
 				n.add("dense: {units: 32, activation: relu}")
 			}
 		case isIDs(d, p):
-			n = append(n, idLayers(d)...)
+			n = append(n, idLayers(d, p)...)
 		case o != nil && !isTable(p):
 			n.add("embedding: {input_dim: %d, output_dim: 32, mask_zero: true} # one vector per word; the padding is masked", o.NumWords)
 			n.add("global_average_pooling1d # to model word order, replace this layer with gru: {units: 32}")

@@ -63,7 +63,8 @@ func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error
 	} else {
 		w.FLOPs *= 3
 	}
-	if err := w.addSparseTables(ctx, t); err != nil || !m.SkipsPadding() {
+	hasLists := len(idLists(t.Train.Info())) > 0 // their padding saves no work in the other layers
+	if err := w.addSparseTables(ctx, t); err != nil || !m.SkipsPadding() || hasLists {
 		return w, err
 	}
 	tokens, deviation, err := countTokens(ctx, t, 1)

@@ -42,6 +42,11 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 	if err != nil {
 		return err
 	}
+	lists, err := l.guessLists(ctx, ids)
+	if err != nil {
+		return err
+	}
+	ids = slices.DeleteFunc(ids, func(i int) bool { return slices.Contains(lists, i) })
 	if err := l.countFractions(ctx, ids); err != nil {
 		return err
 	}
@@ -52,6 +57,9 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 		return nil
 	}
 	isGiven := len(ids) > 0
+	if err := l.keepFromQuantities(ctx, slices.Concat(ids, named)); err != nil {
+		return err
+	}
 	ids = slices.Concat(ids, named, l.unused(l.hasManyCategories))
 	rest := l.unused(func(i int) bool { return !slices.Contains(ids, i) && !l.hasCategories(i) })
 	sure, integers, err := l.integerIDs(ctx, target, rest)
@@ -71,11 +79,11 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 	}
 	if group >= 0 {
 		others := slices.DeleteFunc(slices.Clone(ids), func(i int) bool { return i == group })
-		crossed, err := l.variesWithin(ctx, group, others)
+		crossed, err := l.variesWithin(ctx, group, slices.Concat(others, lists))
 		if err != nil {
 			return err
 		}
-		isAlone := len(l.Images) == 0 && len(l.unused(func(int) bool { return true })) == 1
+		isAlone := len(l.Images)+len(lists) == 0 && len(l.unused(func(int) bool { return true })) == 1
 		if l.isSubject(group) || !(isGiven || crossed || isAlone) {
 			l.splitByGroup(group)
 			ids = others
@@ -85,6 +93,48 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 		l.embed(append(ids, integers...), integers)
 	}
 	return nil
+}
+
+// hasIDs reports whether some features get an embedding as IDs.
+func (l *evidence) hasIDs() bool { return len(l.IDs)+len(l.IDLists) > 0 }
+
+// keepFromQuantities finds the numeric columns that are named like IDs, but are not among some IDs. They are categorical
+// if they have few values, and are left out if their values hardly repeat.
+func (l *evidence) keepFromQuantities(ctx context.Context, ids []int) error {
+	isLeft := func(i int) bool {
+		name, s := l.Header[i], &l.surveys[i]
+		isNamed := namesID(name) || l.isSubject(i) || userColumn.MatchString(plainName(name))
+		hasRole := slices.Contains(ids, i) || name == l.SplitByTime || slices.Contains(l.periods, name)
+		isCategorical := slices.Contains(l.Categories, name) || l.Type(i).Categorical
+		return isNamed && !hasRole && !isCategorical && s.Kind() == column.Number && s.Distinct() > 1
+	}
+	for _, i := range l.unused(isLeft) {
+		name := l.Header[i]
+		if l.repeats(i, 1, someRepeats) {
+			l.Categories = append(l.Categories, name)
+			l.Columns[i] = fmt.Sprintf("%s: %d categories", tabular.ShownName(name), l.surveys[i].Distinct())
+			continue
+		}
+		isRowID, err := l.isRowID(ctx, i)
+		if err != nil {
+			return err
+		}
+		if !isRowID {
+			l.Ignore, l.used[i] = append(l.Ignore, name), true
+			l.note("Column %s is an ID whose values hardly repeat, so it is not a feature", name)
+		}
+	}
+	return nil
+}
+
+// isRowID reports whether the reader leaves a numeric column out by itself, since each row has another integer.
+func (l *evidence) isRowID(ctx context.Context, i int) (bool, error) {
+	s := &l.surveys[i]
+	if !tabular.IsID(l.Header[i]) || !s.AllIntegers() || s.Missing.N > 0 || len(l.sample) < len(l.Train) {
+		return false, nil
+	}
+	values, err := l.distinct(ctx, i)
+	return len(values) == len(l.Train), err
 }
 
 // countFractions completes the number of distinct values in the columns that have fractions and may still be IDs.
@@ -172,8 +222,11 @@ func (l *evidence) isNamedID(i int) bool {
 	case l.isSubject(i), userColumn.MatchString(plainName(name)):
 		return l.repeats(i, minGroups, someRepeats)
 	}
-	return tabular.IsID(name) && strings.HasSuffix(plainName(name), "id") && l.repeats(i, minIDs, someRepeats)
+	return namesID(name) && l.repeats(i, minIDs, someRepeats)
 }
+
+// namesID reports whether a name is like ad_id or movieId.
+func namesID(name string) bool { return tabular.IsID(name) && strings.HasSuffix(plainName(name), "id") }
 
 // hasCategories reports whether the values of a column are neither quantities, dates, files nor free text.
 func (l *evidence) hasCategories(i int) bool {
@@ -298,7 +351,7 @@ func (l *evidence) embed(ids, quantities []int) {
 			continue
 		}
 		name := l.Header[i]
-		values += l.distinctInTable(i)
+		values += distinctAfterGrowth(l.surveys[i].Distinct(), l.surveys[i].Rows, l.growth)
 		l.IDs = append(l.IDs, name)
 		l.Columns[i] = fmt.Sprintf("%s: about %d IDs", tabular.ShownName(name), l.surveys[i].Distinct())
 		if slices.Contains(quantities, i) {
@@ -319,15 +372,14 @@ func (l *evidence) embed(ids, quantities []int) {
 	l.note(text, diag.List(l.IDs))
 }
 
-// distinctInTable estimates the number of values that a column has in the whole table. If the values of a sample are
-// rare, their number grows with a power of the rows (Heaps' law).
-func (l *evidence) distinctInTable(i int) int {
+// distinctAfterGrowth estimates the number of distinct values in a table that has growth times as many values as a
+// sample. If the values of the sample are rare, their number grows with a power of the rows (Heaps' law).
+func distinctAfterGrowth(distinct, values int, growth float64) int {
 	const rareRows, exponent = 20, 0.65
-	s := &l.surveys[i]
-	if l.growth == 1 || rareRows*s.Distinct() < s.Rows {
-		return s.Distinct()
+	if growth == 1 || rareRows*distinct < values {
+		return distinct
 	}
-	return int(float64(s.Distinct()) * fmath.Exp(exponent*fmath.Log(l.growth)))
+	return int(float64(distinct) * fmath.Exp(exponent*fmath.Log(growth)))
 }
 
 // FewestBins is the size of the smallest table of IDs.

@@ -40,7 +40,7 @@ func (l *evidence) guessSeries(ctx context.Context) error {
 // counts do. A table without IDs trains for enough epochs to learn such a curve itself.
 func (l *evidence) guessLongTails() {
 	const smallest = 20 // maximum value of a long tail; up to it, the logarithm changes little
-	if l.IDs == nil {
+	if !l.hasIDs() {
 		return
 	}
 	for _, i := range l.unused(l.isFeature) {

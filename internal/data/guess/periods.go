@@ -11,7 +11,7 @@ const roomToGrow = 2
 // embedAll makes ID features of some columns and of all categorical ones, so that a later category is learned too.
 // Those in quantities also stay numeric.
 func (l *evidence) embedAll(ids, quantities []int) {
-	l.HasManyIDs = len(ids) > 0
+	l.HasManyIDs = len(ids)+len(l.IDLists) > 0
 	if !l.HasManyIDs {
 		quantities = nil
 	}

@@ -43,13 +43,15 @@ type Task struct {
 	Images []string  // the image column, if any
 	Size   ImageSize // of its images
 
-	Categories []string // columns that identify a time series, and would not be read as categorical
+	Categories []string // columns that identify a time series or have a few IDs, and would be read as quantities
 
 	IDs        []string // columns whose values get an embedding
 	NumericIDs []string // those of them that may be quantities, and also stay numeric
 	IDBins     int      // the number of rows in that embedding
 	Log1p      []string // numeric features with a long tail; only in a table with IDs
 	HasManyIDs bool     // a table with periods has IDs, besides the categories that it treats as IDs
+
+	IDLists []tabular.IDListColumn // columns whose values are lists of IDs
 
 	Trends []string            // features that hold times, as dates or numbers
 	Cycles map[string][]string // the cycles that each column of dates covers, if any
@@ -328,7 +330,7 @@ func (l *evidence) guessFeatures() {
 func (l *evidence) selectInput(texts, others []int) {
 	why, unused := "the model takes only "+l.input+"s", slices.Concat(texts, others)
 	shorter := func(a, b int) int { return cmp.Compare(l.words[a], l.words[b]) }
-	alone := len(texts) == 1 && l.Images == nil && l.IDs == nil && !slices.ContainsFunc(others, l.isFeature)
+	alone := len(texts) == 1 && l.Images == nil && !l.hasIDs() && !slices.ContainsFunc(others, l.isFeature)
 	switch {
 	case l.input == "image" && l.Images != nil:
 		l.Texts = nil
@@ -369,7 +371,8 @@ func (l *evidence) ignore(columns []int) {
 
 // isFeature reports whether a column has numbers or categories that are not IDs.
 func (l *evidence) isFeature(i int) bool {
-	return slices.Contains(l.Categories, l.Header[i]) || l.hasValues(i) && !tabular.IsID(l.Header[i]) && l.Header[i] != l.SplitByGroup
+	isSeries := l.hasSeries && slices.Contains(l.Categories, l.Header[i])
+	return isSeries || l.hasValues(i) && !tabular.IsID(l.Header[i]) && l.Header[i] != l.SplitByGroup
 }
 
 // timeColumn matches the plain names of columns that give the time of a row, even if their values are not complete dates.
@@ -378,7 +381,7 @@ var timeColumn = regexp.MustCompile(`^(date|timestamp|year|quarter|month|week|pe
 // clues returns what the recognizers of unsupported data need to know about the table.
 func (l *evidence) clues(targets []int) *clues {
 	c := &clues{series: l.IDs == nil || l.hasSeries}
-	features := len(l.Texts)+len(l.Images)+len(l.IDs) > 0
+	features := len(l.Texts)+len(l.Images) > 0 || l.hasIDs()
 	for i, name := range l.Header {
 		s := &l.surveys[i]
 		if slices.Contains(targets, i) {

@@ -85,7 +85,7 @@ func (s *Set) trainingWarning(g *group, t tabular.Tally) string {
 		return fmt.Sprintf(text, t.Column, t.Value, rowNames{s}.Origin(t.Row))
 	case t.Kind == column.TruncatedText, t.Kind == column.UnknownWords: // the fit reports on the texts
 		return ""
-	case tabular.IsUsualOddity(t.Count, g.rows):
+	case t.IsUsual(g.rows):
 		return ""
 	}
 	return t.Note(rowNames{s}, "").Text

@@ -15,7 +15,7 @@ import (
 // checkTypes returns an error for each column of an unsupported type that the options or the model ask for.
 func checkTypes(t *source.Records, o *Options) (err error) {
 	roles := []string{o.SampleWeight, o.Grouping.Group, o.Grouping.Time}
-	features := slices.Concat(o.Numeric, o.Categorical, o.Names, o.Pictures, o.Texts, o.IDs)
+	features := slices.Concat(o.Numeric, o.Categorical, o.Names, o.embedded())
 	if o.Given.Features != nil {
 		features = Fields(o.Given.Features)
 	}

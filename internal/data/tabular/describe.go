@@ -76,6 +76,9 @@ func Summary(t *Transform) (lines []string) {
 	if len(t.IDs) > 0 {
 		kinds, columns["ID"] = append(kinds, "ID"), idNames(t)
 	}
+	if len(t.IDLists) > 0 {
+		kinds, columns["ID list"] = append(kinds, "ID list"), listNames(t.IDLists)
+	}
 	for _, kind := range kinds {
 		list := columns[kind]
 		line := fmt.Sprintf("%s columns: %s", kind, strings.Join(list[:min(len(list), maxListedColumns)], ", "))
@@ -130,6 +133,9 @@ func (t *Transform) Cells(x []float32) (all []Cell) {
 			all = append(all, Cell{name, t.Tokenizer.Decode(ids)})
 		}
 		x = x[t.Tokenizer.MaxLen:]
+	}
+	for _, list := range t.IDLists {
+		all, x = append(all, list.cell(x)), x[list.MaxLen:]
 	}
 	for k, id := range t.IDs {
 		if !slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Name == id.Name }) {

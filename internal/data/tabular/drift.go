@@ -15,7 +15,7 @@ import (
 // rows and their division into batches do not matter. The zero value has no rows.
 type Drift struct {
 	Rows     int            `json:"rows"`
-	Features []FeatureDrift `json:"features"` // one for each ID column, and then for each of Transform.Columns
+	Features []FeatureDrift `json:"features"` // one for each of Transform.IDLists, IDs and Columns, in this order
 }
 
 // FeatureDrift describes the values of one feature.
@@ -51,12 +51,18 @@ func (d *Drift) Warnings(t *Transform) (all []column.Warning) {
 			all = append(all, *w)
 		}
 	}
-	d.grow(len(t.IDs) + len(t.Columns))
+	lists := len(t.IDLists)
+	d.grow(lists + len(t.IDs) + len(t.Columns))
+	for k, c := range t.IDLists {
+		if c.Gaps > 0 { // otherwise each row has its warning
+			add(c.Name, d.Features[k].checkGaps(d.Rows, c.Gaps))
+		}
+	}
 	for k, c := range t.IDs {
-		add(c.Name, d.Features[k].checkGaps(d.Rows, c.Gaps))
+		add(c.Name, d.Features[lists+k].checkGaps(d.Rows, c.Gaps))
 	}
 	for k, c := range t.Columns {
-		f := d.Features[len(t.IDs)+k]
+		f := d.Features[lists+len(t.IDs)+k]
 		add(c.Name, cmp.Or(f.checkGaps(d.Rows, c.Gaps), f.checkScale(&c)))
 	}
 	return slices.Compact(all) // once for all parts of a date
@@ -103,15 +109,19 @@ type scaleWatch struct {
 }
 
 func newWatcher(e *batchEncoder, d *Drift) *watcher {
-	d.grow(len(e.IDs) + len(e.Columns))
+	lists := len(e.IDLists)
+	d.grow(lists + len(e.IDs) + len(e.Columns))
 	w := &watcher{Drift: d, encoder: e}
+	for k, at := range e.listPlaces() {
+		w.empty = append(w.empty, gapWatch{k, e.inBatch(at), e.IDLists[k].lacks})
+	}
 	for k, at := range e.idPlaces() {
 		if c := &e.IDs[k]; c.Gaps > 0 {
-			w.empty = append(w.empty, gapWatch{k, e.inBatch(at), c.lacks})
+			w.empty = append(w.empty, gapWatch{lists + k, e.inBatch(at), c.lacks})
 		}
 	}
 	for k := range e.Columns {
-		c, feature := &e.Columns[k], len(e.IDs)+k
+		c, feature := &e.Columns[k], lists+len(e.IDs)+k
 		if c.Read != nil && c.Gaps > 0 {
 			w.empty = append(w.empty, gapWatch{feature, e.inBatch(e.places[k]), c.lacks})
 		}

@@ -47,8 +47,9 @@ func newEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
 	return c
 }
 
-// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, the IDs
-// and the other features. It calls warn, unless that is nil, for each field that is unlike those of the training rows.
+// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, the
+// lists, the IDs and the other features. It calls warn, unless that is nil, for each field that is unlike those of the
+// training rows.
 func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, warn func(column.Warning)) error {
 	rest, err := c.images.values(ctx, dir, fields, x)
 	if err == nil {
@@ -80,7 +81,10 @@ func (c *Encoder) texts(fields [][]byte, x []float32, warn func(column.Warning))
 
 // features fills x with the compact form of the values that follow the images.
 func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warning)) error {
-	x = c.texts(fields, x, warn)
+	x, err := c.lists(fields, c.texts(fields, x, warn), warn)
+	if err != nil {
+		return err
+	}
 	for k, at := range c.idPlaces() {
 		v, doubt := c.id(k, fields[at])
 		if doubt != nil && warn != nil {

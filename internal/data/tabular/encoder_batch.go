@@ -123,6 +123,6 @@ func (e *batchEncoder) row(i int, x []float32, warn func(column.Warning)) error 
 	for _, k := range e.rowWise {
 		e.fields[e.columns[k]] = e.batch.Columns[k].Field(i)
 	}
-	e.texts(e.fields, x, warn)
-	return nil
+	_, err := e.lists(e.fields, e.texts(e.fields, x, warn), warn)
+	return err
 }

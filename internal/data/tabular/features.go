@@ -47,7 +47,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 	}
 	var errs []error
 	var reasons []string // why columns were dropped
-	excluded := match.Set(r.TargetNames(), r.Ignore, r.Pictures, r.Texts)
+	excluded := match.Set(r.TargetNames(), r.Ignore, r.Pictures, r.Texts, listNames(r.IDLists))
 	categories, numbers := match.Set(r.Categorical, r.Names), match.Set(r.Numeric)
 	ids := match.Set(r.IDs)
 	for i, name := range r.Header {
@@ -106,7 +106,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			r.log.Note("column %s: ignoring the unit in values such as %s", r.Header[p.at], r.example(r.surveys[p.at].Unit(unit)))
 		}
 	}
-	if len(plans)+len(r.Pictures)+len(r.Texts)+len(r.IDs) == 0 {
+	if len(plans)+len(r.embedded()) == 0 {
 		const most = 10
 		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
 	}
@@ -259,7 +259,7 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 			r.example(s.Others), advice.Set("pictures", []string{name})), nil
 	case kind == column.Text && isNested(s):
 		const text = "it contains lists or objects, such as %s, but only objects and lists of equally many numbers " +
-			"are read, with at most %d values (store the values in columns of their own)"
+			"are read, with at most %d values (store the values in columns of their own, or add lists of IDs to id_lists)"
 		return fmt.Sprintf(text, r.example(s.Others), nested.MaxParts), nil
 	case kind == column.Text:
 		return fmt.Sprintf("it contains free text, such as %s (set %s to tokenize it, or %s to treat it as categorical)",
@@ -351,6 +351,9 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 	}
 	cols := &Transform{Targets: r.storedTargets(), Pictures: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
 	r.addIDs(cols)
+	if err := r.addLists(ctx, cols, usable); err != nil {
+		return nil, err
+	}
 	var imputed, checkboxes []string
 	var ahead []reread // of the next plans
 	for k, p := range plans {

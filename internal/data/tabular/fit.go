@@ -36,6 +36,8 @@ type Options struct {
 	Trends                                                 []string
 	Cycles                                                 map[string][]string
 
+	IDLists []IDListColumn // with only their names and sizes
+
 	Grouping   Grouping
 	Given      Given
 	Numerics   int               // version of the rules, at least 3
@@ -47,7 +49,16 @@ type Options struct {
 
 // Lists returns the job fields that list columns.
 func (c *Options) Lists() []columnList {
-	return []columnList{{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"texts", c.Texts}, {"ids", c.IDs}, {"ignore", c.Ignore}}
+	return []columnList{
+		{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names},
+		{"pictures", c.Pictures}, {"texts", c.Texts}, {"ids", c.IDs}, {"id_lists", listNames(c.IDLists)},
+		{"ignore", c.Ignore},
+	}
+}
+
+// embedded returns the columns that are not part of the input "table": images, texts, IDs and lists of IDs.
+func (c *Options) embedded() []string {
+	return slices.Concat(c.Pictures, c.Texts, c.IDs, listNames(c.IDLists))
 }
 
 // TargetNames returns the names of the target columns.
@@ -250,6 +261,10 @@ func (r *Fitted) spell() {
 		spellAll(list)
 	}
 	spellAll(&spec.Trends)
+	spec.IDLists = slices.Clone(spec.IDLists)
+	for i := range spec.IDLists {
+		spec.IDLists[i].Name = one(spec.IDLists[i].Name)
+	}
 	cycles := map[string][]string{}
 	for _, name := range spec.cycleColumns() {
 		cycles[one(name)] = append(cycles[one(name)], spec.Cycles[name]...)
@@ -296,6 +311,7 @@ func (r *Fitted) columnUses() ([]use, error) {
 		return slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" })
 	}
 	err := errors.Join(set("split_by_group", given(r.Grouping.Group), noInput), set("ids", r.IDs, noInput),
+		set("id_lists", listNames(r.IDLists), noInput),
 		set("trends", r.Trends, inferred), set("cycles", r.cycleColumns(), inferred),
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
 		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput),
@@ -307,7 +323,7 @@ func (r *Fitted) columnUses() ([]use, error) {
 	if err := errors.Join(err, set(field, r.TargetNames(), noInput)); err != nil {
 		return nil, err
 	}
-	if len(r.Pictures)+len(r.Texts)+len(r.IDs) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
+	if len(r.embedded()) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
 		return nil, errors.New("the table has no feature columns besides the target")
 	}
 	if r.Given.Targets == nil && r.MultiLabel == "" {

@@ -83,7 +83,7 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 		if r.hasRole(name) {
 			continue
 		}
-		wanted := uses[i] != noInput || slices.Contains(slices.Concat(r.Pictures, r.Texts, r.IDs), name)
+		wanted := uses[i] != noInput || slices.Contains(r.embedded(), name)
 		if wanted && !r.Given.Evaluation && !isInput[i] && i < r.OwnColumns() {
 			r.log.Warn("column %s is not used as a feature: the weights were trained without it", ShownName(name))
 		}

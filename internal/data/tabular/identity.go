@@ -24,7 +24,7 @@ func (r *Fitted) likelyFeatures() []string {
 	if r.Given.Features != nil {
 		return Fields(r.Given.Features)
 	}
-	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.Pictures, r.Texts, r.IDs)
+	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.embedded())
 	ignored := match.Set(r.Ignore)
 	for _, name := range r.Header {
 		unused := r.Listed() && !r.choosesParts(name) || r.hasRole(name) || ignored[name]
@@ -92,7 +92,7 @@ func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error
 		return nil
 	}
 	first, assumed := r.features == nil, r.Keys
-	r.features = slices.Concat(r.Pictures, r.Texts, r.IDs)
+	r.features = r.embedded()
 	for _, p := range plans {
 		r.features = append(r.features, r.Header[p.at])
 	}

@@ -19,5 +19,10 @@ func Needs(t *Transform) source.Needs {
 			hadGaps = append(hadGaps, c.Name)
 		}
 	}
+	for _, c := range t.IDLists {
+		if c.Gaps > 0 {
+			hadGaps = append(hadGaps, c.Name)
+		}
+	}
 	return source.Needs{Columns: Fields(t), Optional: slices.Compact(wholeColumns(t.Nested, hadGaps))}
 }

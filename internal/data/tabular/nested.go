@@ -39,7 +39,7 @@ func spreadNested(ctx context.Context, t *source.Records, o *Options) ([]nested.
 	}
 	header := match.NewHeader(t.Header)
 	roles := []string{o.SampleWeight, o.Grouping.Group, o.Grouping.Time}
-	whole := slices.Concat(roles, o.TargetNames(), o.Categorical, o.Names, o.Pictures, o.Texts, o.IDs, o.Ignore)
+	whole := slices.Concat(roles, o.TargetNames(), o.Categorical, o.Names, o.embedded(), o.Ignore)
 	for _, name := range whole {
 		if at := header.Find(name); at >= 0 && name != "" {
 			shapes[at] = nil

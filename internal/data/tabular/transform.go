@@ -17,8 +17,8 @@ import (
 )
 
 // Transform is the fitted preprocessing of a table. It converts a row to the input vector x: the pixels of each image column, the token
-// IDs of each text column, one index per ID column, then one value per numeric column and a one-hot vector per
-// categorical column.
+// IDs of each text column, the indices of each list of IDs, one index per ID column, then one value per numeric column
+// and a one-hot vector per categorical column.
 //
 // Transform and its parts are stored in checkpoints, and are public as dataset.Columns. What only this module needs is therefore a
 // function, not a method.
@@ -33,6 +33,8 @@ type Transform struct {
 
 	IDs    []IDColumn `json:"ids,omitempty"`     // ID columns, which are hashed into one table
 	IDBins int        `json:"id_bins,omitempty"` // rows of that table; 0 without ID columns
+
+	IDLists []IDListColumn `json:"id_lists,omitempty"` // columns with lists of IDs, each with a table of its own
 
 	Nested []nested.Shape `json:"nested,omitempty"` // columns of vectors or objects, whose parts are features
 
@@ -63,7 +65,7 @@ type Column struct {
 	Phase  float64 `json:"phase,omitempty"`
 }
 
-// Fields returns the table column that each feature is read from, followed by the image, text and ID columns.
+// Fields returns the table column that each feature is read from, followed by the image, text, list and ID columns.
 func Fields(t *Transform) []string { return wholeColumns(t.Nested, featureNames(t)) }
 
 // featureNames is like Fields, but names the parts of nested columns.
@@ -74,7 +76,7 @@ func featureNames(t *Transform) (all []string) {
 	for _, c := range t.Pictures {
 		all = append(all, c.Name)
 	}
-	return slices.Concat(all, t.Texts, idNames(t))
+	return slices.Concat(all, t.Texts, listNames(t.IDLists), idNames(t))
 }
 
 // Len returns the length of x.
@@ -82,6 +84,9 @@ func (t *Transform) Len() int {
 	n := ImagesLen(t.Pictures) + len(t.IDs)
 	for _, c := range t.Columns {
 		n += max(1, len(c.Names))
+	}
+	for _, c := range t.IDLists {
+		n += c.MaxLen
 	}
 	if t.Tokenizer != nil {
 		n += len(Sequences(t)) * t.Tokenizer.MaxLen
@@ -122,7 +127,7 @@ func (t *Transform) PredictsAmount(name string) bool {
 
 // Validate checks a decoded transform.
 func Validate(t *Transform) error {
-	if len(t.Columns)+len(t.Pictures)+len(t.Texts)+len(t.IDs) == 0 {
+	if len(t.Columns)+len(t.Pictures)+len(t.Texts)+len(t.IDs)+len(t.IDLists) == 0 {
 		return errors.New("no columns")
 	}
 	if (len(t.Texts) > 0) != (t.Tokenizer != nil) {
@@ -143,7 +148,7 @@ func Validate(t *Transform) error {
 			return fmt.Errorf("column %s: %w", diag.Short(p.Name), err)
 		}
 	}
-	return errors.Join(validateIDs(t), ValidateColumns(slices.Concat(t.Columns, t.Targets)))
+	return errors.Join(validateIDs(t), validateLists(t), ValidateColumns(slices.Concat(t.Columns, t.Targets)))
 }
 
 // ValidateColumns checks decoded features or targets.

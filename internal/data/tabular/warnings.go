@@ -102,7 +102,7 @@ func (r *Fitted) report(found Warnings, drift *Drift) {
 	}
 	for _, t := range found.List() {
 		note := t.Note(r.Records, remedy)
-		if r.Given.Features == nil && IsUsualOddity(t.Count, len(r.Test)) {
+		if r.Given.Features == nil && t.IsUsual(len(r.Test)) {
 			r.log.Detail("%s", note.Text)
 		} else {
 			*r.log = append(*r.log, note)
@@ -111,6 +111,11 @@ func (r *Fitted) report(found Warnings, drift *Drift) {
 	if r.Given.Features != nil {
 		*r.log = append(*r.log, drift.Notes(r.Given.Features)...)
 	}
+}
+
+// IsUsual is [IsUsualOddity] for a tally. No split explains a truncated list.
+func (t Tally) IsUsual(samples int) bool {
+	return t.Kind != column.TruncatedList && IsUsualOddity(t.Count, samples)
 }
 
 // IsUsualOddity reports whether so few test samples have values that the training samples lack that the split alone

@@ -36,7 +36,7 @@ func (r *Fitted) zonedColumns() map[int]bool {
 		return zoned
 	}
 	readsDates := r.Dates == "days" || r.Dates == "parts"
-	isText := match.Set(r.Categorical, r.Names, r.Pictures, r.Texts, r.IDs)
+	isText := match.Set(r.Categorical, r.Names, r.embedded())
 	for at, name := range r.Header {
 		zoned[at] = r.storesZones() && (readsDates || r.choosesParts(name)) && !isText[name]
 	}

@@ -72,7 +72,7 @@ type Format struct {
 // A Field is a line in a job. Without a Key, the line has only the Comment.
 type Field struct {
 	Key     string
-	Value   any // a string, a Boolean, a number, a list of strings or integers, or nested Fields
+	Value   any // a string, a Boolean, a number, a list of strings or integers, or nested Fields or a list of them
 	Comment string
 }
 

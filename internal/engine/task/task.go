@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -259,6 +260,14 @@ func (t *Task) checkVocabulary(model *nn.Model) error {
 		return fmt.Errorf("the embedding is too small for the IDs, which are hashed to %d rows (set input_dim: %[1]d, "+
 			"or reduce id_bins of the dataset to input_dim)", bins)
 	}
+	for k, list := range idLists(info.Preprocess) {
+		from, _ := tabular.ListRange(info.Preprocess.Table, k)
+		row[from] = float32(list.Bins - 1)
+		if model.CheckInput(row) != nil {
+			return fmt.Errorf("the embedding is too small for the lists of column %s, which are hashed to %d rows "+
+				"(set input_dim: %[2]d, or reduce bins in id_lists to input_dim)", list.Name, list.Bins)
+		}
+	}
 	tokenizer := info.Preprocess.Tokenizer()
 	if tokenizer == nil || !checksVocabulary(t.Job) {
 		return nil
@@ -266,10 +275,22 @@ func (t *Task) checkVocabulary(model *nn.Model) error {
 	words := tokenizer.Vocabulary()
 	row = slices.Repeat([]float32{float32(words - 1)}, len(row))
 	clear(row[lo:hi])
+	for k := range idLists(info.Preprocess) {
+		from, to := tabular.ListRange(info.Preprocess.Table, k)
+		clear(row[from:to])
+	}
 	if model.CheckInput(row) != nil {
 		return fmt.Errorf("the embedding is too small for the vocabulary: token ids go up to %d (set input_dim: %d, or limit num_words of the dataset to input_dim)", words-1, words)
 	}
 	return nil
+}
+
+// idLists returns the lists of IDs that a preprocessing reads. p may be nil.
+func idLists(p *dataset.Preprocess) []dataset.IDListColumn {
+	if p == nil || p.Table == nil {
+		return nil
+	}
+	return p.Table.IDLists
 }
 
 // checkPadding returns an error if an embedding would mask a real token as padding.
@@ -277,7 +298,12 @@ func checkPadding(model *nn.Model, p *dataset.Preprocess) error {
 	if p == nil {
 		return nil
 	}
+	lists := len(idLists(p))
 	for _, id := range model.Paddings() {
+		if id == 0 && lists > 0 { // a list is padded with 0, whatever the texts are padded with
+			lists--
+			continue
+		}
 		if tokenizer := p.Tokenizer(); tokenizer != nil && id != tokenizer.PaddingID() {
 			return fmt.Errorf("mask_zero masks id %d as padding, but texts are padded with id %d (set padding_id: %[2]d)", id, tokenizer.PaddingID())
 		}
