@@ -166,7 +166,7 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("id_bins", cmp.Or(c.IDBins, tabular.DefaultIDBins), "the number of those rows")
 		f.Add("numeric", c.Numeric, "IDs that are also numeric features")
 	}
-	f.Add("id_lists", mapped(c.IDLists, IDList.fields), "a list keeps its last maxlen IDs, which are hashed to bins rows")
+	f.Add("id_lists", mapped(c.IDLists, IDList.fields), "the last maxlen IDs of a list are hashed to bins rows")
 	f.Add("log1p", c.Log1p, "columns with a long tail, of which the model gets log(1 + x)")
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")

@@ -33,7 +33,8 @@ func (c *CSV) selection(env Env, other *Other, filter schema.Filter) *columnar.S
 		return nil
 	}
 	used := slices.Concat(c.needs(env, other).Columns, c.ToPredict(), source.SplitColumns)
-	used = slices.Concat(used, c.Numeric, c.Categorical, c.Names, c.Pictures, c.Texts, c.IDs, mapped(c.IDLists, IDList.name))
+	used = slices.Concat(used, c.Numeric, c.Categorical, c.Names, c.Pictures, c.Texts, c.IDs)
+	used = append(used, mapped(c.IDLists, IDList.name)...)
 	used = append(used, c.SplitByGroup, c.SampleWeight)
 	for _, condition := range filter {
 		used = append(used, condition.Field, strings.TrimSuffix(condition.Field, path.Ext(condition.Field))) // COLUMN.KEY

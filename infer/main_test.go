@@ -53,6 +53,12 @@ model:
   - flatten
   - dense: {units: 1}
 loss: mean_squared_error`,
+	"lists": `
+data: {csv: {path: lists.csv, target: price, id_lists: [{column: rooms, maxlen: 2, bins: 4096}]}}
+model:
+  - embedding: {input_dim: 4096, output_dim: 1, sparse: true, mask_zero: true}
+  - global_average_pooling1d
+loss: mean_squared_error`,
 	"colors": `
 data: {image_folder: {path: photos, size: [4, 4]}}
 model: [flatten, {dense: {units: 2, activation: softmax}}]
@@ -114,6 +120,7 @@ func writeData() {
 	}
 	write("houses.csv", houses)
 	write("commas.csv", commas)
+	write("lists.csv", "rooms,price\n"+strings.Repeat("[6 1],3\n[1],2\n[],0\n", 3))
 	write("offers.csv", "town,rooms\nUlm,2\nBonn,many\nParis,5\n")
 	write("counting.txt", strings.Repeat("one, two, three, four, ", 20)+"\n")
 	write("tiny-bert/vocab.txt", "[PAD]\n[UNK]\n[CLS]\n[SEP]\n[MASK]\nthe\ngood\nbad\nfilm\n")

@@ -75,6 +75,22 @@ func TestThePythonProgramForIDsAgreesWithPredict(t *testing.T) {
 	}
 }
 
+// newLists has repeated, null, empty and unseen elements, an empty and a missing list, and one that is too long.
+const newLists = `user_id,seen,tags
+17,"[3, 3, 4.0, null]","[""a"", "" b "", """"]"
+17,[],
+18,"[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]","[""größe"", ""NA""]"
+`
+
+func TestThePythonProgramForListsAgreesWithPredict(t *testing.T) {
+	g, table := newGuide(t), "user_id,seen,tags,clicked\n"
+	for row := range 600 {
+		seen, tags := []int{row % 13, row % 5, row % 11}[:row%4], []string{"a", "b", "NA"}[row%3]
+		table += fmt.Sprintf("%d,%v,['%s'],%d\n", row%23, seen, tags, row%3%2|row%4/3)
+	}
+	g.compare(t, map[string]string{"clicks.csv": table, "new.csv": newLists}, "new.csv", "clicks.csv", "--epochs", "5")
+}
+
 // clicks returns a log with a target and the first columns of newClicks.
 func clicks(t *testing.T, columns int) string {
 	const seed = 1

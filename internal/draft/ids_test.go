@@ -3,6 +3,7 @@ package draft
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,6 +46,40 @@ func TestTheJobForClicksLearnsTheRateOfEachAd(t *testing.T) {
 	}
 	if auc := bestFigure(t, task, 3); auc < 0.75 {
 		t.Errorf("the validation AUC is %v, want about 0.8", auc)
+	}
+}
+
+// Eight of 60 items decide the click. The true rates have an AUC of about 0.93.
+func TestTheJobForListsLearnsEachItemWithAnyNumberOfThreads(t *testing.T) {
+	t.Parallel()
+	const seed = 3
+	t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	table := rows("seen,tags,click", 2500, func(i int) string {
+		seen, rate := random.Perm(60)[:random.IntN(12)], 0.05
+		if slices.ContainsFunc(seen, func(item int) bool { return item%8 == 0 }) {
+			rate = 0.9
+		}
+		return fmt.Sprintf("%v,['t%d'],%d", seen, i%7, int(rate+random.Float64()))
+	})
+	text, task := draftFor(t, map[string]string{"log.csv": table}, "click")
+	const lists = "id_lists: [{column: seen, maxlen: 16, bins: 4096}, {column: tags, maxlen: 8, bins: 4096}]"
+	if !strings.Contains(text, lists) {
+		t.Errorf("want %s in\n%s", lists, text)
+	}
+	if auc := bestFigure(t, task, 2); auc < 0.85 {
+		t.Errorf("the validation AUC is %v, want about 0.9", auc)
+	}
+	var params [][]float32
+	for _, threads := range []int{1, 3} {
+		fitted, err := train.Fit(t.Context(), task, threads, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		params = append(params, fitted.Params)
+	}
+	if !slices.Equal(params[0], params[1]) {
+		t.Error("the weights depend on the number of threads")
 	}
 }
 

@@ -71,9 +71,11 @@ func (l *evidence) guessLists(ctx context.Context, given []int) (lists []int, _ 
 		}
 		name := l.Header[i]
 		isNamed := slices.Contains(given, i) || namesID(strings.TrimRight(name, "sS"))
+		isOptional := s.longest == 1 && s.elements < s.lists // one ID or none is no vector with gaps
+		isVector := l.nested[i] && !isNamed && !isOptional && !s.hasStrings
 		switch {
-		case s.elements == 0 || 99*s.others > s.lists:
-		case !isNamed && l.nested[i] && !s.hasStrings:
+		case s.elements == 0 || 99*s.others > s.lists, isVector && len(s.distinct) < minIDs:
+		case isVector:
 			const text = "Column %s has lists of equally many integers, which are read as quantities; " +
 				"if they are IDs, add %s"
 			l.note(text, name, advice.Flag("ids", name))

@@ -98,8 +98,8 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 // hasIDs reports whether some features get an embedding as IDs.
 func (l *evidence) hasIDs() bool { return len(l.IDs)+len(l.IDLists) > 0 }
 
-// keepFromQuantities finds the numeric columns that are named like IDs, but are not among some IDs. They are categorical
-// if they have few values, and are left out if their values hardly repeat.
+// keepFromQuantities finds the numeric columns that are named like IDs, but are not among some IDs. They are
+// categorical if they have few values, and are left out if their values hardly repeat.
 func (l *evidence) keepFromQuantities(ctx context.Context, ids []int) error {
 	isLeft := func(i int) bool {
 		name, s := l.Header[i], &l.surveys[i]

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 )
 
@@ -40,6 +41,14 @@ func visit(random *rand.Rand, row int) map[string]any {
 		"count":  int(math.Exp(2 + 1.5*random.NormFloat64())),
 		"shelf":  []int{random.IntN(60), 7 * random.IntN(9)}[row%2], // some values are far more frequent
 		"vector": fmt.Sprintf(`"[%d,1]"`, item),
+		"items":  fmt.Sprintf(`"[%s]"`, strings.Repeat(fmt.Sprint(item, " "), row%11)),
+		"genres": fmt.Sprintf(`"['Slice of Life', 'g%d']"`, item%40),
+		"long":   fmt.Sprintf(`"[%s]"`, strings.Repeat(fmt.Sprint(item, " "), row%100)),
+		"maybe":  fmt.Sprintf(`"[%s]"`, strings.Repeat(fmt.Sprint(item), row%2)),
+		"floats": fmt.Sprintf(`"[%d.5,1]"`, item),
+		"five":   user % 5,
+		"row":    row,
+		"rare":   max(row, 50),
 		"time":   random.IntN(1e9),
 		"date":   time.Unix(int64(row)*9000, 0).UTC().Format(time.DateOnly),
 		"text":   fmt.Sprintf("this is what reader %d wrote about the book", row),
@@ -106,6 +115,12 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 		{"IDs in time order", "day:date user_id:user ad_id:item", "",
 			Task{IDs: list("user_id ad_id"), SplitByTime: "day", Trends: list("day"),
 				Cycles: map[string][]string{"day": list("weekday day")}}},
+		{"a user beside a list", "user_id:user a:items", "",
+			Task{IDs: list("user_id"), IDLists: []tabular.IDListColumn{{Name: "a", MaxLen: 16, Bins: 8192}}}},
+		{"a few IDs", "type_id:five user:five x:five", "", Task{Categories: list("type_id user")}},
+		{"IDs that hardly repeat", "order_id:rare id:row x:area", "", Task{Ignore: list("order_id")}},
+		{"a text and a few IDs", "rater_id:five review:text", "",
+			Task{Categories: list("rater_id"), Texts: list("review"), OnlyText: true, Loss: "number"}},
 		{"IDs beside a text", "a:code review:text", "", Task{IDs: list("a"), Texts: list("review")}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -116,6 +131,39 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 			}
 			if diff := cmp.Diff(c.want, *got, cmpopts.EquateEmpty(), ignored); diff != "" {
 				t.Errorf("-want +got:\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestListsOfIDsAreToldFromVectors(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ name, columns, ids, want string }{
+		{"integers", "a:items", "", "a 16 8192; "},
+		{"equally many strings", "a:genres", "", "a 8 4096; "},
+		{"long lists", "a:long", "", "a 64 8192; "},
+		{"one ID or none", "a:maybe", "", "a 8 8192; "},
+		{"equally many integers", "a:vector", "", ""},
+		{"named as IDs", "item_ids:vector", "", "item_ids 8 8192; "},
+		{"given as IDs", "a:vector", "a", "a 8 8192; "},
+		{"floats", "item_ids:floats", "", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			task, err := guessLog(t, c.columns, Known{IDs: c.ids})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			for _, list := range task.IDLists {
+				got += fmt.Sprintf("%s %d %d; ", list.Name, list.MaxLen, list.Bins)
+			}
+			if got != c.want || task.IDs != nil || task.Texts != nil {
+				t.Errorf("got lists %q, IDs %q and texts %q, want only lists %q", got, task.IDs, task.Texts, c.want)
+			}
+			isAdvised := strings.Contains(strings.Join(task.Notes, ""), "--ids a")
+			if isAdvised != (c.name == "equally many integers") {
+				t.Errorf("got the notes %q", task.Notes)
 			}
 		})
 	}

@@ -259,7 +259,8 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 			r.example(s.Others), advice.Set("pictures", []string{name})), nil
 	case kind == column.Text && isNested(s):
 		const text = "it contains lists or objects, such as %s, but only objects and lists of equally many numbers " +
-			"are read, with at most %d values (store the values in columns of their own, or add lists of IDs to id_lists)"
+			"are read, with at most %d values (store the values in columns of their own, " +
+			"or add lists of IDs to id_lists)"
 		return fmt.Sprintf(text, r.example(s.Others), nested.MaxParts), nil
 	case kind == column.Text:
 		return fmt.Sprintf("it contains free text, such as %s (set %s to tokenize it, or %s to treat it as categorical)",

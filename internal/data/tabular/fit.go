@@ -323,7 +323,8 @@ func (r *Fitted) columnUses() ([]use, error) {
 	if err := errors.Join(err, set(field, r.TargetNames(), noInput)); err != nil {
 		return nil, err
 	}
-	if len(r.embedded()) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
+	isInput := func(u use) bool { return u != noInput }
+	if len(r.embedded()) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, isInput) {
 		return nil, errors.New("the table has no feature columns besides the target")
 	}
 	if r.Given.Targets == nil && r.MultiLabel == "" {

@@ -135,14 +135,20 @@ func (r *Fitted) describeIDs(ctx context.Context, t *Transform, rows []int) erro
 		c := &t.IDs[k]
 		c.Gaps, c.Complete = float64(n.gaps)/float64(len(rows)), n.gaps == 0
 		c.Integers = n.texts == 0 && n.gaps < len(rows)
+		if 2*n.lists > len(rows)-n.gaps {
+			r.log.Warn("column %s has lists, each of which is hashed as one ID (to embed their elements, "+
+				"move the column from ids to id_lists, and add an embedding for it)", ShownName(c.Name))
+		}
 	}
 	return err
 }
 
-// idCounts counts the rows that have no ID, and those whose ID is no integer.
-type idCounts struct{ gaps, texts int }
+// idCounts counts the rows that have no ID, those whose ID is no integer, and those whose ID is in brackets.
+type idCounts struct{ gaps, texts, lists int }
 
-func (n *idCounts) add(o idCounts) { n.gaps, n.texts = n.gaps+o.gaps, n.texts+o.texts }
+func (n *idCounts) add(o idCounts) {
+	*n = idCounts{n.gaps + o.gaps, n.texts + o.texts, n.lists + o.lists}
+}
 
 func (c *IDColumn) count(fields *columnar.Column) (n idCounts) {
 	values := fields.Values()
@@ -155,6 +161,9 @@ func (c *IDColumn) count(fields *columnar.Column) (n idCounts) {
 			n.gaps += int(rows[at])
 		} else if !isInteger(column.CanonicalID(value)) {
 			n.texts += int(rows[at])
+		}
+		if bytes.HasPrefix(value, []byte("[")) && bytes.HasSuffix(value, []byte("]")) {
+			n.lists += int(rows[at])
 		}
 	}
 	return n
