@@ -70,8 +70,8 @@ type CSV struct {
 	IDs    []string `yaml:"ids,later,omitempty" json:"ids,omitempty"`         // columns of IDs, which are hashed to the rows of one embedding and form the input "ids"; those that numeric also lists are numeric features too
 	IDBins int      `yaml:"id_bins,later,omitempty" json:"id_bins,omitempty"` // number of rows that the IDs are hashed to, at most 16777216; 1048576 by default
 
-	// Columns whose values are lists of IDs, such as [{column: genres, maxlen: 16, bins: 4096}]. Each is the input
-	// list_COLUMN, for an embedding of its own.
+	// Columns with ID lists, such as [{column: genres, maxlen: 16, bins: 4096}]. Each is the input list_COLUMN, for an
+	// embedding of its own.
 	IDLists []IDList `yaml:"id_lists,later,omitempty" json:"id_lists,omitempty"`
 
 	// Numeric columns with a long tail, such as counts. A value x becomes log(1 + |x|), with the sign of x, before it

@@ -337,8 +337,8 @@ func defaultText(v reflect.Value) string {
 // the field.
 func typeText(t reflect.Type, name string) string {
 	link := func(text string) string {
-		if name == "periods" {
-			return "[" + text + "](data.md#periods)"
+		if anchor := map[string]string{"periods": "periods", "id_lists": "lists-of-ids"}[name]; anchor != "" {
+			return "[" + text + "](data.md#" + anchor + ")"
 		}
 		return "[" + text + "](#" + strings.NewReplacer("kernel_regularizer", "regularizers", "text_options", "text_csv").Replace(name) + ")"
 	}
