@@ -29,34 +29,28 @@ func (c *Column) normalizeFrom(how string, values frequencies) {
 			values[i].value = log1p(values[i].value)
 		}
 	}
-	if how == Robust {
-		c.normalizeRobustly(values, high-low)
-		return
-	}
 	var stats column.Stats
 	for _, f := range values {
 		stats.AddCopies(f.value, f.rows)
 	}
 	stats.Low, stats.High = low, high
-	c.normalize(how, &stats)
+	if how == Robust {
+		c.normalizeRobustly(values, &stats)
+	} else {
+		c.normalize(how, &stats)
+	}
 }
 
 // normalizeRobustly centers a feature on its median, and divides it by its interquartile range. If the middle half of
-// the values are equal, it divides by half of the whole range, which is given.
-func (c *Column) normalizeRobustly(values frequencies, whole float64) {
+// the values are equal, it divides by the standard deviation.
+func (c *Column) normalizeRobustly(values frequencies, stats *column.Stats) {
+	const smallest = 1e-30 // share of the whole range; a smaller scale could take values beyond float32
+	c.normalize("standard", stats)
 	c.Center = values.quantile(0.5) + 0 // the sign of a zero would depend on the order of the values
-	c.Scale = values.quantile(0.75) - values.quantile(0.25)
-	if c.Scale <= whole*smallestSpread {
-		c.Scale = whole / 2
-	}
-	if c.Scale == 0 {
-		c.Scale = 1
+	if spread := values.quantile(0.75) - values.quantile(0.25); spread > smallest*(stats.High-stats.Low) {
+		c.Scale = spread
 	}
 }
-
-// smallestSpread is the share of the whole range below which an interquartile range counts as 0. It keeps the
-// normalized values of the training rows within float32.
-const smallestSpread = 1e-30
 
 // quantile returns a quantile of at least one number, interpolated linearly as in NumPy. It reorders the numbers.
 func (all frequencies) quantile(q float64) float64 {
