@@ -169,7 +169,9 @@ type labeledRows struct {
 const missingHeaderHint = "if this row is a sample, add a header line above it, or set header: false in a job"
 
 func (t *labeledRows) roles() RowRoles {
-	return RowRoles{SplitByTime: t.SplitByTime, SplitByGroup: t.SplitByGroup, MultiLabel: t.MultiLabel}
+	return RowRoles{
+		SplitByTime: t.SplitByTime, SplitByGroup: t.SplitByGroup, SampleWeight: t.SampleWeight, MultiLabel: t.MultiLabel,
+	}
 }
 
 func (t *labeledRows) guess(spec Spec) *Guess {

@@ -38,6 +38,7 @@ func (r RowRoles) addTo(f *trait.Fields) {
 	}
 	f.Add("split_by_time", r.SplitByTime, "remove this to split the rows at random")
 	f.Add("split_by_group", r.SplitByGroup, "remove this if the model will be used for the same IDs")
+	f.Add("sample_weight", r.SampleWeight, "weights each row in the loss and in the scores")
 }
 
 // supported returns an error if a role or a text column is used with a numerics version that lacks them.

@@ -46,9 +46,12 @@ type Scorecard struct {
 	LeftOut int
 	// Baseline names the trivial predictor, as in "most frequent answer". It is empty if the task has none.
 	Baseline string
-	// Scores lists the most important score first.
+	// Scores lists the most important score first. They ignore sample weights.
 	Scores []Score
-	// Notes describes what limits the scores, such as generated answers that were cut.
+	// WeightedScores has the same scores with the sample weights, if the records have any. Their names begin with
+	// "weighted_". They are the scores that dlnode eval prints.
+	WeightedScores []Score
+	// Notes describes what limits the scores that dlnode eval prints, such as generated answers that were cut.
 	Notes []string
 	// Warnings describes problems in the data and the models, such as records that a model was trained on, and Remarks how the data was
 	// found and read.
@@ -127,7 +130,12 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 	}
 	card.Split, card.Records, card.Of, card.Notes = r.Card.Split, r.Card.Records, r.Card.Of, r.Card.Notes
 	card.LeftOut, card.Baseline = r.LeftOut, r.Card.Baseline
-	for _, s := range r.Card.Scores {
+	card.Scores, card.WeightedScores = publicScores(r.Card.Scores), publicScores(r.Card.WeightedScores)
+	return card, nil
+}
+
+func publicScores(scores []scorecard.Score) (all []Score) {
+	for _, s := range scores {
 		score := Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: Estimate(s.Tuned)}
 		if s.Base != nil && s.Difference != nil {
 			score.Comparison = &Comparison{Estimate(*s.Base), Estimate(*s.Difference), Verdict(s.Conclusion)}
@@ -135,9 +143,9 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 		if s.Baseline != nil {
 			score.Baseline = &s.Baseline.Value
 		}
-		card.Scores = append(card.Scores, score)
+		all = append(all, score)
 	}
-	return card, nil
+	return all
 }
 
 func (c *Scorecard) addRemark(text string) {

@@ -154,6 +154,9 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	} else {
 		printEvaluation(cmd.stdout, r)
 	}
+	for _, text := range r.Assessment.Notes {
+		cmd.notef("note: %s", text)
+	}
 	for _, text := range r.Assessment.Warnings {
 		cmd.notef("warning: %s", text)
 	}

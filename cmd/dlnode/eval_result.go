@@ -4,21 +4,25 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/cell"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func printEvaluation(out *printer, r *evaluate.Result) {
 	t := table{{"checkpoint", r.Checkpoint}}
 	if r.Periods != nil {
 		out.table(t)
-		printPeriods(out, r.Periods, namesOf(r.Values), len(r.Periods))
+		printPeriods(out, r.Periods, namesOf(r.Values), len(r.Periods), r.Weighted)
 		return
 	}
 	if !run.IsPublished(r.Checkpoint) {
@@ -39,28 +43,8 @@ func printEvaluation(out *printer, r *evaluate.Result) {
 	if r.Threshold != 0 {
 		t.add("threshold", r.Threshold)
 	}
-	t.add("loss", fmt.Sprintf("%.6g", float64(r.Values[0].Value)))
-	for _, v := range r.Values[1:] {
-		text := metricText("%.6g", v.Value)
-		if r.Language && strings.HasSuffix(v.Name, "accuracy") { // the name stays, for the programs that read it
-			text += " per token"
-		}
-		t.add(v.Name, text)
-	}
-	for _, c := range r.Assessment.Comparisons {
-		if c.Metric == recipe.EndProbability { // its baseline is near 0 for all data
-			t.add("end token", fmt.Sprintf("probability %.3g after an expected answer", c.Model))
-			continue
-		}
-		text := c.BaselineText()
-		if strings.Contains(c.Metric, "weighted_") {
-			text += " with sample weights, which the metrics above ignore"
-		}
-		if c.Samples < r.Samples {
-			text += fmt.Sprintf(" on %d of the samples", c.Samples)
-		}
-		t.add("baseline", text)
-	}
+	card := shownCard(r)
+	addMetrics(&t, r, card)
 	out.table(t)
 	printTargetMetrics(out, r.PerTarget)
 	if r.Confusion != nil {
@@ -69,9 +53,77 @@ func printEvaluation(out *printer, r *evaluate.Result) {
 	}
 	printMistakes(out, r.Worst)
 	out.lines(r.PlotFiles...)
-	if r.Card != nil {
-		printCard(out, r.Card, "model")
+	if card != nil {
+		printCard(out, card, "model")
 		printWorstAnswers(out, r.WorstAnswers, r.Card)
+	}
+}
+
+// plainMetric returns the name that a metric has as a score without weights.
+var plainMetric = strings.NewReplacer(
+	"sparse_categorical_accuracy", "accuracy", "categorical_accuracy", "accuracy", "binary_accuracy", "accuracy",
+).Replace
+
+// isScoreOf reports whether a score measures the same as a metric, with or without sample weights.
+func isScoreOf(s scorecard.Score, metric string) bool {
+	unweighted := func(name string) string { return strings.Replace(name, scorecard.WeightedPrefix, "", 1) }
+	return unweighted(s.Name) == unweighted(plainMetric(metric))
+}
+
+// shownCard returns the card of a result as it is printed, or nil. Each score is printed once, and usually on the card.
+// But a card of only some records leaves to the metrics what they say about all, unless it compares or weights them.
+func shownCard(r *evaluate.Result) *scorecard.Card {
+	if r.Card == nil || r.Card.Records == r.Card.Of || r.Card.Base != "" || r.Card.WeightedScores != nil {
+		return r.Card
+	}
+	card := *r.Card
+	card.Scores = slices.DeleteFunc(slices.Clone(card.Scores), func(s scorecard.Score) bool {
+		return slices.ContainsFunc(r.Values[1:], func(v report.Value) bool { return isScoreOf(s, v.Name) })
+	})
+	if len(card.Scores) == 0 {
+		return r.Card
+	}
+	return &card
+}
+
+// addMetrics adds the loss, and the metrics and baselines that a card lacks. card may be nil.
+func addMetrics(t *table, r *evaluate.Result, card *scorecard.Card) {
+	isOnCard := func(metric string) bool {
+		return card != nil && slices.ContainsFunc(card.Shown(), func(s scorecard.Score) bool { return isScoreOf(s, metric) })
+	}
+	comparisons := diagnose.Decisive(r.Assessment)
+	for i, v := range r.Values {
+		text := metricText("%.6g", v.Value)
+		switch {
+		case i == 0:
+			text = fmt.Sprintf("%.6g", float64(v.Value))
+		case isOnCard(v.Name):
+			continue
+		case r.Language && strings.HasSuffix(v.Name, "accuracy"): // the name stays, for the programs that read it
+			text += " per token"
+		}
+		if r.Weighted && (i == 0 || strings.HasSuffix(v.Name, "_loss")) {
+			text += " (the mean of sample weight times loss)"
+		} else if r.Weighted {
+			text += " (without sample weights)"
+		}
+		t.add(v.Name, text)
+	}
+	for _, c := range comparisons {
+		text := c.BaselineText()
+		switch {
+		case c.Metric == recipe.EndProbability: // its baseline is near 0 for all data
+			t.add("end token", fmt.Sprintf("probability %.3g after an expected answer", c.Model))
+			continue
+		case isOnCard(c.Metric):
+			continue
+		case slices.ContainsFunc(r.Values, func(v report.Value) bool { return plainMetric(v.Name) == c.Metric }):
+			text = fmt.Sprintf("%s %.6g (%s)", c.Metric, c.Baseline, c.Rule)
+		}
+		if c.Samples < r.Samples {
+			text += fmt.Sprintf(" on %d of the samples", c.Samples)
+		}
+		t.add("baseline", text)
 	}
 }
 

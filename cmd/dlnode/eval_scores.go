@@ -40,12 +40,15 @@ func printCard(out *printer, c *scorecard.Card, model string) {
 	if c.Records < c.Of {
 		records = fmt.Sprintf("%d of %s", c.Records, records)
 	}
+	if len(c.WeightedScores) > 0 {
+		records += " with their sample weights"
+	}
 	out.printf("\nScores on %s, with 95 %% intervals:\n", records)
 	t := table{{"", model}}
 	if c.Base != "" {
 		t = table{{"", c.Base, model, "difference"}}
 	}
-	for _, s := range c.Scores {
+	for _, s := range c.Shown() {
 		if s.Records < c.Records {
 			s.Title += fmt.Sprintf(" (of %d)", s.Records)
 		}
@@ -59,7 +62,7 @@ func printCard(out *printer, c *scorecard.Card, model string) {
 			t.add(s.Title, text(*s.Base), text(s.Tuned), fmt.Sprintf("%+.*f %s", digits, s.Difference.Value, cmp.Or(s.Conclusion, s.Verdict)))
 		}
 	}
-	if len(c.Scores) > 0 {
+	if len(c.Shown()) > 0 {
 		out.table(t)
 	}
 	out.lines(c.Notes...)

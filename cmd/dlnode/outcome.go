@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -84,10 +85,13 @@ func (o outcome) print(w *printer) {
 	}
 	printConfusions(w, r.History, r.ClassNames)
 	const latestPeriods = 5
-	printPeriods(w, r.Periods, r.Scalars, latestPeriods)
+	printPeriods(w, r.Periods, r.Scalars, latestPeriods, evaluate.WeighsPeriods(&o.job.Maths))
 	if a := o.assessment; a != nil {
 		for _, c := range diagnose.Unmentioned(a) {
 			row("saved model", c.String())
+		}
+		for _, text := range a.Notes {
+			w.messagef("note: %s\n", text)
 		}
 		for _, text := range a.Warnings {
 			w.messagef("warning: %s\n", text)

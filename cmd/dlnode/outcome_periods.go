@@ -8,8 +8,8 @@ import (
 )
 
 // printPeriods prints the scores of a run's latest periods, at most so many, and then the final scores. scalars has the
-// names of the scores.
-func printPeriods(out *printer, all []report.Period, scalars []string, most int) {
+// names of the scores. weighted says that the rows have sample weights.
+func printPeriods(out *printer, all []report.Period, scalars []string, most int, weighted bool) {
 	last, means := diagnose.LastPeriods(all)
 	if last == nil {
 		return
@@ -38,6 +38,9 @@ func printPeriods(out *printer, all []report.Period, scalars []string, most int)
 	}
 	add(means, "final", which, rows, samples)
 	out.table(t)
+	if weighted {
+		out.lines("The loss uses the sample weights, and the metrics ignore them.")
+	}
 }
 
 func namesOf(values []report.Value) (names []string) {

@@ -12,10 +12,16 @@ import (
 
 // The budget of the final scores.
 const (
-	enoughRecords  = 50     // for a verdict; they are scored whatever that costs
-	budgetShare    = 0.1    // of the work of training, for further records
-	minBudgetFLOPs = 4e12   // so that a short run of a small model is scored on many records
-	maxAffordable  = 10_000 // more records would hardly narrow the intervals
+	enoughRecords  = 50   // for a verdict; they are scored whatever that costs
+	budgetShare    = 0.1  // of the work of training, for further records
+	minBudgetFLOPs = 4e12 // so that a short run of a small model is scored on many records
+)
+
+// Further limits on the number of records, for the time of reading them and the memory of their results.
+const (
+	maxRecords   = 500_000
+	maxValues    = 1 << 26 // of the inputs and labels of all records
+	largeRecords = 10_000  // maxValues allows at least so many
 )
 
 // The cost model. It counts operations, so it is the same on every machine.
@@ -60,7 +66,9 @@ func (s *set) affordable(c cost, steps uint64) int {
 	}
 	n := enoughRecords
 	if budget := max(budgetShare*trained, minBudgetFLOPs/float64(flops)); c.scoring > 0 {
-		n = max(n, int(min(budget/c.scoring, maxAffordable)))
+		info := s.data.Info()
+		most := min(maxRecords, max(largeRecords, maxValues/(info.InputLen()+info.Target)))
+		n = max(n, int(min(budget/c.scoring, float64(most))))
 	}
 	return min(n, s.scoredRecords())
 }

@@ -100,6 +100,7 @@ type Result struct {
 	Notes         []dataset.Note         `json:"-"` // on the data and the models
 	PositiveClass string                 `json:"-"` // as a text for people; "" if no metric has one
 	Language      bool                   `json:"-"` // the model predicts tokens
+	Weighted      bool                   `json:"-"` // the samples have weights, which of Values only the loss uses
 
 	measures []string // the names of the scores that have a value for each of the Answers
 }
@@ -190,6 +191,7 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	r.Reached = nights.Reached(e.Model.Snapshot.Meta)
 	r.Split, r.On, r.Threshold = e.set.source.Split, e.Data.Path, e.Threshold
 	r.Samples, r.LeftOut, r.Trained, r.Related = e.set.data.Len(), e.set.leftOut, e.set.trained, e.set.related
+	r.Weighted = dataset.Weights(e.set.data) != nil
 	r.ClassNames, r.Positives, r.PositiveClass, r.Language = t.ClassNames(), t.Positives(), t.PositiveText(), t.PredictsTokens()
 	return nil
 }

@@ -1,12 +1,15 @@
 package evaluate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
@@ -22,6 +25,8 @@ type model struct {
 	answers  *generator // set by evaluation.generate
 	origins  *origins   // nil unless the answers are listed
 }
+
+func (m model) Len() int { return len(m.samples) }
 
 // Samples replaces the labels of the time steps that the model masks by dataset.Padding.
 func (m model) Samples(ctx context.Context, visit func(x, label []float32)) error {
@@ -80,8 +85,28 @@ func (m model) Predict(ctx context.Context, visit func(x, label, values []float3
 
 func (m model) Continues(i int) bool { return i < len(m.samples) && m.continues(m.samples[i]) }
 
-// Training visits evenly spaced samples. For a remote dataset it visits the first samples, which share a few blocks.
 func (m model) Training(ctx context.Context, visit func(x, label []float32)) error {
+	m, err := m.onTrainingSet(ctx)
+	if err != nil {
+		return err
+	}
+	return m.Samples(ctx, visit)
+}
+
+func (m model) TrainingWeights(ctx context.Context) (confidence.Weights, error) {
+	if dataset.Weights(m.task.Train) == nil {
+		return nil, nil
+	}
+	m, err := m.onTrainingSet(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return m.Weights(ctx)
+}
+
+// onTrainingSet returns the model with evenly spaced training samples. Of a remote dataset it has the first samples,
+// which share a few blocks.
+func (m model) onTrainingSet(ctx context.Context) (_ model, err error) {
 	const minSamples, maxSamples, maxValues = 64, 100_000, 1 << 22
 	all := m.task.Train
 	n := min(all.Len(), maxSamples, max(minSamples, maxValues/(all.Info().InputLen()+all.Info().Target)))
@@ -93,11 +118,8 @@ func (m model) Training(ctx context.Context, visit func(x, label []float32)) err
 	for i := range n {
 		m.samples[i] = i * among / n
 	}
-	var err error
-	if m.samples, err = supply.Of(all).Representatives(ctx, m.samples); err != nil {
-		return err
-	}
-	return m.Samples(ctx, visit)
+	m.samples, err = supply.Of(all).Representatives(ctx, m.samples)
+	return m, err
 }
 
 func (m model) Forecasts(ctx context.Context) ([]recipe.Forecast, error) {
@@ -125,11 +147,23 @@ func (m model) Losses(ctx context.Context) (losses []float64, err error) {
 	return losses, nil
 }
 
-func (m model) Weight(i int) float64 {
-	if weights := dataset.Weights(m.data); weights != nil {
-		return float64(weights.Weight(m.samples[i]))
+func (m model) Weights(ctx context.Context) (confidence.Weights, error) {
+	weighted := dataset.Weights(m.data)
+	if weighted == nil {
+		return nil, nil
 	}
-	return 1
+	all := make(confidence.Weights, len(m.samples))
+	for k, i := range m.samples {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if all[k] = float64(weighted.Weight(i)); math.IsNaN(all[k]) {
+			m.samples = []int{i}
+			err := m.Samples(ctx, func(_, _ []float32) {}) // it names the cause
+			return nil, cmp.Or(err, fmt.Errorf("sample %d: its weight could not be read", i))
+		}
+	}
+	return all, nil
 }
 
 // Generate returns the answers that evaluation.generate has generated for the requests.

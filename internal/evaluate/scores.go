@@ -34,7 +34,7 @@ func (e *evaluation) recordsToScore(ctx context.Context) (int, error) {
 		needed := e.Against != nil || e.Answers || e.listsWorstAnswers()
 		switch first := e.set.task.Outputs()[0]; {
 		case needed || first.Kind.ShowsScores():
-		case first.Classes() == 2: // the metrics of the job may lack the log loss and the AUC
+		case first.Classes() == 2, e.result.Weighted: // the job's metrics may lack the AUC, and they ignore weights
 			return e.affordableRecords(ctx)
 		default:
 			return 0, nil
@@ -105,7 +105,7 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	if !e.Data.isOther() {
 		r.Card.Split = r.Split
 	}
-	for _, score := range r.Card.Scores {
+	for _, score := range slices.Concat(r.Card.Scores, r.Card.WeightedScores) {
 		r.Scores[score.Name] = score.Tuned.Value
 		if slices.ContainsFunc(s.own.Measures, func(m recipe.Measure) bool { return m.Name == score.Name }) {
 			r.measures = append(r.measures, score.Name)
@@ -162,7 +162,7 @@ func titlesOf(r *recipe.Results) string {
 // results scores a model on its samples. The results of several outputs are joined.
 func (m model) results(ctx context.Context) (*recipe.Results, error) {
 	debug.FreeOSMemory() // the buffers of the pass before
-	all := &recipe.Results{Records: make([]recipe.RecordResult, len(m.samples))}
+	all := &recipe.Results{}
 	for i, o := range m.task.Outputs() {
 		m.output, m.labelAt = o, m.task.Objectives()[i].At
 		part, err := o.Kind.Score(ctx, o, m)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -45,10 +46,12 @@ func means(targets iter.Seq[Target], n int) []float32 {
 	return all
 }
 
+const frequentClassRule = "most frequent class"
+
 // mostFrequentClass returns the baseline of an output that predicts n classes for a sample, each from an equal part of its values.
 func mostFrequentClass(o Output, n int) *Baseline {
 	width := o.Units / n
-	b := &Baseline{Metric: "accuracy", Rule: "most frequent class", Predicted: classesOf(width, o.class)}
+	b := &Baseline{Metric: "accuracy", Rule: frequentClassRule, Predicted: classesOf(width, o.class)}
 	b.Fit = func(targets iter.Seq[Target]) []float32 {
 		counts := make([]float64, max(2, width))
 		for t := range targets {
@@ -87,15 +90,57 @@ func argmax[T cmp.Ordered](values []T) (best int) {
 	return best
 }
 
-// constant returns the vector that the baseline predicts for a model's training set.
-func (b *Baseline) constant(ctx context.Context, o Output, s Model) ([]float32, error) {
+// constants returns the vector that the baseline predicts for a model's training set, without and with its weights.
+func (b *Baseline) constants(ctx context.Context, o Output, s Model) (plain, weighted []float32, err error) {
+	weights, err := s.TrainingWeights(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
 	var targets []Target
-	err := s.Training(ctx, func(_, label []float32) {
+	sample := 0
+	err = s.Training(ctx, func(_, label []float32) {
 		for position, value := range b.Truth(label) {
 			if !o.Label.Sequence || value != dataset.Padding {
-				targets = append(targets, Target{position, value, 1})
+				targets = append(targets, Target{position, value, weights.At(sample)})
 			}
 		}
+		sample++
 	})
-	return b.Fit(slices.Values(targets)), err
+	weighted = b.Fit(slices.Values(targets))
+	for i := range targets {
+		targets[i].Weight = 1
+	}
+	return b.Fit(slices.Values(targets)), weighted, err
+}
+
+// A contest finds the best of some baselines by the first measure.
+type contest struct {
+	rules    []Forecast
+	constant []float32 // the prediction where a rule has no label
+	weights  confidence.Weights
+
+	values     [][][]float64 // by rule and record
+	shortfalls []float64     // by rule
+}
+
+func newContest(rules []Forecast, constant []float32, weights confidence.Weights) *contest {
+	return &contest{rules, constant, weights, make([][][]float64, len(rules)), make([]float64, len(rules))}
+}
+
+// add scores the prediction of each rule for the next record.
+func (c *contest) add(b *Baseline, first Scale, score func(guess []float32) []float64) {
+	for k, rule := range c.rules {
+		guess, i := c.constant, len(c.values[k])
+		if rule.Labels != nil && rule.Labels[i] != nil {
+			guess = b.Truth(rule.Labels[i])
+		}
+		c.values[k] = append(c.values[k], score(guess))
+		c.shortfalls[k] += float64(c.weights.At(i) * first.shortfall(c.values[k][i][0]))
+	}
+}
+
+// winner returns the name of the best rule, and its values for each record.
+func (c *contest) winner() (rule string, values [][]float64) {
+	best := max(0, slices.Index(c.shortfalls, slices.Min(c.shortfalls))) // a sequence without labels makes them NaN
+	return c.rules[best].Rule, c.values[best]
 }

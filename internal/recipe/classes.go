@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -130,6 +128,9 @@ func (o *Output) class(p []float32) int {
 	return o.Decision.Class(p)
 }
 
+// HasProbabilities reports whether the output predicts one class for each sample, by a probability for each class.
+func (o Output) HasProbabilities() bool { return o.Kind == Classes && !o.loss.Custom }
+
 // HasThreshold reports whether a threshold on a probability decides between two classes.
 func (o Output) HasThreshold() bool { return o.Classes() == 2 && !o.loss.Custom }
 
@@ -157,72 +158,46 @@ func (w watched) Predict(ctx context.Context, visit func(x, label, values []floa
 	})
 }
 
-// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it. With two classes, the
-// log loss and the AUC follow it.
+// Score is the accuracy. With rare classes or class weights, the balanced accuracy precedes it. The log loss follows
+// it, and with two classes the AUC.
 func (classes) Score(ctx context.Context, o Output, s Model) (*Results, error) {
-	names, classOf := o.Label.ClassNames, o.Kind.Baseline(o).Truth
-	var binary *binaryResults
-	if o.Classes() == 2 {
-		binary = &binaryResults{}
-		s = watched{s, func(label, values []float32) { binary.add(o, int(classOf(label)[0]), values) }}
-	}
+	names, truthOf, p := o.Label.ClassNames, o.Kind.Baseline(o).Truth, NewProbabilities(o)
+	classOf := func(label []float32) int { return int(truthOf(label)[0]) }
+	s = watched{s, func(label, values []float32) { p.Add(classOf(label), values) }}
+	wrong, right := []float64{0}, []float64{1} // the records share them, to save memory
 	results, err := scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
-		return RecordResult{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: []float64{binaryValue(truth[0] == predicted[0])}}
+		r := RecordResult{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: wrong}
+		if truth[0] == predicted[0] {
+			r.Values = right
+		}
+		return r
 	}, Measure{"accuracy", "accuracy", Binary})
 	if err != nil {
 		return nil, err
 	}
-	sizes := map[float32]int{}
-	if err := s.Training(ctx, func(_, label []float32) { sizes[classOf(label)[0]]++ }); err != nil {
+	weights, err := s.TrainingWeights(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if binary != nil {
-		binary.prior = float64(sizes[1]) / float64(sizes[0]+sizes[1])
-		results.binary = []*binaryResults{binary}
+	sizes, weighted, sample := make([]float64, o.Classes()), make([]float64, o.Classes()), 0
+	err = s.Training(ctx, func(_, label []float32) {
+		sizes[classOf(label)]++
+		weighted[classOf(label)] += weights.At(sample)
+		sample++
+	})
+	if err != nil {
+		return nil, err
 	}
-	if n := slices.Sorted(maps.Values(sizes)); o.weighted || n[len(n)-1] >= imbalance*n[0] {
-		own := tallyByClass(results.Records, func(r RecordResult) float64 { return r.Values[0] })
-		trivial := tallyByClass(results.Records, func(r RecordResult) float64 { return r.Trivial[0] })
-		results.Statistics = []Statistic{{
-			Name: "balanced_accuracy", Title: "balanced accuracy", Of: own.meanRecall, Trivial: trivial.meanRecall,
-			// A bootstrap sees no uncertainty in a class whose few records are all right, or all wrong.
-			Interval: new(confidence.MeanProportion(own(slices.Repeat([]int{1}, len(results.Records))))),
-		}}
+	p.trivial, p.weightedTrivial = FrequencyLosses(sizes), FrequencyLosses(weighted)
+	results.probabilities = []*Probabilities{p}
+	if o.weighted || isImbalanced(sizes) || isImbalanced(weighted) {
+		results.Statistics = []Statistic{balancedAccuracy(results.Records, nil)}
 	}
 	return results, nil
 }
 
-// A classTally returns the correct predictions and the records of each class, if record i occurs counts[i] times.
-type classTally func(counts []int) (hits, sizes []int)
-
-// tallyByClass returns the tally of some records. right is 1 for a correct prediction, and otherwise 0.
-func tallyByClass(records []RecordResult, right func(RecordResult) float64) classTally {
-	ids, class, correct := map[string]int{}, make([]int, len(records)), make([]int, len(records))
-	for i, r := range records {
-		if _, seen := ids[r.Expected]; !seen {
-			ids[r.Expected] = len(ids)
-		}
-		class[i], correct[i] = ids[r.Expected], int(right(r))
-	}
-	return func(counts []int) (hits, sizes []int) {
-		hits, sizes = make([]int, len(ids)), make([]int, len(ids))
-		for i, n := range counts {
-			hits[class[i]] += n * correct[i]
-			sizes[class[i]] += n
-		}
-		return hits, sizes
-	}
-}
-
-// meanRecall returns the mean recall of the classes that occur, as a Statistic.Of.
-func (tally classTally) meanRecall(counts []int) float64 {
-	hits, sizes := tally(counts)
-	var sum, present float64
-	for c, n := range sizes {
-		if n > 0 {
-			sum += float64(hits[c]) / float64(n)
-			present++
-		}
-	}
-	return sum / present
+// isImbalanced reports whether one of the classes that occur is rare, given their sizes.
+func isImbalanced(sizes []float64) bool {
+	sizes = slices.DeleteFunc(slices.Clone(sizes), func(size float64) bool { return size == 0 })
+	return len(sizes) > 0 && slices.Max(sizes) >= imbalance*slices.Min(sizes)
 }

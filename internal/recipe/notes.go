@@ -2,6 +2,7 @@ package recipe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/scorecard"
@@ -9,13 +10,23 @@ import (
 
 // This file writes the notes below a table of scores.
 
-// baselineNote lists the first scores of the baseline, and says so if the model doesn't beat the baseline in the first
-// score. It names that score if the model does beat the baseline in another one.
-func baselineNote(c *scorecard.Card) string {
+// baselineNotes describes the baseline of the scores of answers, which rule names, and that of the scores of
+// probabilities. A classifier is judged by its probabilities, since even a good one may never predict a rare class.
+// Class weights distort them on purpose, and class frequencies are too weak a baseline for a series that repeats itself.
+func (s *Results) baselineNotes(rule string, answers, probabilities []scorecard.Score) []string {
+	distorted := slices.ContainsFunc(s.probabilities, func(p *Probabilities) bool { return p.output.weighted })
+	byAnswers := distorted || len(probabilities) == 0 || rule != frequentClassRule
+	notes := []string{baselineNote(rule, answers, byAnswers), baselineNote(FrequencyRule, probabilities, !distorted)}
+	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+}
+
+// baselineNote lists the first scores of a baseline. If it judges, it says so if the model doesn't beat the baseline in
+// the first score. It names that score if the model does beat the baseline in another one.
+func baselineNote(rule string, scores []scorecard.Score, judges bool) string {
 	const listed = 3
 	var values []string
 	var remark, first, scope string
-	for _, s := range c.Scores {
+	for _, s := range scores {
 		if s.Baseline == nil {
 			continue
 		}
@@ -33,10 +44,11 @@ func baselineNote(c *scorecard.Card) string {
 	if values == nil {
 		return ""
 	}
-	if remark != "" {
-		remark = "; " + scope + remark
+	note := fmt.Sprintf("baseline (%s): %s", rule, strings.Join(values[:min(listed, len(values))], ", "))
+	if judges && remark != "" {
+		note += "; " + scope + remark
 	}
-	return fmt.Sprintf("baseline (%s): %s%s", c.Baseline, strings.Join(values[:min(listed, len(values))], ", "), remark)
+	return note
 }
 
 // baselineRemark tells a model that does not beat its baseline from one whose lead is uncertain. It returns "" for a clear lead.
@@ -60,8 +72,9 @@ func baselineRemark(s scorecard.Score) string {
 // answerCounts counts the answers of one model that are worth a note.
 type answerCounts struct{ cut, thinking, calls int }
 
-func countAnswers(records []*RecordResult) (n answerCounts) {
-	for _, r := range records {
+func countAnswers(records []RecordResult, scored []int) (n answerCounts) {
+	for _, i := range scored {
+		r := &records[i]
 		n.cut += int(binaryValue(r.Cut))
 		n.thinking += int(binaryValue(r.Thinking))
 		n.calls += int(binaryValue(r.Calls))

@@ -3,16 +3,18 @@ package recipe
 import (
 	"context"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
 // A Model is one output of a model, with the records on which it is scored. Its methods keep the order of the records.
 type Model interface {
+	// Len returns the number of samples.
+	Len() int
 	// Samples visits the input and the label of each record. They are valid during the call.
 	Samples(ctx context.Context, visit func(x, label []float32)) error
 	// Predict is like Samples, and also passes the values of the output.
@@ -26,8 +28,10 @@ type Model interface {
 	Forecasts(ctx context.Context) ([]Forecast, error)
 	// Losses returns the loss of each record: the weighted sum over all outputs of the model.
 	Losses(ctx context.Context) ([]float64, error)
-	// Weight returns the factor that Losses has applied to the loss of record i.
-	Weight(i int) float64
+	// Weights returns the sample weight of each record, which Losses has applied. It is nil if the data has none.
+	Weights(ctx context.Context) (confidence.Weights, error)
+	// TrainingWeights is like Weights for the samples of Training.
+	TrainingWeights(ctx context.Context) (confidence.Weights, error)
 	// Generate continues prompts by greedy decoding.
 	Generate(ctx context.Context, requests []Request) ([]Completion, error)
 	// Embed visits the embeddings of some texts, many at a time. what names the texts in a report of progress.
@@ -65,9 +69,12 @@ type Results struct {
 	Statistics []Statistic // they precede the measures on a card
 	Documents  int         // as in scorecard.Card
 
-	binary   []*binaryResults   // one for each output with two classes
-	tagger   *tagger            // nil for other tasks
-	excluded scorecard.Excluded // set by Reconcile
+	weights          confidence.Weights // of the records; nil if they have none, or if the task ignores them
+	weightedBaseline string             // like Baseline, for RecordResult.weightedTrivial
+
+	probabilities []*Probabilities   // one for each output of a classifier
+	tagger        *tagger            // nil for other tasks
+	excluded      scorecard.Excluded // set by Reconcile
 }
 
 // A Measure is a score that is the mean of one value for each record.
@@ -81,10 +88,13 @@ type Scale int
 
 // The scales.
 const (
-	Binary   Scale = iota // 1 is right, and 0 is wrong
-	Fraction              // from 0 to 1, which is best
-	Error                 // 0 is best, and there is no upper limit
+	Binary        Scale = iota // 1 is right, and 0 is wrong
+	Fraction                   // from 0 to 1, which is best
+	Error                      // 0 is best, and there is no upper limit
+	WeightedError              // like Error, but each value has been multiplied by its sample weight
 )
+
+func (s Scale) isError() bool { return s == Error || s == WeightedError }
 
 // A RecordResult is the result for one record.
 type RecordResult struct {
@@ -92,6 +102,8 @@ type RecordResult struct {
 	Expected, Given string
 	Values          []float64 // one for each measure; NaN if that does not apply to the record
 	Trivial         []float64 // the Values of the baseline; nil if there is none
+
+	weightedTrivial []float64 // like Trivial, for the baseline that is best with the sample weights
 
 	Turn      int  // which of the record's answers is scored
 	Cut       bool // Given has reached its limit of tokens
@@ -115,35 +127,39 @@ func (o Output) ScoredRecords() int {
 // Baseline compares. The baseline is a constant prediction, or a forecast if that is better by the first measure.
 func scorePredictions(ctx context.Context, o Output, s Model, result func(truth, predicted []float32) RecordResult, measures ...Measure) (*Results, error) {
 	b := o.Kind.Baseline(o)
-	constant, err := b.constant(ctx, o, s)
-	if err != nil {
-		return nil, err
-	}
 	forecasts, err := s.Forecasts(ctx)
 	if err != nil {
 		return nil, err
 	}
+	results := &Results{Measures: measures, Records: make([]RecordResult, 0, s.Len())}
+	if results.weights, err = s.Weights(ctx); err != nil {
+		return nil, err
+	}
+	constant, weightedConstant, err := b.constants(ctx, o, s)
+	if err != nil {
+		return nil, err
+	}
 	rules := append([]Forecast{{Rule: b.Rule}}, forecasts...)
-	trivial, shortfalls := make([][][]float64, len(rules)), make([]float64, len(rules))
-	results := &Results{Measures: measures}
+	plain, weighted := newContest(rules, constant, nil), newContest(rules, weightedConstant, results.weights)
 	err = s.Predict(ctx, func(x, label, values []float32) {
-		truth, i := b.Truth(label), len(results.Records)
-		for k, rule := range rules {
-			guess := constant
-			if rule.Labels != nil && rule.Labels[i] != nil {
-				guess = b.Truth(rule.Labels[i])
-			}
-			trivial[k] = append(trivial[k], result(truth, guess).Values)
-			shortfalls[k] += measures[0].Scale.shortfall(trivial[k][i][0])
+		truth := b.Truth(label)
+		score := func(guess []float32) []float64 { return result(truth, guess).Values }
+		plain.add(b, measures[0].Scale, score)
+		if results.weights != nil {
+			weighted.add(b, measures[0].Scale, score)
 		}
 		m := result(truth, b.Predicted(values))
 		m.Input = o.text(x)
 		results.Records = append(results.Records, m)
 	})
-	best := max(0, slices.Index(shortfalls, slices.Min(shortfalls))) // a sequence without labels makes them NaN
-	results.Baseline = rules[best].Rule
-	for i, values := range trivial[best] {
+	var trivial [][]float64
+	results.Baseline, trivial = plain.winner()
+	for i, values := range trivial {
 		results.Records[i].Trivial = values
+	}
+	results.weightedBaseline, trivial = weighted.winner()
+	for i, values := range trivial {
+		results.Records[i].weightedTrivial = values
 	}
 	return results, err
 }

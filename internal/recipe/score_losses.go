@@ -19,18 +19,23 @@ func scoreLosses(ctx context.Context, o Output, s Model, name, title string, bas
 	if err != nil {
 		return nil, err
 	}
-	results := &Results{Measures: []Measure{{name, title, Error}}}
+	results := &Results{Measures: []Measure{{name, title, WeightedError}}}
+	if results.weights, err = s.Weights(ctx); err != nil {
+		return nil, err
+	}
 	var trivial func([]float32) float64
 	if baseline != nil {
 		if results.Baseline, trivial, err = baseline(ctx, o, s); err != nil {
 			return nil, err
 		}
+		results.weightedBaseline = results.Baseline
 	}
 	return results, s.Samples(ctx, func(x, label []float32) {
 		i := len(results.Records)
 		r := RecordResult{Input: o.text(x), Values: []float64{errorValue(losses[i])}}
 		if trivial != nil {
-			r.Trivial = []float64{s.Weight(i) * trivial(label)}
+			loss := trivial(label)
+			r.Trivial, r.weightedTrivial = []float64{results.weights.At(i) * loss}, []float64{loss}
 		}
 		results.Records = append(results.Records, r)
 	})
@@ -69,10 +74,17 @@ func bestConstant(ctx context.Context, o Output, s Model) (string, func([]float3
 	if err := s.Training(ctx, func(_, label []float32) { labels = append(labels, slices.Clone(label)) }); err != nil {
 		return "", nil, err
 	}
+	weights, err := s.TrainingWeights(ctx)
+	if err != nil {
+		return "", nil, err
+	}
 	n := min(len(labels), 1+maxValues/o.Label.Len)
 	b := &nn.Batch{N: n, X: slices.Repeat([]float32{1}, n), IDs: make([]uint64, n)}
 	for i := range n {
 		b.Y = append(b.Y, labels[i*len(labels)/n]...)
+		if weights != nil {
+			b.W = append(b.W, float32(weights[i*len(labels)/n]))
+		}
 	}
 	layer := nn.NewDense(o.Units, "linear") // for the input 1, it predicts its kernel
 	layer.UseBias = false

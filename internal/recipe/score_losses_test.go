@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/confidence"
 )
 
 // trainedOn is a model of which only the training labels are known.
@@ -13,6 +14,8 @@ type trainedOn struct {
 	Model
 	labels [][]float32
 }
+
+func (trainedOn) TrainingWeights(context.Context) (confidence.Weights, error) { return nil, nil }
 
 func (m trainedOn) Training(_ context.Context, visit func(x, label []float32)) error {
 	for _, label := range m.labels {

@@ -237,8 +237,8 @@ func TestSearchesAmongOtherDocumentsGetNoVerdict(t *testing.T) {
 }
 
 func TestBalancedAccuracyAveragesTheClassesThatOccur(t *testing.T) {
-	records := []RecordResult{{Expected: "a", Given: "a"}, {Expected: "a", Given: "b"}, {Expected: "b", Given: "b"}, {Expected: "c", Given: "a"}}
-	of := tallyByClass(records, func(r RecordResult) float64 { return binaryValue(r.Expected == r.Given) }).meanRecall
+	classes, right := []int{0, 0, 1, 2}, []float64{1, 0, 1, 0}
+	of := meanRecall(classes, 3, len(classes), nil, func(i int) float64 { return right[i] })
 	if all, some := of([]int{1, 1, 1, 1}), of([]int{1, 3, 2, 0}); all != 0.5 || some != 0.625 {
 		t.Errorf("got %v and %v, want 0.5 and 0.625", all, some)
 	}

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -19,53 +20,78 @@ type Statistic struct {
 	Trivial func(counts []int) float64
 	// Interval, if it is set, replaces the interval of the bootstrap.
 	Interval *confidence.Interval
+	// Blocks, if it is set, is the length of counts, whose elements are then for blocks of consecutive records.
+	Blocks int
+	// Weighted returns the statistic for records with weights. If it is nil, the statistic has no weighted form.
+	Weighted func(confidence.Weights) Statistic
 }
 
 // enoughToResample is the number of records below which the intervals of a bootstrap are much too narrow.
 const enoughToResample = 20
 
-// addStatistics adds the statistics to a card. If base is not nil, it adds those that both models have.
-func (s *Results) addStatistics(card *scorecard.Card, base *Results) {
-	if s.Statistics == nil {
+// addStatistics adds the statistics that both models have to a card.
+func (t tally) addStatistics(card *scorecard.Card) {
+	statistics, others, records := t.statisticsOf(t.own), t.statisticsOf(t.base), len(t.own.Records)
+	if statistics == nil {
 		return
 	}
-	own := s.bootstrap()
+	own := bootstrap(statistics, records)
 	theirs := own
-	if base != nil {
-		theirs = base.bootstrap()
+	if t.base != nil {
+		theirs = bootstrap(others, records)
 	}
-	few := len(s.Records) < enoughToResample
+	few := records < enoughToResample
 	if few {
-		card.Notes = append(card.Notes, fmt.Sprintf("with fewer than %d records, the intervals may be too narrow", enoughToResample))
+		const text = "with fewer than %d records, the intervals may be too narrow"
+		card.Notes = append(card.Notes, fmt.Sprintf(text, enoughToResample))
 	}
-	for _, statistic := range s.Statistics {
+	for _, statistic := range statistics {
 		a, b := own[statistic.Name], theirs[statistic.Name]
 		if b == nil {
 			continue
 		}
-		differences := a.Minus(b)
+		m, differences := t.named(Measure{Name: statistic.Name, Title: statistic.Title}), a.Minus(b)
 		d := differences.Interval()
 		if math.IsNaN(d.High) {
-			card.Notes = append(card.Notes, statistic.Title+" is not shown: it is undefined on these records")
+			card.Notes = append(card.Notes, m.Title+" is not shown: it is undefined on these records")
 			continue
 		}
-		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records) - card.Unequal, Tuned: s.estimate(statistic.Name, a)}
+		score := scorecard.Score{Name: m.Name, Title: m.Title, Records: records - card.Unequal}
+		score.Tuned = estimate(statistics, statistic.Name, a)
 		trivial := make(confidence.Replicates, len(a))
 		if statistic.Trivial != nil {
-			trivial = confidence.Bootstrap(len(s.Records), statistic.Trivial)[0]
+			trivial = confidence.Bootstrap(cmp.Or(statistic.Blocks, records), statistic.Trivial)[0]
 		}
 		score.Baseline = &scorecard.Baseline{Value: trivial[0], Verdict: resampledVerdict(a.Minus(trivial), few)}
-		if base != nil {
-			score.Base, score.Difference = new(base.estimate(statistic.Name, b)), new(scorecard.Estimate(d))
+		if t.base != nil {
+			score.Base, score.Difference = new(estimate(others, statistic.Name, b)), new(scorecard.Estimate(d))
 			score.Verdict = resampledVerdict(differences, few)
 		}
 		card.Scores = append(card.Scores, score)
 	}
 }
 
-// estimate returns the value and the interval of the named statistic, given its replicates.
-func (s *Results) estimate(name string, r confidence.Replicates) scorecard.Estimate {
+// statisticsOf returns the statistics of a model with the weights of the tally. s may be nil.
+func (t tally) statisticsOf(s *Results) (all []Statistic) {
+	switch {
+	case s == nil:
+		return nil
+	case t.weights == nil:
+		return s.Statistics
+	}
 	for _, statistic := range s.Statistics {
+		if statistic.Weighted != nil {
+			weighted := statistic.Weighted(t.weights)
+			weighted.Name, weighted.Title = statistic.Name, statistic.Title // Join has changed them
+			all = append(all, weighted)
+		}
+	}
+	return all
+}
+
+// estimate returns the value and the interval of the named statistic, given its replicates.
+func estimate(all []Statistic, name string, r confidence.Replicates) scorecard.Estimate {
+	for _, statistic := range all {
 		if statistic.Name == name && statistic.Interval != nil {
 			return scorecard.Estimate(*statistic.Interval)
 		}
@@ -79,15 +105,11 @@ func resampledVerdict(differences confidence.Replicates, few bool) scorecard.Ver
 	return verdict(same, few || d.Low <= 0 && d.High >= 0, d.Value > 0)
 }
 
-// bootstrap returns the replicates of the statistics by name.
-func (s *Results) bootstrap() map[string]confidence.Replicates {
-	var all []func([]int) float64
-	for _, statistic := range s.Statistics {
-		all = append(all, statistic.Of)
-	}
+// bootstrap returns the replicates of the statistics of some records, by name.
+func bootstrap(statistics []Statistic, records int) map[string]confidence.Replicates {
 	byName := map[string]confidence.Replicates{}
-	for k, r := range confidence.Bootstrap(len(s.Records), all...) {
-		byName[s.Statistics[k].Name] = r
+	for _, s := range statistics {
+		byName[s.Name] = confidence.Bootstrap(cmp.Or(s.Blocks, records), s.Of)[0]
 	}
 	return byName
 }

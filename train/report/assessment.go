@@ -4,18 +4,21 @@ import "fmt"
 
 // Assessment compares a trained model with trivial baselines, and warns if the model is unlikely to be useful.
 type Assessment struct {
-	Comparisons []Comparison `json:"comparisons,omitempty"` // one for each output that has a built-in loss, and an auc if only that beats the baseline
-	Warnings    []string     `json:"warnings,omitempty"`    // human-readable; the wording can change between releases
+	// Comparisons has one for each output with a built-in loss. If a classifier's accuracy does not beat the baseline,
+	// its log_loss and its auc follow, and decide whether there is a warning.
+	Comparisons []Comparison `json:"comparisons,omitempty"`
+	Warnings    []string     `json:"warnings,omitempty"` // human-readable; the wording can change between releases
+	Notes       []string     `json:"notes,omitempty"`    // like Warnings, but nothing is wrong
 }
 
 // Comparison holds a metric of a model, and the same metric of a baseline that ignores the inputs.
 type Comparison struct {
-	Metric   string `json:"metric"`   // [LAYER_][weighted_] and accuracy, balanced_accuracy, auc or root_mean_squared_error
+	Metric   string `json:"metric"`   // [LAYER_][weighted_] and accuracy, balanced_accuracy, log_loss, auc or root_mean_squared_error
 	Split    string `json:"split"`    // train, validation or test
 	Samples  int    `json:"samples"`  // number of samples in Model, which can be a random subset of the split
 	Model    Number `json:"model"`    // the metric of the model
 	Baseline Number `json:"baseline"` // the metric of the baseline
-	Rule     string `json:"rule"`     // what the baseline predicts: "most frequent class", "mean" or "last value"
+	Rule     string `json:"rule"`     // what the baseline predicts, such as "most frequent class", "mean" or "last value"
 	Beats    bool   `json:"beats"`    // whether the error of the model is at least 5 % lower than that of the baseline
 }
 

@@ -20,17 +20,15 @@ func Proportion(k, n int) Interval {
 	return Interval{float64(k) / float64(n), lowerBound(k, n), 1 - lowerBound(n-k, n)}
 }
 
-// MeanProportion returns the mean of independent proportions, with k[i] successes in n[i] > 0 trials. On each side, the margins of their
-// exact intervals add up like standard deviations.
-func MeanProportion(k, n []int) Interval {
+// Average returns the mean of independent estimates. On each side, their margins add up like standard deviations.
+func Average(all []Interval) Interval {
 	var sum, below, above float64
-	for i := range n {
-		p := Proportion(k[i], n[i])
+	for _, p := range all {
 		sum += p.Value
 		below += float64((p.Value - p.Low) * (p.Value - p.Low))
 		above += float64((p.High - p.Value) * (p.High - p.Value))
 	}
-	count := float64(len(n))
+	count := float64(len(all))
 	return Interval{sum / count, (sum - math.Sqrt(below)) / count, (sum + math.Sqrt(above)) / count}
 }
 
@@ -87,39 +85,89 @@ func PairedProportions(wins, losses, n int) Interval {
 	return Interval{float64(wins-losses) / float64(n), least(wins), -least(losses)}
 }
 
-// Mean returns Student's interval. Its bounds are NaN for fewer than two values.
-func Mean(values []float64) Interval {
+// Weights has a non-negative weight for each value of a list. If it is nil, each weight is 1.
+type Weights []float64
+
+// At returns the weight of value i.
+func (w Weights) At(i int) float64 {
+	if w == nil {
+		return 1
+	}
+	return w[i]
+}
+
+// sums returns the sum of the weights of n values, and that of their squares.
+func (w Weights) sums(n int) (total, squares float64) {
+	for i := range n {
+		total += w.At(i)
+		squares += float64(w.At(i) * w.At(i))
+	}
+	return total, squares
+}
+
+// Size returns the effective sample size of n values (Kish 1965). It is n if their weights are equal.
+func (w Weights) Size(n int) float64 {
+	total, squares := w.sums(n)
+	return total * total / squares
+}
+
+// Mean returns Student's interval, with the linearized variance of a weighted mean. The scale of the weights does not
+// matter. The bounds are NaN if fewer than two values have a weight.
+func (w Weights) Mean(values []float64) Interval {
 	var sum, squares float64
-	for _, v := range values {
-		sum += v
+	for i, v := range values {
+		sum += float64(w.At(i) * v)
 	}
-	n := float64(len(values))
-	mean := sum / n
-	for _, v := range values {
-		squares += float64((v - mean) * (v - mean))
+	total, squaredWeights := w.sums(len(values))
+	mean, size := sum/total, w.Size(len(values))
+	if !(size > 1) {
+		return Interval{mean, math.NaN(), math.NaN()}
 	}
-	margin := float64(student(max(1, len(values)-1)) * math.Sqrt(squares/(n-1)/n))
+	for i, v := range values {
+		deviation := w.At(i) * (v - mean)
+		squares += float64(deviation * deviation)
+	}
+	margin := float64(student(max(1, int(math.Round(size))-1)) * math.Sqrt(squares/(size-1)/squaredWeights))
 	return Interval{mean, mean - margin, mean + margin}
 }
 
-// CautiousMean is like Mean, but computes the lower bound as if least had also been observed, and the upper one likewise with most. A few
-// values that happen to agree then give a wide interval, as they do with Proportion.
-func CautiousMean(values []float64, least, most float64) Interval {
+// CautiousMean is like Mean, but computes the lower bound as if least had also been observed, and the upper one
+// likewise with most. A few values that happen to agree then give a wide interval, as they do with Proportion.
+func (w Weights) CautiousMean(values []float64, least, most float64) Interval {
+	more := w
+	if w != nil {
+		more = append(slices.Clip(w), w.typical(len(values)))
+	}
 	values = slices.Clip(values)
-	return Interval{Mean(values).Value, Mean(append(values, least)).Low, Mean(append(values, most)).High}
+	return Interval{w.Mean(values).Value, more.Mean(append(values, least)).Low, more.Mean(append(values, most)).High}
+}
+
+// typical returns the weight of the further value of CautiousMean. It adds 1 to the Size of n values.
+func (w Weights) typical(n int) float64 {
+	total, squares := w.sums(n)
+	return squares / total
+}
+
+// Largest returns the bound for CautiousMean if the values have none. A further value of that magnitude moves the mean
+// as much as the most influential one does.
+func (w Weights) Largest(values []float64) (largest float64) {
+	for i, v := range values {
+		largest = max(largest, w.At(i)*math.Abs(v))
+	}
+	return largest / w.typical(len(values))
 }
 
 // AUC returns the interval of an area under the ROC curve, or of the difference of two, from the placements of the
-// records of each class (DeLong et al. 1988). The area is the mean of either list, and neither may be empty. On each
-// side, the margins of both lists add up like standard deviations. The shorter list has those of CautiousMean.
-func AUC(a, b []float64, least, most float64) Interval {
-	if len(a) > len(b) {
-		a, b = b, a
+// records of each class (DeLong et al. 1988). The area is the mean of either list, and both must have some weight. On
+// each side, the margins of both lists add up like standard deviations. The smaller list has those of CautiousMean.
+func AUC(a, b []float64, ofA, ofB Weights, least, most float64) Interval {
+	if ofA.Size(len(a)) > ofB.Size(len(b)) {
+		a, b, ofA, ofB = b, a, ofB, ofA
 	}
-	if len(b) == 1 {
-		return Interval{a[0], least, most}
+	rare, common := ofA.CautiousMean(a, least, most), ofB.Mean(b)
+	if math.IsNaN(common.High) {
+		return Interval{rare.Value, least, most}
 	}
-	rare, common := CautiousMean(a, least, most), Mean(b)
 	other := common.High - common.Value
 	combined := func(margin float64) float64 { return math.Sqrt(float64(margin*margin) + float64(other*other)) }
 	below, above := combined(rare.Value-rare.Low), combined(rare.High-rare.Value)

@@ -2,6 +2,7 @@ package confidence
 
 import (
 	"math"
+	"math/rand/v2"
 	"testing"
 )
 
@@ -46,7 +47,7 @@ func TestFewValuesThatAgreeProveNothing(t *testing.T) {
 	if five, six := PairedProportions(5, 0, 100), PairedProportions(6, 0, 100); five.Low > 0 || six.Low <= 0 {
 		t.Errorf("McNemar's test needs six wins, but five give %v and six %v", five, six)
 	}
-	if got := CautiousMean([]float64{0.5, 0.5, 0.5}, -1, 1); got.Value != 0.5 || got.Low > 0 {
+	if got := Weights(nil).CautiousMean([]float64{0.5, 0.5, 0.5}, -1, 1); got.Value != 0.5 || got.Low > 0 {
 		t.Errorf("three equal differences give %v", got)
 	}
 }
@@ -62,7 +63,40 @@ func TestBootstrapOfAMeanIsCloseToStudentsInterval(t *testing.T) {
 		}
 		return mean
 	})[0].Interval()
-	if want := Mean(values); !(math.Abs(got.Low-want.Low)+math.Abs(got.High-want.High) < 0.08*(want.High-want.Low)) {
+	if want := Weights(nil).Mean(values); !(math.Abs(got.Low-want.Low)+math.Abs(got.High-want.High) < 0.08*(want.High-want.Low)) {
 		t.Errorf("got %v, want about %v", got, want)
+	}
+}
+
+// The negatives of a log are subsampled, and the rest have the weight 10.
+func TestAWeightedMeanCoversTheTruthAtAnyScaleOfTheWeights(t *testing.T) {
+	const seed, trials, rows, rate = 1, 400, 2000, 0.05
+	t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	covered, width := 0, 0.0
+	for range trials {
+		var values []float64
+		var w, scaled Weights
+		for range rows {
+			if random.Float64() < rate {
+				values, w = append(values, 1), append(w, 1)
+			} else if random.Float64() < 0.1 {
+				values, w = append(values, 0), append(w, 10)
+			}
+		}
+		for _, weight := range w {
+			scaled = append(scaled, weight/1024)
+		}
+		got := w.Mean(values)
+		if other := scaled.Mean(values); other != got {
+			t.Fatalf("got %v, and %v with smaller weights", got, other)
+		}
+		if got.Low <= rate && rate <= got.High {
+			covered++
+		}
+		width += (got.High - got.Low) / trials
+	}
+	if covered < 0.92*trials || width > 0.025 {
+		t.Errorf("%d of %d intervals cover the truth; their mean width is %.3f", covered, trials, width)
 	}
 }

@@ -3,17 +3,27 @@ package guess
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // This file finds what would make the validation and test scores better than those on new data.
 
 const minTimes = 10 // times are fine-grained if none has more than the share of the rows that so many would have
+
+// The gaps of a column give the target away if they and the other rows are many enough to rule out chance, and if the
+// smaller of both groups has many rows for each exception.
+const (
+	minLeakRows      = 10
+	rowsPerException = 50
+)
 
 // guessTime selects a split by time if the rows are sorted by a date. It prefers a column with many times to one with a
 // few, such as the date of a partition.
@@ -126,6 +136,103 @@ func (l *evidence) sortedTimes(ctx context.Context, i int, order column.Order) (
 		counts = append(counts, rows[t])
 	}
 	return counts, nil
+}
+
+// ignoreLeaks excludes the columns that give a target away, by their values or by their gaps.
+func (l *evidence) ignoreLeaks(ctx context.Context, target int) error {
+	ignore := func(i int) { l.Ignore, l.used[i] = append(l.Ignore, l.Header[i]), true }
+	copies, err := l.copiesOf(ctx, target)
+	if err != nil {
+		return err
+	}
+	for _, i := range copies {
+		ignore(i)
+		hint := ""
+		if name := l.Header[i]; strings.Contains(plainName(name), "weight") && l.SampleWeight == "" {
+			hint = fmt.Sprintf(" (if it holds sample weights, add %s to the data)", advice.Set("sample_weight", name))
+		}
+		l.note("Column %s duplicates %s, so it would leak the target%s", l.Header[i], l.Header[target], hint)
+	}
+	gaps, err := l.gapsByTarget(ctx, target)
+	if err != nil {
+		return err
+	}
+	for _, g := range gaps {
+		const text = "Column %s is %s where %s is %s, and hardly anywhere else, so it would leak the target"
+		if value, found := g.present.onlyValue(g.missing); found {
+			ignore(g.column)
+			l.note(text, l.Header[g.column], "filled in", l.Header[target], column.Short([]byte(value)))
+		} else if value, found := g.missing.onlyValue(g.present); found {
+			ignore(g.column)
+			l.note(text, l.Header[g.column], "missing", l.Header[target], column.Short([]byte(value)))
+		}
+	}
+	return nil
+}
+
+// gaps holds the targets of the rows in which a column is missing, and of the others.
+type gaps struct {
+	column           int
+	missing, present targetCounts
+}
+
+// targetCounts counts rows by their target. It lacks rare values, such as most of a regression.
+type targetCounts struct {
+	rows    int
+	byValue map[string]int
+}
+
+// gapsByTarget returns the gaps of each unused column that has some.
+func (l *evidence) gapsByTarget(ctx context.Context, target int) (all []gaps, err error) {
+	columns := l.unused(func(i int) bool { return l.surveys[i].Missing.N > 0 })
+	if columns == nil {
+		return nil, nil
+	}
+	counts, err := l.valueCounts(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range columns {
+		all = append(all, gaps{i, targetCounts{byValue: map[string]int{}}, targetCounts{byValue: map[string]int{}}})
+	}
+	return all, l.EachOf(ctx, l.sample, append(columns, target), func(_ int, fields [][]byte) error {
+		y := string(column.Trim(fields[target]))
+		if y == "" {
+			return nil
+		}
+		for k := range all {
+			side := &all[k].present
+			if column.IsMissing(column.Trim(fields[all[k].column])) {
+				side = &all[k].missing
+			}
+			side.rows++
+			if counts[y] >= minLeakRows {
+				side.byValue[y]++
+			}
+		}
+		return nil
+	})
+}
+
+// valueCounts counts the rows of the sample by their value in a column.
+func (l *evidence) valueCounts(ctx context.Context, i int) (map[string]int, error) {
+	counts := map[string]int{}
+	return counts, l.EachOf(ctx, l.sample, []int{i}, func(_ int, fields [][]byte) error {
+		counts[string(column.Trim(fields[i]))]++
+		return nil
+	})
+}
+
+// onlyValue returns the target that nearly all of these rows have, and nearly none of the others.
+func (c targetCounts) onlyValue(others targetCounts) (value string, found bool) {
+	smaller := min(c.rows, others.rows)
+	for value, n := range c.byValue { // at most one can match
+		exceptions := c.rows - n + others.byValue[value]
+		if smaller >= minLeakRows && rowsPerException*exceptions <= smaller {
+			return value, true
+		}
+	}
+	return "", false
 }
 
 // copiesOf returns the columns whose values map one-to-one to those of the target, such as yes and no for 1 and 0.

@@ -55,6 +55,8 @@ type Task struct {
 	Cycles map[string][]string // the cycles that each column of dates covers, if any
 
 	SplitByTime, SplitByGroup string // at most one is set
+
+	SampleWeight string // the column of the sample weights, if any
 }
 
 // evidence holds the evidence about a table and the guess that is made from it.
@@ -171,14 +173,10 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	if err := l.guessNested(ctx); err != nil {
 		return err
 	}
+	l.guessWeights()
 	for _, at := range targets {
-		same, err := l.copiesOf(ctx, at)
-		if err != nil {
+		if err := l.ignoreLeaks(ctx, at); err != nil {
 			return err
-		}
-		for _, i := range same {
-			l.Ignore, l.used[i] = append(l.Ignore, l.Header[i]), true
-			l.note("Column %s duplicates %s, so it would leak the target", l.Header[i], l.Header[at])
 		}
 	}
 	l.guessImages()
@@ -534,7 +532,8 @@ func (l *evidence) probableTarget() int {
 		}
 	}
 	for i := len(l.Header) - 1; i >= 0; i-- {
-		if s := &l.surveys[i]; 2*s.Missing.N <= s.Rows && l.hasValues(i) && !tabular.IsID(l.Header[i]) {
+		s := &l.surveys[i]
+		if 2*s.Missing.N <= s.Rows && l.hasValues(i) && !tabular.IsID(l.Header[i]) && !l.namesWeights(i) {
 			return i
 		}
 	}

@@ -52,10 +52,21 @@ func Assess(ctx context.Context, s Subject) *report.Assessment {
 	return a
 }
 
-// Unmentioned returns the comparisons of an assessment that none of its warnings quotes.
+// Decisive returns the comparisons by which an assessment has judged the model. It omits the accuracy of a classifier
+// that was judged by its probabilities.
+func Decisive(a *report.Assessment) []report.Comparison {
+	return slices.DeleteFunc(slices.Clone(a.Comparisons), func(c report.Comparison) bool {
+		prefix, isAccuracy := strings.CutSuffix(c.Metric, "accuracy")
+		return isAccuracy && slices.ContainsFunc(a.Comparisons, func(other report.Comparison) bool {
+			return other.Metric == prefix+recipe.LogLoss || other.Metric == prefix+recipe.AUC
+		})
+	})
+}
+
+// Unmentioned returns the decisive comparisons of an assessment that none of its warnings quotes.
 func Unmentioned(a *report.Assessment) []report.Comparison {
 	warnings := strings.Join(a.Warnings, "\n")
-	return slices.DeleteFunc(slices.Clone(a.Comparisons), func(c report.Comparison) bool { return strings.Contains(warnings, c.String()) })
+	return slices.DeleteFunc(Decisive(a), func(c report.Comparison) bool { return strings.Contains(warnings, c.String()) })
 }
 
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
@@ -87,17 +98,13 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 		}
 		a.Comparisons = append(a.Comparisons, c)
 		learned := c.Beats
-		if !learned && o.hasRareClass(c) {
-			auc, err := s.compareRanking(ctx, o, held)
+		if !learned && o.isJudgedByProbabilities(c) {
+			j, err := s.judgeProbabilities(ctx, o, c, train, held)
 			if err != nil {
 				return err
 			}
-			if learned = auc.Beats; learned {
-				a.Comparisons = append(a.Comparisons, auc)
-				if warning, err = s.rareClassWarning(ctx, o, c.Metric, auc.Model); err != nil {
-					return err
-				}
-			}
+			a.Comparisons, a.Notes = append(a.Comparisons, j.comparisons...), appendText(a.Notes, j.note)
+			learned, warning = j.learned, j.warning
 		}
 		gap, err := s.statisticsGap(ctx, o, train)
 		if err != nil {
@@ -149,14 +156,18 @@ func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c 
 		}
 	}
 	c.Model, c.Baseline, c.Beats = o.value(model), o.value(baseline), model < (1-minGain)*baseline
+	return c, shortfall(c, model, baseline), nil
+}
+
+// shortfall returns the warning for a comparison, given the errors of both sides, or "" if the model beats the baseline.
+func shortfall(c report.Comparison, model, baseline float64) string {
 	switch {
 	case c.Beats:
+		return ""
 	case model < (1-tie)*baseline:
-		warning = "the model barely beats the baseline: " + c.String()
-	default:
-		warning = "the model does not beat the baseline: " + c.String()
+		return "the model barely beats the baseline: " + c.String()
 	}
-	return c, warning, nil
+	return "the model does not beat the baseline: " + c.String()
 }
 
 // statisticsGap returns a warning if the model is much worse with the moving statistics of batch normalization than with the batch

@@ -116,7 +116,10 @@ func TestComparisonsHaveTheRightValues(t *testing.T) {
 		want           []want
 	}{
 		{"sigmoid", rare, raw + sigmoid, []float32{1, -12.5}, []want{{"accuracy", frequent, 0.9, 0.75, true}}},
-		{"class ids", rare, raw + softmax + "loss: sparse_categorical_crossentropy", []float32{0, 1, 0, -7.5}, []want{{"accuracy", frequent, 0.65, 0.75, false}}},
+		{"class ids", rare, raw + softmax + "loss: sparse_categorical_crossentropy", []float32{0, 1, 0, -7.5}, []want{
+			{"accuracy", frequent, 0.65, 0.75, false},
+			{"log_loss", "class frequencies", 1.3051470, 0.5623351, false}, {"auc", "class frequencies", 1, 0.5, true},
+		}},
 		{"one-hot", rare, raw + softmax + "loss: categorical_crossentropy", []float32{0, 1, 0, -14.5}, []want{{"accuracy", frequent, 1, 0.75, true}}},
 		{"class weights", rare, raw + sigmoid + "class_weight: balanced", []float32{1, -8.5}, []want{{"balanced_accuracy", frequent, 0.8, 0.5, true}}},
 		{"number", line, "data: {csv: {path: data.csv, target: y, ignore: [z]}}\n" + linear, []float32{0.5}, []want{{rmse, "mean", 5 * std, 10 * std, true}}},
@@ -149,9 +152,17 @@ outputs: [{layer: y, loss: huber}, {layer: z, loss: huber}]`, []float32{-1},
 
 func TestKnownMetricsAreNotComputedAgain(t *testing.T) {
 	s := onTrain(taskOf(t, rare, raw+sigmoid))
-	s.Params, s.Known = nil, []report.Value{{Name: "loss", Value: 3}, {Name: "binary_accuracy", Value: 0.76}}
+	s.Params, s.Known = nil, []report.Value{{Name: "loss", Value: 3}, {Name: "binary_accuracy", Value: 0.86}}
+	a := diagnose.Assess(t.Context(), s)
+	wantTexts(t, a.Warnings)
+	wantTexts(t, []string{fmt.Sprint(a.Comparisons)}, "[accuracy 0.86 on 20 train samples, baseline 0.75 (most frequent class)]")
+}
+
+func TestASmallGainBarelyBeatsTheBaseline(t *testing.T) {
+	s := onTrain(taskOf(t, line, "data: {csv: {path: data.csv, target: y, ignore: [z]}}\n"+linear))
+	s.Params, s.Known = nil, []report.Value{{Name: "root_mean_squared_error", Value: 56}}
 	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings,
-		"the model barely beats the baseline: accuracy 0.76 on 20 train samples, baseline 0.75 (most frequent class)")
+		"the model barely beats the baseline: root_mean_squared_error 56 on 20 train samples, baseline 57.6628 (mean)")
 }
 
 func TestMaskedTimestepsAreNotCompared(t *testing.T) {
@@ -323,23 +334,48 @@ func TestAFailureIsOnlyAWarning(t *testing.T) {
 }
 
 func TestATieDoesNotBeatTheBaseline(t *testing.T) {
-	s := onTrain(taskOf(t, rare, raw+sigmoid))
-	s.Known = []report.Value{{Name: "accuracy", Value: 0.75 + 1e-8}}
+	s := onTrain(taskOf(t, rare, raw+sigmoid+"class_weight: balanced"))
+	s.Known = []report.Value{{Name: "balanced_accuracy", Value: 0.5 + 1e-8}}
 	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline")
 }
 
-func TestARareClassIsJudgedByItsRanking(t *testing.T) {
-	// The class is b for the x from 80 that are even, so 55 of the 900 pairs have the wrong order: x of a is odd and above x of b.
-	csv := table("x,y", 100, func(i int) string { return fmt.Sprintf("%d,%c", i, "ab"[i/80*(1-i%2)]) })
-	for model, params := range map[string][]float32{sigmoid: {0.01, -5}, softmax + "loss: categorical_crossentropy": {0, 0.01, 0, -5}} {
-		built := taskOf(t, csv, raw+model)
-		a := diagnose.Assess(t.Context(), onTrain(built, params...))
-		wantTexts(t, a.Warnings, "the model separates the classes (auc 0.939), but its accuracy is")
-		wantTexts(t, a.Warnings, "--threshold 0.0147)") // x = 79 has the probability 0.01463, and x = 80 has 0.01477
-		if len(a.Comparisons) != 2 || !a.Comparisons[1].Beats || math.Abs(float64(a.Comparisons[1].Model)-845.0/900) > 1e-9 {
-			t.Errorf("got %+v, want the auc 845/900", a.Comparisons)
+// The values are those of log_loss and roc_auc_score in scikit-learn 1.9.1.
+func TestARareClassIsJudgedByItsProbabilities(t *testing.T) {
+	const data = "data: {csv: {path: data.csv, target: y, normalize: none, %s}}\n"
+	// The class is b for the x from 80 that are even, so 55 of the 900 pairs have the wrong order.
+	csv := table("x,y,w", 100, func(i int) string {
+		class := i / 80 * (1 - i%2)
+		return fmt.Sprintf("%d,%c,%d", i, "ab"[class], 1+i%3*(1-class))
+	})
+	for _, c := range []struct {
+		weights, prefix     string
+		slope, bias         float32
+		loss, baseline, auc float64
+		warning, note       []string
+	}{
+		{"ignore: [w]", "", 0.02, -3.3, 0.2606639, 0.3250830, 845.0 / 900, nil,
+			[]string{"--threshold 0.153"}}, // x = 79 has the probability 0.1519, and x = 80 has 0.1545
+		{"sample_weight: w", "weighted_", 0.02, -3.9, 0.1712256, 0.2078073, 0.9421348, nil, []string{"--threshold 0.09"}},
+		{"ignore: [w]", "", 0.01, -5, 0.4224487, 0.3250830, 845.0 / 900,
+			[]string{"class b has the rate 0.1 and the mean prediction 0.0114"}, nil},
+		{"ignore: [w]", "", 0, 0, math.Ln2, 0.3250830, 0.5, []string{"does not beat the baseline: log_loss"}, nil},
+	} {
+		for model, params := range map[string][]float32{
+			sigmoid: {c.slope, c.bias}, softmax + "loss: categorical_crossentropy": {0, c.slope, 0, c.bias},
+		} {
+			a := diagnose.Assess(t.Context(), onTrain(taskOf(t, csv, fmt.Sprintf(data, c.weights)+model), params...))
+			wantTexts(t, a.Warnings, c.warning...)
+			wantTexts(t, a.Notes, c.note...)
+			got := diagnose.Decisive(a)
+			if len(got) != 2 || got[0].Metric != c.prefix+"log_loss" || got[1].Metric != c.prefix+"auc" {
+				t.Fatalf("got %+v", a)
+			}
+			values := []report.Number{got[0].Model, got[0].Baseline, got[1].Model}
+			isClose := func(a report.Number, b float64) bool { return math.Abs(float64(a)-b) < 1e-6 }
+			if !slices.EqualFunc(values, []float64{c.loss, c.baseline, c.auc}, isClose) {
+				t.Errorf("got %v, want %+v", got, c)
+			}
 		}
-		wantTexts(t, diagnose.Assess(t.Context(), onTrain(built)).Warnings, "does not beat the baseline")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train/report"
@@ -44,7 +45,7 @@ func outputsOf(t *task.Task) (all []output) {
 			o.padding = t.Model.Paddings()
 		}
 		if dataset.Weights(t.Train) != nil { // unlike the job's metrics, which are therefore never reused
-			o.prefix += "weighted_"
+			o.prefix += scorecard.WeightedPrefix
 		}
 		all = append(all, o)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/supply"
@@ -74,6 +75,17 @@ func (s *sample) weight(i int) float64 {
 		return float64(weights.Weight(s.indices[i]))
 	}
 	return 1
+}
+
+// weights returns the weights of the samples, or nil if they have none.
+func (s *sample) weights() (all confidence.Weights) {
+	if dataset.Weights(s.from) == nil {
+		return nil
+	}
+	for i := range s.N {
+		all = append(all, s.weight(i))
+	}
+	return all
 }
 
 // rows returns rows [lo, hi) of a matrix with n rows.

@@ -133,7 +133,8 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 			warn("the %s set has no samples of class %s (is the dataset sorted by class and not shuffled?)", part.name, strings.Join(missing, ", "))
 		}
 	}
-	if len(train) > 1 && len(t.Job.ClassWeight)+len(t.Job.ClassWeightByName) == 0 && !t.Job.BalanceClasses {
+	weighted := len(t.Job.ClassWeight)+len(t.Job.ClassWeightByName) > 0 || t.Job.BalanceClasses
+	if len(train) > 1 && !weighted && dataset.Weights(t.Train) == nil { // sample weights exclude class weights
 		least, most := slices.Index(train, slices.Min(train)), slices.Index(train, slices.Max(train))
 		if train[least] > 0 && train[most] >= imbalance*train[least] {
 			warn("class %s has %d times as many samples as %s (class_weight: balanced compensates for the imbalance)",

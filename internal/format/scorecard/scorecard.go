@@ -21,7 +21,12 @@ type Card struct {
 	Records  int      `json:"records"`
 	Of       int      `json:"of"`              // the number of records from which they were chosen
 	Scores   []Score  `json:"scores"`          // the most important one first
-	Notes    []string `json:"notes,omitempty"` // what limits the scores, such as cut answers
+	Notes    []string `json:"notes,omitempty"` // what limits the Shown scores, such as cut answers
+	Rates    []Rate   `json:"rates,omitempty"` // of each binary classifier
+
+	// If the records have sample weights, these are Scores and Rates with them.
+	WeightedScores []Score `json:"weighted_scores,omitempty"`
+	WeightedRates  []Rate  `json:"weighted_rates,omitempty"`
 
 	Cut       int `json:"cut_answers,omitempty"` // generated answers that reached their limit of tokens
 	BaseCut   int `json:"base_cut_answers,omitempty"`
@@ -37,6 +42,26 @@ type Card struct {
 
 	// Earlier compares the model with the run that it started from, on the held-out records of that run. Its Base names the run.
 	Earlier *Card `json:"earlier,omitempty"`
+}
+
+// WeightedPrefix begins the name of a score that uses sample weights.
+const WeightedPrefix = "weighted_"
+
+// Shown returns the scores by which the model is judged: the weighted ones, if there are any.
+func (c *Card) Shown() []Score {
+	if len(c.WeightedScores) > 0 {
+		return c.WeightedScores
+	}
+	return c.Scores
+}
+
+// A Rate compares the share of the records that have the positive class with its mean predicted probability.
+type Rate struct {
+	Output    string   `json:"output,omitempty"` // the layer, if the model has several outputs
+	Class     string   `json:"class"`
+	Observed  float64  `json:"observed"`
+	Predicted float64  `json:"model"`
+	Base      *float64 `json:"base,omitempty"` // Predicted for the model that is compared against
 }
 
 // An Example shows how the models answer a chat's first prompt.

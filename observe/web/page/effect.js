@@ -26,14 +26,17 @@ function validationOf(run, epoch) {
   return h('div', {}, table(['Validation set', 'Before training', `After epoch ${epoch?.epoch ?? 1}`], rows));
 }
 
+// shownScores returns the scores of a scorecard.Card by which the model is judged.
+const shownScores = (card) => card.weighted_scores ?? card.scores ?? [];
+
 // scoreFormat returns the format of all numbers of a scorecard.Card.
-export const scoreFormat = (card) => columnFormat((card.scores ?? []).flatMap((s) => [s.base?.value, s.model.value]));
+export const scoreFormat = (card) => columnFormat(shownScores(card).flatMap((s) => [s.base?.value, s.model.value]));
 
 // scoresOf shows a scorecard.Card.
 function scoresOf(card) {
   const format = scoreFormat(card);
   const estimate = (e, tag) => (e ? [h(tag, {}, format(e.value)), h('small', {}, `${format(e.low)} to ${format(e.high)}`)] : '–');
-  const rows = (card.scores ?? []).map((s) =>
+  const rows = shownScores(card).map((s) =>
     row(
       [s.title, s.records !== card.records && h('small', {}, plural(s.records, 'record'))],
       estimate(s.base, 'span'),
