@@ -89,7 +89,8 @@ func shownCard(r *evaluate.Result) *scorecard.Card {
 // addMetrics adds the loss, and the metrics and baselines that a card lacks. card may be nil.
 func addMetrics(t *table, r *evaluate.Result, card *scorecard.Card) {
 	isOnCard := func(metric string) bool {
-		return card != nil && slices.ContainsFunc(card.Shown(), func(s scorecard.Score) bool { return isScoreOf(s, metric) })
+		isSame := func(s scorecard.Score) bool { return isScoreOf(s, metric) }
+		return card != nil && slices.ContainsFunc(card.Shown(), isSame)
 	}
 	comparisons := diagnose.Decisive(r.Assessment)
 	for i, v := range r.Values {

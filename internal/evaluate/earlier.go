@@ -45,7 +45,7 @@ func WithEarlier(ctx context.Context, saved *run.Saved, card *scorecard.Card, re
 	case err != nil:
 		reason, _, _ := strings.Cut(cmp.Or(context.Cause(ctx), err).Error(), "\n") // the rest is advice for dlnode eval
 		both.Notes = append(both.Notes, fmt.Sprintf("the held-out records of %s %s: %s", name, unscored, reason))
-	case len(card.Shown()) > 0 && isWorse(card.Shown()[0]): // a model that is also worse on its own data has another problem
+	case len(card.Shown()) > 0 && isWorse(card.Shown()[0]): // worse on its own data too, which is another problem
 	case slices.ContainsFunc(withoutLogLoss(both.Earlier.Shown()), isWorse):
 		both.Earlier.Notes = append(both.Earlier.Notes, fmt.Sprintf("warning: the model has forgotten some of what %s learned"+trainOnBoth, name))
 	case slices.ContainsFunc(withoutLogLoss(both.Earlier.Shown()), collapsedOnFew):

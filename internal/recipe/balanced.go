@@ -32,7 +32,7 @@ func balancedAccuracy(records []RecordResult, w confidence.Weights) Statistic {
 	}
 }
 
-// meanRecall returns a Statistic.Of for records with class IDs below n. right is 1 for a correct prediction, and else 0.
+// meanRecall returns a Statistic.Of for records with class IDs below n. right is 1 for a correct prediction, or 0.
 func meanRecall(classes []int, n, blocks int, w confidence.Weights, right func(i int) float64) func([]int) float64 {
 	type cell struct { // the records of a class in a block
 		block, class int

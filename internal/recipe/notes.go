@@ -12,7 +12,7 @@ import (
 
 // baselineNotes describes the baseline of the scores of answers, which rule names, and that of the scores of
 // probabilities. A classifier is judged by its probabilities, since even a good one may never predict a rare class.
-// Class weights distort them on purpose, and class frequencies are too weak a baseline for a series that repeats itself.
+// Class weights distort them on purpose, and class frequencies are too weak a baseline if a forecast is better.
 func (s *Results) baselineNotes(rule string, answers, probabilities []scorecard.Score) []string {
 	distorted := slices.ContainsFunc(s.probabilities, func(p *Probabilities) bool { return p.output.weighted })
 	byAnswers := distorted || len(probabilities) == 0 || rule != frequentClassRule

@@ -129,7 +129,7 @@ func (p *Probabilities) meanPrediction(class int, w confidence.Weights) float64 
 	return w.Mean(all).Value
 }
 
-// addProbabilities adds the log loss, the AUC and the rate of each classifier to a card, as far as both models have them.
+// addProbabilities adds the log loss, the AUC and the rate of each classifier to a card, if both models have them.
 func (t tally) addProbabilities(card *scorecard.Card) {
 	for _, own := range t.own.probabilities {
 		other := t.other.probabilitiesOf(own.output.Name)

@@ -187,7 +187,8 @@ func TestAComparisonUsesTheWeightsOfEitherModel(t *testing.T) {
 		card := c.own.results(t).Card(c.base.results(t))
 		plain, weighted := scoreNamed(t, card, "log_loss"), scoreNamed(t, card, "weighted_log_loss")
 		const entropy = 0.1687 // of the weighted rate, 591 in 14,681
-		if plain.Verdict != c.plain || weighted.Conclusion != c.weighted || math.Abs(weighted.Baseline.Value-entropy) > 0.001 {
+		isFitted := math.Abs(weighted.Baseline.Value-entropy) < 0.001
+		if plain.Verdict != c.plain || weighted.Conclusion != c.weighted || !isFitted {
 			t.Errorf("got %+v and %+v", plain, weighted)
 		}
 		if got := card.Notes[len(card.Notes)-1]; got != "both models are scored with the sample weights of "+c.whose {

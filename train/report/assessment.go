@@ -13,12 +13,12 @@ type Assessment struct {
 
 // Comparison holds a metric of a model, and the same metric of a baseline that ignores the inputs.
 type Comparison struct {
-	Metric   string `json:"metric"`   // [LAYER_][weighted_] and accuracy, balanced_accuracy, log_loss, auc or root_mean_squared_error
+	Metric   string `json:"metric"`   // [LAYER_][weighted_]NAME, such as accuracy, log_loss or root_mean_squared_error
 	Split    string `json:"split"`    // train, validation or test
 	Samples  int    `json:"samples"`  // number of samples in Model, which can be a random subset of the split
 	Model    Number `json:"model"`    // the metric of the model
 	Baseline Number `json:"baseline"` // the metric of the baseline
-	Rule     string `json:"rule"`     // what the baseline predicts, such as "most frequent class", "mean" or "last value"
+	Rule     string `json:"rule"`     // the baseline, such as "most frequent class", "mean" or "last value"
 	Beats    bool   `json:"beats"`    // whether the error of the model is at least 5 % lower than that of the baseline
 }
 

@@ -63,7 +63,8 @@ func TestBootstrapOfAMeanIsCloseToStudentsInterval(t *testing.T) {
 		}
 		return mean
 	})[0].Interval()
-	if want := Weights(nil).Mean(values); !(math.Abs(got.Low-want.Low)+math.Abs(got.High-want.High) < 0.08*(want.High-want.Low)) {
+	want := Weights(nil).Mean(values)
+	if !(math.Abs(got.Low-want.Low)+math.Abs(got.High-want.High) < 0.08*(want.High-want.Low)) {
 		t.Errorf("got %v, want about %v", got, want)
 	}
 }

@@ -20,7 +20,7 @@ func TestGapsThatGiveTheTargetAwayAreALeak(t *testing.T) {
 			t.Fatal(err)
 		}
 		notes := strings.Join(got.Notes, "\n")
-		if isLeak := slices.Contains(got.Ignore, "refund"); isLeak != (c.note != "") || !strings.Contains(notes, c.note) {
+		if slices.Contains(got.Ignore, "refund") != (c.note != "") || !strings.Contains(notes, c.note) {
 			t.Errorf("%s: ignores %v, with the notes %q", c.columns, got.Ignore, notes)
 		}
 	}

@@ -66,7 +66,8 @@ func Decisive(a *report.Assessment) []report.Comparison {
 // Unmentioned returns the decisive comparisons of an assessment that none of its warnings quotes.
 func Unmentioned(a *report.Assessment) []report.Comparison {
 	warnings := strings.Join(a.Warnings, "\n")
-	return slices.DeleteFunc(Decisive(a), func(c report.Comparison) bool { return strings.Contains(warnings, c.String()) })
+	isQuoted := func(c report.Comparison) bool { return strings.Contains(warnings, c.String()) }
+	return slices.DeleteFunc(Decisive(a), isQuoted)
 }
 
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
@@ -159,7 +160,7 @@ func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c 
 	return c, shortfall(c, model, baseline), nil
 }
 
-// shortfall returns the warning for a comparison, given the errors of both sides, or "" if the model beats the baseline.
+// shortfall returns the warning for a comparison, given both errors, or "" if the model beats the baseline.
 func shortfall(c report.Comparison, model, baseline float64) string {
 	switch {
 	case c.Beats:

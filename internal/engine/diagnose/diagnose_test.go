@@ -155,7 +155,8 @@ func TestKnownMetricsAreNotComputedAgain(t *testing.T) {
 	s.Params, s.Known = nil, []report.Value{{Name: "loss", Value: 3}, {Name: "binary_accuracy", Value: 0.86}}
 	a := diagnose.Assess(t.Context(), s)
 	wantTexts(t, a.Warnings)
-	wantTexts(t, []string{fmt.Sprint(a.Comparisons)}, "[accuracy 0.86 on 20 train samples, baseline 0.75 (most frequent class)]")
+	wantTexts(t, []string{fmt.Sprint(a.Comparisons)},
+		"[accuracy 0.86 on 20 train samples, baseline 0.75 (most frequent class)]")
 }
 
 func TestASmallGainBarelyBeatsTheBaseline(t *testing.T) {
@@ -355,7 +356,8 @@ func TestARareClassIsJudgedByItsProbabilities(t *testing.T) {
 	}{
 		{"ignore: [w]", "", 0.02, -3.3, 0.2606639, 0.3250830, 845.0 / 900, nil,
 			[]string{"--threshold 0.153"}}, // x = 79 has the probability 0.1519, and x = 80 has 0.1545
-		{"sample_weight: w", "weighted_", 0.02, -3.9, 0.1712256, 0.2078073, 0.9421348, nil, []string{"--threshold 0.09"}},
+		{"sample_weight: w", "weighted_", 0.02, -3.9, 0.1712256, 0.2078073, 0.9421348, nil,
+			[]string{"--threshold 0.09"}},
 		{"ignore: [w]", "", 0.01, -5, 0.4224487, 0.3250830, 845.0 / 900,
 			[]string{"class b has the rate 0.1 and the mean prediction 0.0114"}, nil},
 		{"ignore: [w]", "", 0, 0, math.Ln2, 0.3250830, 0.5, []string{"does not beat the baseline: log_loss"}, nil},
