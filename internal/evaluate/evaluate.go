@@ -191,7 +191,7 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	r.Reached = nights.Reached(e.Model.Snapshot.Meta)
 	r.Split, r.On, r.Threshold = e.set.source.Split, e.Data.Path, e.Threshold
 	r.Samples, r.LeftOut, r.Trained, r.Related = e.set.data.Len(), e.set.leftOut, e.set.trained, e.set.related
-	r.Weighted = dataset.Weights(e.set.data) != nil
+	r.Weighted = dataset.Weights(e.set.data) != nil && t.Outputs()[0].TakesSampleWeights()
 	r.ClassNames, r.Positives, r.PositiveClass, r.Language = t.ClassNames(), t.Positives(), t.PositiveText(), t.PredictsTokens()
 	return nil
 }

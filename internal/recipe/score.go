@@ -28,7 +28,7 @@ type Model interface {
 	Forecasts(ctx context.Context) ([]Forecast, error)
 	// Losses returns the loss of each record: the weighted sum over all outputs of the model.
 	Losses(ctx context.Context) ([]float64, error)
-	// Weights returns the sample weight of each record, which Losses has applied. It is nil if the data has none.
+	// Weights returns the weight of each record, which Losses has applied. It is nil if the data has none.
 	Weights(ctx context.Context) (confidence.Weights, error)
 	// TrainingWeights is like Weights for the samples of Training.
 	TrainingWeights(ctx context.Context) (confidence.Weights, error)
@@ -123,6 +123,9 @@ func (o Output) ScoredRecords() int {
 	return math.MaxInt
 }
 
+// TakesSampleWeights reports whether weights in the data are the user's. Those of sequences stand for their lengths.
+func (o Output) TakesSampleWeights() bool { return !o.Label.Sequence }
+
 // scorePredictions implements Kind.Score for the tasks that need one forward pass. result gets the vectors that a
 // Baseline compares. The baseline is a constant prediction, or a forecast if that is better by the first measure.
 func scorePredictions(ctx context.Context, o Output, s Model, result func(truth, predicted []float32) RecordResult, measures ...Measure) (*Results, error) {
@@ -132,8 +135,12 @@ func scorePredictions(ctx context.Context, o Output, s Model, result func(truth,
 		return nil, err
 	}
 	results := &Results{Measures: measures, Records: make([]RecordResult, 0, s.Len())}
-	if results.weights, err = s.Weights(ctx); err != nil {
+	weights, err := s.Weights(ctx)
+	if err != nil {
 		return nil, err
+	}
+	if o.TakesSampleWeights() {
+		results.weights = weights
 	}
 	constant, weightedConstant, err := b.constants(ctx, o, s)
 	if err != nil {

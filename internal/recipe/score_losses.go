@@ -20,8 +20,12 @@ func scoreLosses(ctx context.Context, o Output, s Model, name, title string, bas
 		return nil, err
 	}
 	results := &Results{Measures: []Measure{{name, title, WeightedError}}}
-	if results.weights, err = s.Weights(ctx); err != nil {
+	weights, err := s.Weights(ctx)
+	if err != nil {
 		return nil, err
+	}
+	if o.TakesSampleWeights() {
+		results.weights = weights
 	}
 	var trivial func([]float32) float64
 	if baseline != nil {
@@ -35,7 +39,7 @@ func scoreLosses(ctx context.Context, o Output, s Model, name, title string, bas
 		r := RecordResult{Input: o.text(x), Values: []float64{errorValue(losses[i])}}
 		if trivial != nil {
 			loss := trivial(label)
-			r.Trivial, r.weightedTrivial = []float64{results.weights.At(i) * loss}, []float64{loss}
+			r.Trivial, r.weightedTrivial = []float64{weights.At(i) * loss}, []float64{loss}
 		}
 		results.Records = append(results.Records, r)
 	})

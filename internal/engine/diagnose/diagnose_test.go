@@ -359,7 +359,7 @@ func TestARareClassIsJudgedByItsProbabilities(t *testing.T) {
 		{"sample_weight: w", "weighted_", 0.02, -3.9, 0.1712256, 0.2078073, 0.9421348, nil,
 			[]string{"--threshold 0.09"}},
 		{"ignore: [w]", "", 0.01, -5, 0.4224487, 0.3250830, 845.0 / 900,
-			[]string{"class b has the rate 0.1 and the mean prediction 0.0114"}, nil},
+			[]string{"class b has the rate 0.1 and the mean prediction 0.0114"}, []string{"--threshold 0.0147"}},
 		{"ignore: [w]", "", 0, 0, math.Ln2, 0.3250830, 0.5, []string{"does not beat the baseline: log_loss"}, nil},
 	} {
 		for model, params := range map[string][]float32{

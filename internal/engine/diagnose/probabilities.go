@@ -64,19 +64,19 @@ func (s Subject) judgeProbabilities(
 	if auc, byChance := p.AUC(weights); !math.IsNaN(auc) { // a rare class may have so few samples that chance matters
 		ranks = compare(recipe.AUC, auc, recipe.ChanceAUC, auc-recipe.ChanceAUC > max(2*byChance, minGain/2)).Beats
 	}
-	switch j.learned = loss.Beats || ranks; {
-	case !j.learned:
-	case !isLower:
+	if j.learned = loss.Beats || ranks; !j.learned {
+		return j, nil
+	}
+	j.warning = ""
+	if !isLower {
 		const text = "the model ranks the classes better than chance, but its probabilities are no better than the " +
 			"baseline: %s; class %s has the rate %.3g and the mean prediction %.3g " +
 			"(check that the training rows are like these, and that training neither stops early nor overfits)"
 		rate := p.Rate(weights)
 		j.warning = fmt.Sprintf(text, loss, rate.Class, rate.Observed, rate.Predicted)
-	case o.hasRareClass(accuracy):
-		j.warning = ""
+	}
+	if o.hasRareClass(accuracy) {
 		j.note, err = s.thresholdNote(ctx, o)
-	default:
-		j.warning = ""
 	}
 	return j, err
 }
