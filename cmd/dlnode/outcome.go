@@ -85,7 +85,7 @@ func (o outcome) print(w *printer) {
 	}
 	printConfusions(w, r.History, r.ClassNames)
 	const latestPeriods = 5
-	printPeriods(w, r.Periods, r.Scalars, latestPeriods, evaluate.WeighsPeriods(&o.job.Maths))
+	printPeriods(w, r.Periods, r.Scalars, latestPeriods, evaluate.WeightColumn(&o.job.Maths) != "")
 	if a := o.assessment; a != nil {
 		for _, c := range diagnose.Unmentioned(a) {
 			row("saved model", c.String())

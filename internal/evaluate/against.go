@@ -106,7 +106,11 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 	}
 	env := e.Loader.Env
 	env.Dir = first.dir
-	second, err := first.source.uncut().open(ctx, e.Against, env)
+	source, err := first.source.uncut().withWeightsOf(e.Against)
+	if err != nil {
+		return nil, err
+	}
+	second, err := source.open(ctx, e.Against, env)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/advice"
@@ -45,7 +44,7 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	e.warn(e.Model.Unfinished())
 	r, names := &e.result, (&job.Job{Maths: *maths}).Named().Figures()
 	r.Checkpoint, r.Step, r.Epoch, r.Split = e.Model.Path, snap.Step, snap.Epoch, progressiveSplit
-	r.Periods, r.Scores, r.Weighted = state.Periods, map[string]float64{}, WeighsPeriods(maths)
+	r.Periods, r.Scores, r.Weighted = state.Periods, map[string]float64{}, WeightColumn(maths) != ""
 	for _, p := range last {
 		r.Samples += int(p.Samples)
 	}
@@ -57,12 +56,6 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	}
 	r.Assessment = &report.Assessment{Warnings: diagnose.PeriodWarnings(state.Periods, night.First+1, names)}
 	return r, nil
-}
-
-// WeighsPeriods reports whether the table of a job with periods has sample weights.
-func WeighsPeriods(m *job.Maths) bool {
-	table, ok := m.Data.(*dataset.CSV)
-	return ok && table.SampleWeight != ""
 }
 
 // flagForRecords returns a flag of the request that needs the records themselves, or "".
