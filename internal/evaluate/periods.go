@@ -44,7 +44,7 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	e.warn(e.Model.Unfinished())
 	r, names := &e.result, (&job.Job{Maths: *maths}).Named().Figures()
 	r.Checkpoint, r.Step, r.Epoch, r.Split = e.Model.Path, snap.Step, snap.Epoch, progressiveSplit
-	r.Periods, r.Scores = state.Periods, map[string]float64{}
+	r.Periods, r.Scores, r.Weighted = state.Periods, map[string]float64{}, WeightColumn(maths) != ""
 	for _, p := range last {
 		r.Samples += int(p.Samples)
 	}
