@@ -130,7 +130,7 @@ def dlnode(s, work, program):
     return {
         "dlnode": score(s, read(s, work / "data/test.csv")[1], predicted),
         "seconds": seconds,
-        "warned": bool(re.search("warning: the model ((does not beat|barely beats) the baseline|separates the classes)", evaluated.stdout + evaluated.stderr)),
+        "warned": bool(re.search("warning: the model ((does not beat|barely beats) the baseline|ranks the classes better than chance)", evaluated.stdout + evaluated.stderr)),
     }
 
 

@@ -69,9 +69,9 @@ func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) error 
 	if err != nil {
 		return err
 	}
-	if f.Passes > 0 && j.StepsPerEpoch > 0 || f.hasPeriods() { // the run keeps its samples, and not its steps
-		j.Epochs, j.StepsPerEpoch = f.Passes, 0
-		w.FewestSteps = fewestStepsInRun / f.Passes
+	if f.Table != nil { // the run keeps its samples, and not its steps
+		j.Epochs, j.StepsPerEpoch = f.Table.passes, 0
+		w.FewestSteps = fewestStepsInRun / f.Table.passes
 	}
 	r.layOut(f, j, w)
 	r.Notify(newForecast(j, w, *f.Layout).String())

@@ -38,7 +38,7 @@ type firstJob struct {
 	From string      // the name or directory of a published model; "" trains from scratch
 	Plan recipe.Plan // for that model
 
-	Passes  int // over a large table; 0 for other data
+	Table   *tablePlan // nil unless the network is for a table without texts and images
 	Batch   job.Batch
 	Shared  bool    // the microbatch is enlarged, since its samples share a prefix
 	Layout  *layout // for several machines; it replaces Batch
@@ -52,10 +52,11 @@ func fromScratch(d subject) firstJob {
 	if d.isCorpus() {
 		return firstJob{subject: d, Batch: job.Batch{Global: 16, Microbatch: 4}}
 	}
-	batch := batchFor(d.Samples, kindOf(d))
-	if passes := passesFor(d); passes > 0 {
-		return firstJob{subject: d, Passes: passes, Batch: largeBatch(batch, passes*d.Samples)}
+	if isPlainTable(kindOf(d)) {
+		p := planTable(d)
+		return firstJob{subject: d, Table: &p, Batch: p.batch}
 	}
+	batch := batchFor(d.Samples)
 	return firstJob{subject: d, Batch: job.Batch{Global: batch, Microbatch: batch / 4}}
 }
 
@@ -108,17 +109,21 @@ func (b *writer) batch(f firstJob) {
 // networkJob writes the job for a standard network.
 func (b *writer) networkJob(f firstJob) {
 	d := f.subject
-	b.header(d, summary(d), "To test:     "+advice.Dlnode("eval", d.runDir()).String())
+	b.header(f, summary(d), "To test:     "+advice.Dlnode("eval", d.runDir()).String())
 	kind := kindOf(d)
 	isSparse := hasIDs(d)
 	if d.Earlier != nil {
 		b.WriteString(d.Earlier.text)
 		isSparse = d.Earlier.isSparse()
 	} else {
-		b.newModel(d, kind)
+		b.newModel(f, kind)
 	}
 	b.line("")
-	b.line("optimizer: %s", f.optimizer(kind))
+	if f.Table != nil {
+		b.denseOptimizer(f)
+	} else {
+		b.line("optimizer: %s", usual[kind].optimizer)
+	}
 	if isSparse {
 		b.tableOptimizer(f)
 	}
@@ -129,8 +134,8 @@ func (b *writer) networkJob(f firstJob) {
 		b.line("# There are no epochs and no validation split: each period is scored, and then learned once.")
 		return
 	}
-	if f.Passes > 0 {
-		b.passes(f)
+	if f.Table != nil {
+		b.tableRun(f)
 		return
 	}
 	monitor := "loss"
@@ -145,15 +150,15 @@ func (b *writer) networkJob(f firstJob) {
 }
 
 // newModel writes the data section, the augmentation and the model.
-func (b *writer) newModel(d subject, k kind) {
-	b.data(d)
+func (b *writer) newModel(f firstJob, k kind) {
+	b.data(f.subject)
 	b.line("")
-	if k == photos && d.Samples < fewImages {
+	if k == photos && f.Samples < fewImages {
 		b.line("# Data augmentation, because the dataset is small. Remove transforms that can change the class, such as flips of digits.")
 		b.line("augment: {horizontal_flip: true, rotation_range: 15, zoom_range: 0.1, width_shift_range: 0.1, height_shift_range: 0.1}")
 		b.line("")
 	}
-	b.model(d, k)
+	b.model(f, k)
 }
 
 // validation writes the validation section, with a split unless the dataset has its own validation set.
@@ -176,17 +181,15 @@ const (
 	photos
 )
 
-// usual holds the training settings for each kind. bench/firstjobs compares those for tables and texts with scikit-learn.
+// usual holds the training settings for texts and images. bench/firstjobs compares those for texts with scikit-learn.
 var usual = map[kind]struct {
 	optimizer        string
 	epochs, patience int // in epochs
 	patienceSteps    int // minimum patience, for small datasets whose epochs have few steps
 }{
-	tabular: {"{adamw: {learning_rate: 0.003, weight_decay: 0.1}} # try 0.01 and 0.001", 100, 10, 500},
-	ids:     {"{adamw: {learning_rate: 0.001, weight_decay: 0.1}} # try 0.003 and 0.0003", 30, 3, 500},
-	texts:   {"{adam: {learning_rate: 0.01}} # high, because the vector of a word is updated only by the texts that contain it", 30, 3, 300},
-	digits:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 30, 4, 0},
-	photos:  {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 40, 10, 400},
+	texts:  {"{adam: {learning_rate: 0.01}} # high, because the vector of a word is updated only by the texts that contain it", 30, 3, 300},
+	digits: {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 30, 4, 0},
+	photos: {"{adam: {learning_rate: 0.001}} # try 0.003 and 0.0003", 40, 10, 400},
 }
 
 // lengthFor returns the number of epochs and the early stopping patience for a number of training samples.
@@ -246,13 +249,9 @@ func summary(d subject) string {
 	return planOf(d.Data).Summary
 }
 
-// batchFor returns a batch size that gives a few dozen steps per epoch, if there are enough samples. Tabular data gets a larger
-// minimum, since the overhead of a step would otherwise exceed its computation.
-func batchFor(samples int, k kind) int {
+// batchFor returns a batch size that gives a few dozen steps per epoch, if there are enough samples.
+func batchFor(samples int) int {
 	batch := 16
-	if (k == tabular || k == ids) && samples >= 500 {
-		batch = 32
-	}
 	for batch < 128 && samples/(2*batch) >= 40 {
 		batch *= 2
 	}
@@ -271,7 +270,8 @@ func (b *writer) line(format string, args ...any) {
 }
 
 // header writes the opening comments and the name. uses are the commands that use the trained model.
-func (b *writer) header(d subject, summary string, uses ...string) {
+func (b *writer) header(f firstJob, summary string, uses ...string) {
+	d := f.subject
 	b.line("# %s: %s\n# To train:    %s", d.Name, summary, advice.Dlnode("train", d.File))
 	if d.Takes != "" {
 		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)
@@ -280,7 +280,8 @@ func (b *writer) header(d subject, summary string, uses ...string) {
 		b.line("# %s", use)
 	}
 	b.line("#              after training with --dir, name that directory instead of runs/%s", d.Name)
-	b.line("# All fields:  %s\nname: %s\n", advice.Dlnode("job show", d.File), d.Name)
+	b.line("# All fields:  %s", advice.Dlnode("job show", d.File))
+	b.line("%s\nname: %s\n", f.record(), d.Name)
 }
 
 // runDir returns the default run directory of the job, with slashes on every system.

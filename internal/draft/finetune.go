@@ -33,7 +33,7 @@ func (b *writer) tuningJob(f firstJob) {
 		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Total())
 	}
 	export := advice.Dlnode("export", d.runDir(), d.Name+ExportSuffix(from))
-	b.header(d, summary, "To use:      "+m.Command(d.runDir()).String(), "To export:   "+export.String())
+	b.header(f, summary, "To use:      "+m.Command(d.runDir()).String(), "To export:   "+export.String())
 	if m.Pretrained == "" {
 		b.line("pretrained: %s", quote(from))
 	} else {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	table "github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -16,6 +17,15 @@ import (
 func hasIDs(d subject) bool {
 	_, _, bins := d.Info.IDs()
 	return bins > 0 || len(idLists(d.Info)) > 0
+}
+
+// hasManyIDs reports whether a table has so many IDs that most of them are rare.
+func hasManyIDs(d subject) bool {
+	_, _, bins := d.Info.IDs()
+	for _, list := range idLists(d.Info) {
+		bins = max(bins, list.Bins)
+	}
+	return bins >= guess.ManyBins
 }
 
 func idLists(info dataset.Info) []dataset.IDListColumn {
@@ -70,11 +80,11 @@ func (b *writer) tableOptimizer(f firstJob) {
 	const largestEpsilon = 1e-7
 	batch := float64(cmp.Or(f.Settings.count(BatchSize), f.globalBatch()))
 	epsilon := twoDigits(min(largestEpsilon, 1/(batch*batch)))
-	rate := "0.1"
-	if f.Earlier != nil { // the accumulators start again, so large steps would undo what the rows have learned
-		rate = "0.02"
+	rate := 0.1
+	if f.Earlier != nil {
+		rate /= continuedSlowdown
 	}
 	b.line("# The optimizer of the embedding. With Adagrad, a rare ID takes large steps, and a frequent one small steps.")
 	const adagrad = "{adagrad: {learning_rate: %s, initial_accumulator_value: 0, epsilon: %g}}"
-	b.line("sparse_optimizer: "+adagrad, f.schedule(rate), epsilon)
+	b.line("sparse_optimizer: "+adagrad, f.schedule(decimal(twoDigits(rate))), epsilon)
 }

@@ -14,7 +14,7 @@ func (b *writer) languageJob(f firstJob) {
 	const width, steps = 64, 100
 	d, p := f.subject, planOf(f.Data)
 	generate := advice.Dlnode("generate", d.runDir()).With(promptFor(d.Info).Words()...).Flag("temperature", "0.8")
-	b.header(d, p.Summary, "To generate: "+generate.String())
+	b.header(f, p.Summary, "To generate: "+generate.String())
 	b.line("data: # for text classification with one folder per class, use text_folder instead")
 	var entries []string
 	for _, field := range b.fieldsOf(d) {

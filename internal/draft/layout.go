@@ -3,7 +3,6 @@ package draft
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -59,12 +58,6 @@ func (l layout) fleets() string {
 	const text = "A virtual worker cannot be split, so the job suits %s equal machines, and %d are no faster than %d."
 	return fmt.Sprintf(text, strings.Join(even, " or "), l.virtualWorkers-1, (l.virtualWorkers+1)/2)
 }
-
-// layoutComment matches the comment with which a layout begins.
-var layoutComment = regexp.MustCompile(`(?m)^# For \d+ machines: `)
-
-// IsForMachines reports whether the job was written with --machines. f may be nil.
-func (f *File) IsForMachines() bool { return f != nil && layoutComment.MatchString(f.text) }
 
 // layout writes the batch and sync sections.
 func (b *writer) layout(l layout) {

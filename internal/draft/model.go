@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -45,10 +46,9 @@ func (n network) name(name string) string {
 	return name
 }
 
-// features returns the layers before the output: an encoder for each image and text, and for tabular features a "wide and deep"
-// network (Cheng et al. 2016), which can always fall back on a linear model.
-func features(d subject, k kind) (n network) {
-	parts := inputs(d)
+// features returns the layers before the output: an encoder for each input, and dense layers for tabular features.
+func features(f firstJob, k kind) (n network) {
+	d, parts := f.subject, inputs(f.subject)
 	var vectors []string // names of what is concatenated
 	for i, p := range parts {
 		first, o := len(n), trait.Of(d.Spec).Text
@@ -68,9 +68,11 @@ func features(d subject, k kind) (n network) {
 			n.add("flatten: {name: flat}")
 			vectors = append(vectors, "flat")
 		default:
-			vectors = append(vectors, p.Name)
+			if n = append(n, numericLayers(d, f.Table)...); len(n) == first {
+				vectors = append(vectors, p.Name)
+			}
 		}
-		if (len(parts) > 1 || hasIDs(d)) && len(n) > first {
+		if (len(parts) > 1 || hasIDs(d) || f.hasLinearPath(k) && len(p.Shape) == 1) && len(n) > first {
 			n.set(first, "inputs", p.Name)
 			vectors = append(vectors, n.name(layerName("from_"+p.Name, i)))
 		}
@@ -79,28 +81,20 @@ func features(d subject, k kind) (n network) {
 		n.add("concat: {inputs: %s}", list(vectors))
 	}
 	if hasTable(d, k) {
-		n = append(n, hiddenLayers(d)...)
-		n.add("concat: {inputs: %s} # a skip connection, which gives the output a linear path from the features", list(append(vectors, n.name("deep"))))
+		n = append(n, f.dense().hiddenLayers()...)
+	}
+	if f.hasLinearPath(k) { // "wide and deep" (Cheng et al. 2016)
+		const text = "concat: {inputs: %s} # a skip connection, which gives the output a linear path from the features"
+		n.add(text, list(append(vectors, n.name("deep"))))
 	}
 	return n
 }
 
-// hiddenLayers returns the dense layers for tabular features. A single pass cannot overfit, so it needs no dropout.
-// With IDs, its embedding does most of the work, and one layer that grows with the data is as good as two.
-func hiddenLayers(d subject) (n network) {
-	const fewestUnits, samplesPerUnit = 32, 128 // of a batch
-	f := fromScratch(d)
-	if f.Passes == 1 && hasIDs(d) && !hasOnlyCategories(d) {
-		n.add("dense: {units: %d, activation: relu}", max(fewestUnits, f.Batch.Global/samplesPerUnit))
-		return n
-	}
-	for range 2 {
-		n.add("dense: {units: 64, activation: relu}")
-		if f.Passes != 1 {
-			n.add("dropout: {rate: 0.2}")
-		}
-	}
-	return n
+// dense returns the plan of the dense layers for tabular features.
+func (f firstJob) dense() *tablePlan { return cmp.Or(f.Table, &besideOtherInputs) }
+
+func (f firstJob) hasLinearPath(k kind) bool {
+	return hasTable(f.subject, k) && f.dense().hasLinearPath
 }
 
 var validName = regexp.MustCompile(`^[\w.-]{1,64}$`)
@@ -115,8 +109,8 @@ func layerName(name string, i int) string {
 }
 
 // model writes the layers, the loss and the metrics. Targets of different types get an output each.
-func (b *writer) model(d subject, k kind) {
-	n := features(d, k)
+func (b *writer) model(f firstJob, k kind) {
+	d, n := f.subject, features(f, k)
 	rest := &writer{}
 	startsAtZero := hasTable(d, k) && !hasIDs(d) // an embedding of zeros gets no gradient through weights of zero
 	if len(d.Info.Labels) == 0 {
@@ -145,13 +139,13 @@ func (b *writer) objective(p recipe.Plan) {
 	}
 }
 
-// outputLayer returns the last layer of a plan. If the features have a linear path to it, random weights would take long to unlearn.
-func outputLayer(p recipe.Plan, linearPath bool) string {
+// outputLayer returns the last layer of a plan. With a table, random weights would take long to unlearn.
+func outputLayer(p recipe.Plan, startsAtZero bool) string {
 	layer := fmt.Sprintf("dense: {units: %d", p.Units)
 	if p.Activation != "" {
 		layer += ", activation: " + p.Activation
 	}
-	if linearPath {
+	if startsAtZero {
 		layer += ", kernel_initializer: zeros"
 	}
 	if p.UnitPer != "" {

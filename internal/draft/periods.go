@@ -12,11 +12,6 @@ import (
 
 // This file plans the run on a table with periods. The table grows, so no field depends on where the run ends.
 
-// periodsOptimizer is the optimizer of the dense layers. Any period may be the last, and a rate that falls within each
-// steadies the mean prediction.
-const periodsOptimizer = "{adamw: {learning_rate: {schedule: linear, initial: 0.005}, weight_decay: 0.1}} " +
-	"# the schedule starts again in each period"
-
 func (d subject) hasPeriods() bool {
 	table, ok := d.Spec.(*dataset.CSV)
 	return ok && table.Periods != nil
@@ -39,7 +34,7 @@ func (r Request) hintsForPeriods() (dataset.Hints, error) {
 // periodsAdvice returns a note for a large table that is sorted by time, but can't have periods in its format.
 func periodsAdvice(d subject) []string {
 	table, ok := d.Spec.(*dataset.CSV)
-	if !ok || table.SplitByTime == "" || passesFor(d) == 0 || d.Earlier != nil || parts.AreAt(table.Path) {
+	if !ok || table.SplitByTime == "" || !isLarge(d) || d.Earlier != nil || parts.AreAt(table.Path) {
 		return nil
 	}
 	const text = "As Parquet files that are sorted or partitioned by %s, this table would be learned in the order of " +

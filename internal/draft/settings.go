@@ -32,6 +32,8 @@ const (
 	dropout     = "dropout"
 	weightDecay = "weight-decay"
 	tableRate   = "table-rate"
+
+	stepsPerEpoch = "steps-per-epoch"
 )
 
 // settingFields matches the paths of the fields that hold each setting.
@@ -48,6 +50,8 @@ var settingFields = map[string]*regexp.Regexp{
 	global:       regexp.MustCompile(`^\.batch\.global$`),
 	microbatch:   regexp.MustCompile(`^\.batch\.microbatch$`),
 	workers:      regexp.MustCompile(`^\.sync\.virtual_workers$`),
+
+	stepsPerEpoch: regexp.MustCompile(`^\.steps_per_epoch$`),
 }
 
 // A SettingError reports a setting that does not suit a job.
@@ -74,11 +78,11 @@ func (s Settings) Apply(text string) (string, error) {
 		if text = set(text, name, s[name]); Setting(text, name) != s[name] {
 			return "", SettingError{fmt.Errorf("--%s does not apply: the job for this data does not set such a field", name)}
 		}
-		switch name {
-		case BatchSize:
+		switch {
+		case name == BatchSize:
 			text = fitBatch(text, before)
-		case Epochs:
-			text = wholePasses(text)
+		case name == Epochs && dividesPasses(text): // a user means whole passes
+			text = withStepsPerEpoch(text, 0)
 		}
 		if _, err := job.Parse("the job", []byte(text)); err != nil {
 			return "", SettingError{fmt.Errorf("--%s %s: %v", name, s[name], err)} // not wrapped: no file has that line
@@ -111,8 +115,9 @@ func fitBatch(text string, before job.Batch) string {
 	if sizesMicrobatch(text) {
 		return set(text, global, strconv.Itoa(before.Microbatches()*b.Microbatch))
 	}
-	if b.Global > 0 && partOfPassLine.MatchString(text) {
-		text = keepPasses(text, before.Global, b.Global)
+	if b.Global > 0 && dividesPasses(text) {
+		samples := recordOf(text).stepsPerEpoch * before.Global
+		text = withStepsPerEpoch(text, (samples+b.Global-1)/b.Global)
 		b.Microbatch = min(b.Microbatch, b.Global/before.Microbatches()) // as many nodes as before have work
 	}
 	b.Microbatch = max(1, min(b.Microbatch, b.Global))
@@ -172,17 +177,11 @@ func scalars(text, name string) (found []*yaml.Node) {
 	return found
 }
 
-var samplesInHeader = regexp.MustCompile(`^# .* (\d+) (?:training samples|samples for training and validation)\.`)
-
 // outgrown returns the number of samples that a job was written for, and reports whether the data now has at least twice as many. The
 // epochs, the batch and the validation set of a first job all depend on that number.
 func outgrown(text string, samples int) (writtenFor int, outgrown bool) {
-	header := samplesInHeader.FindStringSubmatch(text)
-	if header == nil {
-		return 0, false
-	}
-	writtenFor, err := strconv.Atoi(header[1])
-	return writtenFor, err == nil && samples >= 2*writtenFor
+	writtenFor = recordOf(text).samples
+	return writtenFor, writtenFor > 0 && samples/2 >= writtenFor
 }
 
 // SettingNames are the names of the flags that set a number in the job.

@@ -382,8 +382,11 @@ func distinctAfterGrowth(distinct, values int, growth float64) int {
 	return int(float64(distinct) * fmath.Exp(exponent*fmath.Log(growth)))
 }
 
-// FewestBins is the size of the smallest table of IDs.
-const FewestBins = 1 << 12
+// Sizes of the table of IDs.
+const (
+	FewestBins = 1 << 12
+	ManyBins   = 1 << 16 // for more than about 2,000 IDs, which a model overfits after a few passes
+)
 
 // binsFor returns the number of rows in the table for some number of distinct IDs. A small table has many rows for each
 // ID, so that few IDs share a row. In a large one, most IDs are too rare to be learned, so sharing costs little.

@@ -38,10 +38,11 @@ func (l *evidence) guessSeries(ctx context.Context) error {
 }
 
 // guessLongTails selects the logarithm of the features that are not negative, and vary by more than their mean, as
-// counts do. A table without IDs trains for enough epochs to learn such a curve itself.
+// counts do. Only a table with many IDs or with periods has too few passes to learn such a curve itself.
 func (l *evidence) guessLongTails() {
 	const smallest = 20 // maximum value of a long tail; up to it, the logarithm changes little
-	if !l.hasIDs() {
+	hasMany := func(c tabular.IDListColumn) bool { return c.Bins >= ManyBins }
+	if l.IDBins < ManyBins && !slices.ContainsFunc(l.IDLists, hasMany) && l.periods == nil {
 		return
 	}
 	for _, i := range l.unused(l.isFeature) {

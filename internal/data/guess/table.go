@@ -51,7 +51,7 @@ type Task struct {
 	IDs        []string // columns whose values get an embedding
 	NumericIDs []string // those of them that may be quantities, and also stay numeric
 	IDBins     int      // the number of rows in that embedding
-	Log1p      []string // numeric features with a long tail; only in a table with IDs
+	Log1p      []string // numeric features with a long tail; only in a table with many IDs
 	HasManyIDs bool     // a table with periods has IDs, besides the categories that it treats as IDs
 
 	IDLists []tabular.IDListColumn // columns whose values are lists of IDs

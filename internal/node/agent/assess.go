@@ -113,4 +113,7 @@ func LogAssessment(log *slog.Logger, r *report.Assessment) {
 	for _, w := range r.Warnings {
 		log.Warn(w, "event", "assessment")
 	}
+	for _, note := range r.Notes {
+		log.Info(note)
+	}
 }

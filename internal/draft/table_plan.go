@@ -1,0 +1,162 @@
+package draft
+
+import (
+	"cmp"
+	"math"
+	"math/bits"
+
+	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/job"
+)
+
+// This file derives the network and the run for a table from its size. One rule holds from a hundred rows to a billion:
+// the length of the run grows with the square root of the rows, and the batch grows with that length. Many passes can
+// overfit, so the regularization grows with their number. bench/tables compares the scores with those of other models.
+
+// A tablePlan holds the decisions for a table of numeric, categorical and ID columns.
+type tablePlan struct {
+	passes int // over the training samples
+	parts  int // the number of epochs in a pass; each ends with a validation
+	batch  job.Batch
+
+	layers, units int
+	activation    string
+	dropout       float64
+	hasLinearPath bool // from the features to the output
+
+	vectorSize   int // of the embedding of a numeric feature; 0 for none
+	maxFrequency float64
+
+	rate, weightDecay float64
+	averages          bool // the model is a moving average of the weights
+}
+
+// A pace describes the run on one kind of table.
+type pace struct {
+	samplesPerRoot float64 // the samples of a run, divided by the square root of those in the table
+	steps          int     // the batch grows only while the run keeps this many steps
+}
+
+var (
+	usualPace = pace{6000, 1200}
+	idPace    = pace{1400, 750} // further passes would overfit the rare IDs
+)
+
+const (
+	largeTable       = 500_000 // samples, from which each node reads only its shards
+	enoughToValidate = 50_000  // samples, so that the validations cost little beside the training
+	fewestStepsInRun = 250     // to which a batch for many machines may shorten a run
+)
+
+// isPlainTable reports whether the samples have neither texts nor images.
+func isPlainTable(k kind) bool { return k == tabular || k == ids }
+
+// planTable returns the plan for a table. It keeps the epochs and the batch size that the user has set.
+func planTable(d subject) tablePlan {
+	rows, speed := max(1, d.Samples), usualPace
+	if hasManyIDs(d) || d.hasPeriods() {
+		speed = idPace
+	}
+	p := tablePlan{passes: max(1, int(math.Round(speed.samplesPerRoot/math.Sqrt(float64(rows))))), parts: 1}
+	switch given := d.Settings.count(Epochs); {
+	case d.hasPeriods():
+		p.passes = 1
+	case given > 0:
+		p.passes = given
+	default:
+		p.parts = partsOfPass(p.passes)
+	}
+	p.passes = min(p.passes, max(mostPasses, d.Settings.count(Epochs)))
+	p.batch = batchOfRun(float64(p.passes)*float64(rows), rows, speed.steps)
+	if given := d.Settings.count(BatchSize); given > 0 {
+		p.batch = withMicrobatch(given)
+	}
+	if d.hasPeriods() || p.passes == 1 && hasManyIDs(d) {
+		p.sizeForLog(d)
+	} else {
+		p.sizeForTable(d, rows)
+	}
+	return p
+}
+
+// mostPasses bounds the run on a tiny table.
+const mostPasses = 400
+
+// partsOfPass returns into how many epochs a pass is divided, so that a run of few passes is validated often enough.
+func partsOfPass(passes int) int {
+	const validations, most = 24, 8
+	return min(most, (validations+passes-1)/passes)
+}
+
+// batchOfRun returns the largest batch, a power of two, that leaves a run of some samples enough steps.
+func batchOfRun(samples float64, rows, steps int) job.Batch {
+	const smallest, largest, fewestInPass = 16, 1 << 15, 4
+	global := smallest
+	for global < largest && samples >= float64(2*global*steps) && rows >= 2*global*fewestInPass {
+		global *= 2
+	}
+	return withMicrobatch(global)
+}
+
+// withMicrobatch divides a batch into microbatches. From 128 samples on, a microbatch is efficient, and a larger batch
+// gets more of them. Sixteen are enough for eight unequal machines.
+func withMicrobatch(global int) job.Batch {
+	const efficient, fewest, most = 128, 4, 16
+	return job.Batch{Global: global, Microbatch: max(1, global/min(max(fewest, global/efficient), most))}
+}
+
+// sizeForTable sets the network and its regularization.
+func (p *tablePlan) sizeForTable(d subject, rows int) {
+	const (
+		fewestUnits, mostUnits, moreUnits = 64, 256, 32 // for four times the rows
+		baseRows                          = 250
+
+		dropoutPerDoubling, mostDropout = 0.025, 0.3
+		passesPerDecay, mostDecay       = 200, 1
+		continuedDecay                  = 0.1 // more would erase the weights of an earlier run
+		highestRate, fullBatch          = 0.02, 256
+
+		rootPerFrequency, lowestFrequency, highestFrequency = 128, 0.1, 2
+	)
+	quadruplings := (bits.Len(uint(rows/baseRows)) - 1) / 2
+	p.layers, p.units, p.activation = 3, min(fewestUnits+moreUnits*quadruplings, mostUnits), "relu"
+	doublings := float64(bits.Len(uint(p.passes)) - 1)
+	p.dropout = twoDigits(min(dropoutPerDoubling*doublings, mostDropout))
+	p.rate = float64(highestRate * math.Sqrt(min(1, float64(p.batch.Global)/fullBatch)))
+	p.weightDecay, p.averages = twoDigits(min(float64(p.passes)/passesPerDecay, mostDecay)), true
+	if d.Earlier != nil {
+		p.weightDecay = min(p.weightDecay, continuedDecay)
+	}
+	p.vectorSize = vectorSize(continuousFeatures(d))
+	p.maxFrequency = twoDigits(min(max(lowestFrequency, math.Sqrt(float64(rows))/rootPerFrequency), highestFrequency))
+}
+
+// vectorSize returns the size of the embedding of each numeric feature. A wide table gets none, since the first layer
+// would grow several times.
+func vectorSize(features int) int {
+	const usual, mostValues = 4, 512
+	if features == 0 {
+		return 0
+	}
+	return min(usual, mostValues/features)
+}
+
+// sizeForLog sets the network for a single pass over IDs. It cannot overfit, so it needs no dropout. The embedding of
+// the IDs does most of the work, and one layer that grows with the data is as good as two.
+func (p *tablePlan) sizeForLog(d subject) {
+	const fewestUnits, samplesPerUnit = 32, 128 // of a batch
+	p.layers, p.units = 1, max(fewestUnits, p.batch.Global/samplesPerUnit)
+	if !hasIDs(d) || hasOnlyCategories(d) {
+		p.layers, p.units = 2, 64
+	}
+	p.activation, p.hasLinearPath = "relu", true
+	p.rate, p.weightDecay = 0.01, 0.1
+	if d.hasPeriods() {
+		p.rate = 0.005
+	}
+}
+
+// validationSplit returns the share of a table's samples that are held out for validation.
+func validationSplit(d subject) float64 {
+	return guess.HeldOut(validationFor(d.Samples), enoughToValidate, cmp.Or(d.Samples, 1))
+}
