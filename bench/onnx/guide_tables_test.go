@@ -88,6 +88,20 @@ func TestThePythonProgramAgreesWithPredictOnSpellings(t *testing.T) {
 	}
 }
 
+// The first job embeds the numbers around a category. Many amounts are 0, so that some predictions are at their floor.
+func TestThePythonProgramAgreesWithPredictOnAFirstJob(t *testing.T) {
+	g := newGuide(t)
+	lines := [][]string{{"price", "device", "age", "amount"}}
+	for i := range 400 {
+		price, age := float64(i*37%101)/4, 18+i%53
+		row := fmt.Sprint(price, " ", []string{"tv", "phone", "pc"}[i%3], " ", age, " ", max(0, price-12.3))
+		lines = append(lines, strings.Fields(row))
+	}
+	unusual := append(slices.Clone(lines), []string{"-1e30", "tv", "5000", "0"}, []string{"-40", "pc", "30", "0"})
+	files := map[string]string{"clicks.csv": csvOf(t, lines), "new.csv": csvOf(t, unusual)}
+	g.compare(t, files, "new.csv", "clicks.csv", "--target", "amount", "--epochs", "5")
+}
+
 func csvOf(t *testing.T, lines [][]string) string {
 	var text strings.Builder
 	if err := csv.NewWriter(&text).WriteAll(lines); err != nil {

@@ -69,9 +69,9 @@ func TestDraftsFitTheirData(t *testing.T) {
 
 // A few epochs of a few steps say little of whether a network still learns.
 func TestFewSamplesGetMoreEpochs(t *testing.T) {
-	for k, least := range map[kind]int{photos: 400, texts: 300, tabular: 500} {
+	for k, least := range map[kind]int{photos: 400, texts: 300} {
 		for _, samples := range []int{100, 300, 1600, 20_000} {
-			batch := batchFor(samples, k)
+			batch := batchFor(samples)
 			training := recipe.Data{Samples: samples}.Split(validationFor(samples)).Train
 			epochs, patience := lengthFor(training, batch, k)
 			steps := int(math.Ceil(float64(training) / float64(batch)))

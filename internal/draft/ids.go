@@ -3,6 +3,7 @@ package draft
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -81,6 +82,9 @@ func (b *writer) tableOptimizer(f firstJob) {
 	batch := float64(cmp.Or(f.Settings.count(BatchSize), f.globalBatch()))
 	epsilon := twoDigits(min(largestEpsilon, 1/(batch*batch)))
 	rate := 0.1
+	if f.Table != nil { // the rows have no weight decay, so many passes need smaller steps
+		rate /= math.Sqrt(float64(f.Table.passes))
+	}
 	if f.Earlier != nil {
 		rate /= continuedSlowdown
 	}

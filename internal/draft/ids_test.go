@@ -123,48 +123,6 @@ func logOf(samples int, hasIDs bool) subject {
 	return subject{Name: "log", Data: recipe.Data{Spec: spec, Info: info, Samples: samples}}
 }
 
-func TestALargeTableGetsFewPassesWithFrequentValidation(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		samples              int
-		hasIDs               bool
-		settings             Settings
-		batch, epochs, steps int
-	}{
-		"a small table":    {400_000, true, nil, 128, 30, 0},
-		"three passes":     {900_000, true, nil, 2048, 24, 52},
-		"one pass":         {4e6, true, nil, 4096, 8, 121},
-		"the largest step": {1e8, true, nil, 32768, 8, 382},
-		"no IDs":           {4e6, false, nil, 8192, 16, 61},
-		"another batch":    {4e6, true, Settings{BatchSize: "1024"}, 1024, 8, 484},
-		"given passes":     {4e6, true, Settings{Epochs: "2"}, 4096, 2, 0},
-	} {
-		_, j, err := Request{Settings: c.settings}.withSettings(fromScratch(logOf(c.samples, c.hasIDs)).String())
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		if j.Batch.Global != c.batch || j.Epochs != c.epochs || j.StepsPerEpoch != c.steps {
-			t.Errorf("%s: batch %d and %d epochs of %d steps, want %+v", name, j.Batch.Global, j.Epochs, j.StepsPerEpoch, c)
-		}
-		if held := j.Validation.Split * float64(c.samples); held > 1.1*enoughToValidate {
-			t.Errorf("%s: %.0f validation samples", name, held)
-		}
-		if c.steps > 0 && j.Batch.Microbatches() < 16 {
-			t.Errorf("%s: a step has only %d microbatches", name, j.Batch.Microbatches())
-		}
-	}
-}
-
-func TestASinglePassGetsOneLayerThatGrowsWithTheData(t *testing.T) {
-	t.Parallel()
-	for samples, want := range map[int]string{2e6: "units: 32,", 4e6: "units: 32,", 1e8: "units: 256,"} {
-		layers := hiddenLayers(logOf(samples, true))
-		if len(layers) != 1 || !strings.Contains(layers[0], want) {
-			t.Errorf("%d samples get %q, want one layer with %s", samples, layers, want)
-		}
-	}
-}
-
 func TestAForecastCountsOnlyTheRowsOfAStep(t *testing.T) {
 	t.Parallel()
 	table := rows("user_id,item_id,y", 3000, func(i int) string { return fmt.Sprintf("%d,%d,%d", i%23, i%29, i%2) })

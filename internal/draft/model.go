@@ -46,7 +46,8 @@ func (n network) name(name string) string {
 	return name
 }
 
-// features returns the layers before the output: an encoder for each input, and dense layers for tabular features.
+// features returns the layers before the output: an encoder for each input, and for tabular features a "wide and deep"
+// network (Cheng et al. 2016), which can always fall back on a linear model.
 func features(f firstJob, k kind) (n network) {
 	d, parts := f.subject, inputs(f.subject)
 	var vectors []string // names of what is concatenated
@@ -72,7 +73,7 @@ func features(f firstJob, k kind) (n network) {
 				vectors = append(vectors, p.Name)
 			}
 		}
-		if (len(parts) > 1 || hasIDs(d) || f.hasLinearPath(k) && len(p.Shape) == 1) && len(n) > first {
+		if (len(parts) > 1 || hasTable(d, k) && len(p.Shape) == 1) && len(n) > first {
 			n.set(first, "inputs", p.Name)
 			vectors = append(vectors, n.name(layerName("from_"+p.Name, i)))
 		}
@@ -81,20 +82,11 @@ func features(f firstJob, k kind) (n network) {
 		n.add("concat: {inputs: %s}", list(vectors))
 	}
 	if hasTable(d, k) {
-		n = append(n, f.dense().hiddenLayers()...)
-	}
-	if f.hasLinearPath(k) { // "wide and deep" (Cheng et al. 2016)
+		n = append(n, cmp.Or(f.Table, &besideOtherInputs).hiddenLayers()...)
 		const text = "concat: {inputs: %s} # a skip connection, which gives the output a linear path from the features"
 		n.add(text, list(append(vectors, n.name("deep"))))
 	}
 	return n
-}
-
-// dense returns the plan of the dense layers for tabular features.
-func (f firstJob) dense() *tablePlan { return cmp.Or(f.Table, &besideOtherInputs) }
-
-func (f firstJob) hasLinearPath(k kind) bool {
-	return hasTable(f.subject, k) && f.dense().hasLinearPath
 }
 
 var validName = regexp.MustCompile(`^[\w.-]{1,64}$`)
@@ -139,13 +131,13 @@ func (b *writer) objective(p recipe.Plan) {
 	}
 }
 
-// outputLayer returns the last layer of a plan. With a table, random weights would take long to unlearn.
-func outputLayer(p recipe.Plan, startsAtZero bool) string {
+// outputLayer returns the last layer of a plan. If the features have a linear path to it, random weights would take long to unlearn.
+func outputLayer(p recipe.Plan, linearPath bool) string {
 	layer := fmt.Sprintf("dense: {units: %d", p.Units)
 	if p.Activation != "" {
 		layer += ", activation: " + p.Activation
 	}
-	if startsAtZero {
+	if linearPath {
 		layer += ", kernel_initializer: zeros"
 	}
 	if p.UnitPer != "" {

@@ -34,7 +34,10 @@ func numericLayers(d subject, p *tablePlan) (n network) {
 // hiddenLayers returns the dense layers.
 func (p tablePlan) hiddenLayers() (n network) {
 	for range p.layers {
-		n.add("dense: {units: %d, activation: %s}", p.units, p.activation)
+		n.add("dense: {units: %d, activation: relu}", p.units)
+		if p.isDeep {
+			n.set(len(n)-1, "kernel_initializer", "he_uniform")
+		}
 		if p.dropout > 0 {
 			n.add("dropout: {rate: %s}", decimal(p.dropout))
 		}
@@ -43,7 +46,7 @@ func (p tablePlan) hiddenLayers() (n network) {
 }
 
 // besideOtherInputs has the dense layers for a table beside texts or images, whose training follows those.
-var besideOtherInputs = tablePlan{layers: 2, units: 64, activation: "relu", dropout: 0.2, hasLinearPath: true}
+var besideOtherInputs = tablePlan{layers: 2, units: 64, dropout: 0.2}
 
 // denseOptimizer writes the optimizer of the dense layers of a table.
 func (b *writer) denseOptimizer(f firstJob) {
@@ -59,7 +62,10 @@ func (b *writer) denseOptimizer(f firstJob) {
 		b.line("    learning_rate: %s", f.schedule(decimal(twoDigits(rate))))
 	}
 	b.line("    weight_decay: %s", decimal(p.weightDecay))
-	if p.averages {
+	if p.isDeep && p.vectorSize > 0 && f.Earlier == nil { // an earlier model may lack these tensors
+		b.line("    exclude_from_weight_decay: [frequency, phase]")
+	}
+	if p.isDeep {
 		b.line("    beta_2: 0.95")
 		b.line("    use_ema: true # the model is a moving average of the weights")
 	}
@@ -75,7 +81,7 @@ func (f firstJob) schedule(rate string) string {
 		return rate
 	}
 	shape := "linear"
-	if f.Table.averages {
+	if f.Table.isDeep {
 		shape = "cosine"
 	}
 	return fmt.Sprintf("{schedule: %s, initial: %s, warmup_ratio: 0.02}", shape, rate)

@@ -20,15 +20,16 @@ type tablePlan struct {
 	batch  job.Batch
 
 	layers, units int
-	activation    string
 	dropout       float64
-	hasLinearPath bool // from the features to the output
 
 	vectorSize   int // of the embedding of a numeric feature; 0 for none
 	maxFrequency float64
 
 	rate, weightDecay float64
-	averages          bool // the model is a moving average of the weights
+
+	// isDeep selects what helps a deep network in several passes: He's initialization, a cosine schedule, a short
+	// memory of Adam's variances, and a moving average of the weights.
+	isDeep bool
 }
 
 // A pace describes the run on one kind of table.
@@ -38,7 +39,7 @@ type pace struct {
 }
 
 var (
-	usualPace = pace{6000, 1200}
+	usualPace = pace{7000, 1400}
 	idPace    = pace{1400, 750} // further passes would overfit the rare IDs
 )
 
@@ -57,7 +58,8 @@ func planTable(d subject) tablePlan {
 	if hasManyIDs(d) || d.hasPeriods() {
 		speed = idPace
 	}
-	p := tablePlan{passes: max(1, int(math.Round(speed.samplesPerRoot/math.Sqrt(float64(rows))))), parts: 1}
+	passes := int(math.Round(speed.samplesPerRoot / math.Sqrt(float64(rows))))
+	p := tablePlan{passes: min(max(1, passes), mostPasses), parts: 1}
 	switch given := d.Settings.count(Epochs); {
 	case d.hasPeriods():
 		p.passes = 1
@@ -66,21 +68,26 @@ func planTable(d subject) tablePlan {
 	default:
 		p.parts = partsOfPass(p.passes)
 	}
-	p.passes = min(p.passes, max(mostPasses, d.Settings.count(Epochs)))
 	p.batch = batchOfRun(float64(p.passes)*float64(rows), rows, speed.steps)
 	if given := d.Settings.count(BatchSize); given > 0 {
 		p.batch = withMicrobatch(given)
 	}
+
+	// More rows can support narrower waves.
+	const rootPerFrequency, highestFrequency = 96, 2
+	p.vectorSize = vectorSize(continuousFeatures(d))
+	p.maxFrequency = twoDigits(min(math.Sqrt(float64(rows))/rootPerFrequency, highestFrequency))
+
 	if d.hasPeriods() || p.passes == 1 && hasManyIDs(d) {
 		p.sizeForLog(d)
 	} else {
-		p.sizeForTable(d, rows)
+		p.sizeForTable(rows)
 	}
 	return p
 }
 
 // mostPasses bounds the run on a tiny table.
-const mostPasses = 400
+const mostPasses = 100
 
 // partsOfPass returns into how many epochs a pass is divided, so that a run of few passes is validated often enough.
 func partsOfPass(passes int) int {
@@ -90,7 +97,7 @@ func partsOfPass(passes int) int {
 
 // batchOfRun returns the largest batch, a power of two, that leaves a run of some samples enough steps.
 func batchOfRun(samples float64, rows, steps int) job.Batch {
-	const smallest, largest, fewestInPass = 16, 1 << 15, 4
+	const smallest, largest, fewestInPass = 16, 1 << 15, 16
 	global := smallest
 	for global < largest && samples >= float64(2*global*steps) && rows >= 2*global*fewestInPass {
 		global *= 2
@@ -105,34 +112,24 @@ func withMicrobatch(global int) job.Batch {
 	return job.Batch{Global: global, Microbatch: max(1, global/min(max(fewest, global/efficient), most))}
 }
 
-// sizeForTable sets the network and its regularization.
-func (p *tablePlan) sizeForTable(d subject, rows int) {
-	const (
-		fewestUnits, mostUnits, moreUnits = 64, 256, 32 // for four times the rows
-		baseRows                          = 250
-
-		dropoutPerDoubling, mostDropout = 0.025, 0.3
-		passesPerDecay, mostDecay       = 200, 1
-		continuedDecay                  = 0.1 // more would erase the weights of an earlier run
-		highestRate, fullBatch          = 0.02, 256
-
-		rootPerFrequency, lowestFrequency, highestFrequency = 128, 0.1, 2
-	)
+// sizeForTable sets the network and its optimizer.
+func (p *tablePlan) sizeForTable(rows int) {
+	const baseRows, fewestUnits, mostUnits, moreUnits = 250, 64, 256, 32
 	quadruplings := (bits.Len(uint(rows/baseRows)) - 1) / 2
-	p.layers, p.units, p.activation = 3, min(fewestUnits+moreUnits*quadruplings, mostUnits), "relu"
-	doublings := float64(bits.Len(uint(p.passes)) - 1)
-	p.dropout = twoDigits(min(dropoutPerDoubling*doublings, mostDropout))
+	p.layers, p.units = 3, min(fewestUnits+moreUnits*quadruplings, mostUnits)
+
+	const highestRate, fullBatch = 0.012, 256
 	p.rate = float64(highestRate * math.Sqrt(min(1, float64(p.batch.Global)/fullBatch)))
-	p.weightDecay, p.averages = twoDigits(min(float64(p.passes)/passesPerDecay, mostDecay)), true
-	if d.Earlier != nil {
-		p.weightDecay = min(p.weightDecay, continuedDecay)
-	}
-	p.vectorSize = vectorSize(continuousFeatures(d))
-	p.maxFrequency = twoDigits(min(max(lowestFrequency, math.Sqrt(float64(rows))/rootPerFrequency), highestFrequency))
+	p.isDeep = true
+
+	const dropoutPerDoubling, passesPerDecay = 0.025, 400
+	passes := min(p.passes, mostPasses)
+	p.dropout = twoDigits(dropoutPerDoubling * float64(bits.Len(uint(passes))-1))
+	p.weightDecay = twoDigits(float64(passes) / passesPerDecay)
 }
 
-// vectorSize returns the size of the embedding of each numeric feature. A wide table gets none, since the first layer
-// would grow several times.
+// vectorSize returns the size of the embedding of each numeric feature. A wide table gets a smaller one or none, since
+// the first layer would grow several times.
 func vectorSize(features int) int {
 	const usual, mostValues = 4, 512
 	if features == 0 {
@@ -149,7 +146,6 @@ func (p *tablePlan) sizeForLog(d subject) {
 	if !hasIDs(d) || hasOnlyCategories(d) {
 		p.layers, p.units = 2, 64
 	}
-	p.activation, p.hasLinearPath = "relu", true
 	p.rate, p.weightDecay = 0.01, 0.1
 	if d.hasPeriods() {
 		p.rate = 0.005
