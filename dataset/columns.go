@@ -52,6 +52,16 @@ func tableInputs(c *Columns) (shape []int, parts []Part) {
 	return []int{c.Len()}, parts
 }
 
+// ContinuousFeatures returns the indices of the continuous features of a table, which a numeric embedding takes. They
+// count from the first feature that is no image, text or ID. The result is nil if the data has no other features of a
+// table, and empty if none of them is continuous.
+func (i Info) ContinuousFeatures() []int {
+	if i.Preprocess == nil || i.Preprocess.Table == nil || len(i.Preprocess.Table.Columns) == 0 {
+		return nil
+	}
+	return tabular.Continuous(i.Preprocess.Table)
+}
+
 func pictureNames(c *Columns) []string {
 	return mapped(c.Pictures, func(p PictureColumn) string { return p.Name })
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -13,12 +12,13 @@ import (
 // selectContinuous makes each numeric embedding that takes the features of a table embed only the continuous ones,
 // unless it lists its features. It replaces those layers by copies.
 func selectContinuous(layers []nn.LayerSpec, info dataset.Info) {
-	if info.Preprocess == nil || info.Preprocess.Table == nil {
+	continuous := info.ContinuousFeatures()
+	if continuous == nil {
 		return
 	}
-	table := tabular.InputTable
-	if len(info.Inputs) == 0 {
-		table = "input"
+	table := "input"
+	if n := len(info.Inputs); n > 0 {
+		table = info.Inputs[n-1].Name
 	}
 	withFeatures := []string{table} // the outputs that have the table's features in their places
 	follows := len(info.Inputs) == 0
@@ -29,7 +29,7 @@ func selectContinuous(layers []nn.LayerSpec, info dataset.Info) {
 	for i, layer := range layers {
 		if l, ok := layer.(*nn.NumericEmbedding); ok && l.Features == nil && takesFeatures(l.Inputs) {
 			selective := *l
-			selective.Features = tabular.Continuous(info.Preprocess.Table)
+			selective.Features = continuous
 			layers[i] = &selective
 		}
 		activation, ok := layer.(*nn.Activation)
@@ -47,13 +47,13 @@ func addFloors(spec *nn.Spec, info dataset.Info) {
 	}
 	if len(spec.Outputs) == 0 {
 		for _, c := range targets {
-			spec.Floors = append(spec.Floors, tabular.Floor(&c))
+			spec.Floors = append(spec.Floors, c.Floor())
 		}
 		return
 	}
 	for i, label := range info.Labels {
 		if k := slices.IndexFunc(targets, func(c dataset.Column) bool { return c.Name == label.Name }); k >= 0 {
-			spec.Outputs[i].Floors = []float32{tabular.Floor(&targets[k])}
+			spec.Outputs[i].Floors = []float32{targets[k].Floor()}
 		}
 	}
 }

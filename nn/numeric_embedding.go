@@ -21,9 +21,9 @@ type NumericEmbedding struct {
 	Frequencies int `yaml:"frequencies" json:"frequencies"`
 	// The limit of the initial frequencies, in cycles per unit of the feature.
 	MaxFrequency float64 `yaml:"max_frequency" json:"max_frequency"`
-	// The indices of the features to embed, in ascending order. By default all are embedded. If the layer takes the
-	// features of a table, directly or through activations, the default is its continuous features: no categories,
-	// flags, cycles or elements of vectors.
+	// The indices of the features to embed, in ascending order. Without any, all are embedded. If the layer takes the
+	// features of a table, directly or through activations, only its continuous features are: no categories, flags,
+	// cycles or elements of vectors.
 	Features []int `yaml:"features,omitempty" json:"features,omitempty"`
 	Common   `yaml:",inline"`
 }

@@ -19,6 +19,10 @@ type Shape struct {
 
 	Inputs []nn.Input  // the named inputs of a sample; nil for a single input
 	Labels []nn.Target // the target of each output of a multi-output model
+
+	// Network, if set, returns the network of a job for these samples, as job.Maths.NetworkFor does. A numeric
+	// embedding then counts only the continuous features of a table.
+	Network func(*job.Job) (nn.Spec, error)
 }
 
 // Fit sets the shape of the samples. From then on, only values whose model can be built for that shape are suggested. Fit fails
@@ -70,6 +74,9 @@ func (s *Search) Allows(v Values) error {
 // build returns the model of a trial.
 func (s *Search) build(j *job.Job) (*nn.Model, error) {
 	spec, err := j.Network()
+	if s.shape.Network != nil {
+		spec, err = s.shape.Network(j)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func withAwkwardTable(t *testing.T, name string) (w workplace, table string) {
 func TestAwkwardNamesStayText(t *testing.T) {
 	t.Parallel()
 	plain, table := withAwkwardTable(t, "plain")
-	plain.must("init", table, "-o", "job.yaml")
+	plain.must("init", table, "--epochs", "1", "-o", "job.yaml")
 	usual, err := job.Load(plain.path("job.yaml"))
 	check(t, err)
 	for _, c := range hostileNames[:longtest.Or(1, len(hostileNames))] {
@@ -61,7 +61,7 @@ func TestAwkwardNamesStayText(t *testing.T) {
 			train := []string{"train", table, "--epochs", "1", "--dir", run, "-o", file, "--threads", "1", "--http", "off"}
 			w.must(train...)
 			w.must(train...) // it recognizes its own job
-			w.must("init", table, "-o", "init.yaml")
+			w.must("init", table, "--epochs", "1", "-o", "init.yaml")
 			w.must("init", table, "--from", run, "-o", "next.yaml")
 			writeFile(t, w.dir, "shown.yaml", w.must("job", "show", file))
 			for _, name := range []string{file, "init.yaml", "next.yaml", "shown.yaml"} {

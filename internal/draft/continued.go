@@ -132,6 +132,14 @@ func (e *earlierJob) isSparse() bool {
 	})
 }
 
+// embedsNumbers reports whether the model has a numeric embedding.
+func (e *earlierJob) embedsNumbers() bool {
+	return slices.ContainsFunc(e.job.Model, func(layer job.Section) bool {
+		_, ok := layer.(*nn.NumericEmbedding)
+		return ok
+	})
+}
+
 // checkHints fails if the user asks for other columns than the run has.
 func (e *earlierJob) checkHints(h dataset.Hints, spec *dataset.CSV) error {
 	const text = "--%s: the model of %s keeps its columns, and has %q (omit the flag, or omit --from)"

@@ -11,14 +11,6 @@ import (
 
 // This file prints a tablePlan.
 
-// continuousFeatures returns the number of features that a numeric embedding would take.
-func continuousFeatures(d subject) int {
-	if d.Info.Preprocess == nil || d.Info.Preprocess.Table == nil {
-		return 0
-	}
-	return len(table.Continuous(d.Info.Preprocess.Table))
-}
-
 // numericLayers returns the layers that prepare the numeric features of a table. p may be nil.
 func numericLayers(d subject, p *tablePlan) (n network) {
 	if spec, isTable := d.Spec.(*dataset.CSV); isTable && spec.Normalize == table.Robust {
@@ -62,7 +54,7 @@ func (b *writer) denseOptimizer(f firstJob) {
 		b.line("    learning_rate: %s", f.schedule(decimal(twoDigits(rate))))
 	}
 	b.line("    weight_decay: %s", decimal(p.weightDecay))
-	if p.isDeep && p.vectorSize > 0 && f.Earlier == nil { // an earlier model may lack these tensors
+	if p.isDeep && p.vectorSize > 0 && (f.Earlier == nil || f.Earlier.embedsNumbers()) {
 		b.line("    exclude_from_weight_decay: [frequency, phase]")
 	}
 	if p.isDeep {

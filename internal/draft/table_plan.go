@@ -75,7 +75,7 @@ func planTable(d subject) tablePlan {
 
 	// More rows can support narrower waves.
 	const rootPerFrequency, highestFrequency = 96, 2
-	p.vectorSize = vectorSize(continuousFeatures(d))
+	p.vectorSize = vectorSize(len(d.Info.ContinuousFeatures()))
 	p.maxFrequency = twoDigits(min(math.Sqrt(float64(rows))/rootPerFrequency, highestFrequency))
 
 	if d.hasPeriods() || p.passes == 1 && hasManyIDs(d) {
@@ -115,18 +115,20 @@ func withMicrobatch(global int) job.Batch {
 // sizeForTable sets the network and its optimizer.
 func (p *tablePlan) sizeForTable(rows int) {
 	const baseRows, fewestUnits, mostUnits, moreUnits = 250, 64, 256, 32
-	quadruplings := (bits.Len(uint(rows/baseRows)) - 1) / 2
-	p.layers, p.units = 3, min(fewestUnits+moreUnits*quadruplings, mostUnits)
+	p.layers, p.units = 3, min(fewestUnits+moreUnits*quadruplings(rows/baseRows), mostUnits)
 
 	const highestRate, fullBatch = 0.012, 256
-	p.rate = float64(highestRate * math.Sqrt(min(1, float64(p.batch.Global)/fullBatch)))
+	p.rate = highestRate * math.Sqrt(min(1, float64(p.batch.Global)/fullBatch))
 	p.isDeep = true
 
-	const dropoutPerDoubling, passesPerDecay = 0.025, 400
+	const dropoutStep, passesPerDecay = 0.05, 400 // a search has the same step
 	passes := min(p.passes, mostPasses)
-	p.dropout = twoDigits(dropoutPerDoubling * float64(bits.Len(uint(passes))-1))
+	p.dropout = twoDigits(dropoutStep * float64(quadruplings(passes)))
 	p.weightDecay = twoDigits(float64(passes) / passesPerDecay)
 }
+
+// quadruplings returns the logarithm of n to the base 4, rounded down, and 0 for 0.
+func quadruplings(n int) int { return (bits.Len(uint(n)) - 1) / 2 }
 
 // vectorSize returns the size of the embedding of each numeric feature. A wide table gets a smaller one or none, since
 // the first layer would grow several times.

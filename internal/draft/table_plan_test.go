@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/tune"
 )
 
 func TestTheRunFollowsFromTheSizeOfTheTable(t *testing.T) {
@@ -25,7 +26,7 @@ func TestTheRunFollowsFromTheSizeOfTheTable(t *testing.T) {
 		"two with IDs":     {400_000, true, nil, 1024, 16, 44},
 		"one pass":         {4e6, true, nil, 4096, 8, 121},
 		"the largest step": {1e8, true, nil, 32768, 8, 382},
-		"another batch":    {4e6, true, Settings{BatchSize: "1024"}, 1024, 8, 483},
+		"another batch":    {4e6, true, Settings{BatchSize: "1024"}, 1024, 8, 482},
 		"given passes":     {4e6, true, Settings{Epochs: "2"}, 8192, 2, 0},
 	} {
 		d := logOf(c.samples, c.hasIDs)
@@ -57,6 +58,21 @@ func TestAFewMoreRowsChangeThePlanLittle(t *testing.T) {
 			t.Fatalf("%d rows get %+v, after %+v", rows, p, before)
 		}
 		before = p
+	}
+}
+
+func TestTheJobForATableOfAnySizeIsTheStartOfASearch(t *testing.T) {
+	t.Parallel()
+	for rows := 100; rows < 1e8; rows *= 3 {
+		for _, hasIDs := range []bool{false, true} {
+			text, err := searchAround(fromScratch(logOf(rows, hasIDs)).String(), "search.yaml")
+			if err == nil {
+				_, err = tune.Parse("search.yaml", []byte(text))
+			}
+			if err != nil {
+				t.Errorf("%d rows: %v", rows, err)
+			}
+		}
 	}
 }
 

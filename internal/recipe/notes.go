@@ -15,9 +15,15 @@ import (
 // Class weights distort them on purpose, and class frequencies are too weak a baseline if a forecast is better.
 func (s *Results) baselineNotes(rule string, answers, probabilities []scorecard.Score) []string {
 	distorted := slices.ContainsFunc(s.probabilities, func(p *Probabilities) bool { return p.output.weighted })
-	byAnswers := distorted || len(probabilities) == 0 || rule != frequentClassRule
+	byAnswers := distorted || len(probabilities) == 0 || !namesFrequentClasses(rule)
 	notes := []string{baselineNote(rule, answers, byAnswers), baselineNote(FrequencyRule, probabilities, !distorted)}
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+}
+
+// namesFrequentClasses reports whether the baseline of each output is its most frequent class.
+func namesFrequentClasses(rule string) bool {
+	isOther := func(part string) bool { return !strings.HasSuffix(part, frequentClassRule) }
+	return !slices.ContainsFunc(strings.Split(rule, ", "), isOther)
 }
 
 // baselineNote lists the first scores of a baseline. If it judges, it says so if the model doesn't beat the baseline in

@@ -456,7 +456,7 @@ def numeric_embedding() -> dict[str, object]:
     features, waves, size = [0, 2], 5, 3
     first, last = rounded(nn.Linear(4, 3)), rounded(nn.Linear(3 + len(features) * size, 2))
     shapes = (len(features), waves), (len(features), waves), (len(features), waves, size)
-    frequency, phase, kernel = (float32(torch.randn(shape)).requires_grad_() for shape in shapes)
+    frequency, phase, kernel = (float32(torch.randn(shape) * 0.3).requires_grad_() for shape in shapes)
     x, y = float32(torch.randn(6, 4) * 3), float32(torch.randn(6, 2))
 
     def forward(x: torch.Tensor) -> torch.Tensor:

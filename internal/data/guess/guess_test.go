@@ -24,6 +24,7 @@ var values = map[string]func(row int) string{
 	"class":    func(row int) string { return []string{"no", "yes"}[row%2] },
 	"bit":      func(row int) string { return fmt.Sprint(row % 2) },
 	"labels":   func(row int) string { return []string{"a", "b", "c", "a;b", "a;c", "b;c", "a;b;c"}[row%7] },
+	"signed":   func(row int) string { return fmt.Sprint(float64(row*row%61) - 7.5) },
 	"serial":   func(row int) string { return fmt.Sprint(row) },
 	"group":    func(row int) string { return fmt.Sprint(row % 23) },
 	"sorted":   func(row int) string { return fmt.Sprintf("2025-01-15 08:%02d", row) },
@@ -65,6 +66,7 @@ func guessTable(t *testing.T, columns, target string) (*Task, error) {
 func TestTheTaskOfATableIsGuessed(t *testing.T) {
 	y, day := []string{"y"}, []string{"day"}
 	options := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions")}
+	options = append(options, cmpopts.IgnoreFields(Task{}, "NonNegative", "HasNumbers")) // see TestRangesAreGuessed
 	for _, c := range []struct {
 		name, columns, target string
 		want                  Task
@@ -184,6 +186,27 @@ func TestTheVocabularyHasTheTokensThatRepeat(t *testing.T) {
 		got := Texts(len(c.texts), func(i int) string { return c.texts[i] })
 		if got.CharLevel != c.characters || got.NumWords != c.numWords {
 			t.Errorf("%q: got char_level %t and num_words %d, want %t and %d", c.texts, got.CharLevel, got.NumWords, c.characters, c.numWords)
+		}
+	}
+}
+
+func TestRangesAreGuessed(t *testing.T) {
+	for _, c := range []struct {
+		columns, target string
+		nonNegative     []string
+		hasNumbers      bool
+	}{
+		{"kind:class y:number", "y", []string{"y"}, false},
+		{"kind:class y:signed", "y", nil, false},
+		{"x:signed y:bit", "y", nil, true},
+		{"x:number a:bit b:number c:signed", "a,b,c", []string{"b"}, true},
+	} {
+		got, err := guessTable(t, c.columns, c.target)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !cmp.Equal(got.NonNegative, c.nonNegative) || got.HasNumbers != c.hasNumbers {
+			t.Errorf("%+v: got %v and %v", c, got.NonNegative, got.HasNumbers)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func guessLog(t *testing.T, columns string, known Known) (*Task, error) {
 func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 	t.Parallel()
 	list := strings.Fields
-	ignored := cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions", "Targets", "IDBins")
+	ignored := cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions", "Targets", "IDBins", "HasNumbers")
 	for _, c := range []struct {
 		name, columns, ids string
 		want               Task
@@ -98,7 +98,8 @@ func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 		{"codes, titles and leading zeros", "a:code b:title c:zip d:unique", "", Task{IDs: list("a b c")}},
 		{"integers with own effects", "a:user b:item c:area", "", Task{IDs: list("a b"), NumericIDs: list("a b")}},
 		{"quantities alone", "a:area b:count c:thirty d:shelf e:vector", "", Task{}},
-		{"other columns beside IDs", "a:code b:count c:thirty d:three", "", Task{IDs: list("a c"), Log1p: list("b")}},
+		{"other columns beside IDs", "a:code b:count c:thirty d:three", "", Task{IDs: list("a c")}},
+		{"a long tail beside many IDs", "a:code b:count c:unique", "c", Task{IDs: list("a c"), Log1p: list("b")}},
 		{"uneven integers beside IDs", "a:code b:shelf", "", Task{IDs: list("a b"), NumericIDs: list("b")}},
 		{"the only ID", "user_id:user x:area", "", Task{SplitByGroup: "user_id"}},
 		{"the only column", "user_id:user", "", Task{IDs: list("user_id")}},

@@ -1,7 +1,6 @@
 package guess
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -90,13 +89,25 @@ func (l *evidence) guessLogarithm(ctx context.Context, targets []int) error {
 
 // guessRanges finds the regression targets that are never negative, and whether there are numeric features to scale.
 func (l *evidence) guessRanges(targets []int) {
-	isNumeric := func(i int) bool { return l.surveys[i].Kind() == column.Number && l.isFeature(i) }
+	isNumeric := func(i int) bool {
+		return l.surveys[i].Kind() == column.Number && l.isFeature(i) && !l.hasCategories(i)
+	}
 	l.HasNumbers = l.input == "" && (len(l.unused(isNumeric)) > 0 || l.NumericIDs != nil || l.Trends != nil)
 	for _, i := range targets {
-		s, loss := &l.surveys[i], cmp.Or(l.Losses[l.Header[i]], l.Loss)
-		isAmount := loss == "number" || loss == "" && (len(targets) > 1 || !l.hasClasses(i))
-		if isAmount && !l.LogTarget && s.Kind() == column.Number && s.Stats(s.Seen(column.Comma).N > 0).Low >= 0 {
+		s := &l.surveys[i]
+		if l.isAmount(i) && !l.LogTarget && s.Kind() == column.Number && s.Stats(s.Seen(column.Comma).N > 0).Low >= 0 {
 			l.NonNegative = append(l.NonNegative, l.Header[i])
 		}
 	}
+}
+
+// isAmount reports whether a target gets a regression.
+func (l *evidence) isAmount(i int) bool {
+	switch {
+	case l.task != "":
+		return l.task == Regression
+	case len(l.Targets) > 1:
+		return !l.isCategoricalOrBinary(i)
+	}
+	return !l.hasClasses(i)
 }

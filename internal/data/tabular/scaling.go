@@ -78,7 +78,7 @@ func Continuous(t *Transform) []int {
 }
 
 // isContinuous reports whether a feature is a quantity, and not a category, a cycle or a flag. The ends of a flag are 1
-// apart, and at least half of the rows are at them.
+// apart, and its median is at one of them or halfway.
 func (c *Column) isContinuous() bool {
 	if len(c.Names) > 0 || c.Period != 0 || c.Seen == nil {
 		return false

@@ -54,7 +54,7 @@ func TestContinuousFeatures(t *testing.T) {
 func TestNoPredictionAtOrAboveTheFloorIsNegative(t *testing.T) {
 	for center := 0.1; center < 1e9; center *= 1.37 {
 		c := &Column{Center: center, Scale: 0.7, NonNegative: true}
-		floor := Floor(c)
+		floor := c.Floor()
 		at, above := Restore(c, floor), Restore(c, math.Nextafter32(floor, 1))
 		if label := Restore(c, 2*floor); at != 0 || above <= 0 || label >= 0 {
 			t.Fatalf("center %v: got %v at the floor, %v above it, and %v for a negative label", center, at, above, label)

@@ -266,8 +266,11 @@ func farApart(s *column.Stats, different int) bool { return s.High-s.Low > float
 
 // normalizeTargets fits the normalization of the regression targets. Binary labels stay 0 and 1.
 func (r *Fitted) normalizeTargets(ctx context.Context, usable []int) error {
+	if r.Given.Targets != nil {
+		return r.checkGivenFloors(ctx, usable)
+	}
 	for _, l := range r.target.columns {
-		if l.number == nil || r.Given.Targets != nil || l.number.Read.Truth || r.lossFor(l.name) == "class" {
+		if l.number == nil || l.number.Read.Truth || r.lossFor(l.name) == "class" {
 			continue
 		}
 		stats := r.surveys[l.at].Stats(l.number.Read.Comma)
@@ -293,6 +296,25 @@ func (r *Fitted) isNonNegative(name string, lowest float64) bool {
 		r.log.Warn(text, name, lowest)
 	}
 	return isListed && lowest >= 0
+}
+
+// checkGivenFloors warns of training rows that a model with given targets cannot predict, since they are negative.
+func (r *Fitted) checkGivenFloors(ctx context.Context, rows []int) error {
+	for _, l := range r.target.columns {
+		if l.number == nil || !l.number.NonNegative || r.Given.Evaluation {
+			continue
+		}
+		values, err := r.values(ctx, rows, featurePlan{at: l.at, read: *l.number.Read})
+		if err != nil {
+			return err
+		}
+		if k := slices.IndexFunc(values[0], func(v float64) bool { return v < 0 }); k >= 0 {
+			const text = "a training row has %v in %s, but the model was fitted with non_negative, and predicts at " +
+				"least 0 (to learn negative values, train a new model)"
+			r.log.Warn(text, values[0][k], l.name)
+		}
+	}
+	return nil
 }
 
 // normalizeLogarithm standardizes the logarithm of a target. Rows in which it is not positive are rejected when they are encoded.

@@ -210,7 +210,7 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 }
 
 // Floor returns the least normalized prediction for a target: that of 0 if it is NonNegative, and otherwise -Inf.
-func Floor(c *Column) float32 {
+func (c *Column) Floor() float32 {
 	if !c.NonNegative {
 		return float32(math.Inf(-1))
 	}
@@ -219,7 +219,7 @@ func Floor(c *Column) float32 {
 
 // Restore converts a normalized value to the original units of a column.
 func Restore(c *Column, y float32) float32 {
-	if c.NonNegative && y == Floor(c) { // the rounding error could be negative
+	if c.NonNegative && y == c.Floor() { // the rounding error could be negative
 		return 0
 	}
 	v := float64(float64(y)*c.Scale) + c.Center

@@ -1,6 +1,8 @@
 package step
 
 import (
+	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -120,13 +122,24 @@ func (s *State) rawTensors() []checkpoint.Tensor {
 	return namedTensors(s.averaged, rawPrefix, raw)
 }
 
-// inheritRaw copies the raw weights that the checkpoint of a fork has. The others stay equal to the model.
-func (s *State) inheritRaw(from []checkpoint.Tensor) error {
-	isMissing := func(x checkpoint.Tensor) bool {
-		_, ok := checkpoint.Find(from, x.Name)
+// inheritRaw copies the raw weights that the checkpoint of a fork has. The others stay equal to the model. So do all
+// if the model is that of an earlier epoch, since the raw weights are those of the last.
+func (s *State) inheritRaw(from *checkpoint.Snapshot) error {
+	raw := slices.DeleteFunc(s.rawTensors(), func(x checkpoint.Tensor) bool {
+		_, ok := checkpoint.Find(from.State, x.Name)
 		return !ok
+	})
+	if len(raw) == 0 {
+		return nil
 	}
-	return tensors.Copy(slices.DeleteFunc(s.rawTensors(), isMissing), from)
+	var m Meta
+	if err := json.Unmarshal(from.Meta, &m); err != nil {
+		return fmt.Errorf("meta.json: %w", err)
+	}
+	if m.restored() {
+		return nil
+	}
+	return tensors.Copy(raw, from.State)
 }
 
 // namedTensors lists some tensors as slices of a vector, with a prefix before each name.

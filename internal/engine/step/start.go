@@ -42,7 +42,7 @@ func (t *Task) initStart(fill transfer) error {
 	if t.recordsBase() || t.HasPeriods() { // before from gets slices of the vectors, which setNext may swap
 		s.setNext(Evaluate)
 	}
-	if err := s.inheritRaw(from.State); err != nil {
+	if err := s.inheritRaw(&from); err != nil {
 		return fmt.Errorf("fork: %w", err)
 	}
 	from.Model = t.modelTensors(s)

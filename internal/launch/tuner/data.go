@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -97,6 +98,7 @@ func fitShape(s *tune.Search, j *job.Job, info dataset.Info) error {
 	}
 	shape := tune.Shape{Input: info.Input, Target: info.Target, Classes: info.Classes, Sequence: info.Sequence}
 	shape.Inputs = spec.Inputs
+	shape.Network = func(trial *job.Job) (nn.Spec, error) { return trial.NetworkFor(info) }
 	for _, o := range spec.Outputs {
 		shape.Labels = append(shape.Labels, o.Target)
 	}
