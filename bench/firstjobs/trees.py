@@ -93,7 +93,7 @@ def main() -> None:
     for name in ("dlnode", "directory"):
         parser.add_argument(name, type=lambda path: pathlib.Path(path).resolve())
     parser.add_argument("--models", default="dlnode,lightgbm,catboost", type=lambda names: names.split(","))
-    parser.add_argument("--seed", type=int, default=0, help="of dlnode's job")
+    parser.add_argument("--seed", type=int, default=1, help="of dlnode's job")
     parser.add_argument("--sets", default="", metavar="REGEXP", help="select tables by name")
     args = parser.parse_args()
     if unknown := set(args.models) - {*EDITS, "lightgbm", "catboost"}:

@@ -94,7 +94,7 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 	}
 	fields := data.Content[1]
 	replaced := strings.Fields(`path in_place periods test where encoding test_split on_broken missing
-		split_by_time split_by_group`)
+		split_by_time split_by_group sample_weight`)
 	keepFields(fields, func(name string) bool { return !slices.Contains(replaced, name) })
 	var own yaml.Node
 	err := own.Encode(struct {
@@ -107,9 +107,10 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 		Missing   string  `yaml:"missing"`
 		Time      string  `yaml:"split_by_time,omitempty"`
 		Group     string  `yaml:"split_by_group,omitempty"`
+		Weight    string  `yaml:"sample_weight,omitempty"`
 	}{
 		filepath.ToSlash(t.Path), t.InPlace, t.Where, t.Encoding, t.TestSplit, t.OnBroken, t.Missing,
-		t.SplitByTime, t.SplitByGroup,
+		t.SplitByTime, t.SplitByGroup, t.SampleWeight,
 	})
 	if err != nil {
 		return err

@@ -44,6 +44,11 @@ func (r Request) adapt(ctx context.Context, e *earlierJob, g *dataset.Guess) err
 	if err != nil {
 		return err
 	}
+	if !found.opens && spec.SampleWeight != "" {
+		if found, err = tryWithoutWeights(ctx, g, found, env); err != nil {
+			return err
+		}
+	}
 	if !found.opens || found.skips || spec.InPlace { // the rows of a new class are invalid
 		if err := r.checkClasses(ctx, e, *spec, env.Fitted); err != nil {
 			return err
@@ -63,6 +68,22 @@ func (r Request) adapt(ctx context.Context, e *earlierJob, g *dataset.Guess) err
 		g.Notes = append(g.Notes, fmt.Sprintf(text, column))
 	}
 	return err
+}
+
+// tryWithoutWeights removes the sample weights from g.Spec, with a note, if the table then opens. Otherwise it returns
+// the trial that has failed.
+func tryWithoutWeights(ctx context.Context, g *dataset.Guess, failed trial, env dataset.Env) (trial, error) {
+	spec := g.Spec.(*dataset.CSV)
+	plain := *spec
+	plain.SampleWeight = ""
+	found, err := tryTable(ctx, &plain, env)
+	if !found.opens {
+		return failed, err
+	}
+	const text = "These rows have no valid weights in a column %s, unlike those of the earlier run, so each weighs 1"
+	g.Notes = append(g.Notes, fmt.Sprintf(text, spec.SampleWeight))
+	spec.SampleWeight = ""
+	return found, err
 }
 
 // A trial is the result of opening a table as a first job does.

@@ -58,8 +58,8 @@ func planTable(d subject) tablePlan {
 	if hasManyIDs(d) || d.hasPeriods() {
 		speed = idPace
 	}
-	passes := int(math.Round(speed.samplesPerRoot / math.Sqrt(float64(rows))))
-	p := tablePlan{passes: min(max(1, passes), mostPasses), parts: 1}
+	wanted := cmp.Or(d.Settings.count(Epochs), max(1, int(math.Round(speed.samplesPerRoot/math.Sqrt(float64(rows))))))
+	p := tablePlan{passes: min(wanted, mostPasses), parts: 1}
 	switch given := d.Settings.count(Epochs); {
 	case d.hasPeriods():
 		p.passes = 1
@@ -81,7 +81,7 @@ func planTable(d subject) tablePlan {
 	if d.hasPeriods() || p.passes == 1 && hasManyIDs(d) {
 		p.sizeForLog(d)
 	} else {
-		p.sizeForTable(rows)
+		p.sizeForTable(rows, wanted)
 	}
 	return p
 }
@@ -112,23 +112,24 @@ func withMicrobatch(global int) job.Batch {
 	return job.Batch{Global: global, Microbatch: max(1, global/min(max(fewest, global/efficient), most))}
 }
 
-// sizeForTable sets the network and its optimizer.
-func (p *tablePlan) sizeForTable(rows int) {
+// sizeForTable sets the network and its optimizer. wanted is the number of passes before their limit, so that the
+// dropout still grows as a tiny table shrinks.
+func (p *tablePlan) sizeForTable(rows, wanted int) {
 	const baseRows, fewestUnits, mostUnits, moreUnits = 250, 64, 256, 32
-	p.layers, p.units = 3, min(fewestUnits+moreUnits*quadruplings(rows/baseRows), mostUnits)
+	quadruplings := (bits.Len(uint(rows/baseRows)) - 1) / 2
+	p.layers, p.units = 3, min(fewestUnits+moreUnits*quadruplings, mostUnits)
 
 	const highestRate, fullBatch = 0.012, 256
 	p.rate = highestRate * math.Sqrt(min(1, float64(p.batch.Global)/fullBatch))
 	p.isDeep = true
 
-	const dropoutStep, passesPerDecay = 0.05, 400 // a search has the same step
-	passes := min(p.passes, mostPasses)
-	p.dropout = twoDigits(dropoutStep * float64(quadruplings(passes)))
-	p.weightDecay = twoDigits(float64(passes) / passesPerDecay)
-}
+	const rootPerDropout, mostDropout, dropoutStep = 64, 0.3, 0.05 // a search has the same step
+	dropout := min(math.Sqrt(float64(wanted))/rootPerDropout, mostDropout)
+	p.dropout = twoDigits(dropoutStep * math.Round(dropout/dropoutStep))
 
-// quadruplings returns the logarithm of n to the base 4, rounded down, and 0 for 0.
-func quadruplings(n int) int { return (bits.Len(uint(n)) - 1) / 2 }
+	const passesPerDecay = 400
+	p.weightDecay = twoDigits(float64(min(p.passes, mostPasses)) / passesPerDecay)
+}
 
 // vectorSize returns the size of the embedding of each numeric feature. A wide table gets a smaller one or none, since
 // the first layer would grow several times.

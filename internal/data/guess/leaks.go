@@ -182,9 +182,10 @@ type targetCounts struct {
 	byValue map[string]int
 }
 
-// gapsByTarget returns the gaps of each unused column that has some.
+// gapsByTarget returns the gaps of each unused column that may have some. An empty list is a gap.
 func (l *evidence) gapsByTarget(ctx context.Context, target int) (all []gaps, err error) {
-	columns := l.unused(func(i int) bool { return l.surveys[i].Missing.N > 0 })
+	mayHaveLists := func(i int) bool { return strings.HasPrefix(l.surveys[i].Others.Field, "[") }
+	columns := l.unused(func(i int) bool { return l.surveys[i].Missing.N > 0 || mayHaveLists(i) })
 	if columns == nil {
 		return nil, nil
 	}
@@ -202,7 +203,7 @@ func (l *evidence) gapsByTarget(ctx context.Context, target int) (all []gaps, er
 		}
 		for k := range all {
 			side := &all[k].present
-			if column.IsMissing(column.Trim(fields[all[k].column])) {
+			if field := column.Trim(fields[all[k].column]); column.IsMissing(field) || string(field) == "[]" {
 				side = &all[k].missing
 			}
 			side.rows++

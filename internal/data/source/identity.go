@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/nested"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/split"
@@ -133,9 +134,13 @@ func (r *Records) fieldReader(ctx context.Context, columns []int) inputReader {
 	raw.Clean = nil // it depends on the job
 	appenders := make([]func(dst, field []byte) []byte, len(columns))
 	for k, at := range columns {
-		appenders[k] = record.AppendField
-		if r.Instants[at] {
+		switch {
+		case r.Instants[at]:
 			appenders[k] = record.AppendInstant
+		case r.ListColumns[at]:
+			appenders[k] = appendIDList
+		default:
+			appenders[k] = record.AppendField
 		}
 	}
 	return func(rows []int, use func(row int, content []byte)) error {
@@ -150,6 +155,19 @@ func (r *Records) fieldReader(ctx context.Context, columns []int) inputReader {
 			return nil
 		})
 	}
+}
+
+// appendIDList is like [record.AppendField] for a list of IDs. All notations of a list are the same, and an empty list
+// is a missing one.
+func appendIDList(dst, field []byte) []byte {
+	ids, isList := nested.AppendIDs(nil, field)
+	if !isList {
+		return record.AppendField(dst, field)
+	}
+	for _, id := range ids {
+		dst = record.AppendText(dst, column.CanonicalID(id))
+	}
+	return record.AppendField(dst, nil)
 }
 
 // batchInputs applies [record.AppendField] to the rows of a batch.

@@ -75,6 +75,8 @@ type Records struct {
 	// Dereference, if set, returns the text by which [Records.IdentifyBy] finds copies of a field that names a file, and any other
 	// field as it is. It must be safe for concurrent use.
 	Dereference func(row, column int, field []byte) []byte
+	// ListColumns marks the columns that [Records.IdentifyBy] compares as lists of IDs.
+	ListColumns map[int]bool
 
 	parts   []part
 	ids     []uint64 // by row, if a column has changed them

@@ -42,13 +42,26 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 		names = r.likelyFeatures()
 	}
 	r.compareImagesByContent()
-	r.Instants = r.zonedColumns()
+	r.Instants, r.ListColumns = r.zonedColumns(), r.listColumns()
 	if err := r.IdentifyBy(ctx, names, r.matchRule(names)); err != nil {
 		return err
 	}
 	r.Order.Grouped = r.Order.Grouped && r.Grouping.Time == "" && r.Grouping.Group == ""
 	r.Arrange()
 	return nil
+}
+
+// listColumns returns the columns that the model reads as lists of IDs.
+func (r *Fitted) listColumns() map[int]bool {
+	lists := r.IDLists
+	if r.Given.Features != nil {
+		lists = r.Given.Features.IDLists
+	}
+	isList := map[int]bool{}
+	for _, at := range r.places(listNames(lists)) {
+		isList[at] = true
+	}
+	return isList
 }
 
 // compareImagesByContent makes rows duplicates of each other if they differ only in the names of their image files.
