@@ -311,11 +311,15 @@ func (r *Fitted) columnUses() ([]use, error) {
 	given := func(name string) []string {
 		return slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" })
 	}
+	ignored := r.Ignore
+	if r.Given.Features != nil { // the features are known, so a misspelled name cannot let a column in
+		ignored = slices.DeleteFunc(slices.Clone(ignored), func(name string) bool { return r.header.Find(name) < 0 })
+	}
 	err := errors.Join(set("split_by_group", given(r.Grouping.Group), noInput), set("ids", r.IDs, noInput),
 		set("id_lists", listNames(r.IDLists), noInput),
 		set("trends", r.Trends, inferred), set("cycles", r.cycleColumns(), inferred),
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
-		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput),
+		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", ignored, noInput),
 		set("sample_weight", given(r.SampleWeight), inferred))
 	field := "target"
 	if len(r.Targets) > 0 {
