@@ -27,7 +27,7 @@ func numericLayers(d subject, p *tablePlan) (n network) {
 func (p tablePlan) hiddenLayers() (n network) {
 	for range p.layers {
 		n.add("dense: {units: %d, activation: relu}", p.units)
-		if p.isDeep {
+		if p.layers > 2 { // the default would let the signal fade
 			n.set(len(n)-1, "kernel_initializer", "he_uniform")
 		}
 		if p.dropout > 0 {
@@ -54,10 +54,10 @@ func (b *writer) denseOptimizer(f firstJob) {
 		b.line("    learning_rate: %s", f.schedule(decimal(twoDigits(rate))))
 	}
 	b.line("    weight_decay: %s", decimal(p.weightDecay))
-	if p.isDeep && p.vectorSize > 0 && (f.Earlier == nil || f.Earlier.embedsNumbers()) {
+	if p.smooths && p.vectorSize > 0 && (f.Earlier == nil || f.Earlier.embedsNumbers()) {
 		b.line("    exclude_from_weight_decay: [frequency, phase]")
 	}
-	if p.isDeep {
+	if p.smooths {
 		b.line("    beta_2: 0.95")
 		b.line("    use_ema: true # the model is a moving average of the weights")
 	}
@@ -73,7 +73,7 @@ func (f firstJob) schedule(rate string) string {
 		return rate
 	}
 	shape := "linear"
-	if f.Table.isDeep {
+	if f.Table.smooths {
 		shape = "cosine"
 	}
 	return fmt.Sprintf("{schedule: %s, initial: %s, warmup_ratio: 0.02}", shape, rate)

@@ -27,9 +27,9 @@ type tablePlan struct {
 
 	rate, weightDecay float64
 
-	// isDeep selects what helps a deep network in several passes: He's initialization, a cosine schedule, a short
-	// memory of Adam's variances, and a moving average of the weights.
-	isDeep bool
+	// smooths selects what helps a run that can overfit: a cosine schedule, a short memory of Adam's variances, and a
+	// moving average of the weights.
+	smooths bool
 }
 
 // A pace describes the run on one kind of table.
@@ -118,12 +118,15 @@ func (p *tablePlan) sizeForTable(rows, wanted int) {
 	const baseRows, fewestUnits, mostUnits, moreUnits = 250, 64, 256, 32
 	quadruplings := (bits.Len(uint(rows/baseRows)) - 1) / 2
 	p.layers, p.units = 3, min(fewestUnits+moreUnits*quadruplings, mostUnits)
+	if rows < 2*baseRows {
+		p.layers--
+	}
 
 	const highestRate, fullBatch = 0.012, 256
 	p.rate = highestRate * math.Sqrt(min(1, float64(p.batch.Global)/fullBatch))
-	p.isDeep = true
+	p.smooths = true
 
-	const rootPerDropout, mostDropout, dropoutStep = 64, 0.3, 0.05 // a search has the same step
+	const rootPerDropout, mostDropout, dropoutStep = 64, 0.25, 0.05 // a search has the same step
 	dropout := min(math.Sqrt(float64(wanted))/rootPerDropout, mostDropout)
 	p.dropout = twoDigits(dropoutStep * math.Round(dropout/dropoutStep))
 
