@@ -69,7 +69,7 @@ const continuedSlowdown = 5
 
 // schedule returns the learning rate field for a peak rate.
 func (f firstJob) schedule(rate string) string {
-	if f.Table == nil || f.hasPeriods() {
+	if f.Table == nil || f.Table.isExtensible || f.hasPeriods() {
 		return rate
 	}
 	shape := "linear"

@@ -30,6 +30,8 @@ type tablePlan struct {
 	// smooths selects what helps a run that can overfit: a cosine schedule, a short memory of Adam's variances, and a
 	// moving average of the weights.
 	smooths bool
+	// isExtensible keeps the learning rates constant, so that a later command with more epochs can extend the run.
+	isExtensible bool
 }
 
 // A pace describes the run on one kind of table.
@@ -82,6 +84,10 @@ func planTable(d subject) tablePlan {
 		p.sizeForLog(d)
 	} else {
 		p.sizeForTable(rows, wanted)
+	}
+	p.isExtensible = d.Settings[Epochs] != "" && !isLarge(d)
+	if p.isExtensible {
+		p.rate /= 2 // the mean of a decaying rate
 	}
 	return p
 }
