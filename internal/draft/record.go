@@ -49,7 +49,8 @@ var (
 
 // recordOf returns the record in the text of a job.
 func recordOf(text string) (r record) {
-	if _, err := fmt.Sscanf(comment(text, plannedFor), recordFormat, &r.samples, &r.machines, &r.stepsPerEpoch); err == nil {
+	line := comment(text, plannedFor)
+	if _, err := fmt.Sscanf(line, recordFormat, &r.samples, &r.machines, &r.stepsPerEpoch); err == nil {
 		return r
 	}
 	number := func(pattern *regexp.Regexp) int {
