@@ -157,9 +157,11 @@ func (e *numericEmbedding) featureGradients(w *Workspace, k, n int, dx, dv []flo
 	s, size := &w.scratch, e.waves*e.dim
 	values, turns, d := e.wavesOf(w, k, n)
 	if !e.frozen {
-		kernel.Gemm(s, true, false, e.waves, e.dim, n, d, e.waves, dv, e.out, row(e.kernel.of(w.grads), k, size), e.dim, false)
+		dKernel := row(e.kernel.of(w.grads), k, size)
+		kernel.Gemm(s, true, false, e.waves, e.dim, n, d, e.waves, dv, e.out, dKernel, e.dim, false)
 	}
-	kernel.Gemm(s, false, true, n, e.waves, e.dim, dv, e.out, row(e.kernel.of(w.params), k, size), e.dim, d, e.waves, false)
+	weights := row(e.kernel.of(w.params), k, size)
+	kernel.Gemm(s, false, true, n, e.waves, e.dim, dv, e.out, weights, e.dim, d, e.waves, false)
 	w.apply2(kernel.WaveGrad, d, d, turns)
 	if !e.frozen {
 		kernel.GemmNN(s, 1, e.waves, n, values, d, row(e.frequency.of(w.grads), k, e.waves), false)
