@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -52,6 +53,7 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 		defer lock.Release() // the process releases it in any case
 	}
 	seeds := cfg.Gossip.Join
+	cfg.Port = cmp.Or(cfg.Port, new(ChosenPort))
 	for returns := 0; ; {
 		a, err := newAgent(cfg, returns)
 		if err != nil {

@@ -307,7 +307,9 @@ func (a *agent) announce() (err error) {
 	}
 	cfg := a.cfg.Gossip
 	cfg.Reached, cfg.Exited, cfg.Nodes = a.reached, a.endIfTooLate, a.expectedNodes()
-	a.gossip, err = cluster.Start(cfg, a.self, a.onGossip)
+	a.gossip, err = a.cfg.Port.startGossip(cfg, func(cfg cluster.Config) (*cluster.Gossip, error) {
+		return cluster.Start(cfg, a.self, a.onGossip)
+	})
 	return err
 }
 

@@ -74,7 +74,7 @@ type node struct {
 func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	log, flush := repeat.Logger(cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)))
 	defer flush()
-	cfg.Log = log
+	cfg.Log, cfg.Port = log, new(agent.ChosenPort)
 	if cfg.Job == nil {
 		return (&node{Config: cfg}).runOwnTask(ctx)
 	}
@@ -140,7 +140,7 @@ func (n *node) adoptParts(ctx context.Context, result report.Result, err error) 
 		case !hasPeriods || !hasOtherParts && (fork == nil || !fork.Fork):
 			return result, err
 		}
-		// The others may have joined this node, which restarts at another address.
+		// The others may have joined this node, which then knows them by no seed.
 		n.Gossip.Join = slices.Concat(n.Gossip.Join, n.lastPeers)
 		result, err = agent.Run(ctx, n.Config.Config)
 	}
