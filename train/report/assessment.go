@@ -4,11 +4,15 @@ import "fmt"
 
 // Assessment compares a trained model with trivial baselines, and warns if the model is unlikely to be useful.
 type Assessment struct {
-	// Comparisons has one for each output with a built-in loss. If a classifier's accuracy does not beat the baseline,
-	// its log_loss and its auc follow, and decide whether there is a warning.
+	// Comparisons has one for each output with a built-in loss. If the accuracy on a rare class does not beat the
+	// baseline, but the unweighted auc does, that follows.
 	Comparisons []Comparison `json:"comparisons,omitempty"`
-	Warnings    []string     `json:"warnings,omitempty"` // human-readable; the wording can change between releases
-	Notes       []string     `json:"notes,omitempty"`    // like Warnings, but nothing is wrong
+	// Probabilities has the log_loss and the auc of each classifier whose accuracy does not beat the baseline. They
+	// decide whether there is a warning.
+	Probabilities []Comparison `json:"probabilities,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"` // human-readable; the wording can change between releases
+	Notes    []string `json:"notes,omitempty"`    // like Warnings, but nothing is wrong
 }
 
 // Comparison holds a metric of a model, and the same metric of a baseline that ignores the inputs.

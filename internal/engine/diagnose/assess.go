@@ -52,15 +52,30 @@ func Assess(ctx context.Context, s Subject) *report.Assessment {
 	return a
 }
 
-// Decisive returns the comparisons by which an assessment has judged the model. It omits the accuracy of a classifier
-// that was judged by its probabilities.
-func Decisive(a *report.Assessment) []report.Comparison {
-	return slices.DeleteFunc(slices.Clone(a.Comparisons), func(c report.Comparison) bool {
-		prefix, isAccuracy := strings.CutSuffix(c.Metric, "accuracy")
-		return isAccuracy && slices.ContainsFunc(a.Comparisons, func(other report.Comparison) bool {
-			return other.Metric == prefix+recipe.LogLoss || other.Metric == prefix+recipe.AUC
-		})
-	})
+// Decisive returns the comparisons by which an assessment has judged the model. The probabilities of a classifier take
+// the place of its other comparisons.
+func Decisive(a *report.Assessment) (all []report.Comparison) {
+	for _, c := range a.Comparisons {
+		probabilities := probabilitiesFor(a, c)
+		switch {
+		case probabilities != nil:
+			all = append(all, probabilities...)
+		case !strings.HasSuffix(c.Metric, recipe.AUC) || a.Probabilities == nil:
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// probabilitiesFor returns the comparisons that have judged a classifier instead of its accuracy c, or nil.
+func probabilitiesFor(a *report.Assessment, c report.Comparison) (all []report.Comparison) {
+	prefix, isAccuracy := strings.CutSuffix(c.Metric, "accuracy")
+	for _, p := range a.Probabilities {
+		if isAccuracy && (p.Metric == prefix+recipe.LogLoss || p.Metric == prefix+recipe.AUC) {
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 // Unmentioned returns the decisive comparisons of an assessment that none of its warnings quotes.
@@ -104,7 +119,8 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 			if err != nil {
 				return err
 			}
-			a.Comparisons, a.Notes = append(a.Comparisons, j.comparisons...), appendText(a.Notes, j.note)
+			a.Comparisons = append(a.Comparisons, j.ranking...)
+			a.Probabilities, a.Notes = append(a.Probabilities, j.comparisons...), appendText(a.Notes, j.note)
 			learned, warning = j.learned, j.warning
 		}
 		gap, err := s.statisticsGap(ctx, o, train)

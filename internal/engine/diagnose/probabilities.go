@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -30,7 +31,8 @@ func (o output) hasRareClass(c report.Comparison) bool {
 // A judgment is the result of comparing a classifier's probabilities with the frequencies of the classes.
 type judgment struct {
 	comparisons   []report.Comparison
-	learned       bool // the inputs have told the model something about the classes
+	ranking       []report.Comparison // the AUC that belongs in Assessment.Comparisons, if any
+	learned       bool                // the inputs have told the model something about the classes
 	warning, note string
 }
 
@@ -61,8 +63,14 @@ func (s Subject) judgeProbabilities(
 		j.warning = shortfall(loss, model, baseline)
 	}
 	ranks := false
-	if auc, byChance := p.AUC(weights); !math.IsNaN(auc) { // a rare class may have so few samples that chance matters
-		ranks = compare(recipe.AUC, auc, recipe.ChanceAUC, auc-recipe.ChanceAUC > max(2*byChance, minGain/2)).Beats
+	if auc, byChance := p.AUC(weights); !math.IsNaN(auc) {
+		ranks = compare(recipe.AUC, auc, recipe.ChanceAUC, beatsChance(auc, byChance)).Beats
+	}
+	if auc, byChance := p.AUC(nil); o.hasRareClass(accuracy) && beatsChance(auc, byChance) {
+		j.ranking = []report.Comparison{{
+			Metric: strings.TrimSuffix(o.prefix, "weighted_") + recipe.AUC, Split: s.Split, Samples: held.N,
+			Rule: o.Rule, Model: report.Number(auc), Baseline: recipe.ChanceAUC, Beats: true,
+		}}
 	}
 	if j.learned = loss.Beats || ranks; !j.learned {
 		return j, nil
@@ -79,6 +87,12 @@ func (s Subject) judgeProbabilities(
 		j.note, err = s.thresholdNote(ctx, o)
 	}
 	return j, err
+}
+
+// beatsChance reports whether an AUC beats the baseline. A rare class may have so few samples that byChance, the
+// standard error of a random ranking, matters.
+func beatsChance(auc, byChance float64) bool {
+	return auc-recipe.ChanceAUC > max(2*byChance, minGain/2)
 }
 
 // classOf returns the class of sample i.

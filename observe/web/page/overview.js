@@ -129,7 +129,9 @@ function figuresOf(run) {
     if (top && top.values[main] !== model.values[main])
       figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main, run)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
   } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'last step' });
-  const comparisons = (run.result?.assessment?.comparisons ?? []).filter((c) => c.metric !== endProbability);
+  const { comparisons: main = [], probabilities = [] } = run.result?.assessment ?? {};
+  const isRepeated = (c) => probabilities.length > 0 && c.metric.endsWith('auc');
+  const comparisons = [...main.filter((c) => c.metric !== endProbability && !isRepeated(c)), ...probabilities];
   figures.push(...comparisons.flatMap((c) => comparisonFigures(run, c, figures)));
   if (run.progress) figures.push(...progressFigures(run, run.progress));
   return figures;
