@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/dlnode/dlnode/checkpoint/mirror"
@@ -47,6 +48,7 @@ func CheckPath(text string) error {
 // It implements mirror.Objects.
 type Bucket struct {
 	core    minio.Core
+	keys    *keys
 	service string // for messages
 	name    string
 	prefix  string // "" or ends with a slash
@@ -91,20 +93,31 @@ func Open(address string) (*Bucket, error) {
 	if err != nil || !isOrigin(endpoint) {
 		return nil, fmt.Errorf("%s: invalid endpoint %q (expected a URL such as https://HOST:PORT): %w", address, s.endpoint, fs.ErrInvalid)
 	}
-	traffic := new(atomic.Int64)
+	traffic, keys := new(atomic.Int64), &keys{endpoint: s.endpoint, sdk: s.credentials}
 	opts := &minio.Options{
-		Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region,
+		Creds: credentials.New(keys), Secure: endpoint.Scheme == "https", Region: s.region,
 		Transport: transport(s.tls, traffic), MaxRetries: tries,
 	}
 	core, err := minio.NewCore(endpoint.Host, opts)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", address, err, fs.ErrInvalid)
 	}
-	return &Bucket{core: *core, service: s.endpoint, name: name, prefix: prefix, traffic: traffic}, nil
+	return &Bucket{core: *core, keys: keys, service: s.endpoint, name: name, prefix: prefix, traffic: traffic}, nil
 }
 
 // Traffic returns the number of bytes that were sent and received so far. It tells a slow link from a silent service.
 func (b *Bucket) Traffic() int64 { return b.traffic.Load() }
+
+// request sends a request, and explains its error. If the credentials are rejected and the settings have others by
+// now, it sends the request once more.
+func (b *Bucket) request(ctx context.Context, doing, name string, send func() error) error {
+	version := b.keys.current()
+	err := b.explain(doing, name, send())
+	if errors.Is(err, fs.ErrPermission) && b.keys.renew(ctx, version) {
+		err = b.explain(doing, name, send())
+	}
+	return err
+}
 
 // tries is the number of attempts for a request that fails with a transient error. Callers that need more retry the call.
 const tries = 3
@@ -172,15 +185,20 @@ func (b *Bucket) each(ctx context.Context, prefix string, use func(name string, 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
-	for o := range b.core.ListObjectsIter(ctx, b.name, options) {
-		if o.Err != nil {
-			return b.explain("list", prefix, o.Err)
+	listed := map[string]bool{} // since the listing may begin again
+	return b.request(ctx, "list", prefix, func() error {
+		for o := range b.core.ListObjectsIter(ctx, b.name, options) {
+			if o.Err != nil {
+				return o.Err
+			}
+			isFolder := strings.HasSuffix(o.Key, "/") // a marker created by a web console
+			if !isFolder && !listed[o.Key] {
+				listed[o.Key] = true
+				use(strings.TrimPrefix(o.Key, b.prefix), o)
+			}
 		}
-		if !strings.HasSuffix(o.Key, "/") { // otherwise it is a folder marker created by a web console
-			use(strings.TrimPrefix(o.Key, b.prefix), o)
-		}
-	}
-	return b.explain("list", prefix, ctx.Err())
+		return ctx.Err()
+	})
 }
 
 // Get returns the content of an object starting at off, and its length.
@@ -191,15 +209,18 @@ func (b *Bucket) Get(ctx context.Context, name string, off int64) (io.ReadCloser
 			return nil, 0, err
 		}
 	}
-	return b.get(ctx, name, opts)
+	r, info, err := b.get(ctx, name, opts)
+	return r, info.Size, err
 }
 
-func (b *Bucket) get(ctx context.Context, name string, opts minio.GetObjectOptions) (io.ReadCloser, int64, error) {
-	r, info, _, err := b.core.GetObject(ctx, b.name, b.prefix+name, opts)
-	if err != nil {
-		return nil, 0, b.explain("read", name, err)
-	}
-	return r, info.Size, nil
+func (b *Bucket) get(
+	ctx context.Context, name string, opts minio.GetObjectOptions,
+) (r io.ReadCloser, info minio.ObjectInfo, err error) {
+	err = b.request(ctx, "read", name, func() (err error) {
+		r, info, _, err = b.core.GetObject(ctx, b.name, b.prefix+name, opts)
+		return err
+	})
+	return r, info, err
 }
 
 // sumKey is the name of an object's SHA-256 in its metadata.
@@ -207,22 +228,41 @@ const sumKey = "Sha256"
 
 // Stat returns the size of an object, and the hex SHA-256 that was passed to Put, or "" if another tool wrote the object.
 func (b *Bucket) Stat(ctx context.Context, name string) (size int64, sum string, err error) {
-	info, err := b.core.StatObject(ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
-	if err != nil {
-		return 0, "", b.explain("look up", name, err)
-	}
-	return info.Size, info.UserMetadata[sumKey], nil
+	err = b.request(ctx, "look up", name, func() error {
+		info, err := b.core.StatObject(ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
+		size, sum = info.Size, info.UserMetadata[sumKey]
+		return err
+	})
+	return size, sum, err
 }
 
 // partBytes is the part size of multipart uploads. One part is buffered in memory.
 const partBytes = 16 << 20
 
-// Put writes an object atomically. sum is its hex SHA-256.
+// Put writes an object atomically. sum is its hex SHA-256. It repeats a rejected request only if content is an
+// io.Seeker at its start.
 func (b *Bucket) Put(ctx context.Context, name string, content io.Reader, size int64, sum string) error {
-	_, err := b.core.Client.PutObject(ctx, b.name, b.prefix+name, onlyReader{content}, size, minio.PutObjectOptions{
-		UserMetadata: map[string]string{sumKey: sum}, PartSize: partBytes, NumThreads: 1, ContentType: "application/octet-stream",
+	opts := minio.PutObjectOptions{
+		UserMetadata: map[string]string{sumKey: sum}, PartSize: partBytes, NumThreads: 1,
+		ContentType: "application/octet-stream",
+	}
+	var err error
+	return b.request(ctx, "write", name, func() error {
+		if err == nil || rewinds(content) {
+			_, err = b.core.Client.PutObject(ctx, b.name, b.prefix+name, onlyReader{content}, size, opts)
+		}
+		return err
 	})
-	return b.explain("write", name, err)
+}
+
+// rewinds moves a reader to its start, and reports whether that is possible.
+func rewinds(r io.Reader) bool {
+	s, seeks := r.(io.Seeker)
+	if !seeks {
+		return false
+	}
+	_, err := s.Seek(0, io.SeekStart)
+	return err == nil
 }
 
 // onlyReader hides other methods, by which minio would read in several goroutines or from the start again.
@@ -233,13 +273,17 @@ type onlyReader struct{ io.Reader }
 func (b *Bucket) PutNew(ctx context.Context, name string, content []byte) error {
 	opts := minio.PutObjectOptions{ContentType: "application/octet-stream"}
 	opts.SetMatchETagExcept("*")
-	_, err := b.core.Client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(content), int64(len(content)), opts)
-	return b.explain("write", name, err)
+	return b.request(ctx, "write", name, func() error {
+		_, err := b.core.Client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(content), int64(len(content)), opts)
+		return err
+	})
 }
 
 // Delete removes an object. It returns nil if there is none.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
-	err := b.explain("delete", name, b.core.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+	err := b.request(ctx, "delete", name, func() error {
+		return b.core.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

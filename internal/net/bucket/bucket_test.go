@@ -300,3 +300,33 @@ func TestACABundleIsTrusted(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestARejectedKeyIsReadAgain(t *testing.T) {
+	profile := func(key string) string {
+		return "[default]\naws_access_key_id = " + key + "\naws_secret_access_key = secret\n"
+	}
+	s, ctx := &fakes3.Server{}, t.Context()
+	s.Add("a", []byte("text"))
+	service := serve(t, s)
+	for name, request := range map[string]func(*bucket.Bucket) error{
+		"list": func(b *bucket.Bucket) error { _, err := b.List(ctx, ""); return err },
+		"stat": func(b *bucket.Bucket) error { _, _, err := b.Stat(ctx, "a"); return err },
+		"put":  func(b *bucket.Bucket) error { return b.Put(ctx, "b", strings.NewReader("text"), 4, "") },
+		"read": func(b *bucket.Bucket) error {
+			_, err := bucket.Source{Bucket: b}.Part(ctx, "a", 0, make([]byte, 4), func(int) error { return nil })
+			return err
+		},
+	} {
+		old := profiles(t, profile("old"))
+		b := open(t, service, "s3://models", old...)
+		if err := request(open(t, service, "s3://models", old...)); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("%s with the old key: %v", name, err)
+		}
+		if err := os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte(profile(fakes3.Key)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := request(b); err != nil {
+			t.Errorf("%s with a new key in the file: %v", name, err)
+		}
+	}
+}

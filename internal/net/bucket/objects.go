@@ -31,12 +31,12 @@ func (b *Bucket) Range(ctx context.Context, name string, off, n int64) (io.ReadC
 	if err := opts.SetRange(off, off+n-1); err != nil {
 		return nil, "", fmt.Errorf("%w: %w", err, fs.ErrInvalid)
 	}
-	r, info, _, err := b.core.GetObject(ctx, b.name, b.prefix+name, opts)
+	r, info, err := b.get(ctx, name, opts)
 	if a, ok := errors.AsType[minio.ErrorResponse](err); ok && a.StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return io.NopCloser(strings.NewReader("")), "", nil // the object ends before off
 	}
 	if err != nil {
-		return nil, "", b.explain("read", name, err)
+		return nil, "", err
 	}
 	return r, versionOf(info), nil
 }

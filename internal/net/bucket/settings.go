@@ -15,14 +15,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 // settings holds the endpoint and the credentials.
 type settings struct {
 	endpoint    string
 	region      string // "" if the service is to be asked
-	credentials *credentials.Credentials
+	credentials aws.CredentialsProvider
 	tls         *tls.Config
 }
 
@@ -45,7 +44,7 @@ func readSettings() (settings, error) {
 		return settings{}, fmt.Errorf("no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; "+
 			"to use an EC2 instance role, set AWS_EC2_METADATA_DISABLED=false: %w", fs.ErrPermission)
 	}
-	s := settings{endpoint: endpointOf(env, cfg), credentials: credentials.New(provider{cfg.Credentials})}
+	s := settings{endpoint: endpointOf(env, cfg), credentials: cfg.Credentials}
 	// Only the roots: the SDK's configuration also offers HTTP/2, which the transport of a Bucket does not speak.
 	s.tls = &tls.Config{RootCAs: cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig.RootCAs}
 	if cfg.Region != anyRegion {
@@ -82,21 +81,4 @@ func endpointOf(env config.EnvConfig, cfg aws.Config) string {
 	ofEnv, _, _ := env.GetServiceBaseEndpoint(context.Background(), "S3") // neither can fail
 	ofProfile, _, _ := profile.GetServiceBaseEndpoint(context.Background(), "S3")
 	return cmp.Or(ofEnv, env.BaseEndpoint, ofProfile, profile.BaseEndpoint, amazon)
-}
-
-// provider passes the credentials of the SDK to the S3 client. The SDK caches and renews them, so the client asks each time.
-type provider struct{ sdk aws.CredentialsProvider }
-
-func (p provider) IsExpired() bool { return true }
-
-func (p provider) Retrieve() (credentials.Value, error) {
-	return p.RetrieveWithCredContext(&credentials.CredContext{})
-}
-
-func (p provider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	c, err := p.sdk.Retrieve(cmp.Or(cc.Context, context.Background()))
-	if err != nil {
-		return credentials.Value{}, credentialsError{err}
-	}
-	return credentials.Value{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken, SignerType: credentials.SignatureV4}, nil
 }

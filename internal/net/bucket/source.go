@@ -70,15 +70,15 @@ func (s Source) read(ctx context.Context, name string, opts minio.GetObjectOptio
 	defer wait.Close()
 	return retry.Do(ctx, 500*time.Millisecond, func() error {
 		var body io.ReadCloser
-		var size int64
+		var info minio.ObjectInfo
 		err := wait.For(timeout, func() (err error) {
-			body, size, err = s.get(ctx, name, opts)
+			body, info, err = s.get(ctx, name, opts)
 			return err
 		})
 		if err == nil {
 			defer body.Close() // only read from
 			defer s.mentionLongRead(name).Stop()
-			err = use(body, size)
+			err = use(body, info.Size)
 		}
 		for _, kind := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported} {
 			if errors.Is(err, kind) {
