@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/confidence"
@@ -32,6 +33,7 @@ type sample struct {
 	nn.Batch
 	from    dataset.Dataset
 	indices []int
+	weighed []float64 // the weight of each sample; nil if they have none
 }
 
 // draw reads up to n samples, always the same ones. From remote packed data it reads the first samples, which share a
@@ -50,12 +52,21 @@ func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample,
 	}
 	n = len(s.indices)
 	s.Batch = nn.Batch{N: n, X: make([]float32, n*nx), Y: make([]float32, n*ny), IDs: make([]uint64, n)}
-	for i := range n {
+	weights := dataset.Weights(d)
+	if weights != nil {
+		s.weighed = make([]float64, n)
+	}
+	stored := split.Permutation(0, 0, n) // the order of the dataset, in which a small cache loads each block once
+	slices.SortFunc(stored, func(i, k int) int { return cmp.Compare(s.indices[i], s.indices[k]) })
+	for _, i := range stored {
 		if s.IDs[i], err = dataset.ReadContext(ctx, d, s.indices[i], s.x(i), s.y(i)); err == nil {
 			err = cmp.Or(ctx.Err(), t.CheckSample(s.x(i), s.y(i)))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("dataset %s: sample %d: %w", diag.DataName(d.Info().Name), s.indices[i], err)
+		}
+		if weights != nil {
+			s.weighed[i] = float64(weights.Weight(s.indices[i]))
 		}
 	}
 	return s, nil
@@ -71,21 +82,18 @@ func (s *sample) batch(lo, hi int) *nn.Batch {
 }
 
 func (s *sample) weight(i int) float64 {
-	if weights := dataset.Weights(s.from); weights != nil {
-		return float64(weights.Weight(s.indices[i]))
+	if s.weighed == nil {
+		return 1
 	}
-	return 1
+	return s.weighed[i]
 }
 
 // weights returns the weights of the samples, or nil if they have none.
-func (s *sample) weights() (all confidence.Weights) {
-	if dataset.Weights(s.from) == nil {
+func (s *sample) weights() confidence.Weights {
+	if s.weighed == nil {
 		return nil
 	}
-	for i := range s.N {
-		all = append(all, s.weight(i))
-	}
-	return all
+	return s.weighed[:s.N]
 }
 
 // rows returns rows [lo, hi) of a matrix with n rows.
