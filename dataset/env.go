@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
@@ -80,7 +81,10 @@ func (e Env) cache() (string, error) {
 // decodedDir returns the directory for decoded datasets and temporary files.
 func (e Env) decodedDir() (string, error) {
 	cache, err := e.cache()
-	return filepath.Join(cache, "decoded"), err
+	if err != nil {
+		return "", err
+	}
+	return decoded.Dir(cache), nil
 }
 
 func (e Env) report(p Progress) {

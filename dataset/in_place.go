@@ -98,6 +98,7 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 		Where: c.Where, Warned: t.Warned,
 		Inherited: t.Inherited && c.Periods == nil, // a later night has the fit of the first, and warns as that does
 	}
+	from.Decoded, _ = env.decodedDir() // without a cache directory, there is nothing to evict
 	from.Unselected, from.CheckSample = t.Unselected, t.unsampled
 	if from.Bound, err = t.encode(); err != nil {
 		return nil, nil, err
@@ -203,7 +204,11 @@ func supplyOf(d Dataset) supply.Supply {
 	if t := inPlaceBelow(d); t != nil {
 		return t.samplesOf(d).Supply()
 	}
-	return supply.Plain()
+	s := supply.Plain()
+	if p := packedBelow(d); p != nil && p.guard != nil {
+		s.Cache = guardedCache{s.Cache, p.guard}
+	}
+	return s
 }
 
 func newBatch(d Dataset) (Dataset, supply.Batch) {

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -129,13 +131,9 @@ func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test
 	if err != nil {
 		return nil, nil, err
 	}
-	dir, err := env.tableDir(table, c.Path)
+	dir, inUse, err := env.holdTableDir(table, c.Path)
 	if err != nil {
 		return nil, nil, err
-	}
-	inUse, err := markInUse(dir)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", dir, err)
 	}
 	var m *manifest
 	isNew := false
@@ -168,9 +166,27 @@ func (c *CSV) openTable(ctx context.Context, env Env, other *Other) (train, test
 	return train, test, nil
 }
 
+// holdTableDir returns the directory of a table in the cache, which is not evicted until inUse is closed.
+func (e Env) holdTableDir(table *parts.Table, path string) (dir string, inUse io.Closer, err error) {
+	for {
+		if dir, err = e.tableDir(table, path); err != nil {
+			return "", nil, err
+		}
+		if inUse, err = decoded.MarkInUse(dir); err != nil {
+			return "", nil, fmt.Errorf("%s: %w", dir, err)
+		}
+		if files.Exists(filepath.Join(dir, decoded.SourcesName)) { // otherwise it was evicted before the lock
+			return dir, inUse, nil
+		}
+		if err := inUse.Close(); err != nil {
+			return "", nil, err
+		}
+	}
+}
+
 // tableDir creates the directory of a table in the cache, and removes those of its earlier versions.
 func (e Env) tableDir(table *parts.Table, path string) (string, error) {
-	decoded, err := e.decodedDir()
+	root, err := e.decodedDir()
 	if err != nil {
 		return "", err
 	}
@@ -180,19 +196,21 @@ func (e Env) tableDir(table *parts.Table, path string) (string, error) {
 		}
 	}
 	version := table.Version()
-	dir := filepath.Join(decoded, "parts-"+hex.EncodeToString(version[:12]))
-	if files.Exists(filepath.Join(dir, versionsName)) {
+	dir := filepath.Join(root, "parts-"+hex.EncodeToString(version[:12]))
+	if files.Exists(filepath.Join(dir, decoded.SourcesName)) {
 		return dir, nil
 	}
+	const fitBytes = 256 << 10 // for the description of the table, if other programs have filled the disk
+	decoded.MakeRoom(root, root, fitBytes)
 	read := source.Versions{"parts at " + path: hex.EncodeToString(version[:])}
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return "", err
 	}
-	e.markCache(decoded)
-	if err := removeOutdated(decoded, read); err != nil {
+	e.markCache(root)
+	if err := removeOutdated(root, read); err != nil {
 		e.log().Warn("cannot remove outdated data from the cache", "error", err)
 	}
-	return dir, files.WriteJSON(filepath.Join(dir, versionsName), read)
+	return dir, files.WriteJSON(filepath.Join(dir, decoded.SourcesName), read)
 }
 
 // fitOnce returns the manifest of a table from its directory in the cache, or else from the run that it is bound to. If

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/urls"
@@ -49,7 +50,11 @@ func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err er
 	if err != nil {
 		return nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
 	}
-	return openRemote(ctx, env, src, text, func(name string, _ manifestPart) string { return name })
+	var guard *access.Guard
+	if urls.IsBucket(p.Path) {
+		guard = access.NewGuard(packedPatience, env.log())
+	}
+	return openRemote(ctx, env, src, guard, text, func(name string, _ manifestPart) string { return name })
 }
 
 // rejectURLs returns an error if a path of the spec's data is a URL, which only [Packed] reads.
@@ -86,7 +91,11 @@ func (env Env) remote(url string) (Source, error) {
 }
 
 // openRemote opens the packed dataset in src whose manifest is text. at returns the directory of a split in src.
-func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at func(name string, p manifestPart) string) (train, test Dataset, err error) {
+// guard may be nil.
+func openRemote(
+	ctx context.Context, env Env, src pack.Source, guard *access.Guard, text []byte,
+	at func(name string, p manifestPart) string,
+) (train, test Dataset, err error) {
 	s, err := decodeManifest(text)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
@@ -101,13 +110,16 @@ func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at f
 	s.dir, s.remote = keep(s.Train).Dir, src
 	return s.open(func(name string, want manifestPart) (*packed, error) {
 		part := pack.Sub(src, at(name, want))
+		if guard != nil {
+			part = guardedSource{part, guard, want.Index.String()}
+		}
 		r, err := pack.OpenFrom(ctx, part, want.Index, keep(want))
 		if err != nil {
 			return nil, err
 		}
 		d, err := checkPart(r, part.String(), want)
 		if err == nil {
-			d.remote = true
+			d.remote, d.guard = true, guard
 		}
 		return d, err
 	})

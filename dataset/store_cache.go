@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -32,14 +33,14 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	if err != nil {
 		return nil, nil, err
 	}
-	decoded, err := env.decodedDir()
+	root, err := env.decodedDir()
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := files.SweepDir(decoded); err != nil {
+	if err := files.SweepDir(root); err != nil {
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
-	dir := cacheKey{decoded: decoded, spec: spec, fields: fields, sources: sources}.find(env)
+	dir := cacheKey{decoded: root, spec: spec, fields: fields, sources: sources}.find(env)
 	if train, test, err = openSet(dir); err == nil || unreadable(err) {
 		return train, test, err
 	}
@@ -51,11 +52,11 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
-		env.markCache(decoded)
+		env.markCache(root)
 		if err := decode(w); err != nil {
 			return err
 		}
-		return files.WriteIndentedJSON(filepath.Join(w.dir, versionsName), read, " ")
+		return files.WriteIndentedJSON(filepath.Join(w.dir, decoded.SourcesName), read, " ")
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
 		return nil, nil, err
@@ -63,15 +64,15 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	if train, test, err = openSet(dir); err != nil {
 		return nil, nil, err
 	}
-	if err := removeOutdated(decoded, read); err != nil {
+	if err := removeOutdated(root, read); err != nil {
 		env.log().Warn("cannot remove outdated data from the cache", "error", err)
 	}
 	return train, test, nil
 }
 
 // markCache marks the directory above that of the decoded data, so that it is not taken for samples.
-func (e Env) markCache(decoded string) {
-	if err := os.WriteFile(filepath.Join(filepath.Dir(decoded), artifact.CacheMarker), nil, 0o666); err != nil {
+func (e Env) markCache(root string) {
+	if err := os.WriteFile(filepath.Join(filepath.Dir(root), artifact.CacheMarker), nil, 0o666); err != nil {
 		e.log().Debug("cannot mark the cache directory", "error", err) // it may belong to another user
 	}
 }

@@ -115,7 +115,7 @@ func (s *Share) Part(ctx context.Context, name string, off int64, dst []byte, ch
 	if err != nil {
 		return 0, err
 	}
-	return part.Part(ctx, file, off, dst, check)
+	return part.Part(context.WithValue(ctx, servedKey{}, true), file, off, dst, check)
 }
 
 func (s *Share) part(name string) (part pack.Source, file string, err error) {
@@ -153,7 +153,7 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 		train, test, err = inPlaceFromPeers(ctx, m, spec, env)
 	} else {
 		byIndex := func(_ string, p manifestPart) string { return p.Index.String() }
-		train, test, err = openRemote(ctx, env, env.Peers, text, byIndex)
+		train, test, err = openRemote(ctx, env, env.Peers, nil, text, byIndex)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -15,6 +15,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/access"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -30,11 +32,12 @@ type packed struct {
 	recs   sync.Pool // *[]byte of a record
 	digest [sha256.Size]byte
 
-	counts   []int     // samples per class; nil if unknown
-	manifest *manifest // the manifest, for a training set; nil for a test set
-	set      *manifest // the manifest, for both
-	remote   bool      // samples are downloaded on demand
-	inUse    io.Closer // see markInUse; nil if remote
+	counts   []int         // samples per class; nil if unknown
+	manifest *manifest     // the manifest, for a training set; nil for a test set
+	set      *manifest     // the manifest, for both
+	guard    *access.Guard // nil unless the samples are in a bucket
+	remote   bool          // samples are downloaded on demand
+	inUse    io.Closer     // see decoded.MarkInUse; nil if remote
 }
 
 // readMeta decodes and validates the metadata of the pack.
@@ -265,7 +268,7 @@ func (s *manifest) open(part func(name string, want manifestPart) (*packed, erro
 
 // openPart opens the pack in a directory.
 func openPart(dir string, want manifestPart) (*packed, error) {
-	inUse, err := markInUse(filepath.Dir(dir))
+	inUse, err := decoded.MarkInUse(filepath.Dir(dir))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 )
 
@@ -21,7 +22,8 @@ func (w *setWriter) reserve(meta packMeta, samples int) error {
 		return err
 	}
 	need, dir := int64(samples)*int64(payload+beside), filepath.Dir(w.dir)
-	freeIn := disk.Free
+	root, _ := w.env.decodedDir() // without a cache directory, there is nothing to evict
+	freeIn := func(dir string) (int64, bool) { return decoded.MakeRoom(root, dir, need) }
 	if w.env.freeSpace != nil {
 		freeIn = w.env.freeSpace
 	}

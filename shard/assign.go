@@ -42,12 +42,18 @@ const serialFraction = 0.02
 // rotation shifts the ranges by that many ranks. With two or more ranks, a rotation of 1 moves every microbatch to a different
 // rank. Training results depend on neither speeds nor rotation.
 func Assign(microbatches int, speeds []Speed, rotation int) []Range {
+	return AssignWithin(microbatches, speeds, nil, rotation)
+}
+
+// AssignWithin is like [Assign], but gives no rank more microbatches than it has room for, while another rank has room.
+// A nil room is unlimited.
+func AssignWithin(microbatches int, speeds []Speed, room []int, rotation int) []Range {
 	if microbatches < 0 || len(speeds) == 0 {
 		panic(fmt.Sprintf("shard: cannot assign %d microbatches to %d ranks", microbatches, len(speeds)))
 	}
 	ranges := make([]Range, len(speeds))
 	at := 0
-	for rank, n := range counts(microbatches, speeds) {
+	for rank, n := range counts(microbatches, speeds, room) {
 		ranges[rank] = Range{at, at + n}
 		at += n
 	}
@@ -65,13 +71,16 @@ func rotate(ranges []Range, by int) []Range {
 }
 
 // counts returns the number of microbatches of each rank.
-func counts(microbatches int, speeds []Speed) []int {
+func counts(microbatches int, speeds []Speed, room []int) []int {
 	q := make(queue, len(speeds))
 	for rank, s := range speeds {
 		if !(s.Wave > 0) || s.Threads < 1 {
 			panic(fmt.Sprintf("shard: invalid speed of rank %d: time %v on %d threads", rank, s.Wave, s.Threads))
 		}
-		q[rank] = worker{speed: s, rank: rank, done: s.Takes(1)}
+		q[rank] = worker{speed: s, rank: rank, room: microbatches, done: s.Takes(1)}
+		if room != nil {
+			q[rank].room = room[rank]
+		}
 	}
 	heap.Init(&q)
 	n := make([]int, len(speeds))
@@ -89,9 +98,12 @@ func counts(microbatches int, speeds []Speed) []int {
 type worker struct {
 	speed Speed
 	rank  int
+	room  int
 	count int     // microbatches so far
 	done  float64 // when it would be done with one more
 }
+
+func (w *worker) isFull() bool { return w.count >= w.room }
 
 // queue is a heap; the first worker gets the next microbatch.
 type queue []worker
@@ -102,6 +114,8 @@ func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q queue) Less(i, j int) bool {
 	a, b := &q[i], &q[j]
 	switch {
+	case a.isFull() != b.isFull():
+		return b.isFull()
 	case a.done != b.done:
 		return a.done < b.done
 	case a.count != b.count:

@@ -24,6 +24,8 @@ type Pace struct {
 	speeds  []Speed     // currently in effect
 	since   int         // timings since they took effect
 
+	room, latestRoom []int // currently in effect, and as of the last call of Limit; nil is unlimited
+
 	assigned               []Range // the last result of Assign, for these arguments
 	microbatches, rotation int
 }
@@ -75,11 +77,27 @@ func newPace(world int, i inertia) *Pace {
 // Assign distributes the microbatches of a step: see the function [Assign]. The caller must not modify the result.
 func (p *Pace) Assign(microbatches, rotation int) []Range {
 	if p.assigned == nil || p.microbatches != microbatches || p.rotation != rotation {
-		p.assigned = Assign(microbatches, p.speeds, rotation)
+		p.assigned = AssignWithin(microbatches, p.speeds, p.room, rotation)
 		p.microbatches = microbatches
 		p.rotation = rotation
 	}
 	return p.assigned
+}
+
+// Limit records for how many microbatches of a step each rank has room: see [AssignWithin]. The assignment changes at
+// once only if a rank has too many. Limit reports whether it changes.
+func (p *Pace) Limit(microbatches int, room []int) (changed bool) {
+	if slices.Equal(room, p.latestRoom) {
+		return false
+	}
+	p.latestRoom = slices.Clone(room)
+	before := p.Assign(microbatches, 0)
+	for rank, r := range before {
+		if r.Len() > room[rank] {
+			p.room, p.assigned = p.latestRoom, nil
+		}
+	}
+	return !slices.Equal(before, p.Assign(microbatches, 0))
 }
 
 // Work is a rank's timing for one step.
@@ -108,7 +126,7 @@ func (p *Pace) Observe(ranges []Range, work []Work) (changed bool) {
 	} else if learned = p.measured(paceMemory); p.gain(microbatches, learned) <= p.minGain {
 		return false
 	}
-	p.speeds, p.since, p.assigned = learned, 0, nil
+	p.speeds, p.room, p.since, p.assigned = learned, p.latestRoom, 0, nil
 	return true
 }
 
@@ -118,7 +136,7 @@ func (p *Pace) gain(microbatches int, speeds []Speed) float64 {
 	if now == 0 {
 		return 0
 	}
-	return 1 - slowest(Assign(microbatches, speeds, 0), speeds)/now
+	return 1 - slowest(AssignWithin(microbatches, speeds, p.latestRoom, 0), speeds)/now
 }
 
 // forget keeps only the last paceWindow times of each rank.

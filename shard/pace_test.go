@@ -185,3 +185,26 @@ func TestShardsMoveOnlyForALargeAndLastingGain(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRankGetsMoreThanItHasRoomForWhileAnotherHasRoom(t *testing.T) {
+	p := NewPace(3)
+	for _, c := range []struct {
+		room, want []int
+		changed    bool
+	}{
+		{[]int{12, 12, 12}, []int{4, 4, 4}, false},
+		{[]int{2, 12, 12}, []int{2, 5, 5}, true},
+		{[]int{3, 12, 12}, []int{2, 5, 5}, false}, // more room is no reason to move
+		{[]int{0, 12, 3}, []int{0, 9, 3}, true},
+		{[]int{0, 0, 0}, []int{4, 4, 4}, true},
+	} {
+		changed := p.Limit(12, c.room)
+		var got []int
+		for _, r := range p.Assign(12, 0) {
+			got = append(got, r.Len())
+		}
+		if !slices.Equal(got, c.want) || changed != c.changed {
+			t.Errorf("room %v: shares %v, want %v; changed: %v", c.room, got, c.want, changed)
+		}
+	}
+}

@@ -9,7 +9,7 @@
 //	gossip     a model of memberlist: delayed, relayed, sometimes wrong    gossip.go
 //	disks      full, failing, corrupt, torn writes after a power loss      disk.go
 //	processes  killed, frozen, slow, leaving, joining; clock jumps         process.go, faults.go
-//	data       shards that take time to load, or are unavailable           shards.go
+//	data       slow or missing shards, full caches, reads that fail        shards.go
 //	outsiders  joining nodes on slow links, a second run at old addresses   outsiders.go
 //	operators  a stop of the whole run, during which a disk may hang       stop.go
 //	memory     a bit flip in a state, a gradient or a sum                  bitflip.go

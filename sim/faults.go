@@ -116,6 +116,8 @@ func incidents() []incident {
 		{"donor-gone", 0, (*Cluster).loseDonor},                                                   // a node joins, and its donor fails or leaves during the copy
 		{"stop", 0, (*Cluster).stopRun},                                                           // dlnode stop, while the disk of one node may hang
 		{"lose-shard", 0, (*Cluster).loseShard},                                                   // no node can read a shard
+		{"lose-source", 0, (*Cluster).loseSource},                                                 // the reads of one node fail
+		{"fill-cache", 0, (*Cluster).fillCache},                                                   // the cache of one node has room for other shards
 		{"new-address", 3, (*Cluster).readdressOne},                                               // the address of a node changes
 
 		// See outsiders.go.
@@ -218,7 +220,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 		o.Faults.Weights["donor-gone"], o.Faults.Weights["stop"] = 12, 12
 	}
 	if o.Faults.Weights["kill-all"] > 0 && o.Workload.Task.Sharded() {
-		o.Faults.Weights["lose-shard"] = 8
+		o.Faults.Weights["lose-shard"], o.Faults.Weights["lose-source"], o.Faults.Weights["fill-cache"] = 8, 8, 12
 	}
 	if len(loads) > 1 {
 		o.OtherWorkload = loads[(seed+1)%uint64(len(loads))]

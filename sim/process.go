@@ -554,7 +554,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		p.readIDs = p.readIDs[:0]
 		clear(p.shards.refused)
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
-		c.DataWait = waited
+		c.DataWait, c.Uncached = waited, p.shards.uncached
 		if !p.rehearsing && !a.Base && err == nil {
 			p.c.checks.computed(p, a, p.trainedIDs(a, r, c))
 		}

@@ -40,7 +40,11 @@ type shardCache struct {
 	loadedAt   map[int]time.Duration // by shard, when its download ends
 	awaited    string                // see replica.Signs.Shard
 	refused    map[int]bool          // shards of which no node has lent a microbatch to the running computation
-	lending    bool                  // its reads are for another node
+
+	uncached   int                                 // see step.Contribution.Uncached
+	failsUntil time.Duration                       // when the process can read the source again
+	penalty    func(own shard.Range) time.Duration // a further wait in each attempt; may be nil
+	lending    bool                                // its reads are for another node
 }
 
 const (
@@ -59,9 +63,48 @@ func (c *Cluster) loseShardFor(k int, d time.Duration) {
 	c.shards.missingUntil[k] = c.now + d
 }
 
+// fillCache changes for how many shards the cache of a random process has room.
+func (c *Cluster) fillCache() {
+	if running := c.running(); len(running) > 0 {
+		p := running[c.rnd.IntN(len(running))]
+		p.shards.uncached = c.rnd.IntN(step.MostUnits(p.task) + 1)
+		p.logf("its cache lacks room for %d units", p.shards.uncached)
+	}
+}
+
+// loseSource makes the reads of a random process fail for some time. It forgets what it has loaded.
+func (c *Cluster) loseSource() {
+	if running := c.running(); len(running) > 0 {
+		p := running[c.rnd.IntN(len(running))]
+		p.shards.failsUntil = c.now + c.cutDuration()
+		clear(p.shards.loadedAt)
+		p.logf("it cannot read the source until %s", p.shards.failsUntil)
+	}
+}
+
+// canLoad reports whether the process can read the source, or reach another one that can.
+func (p *process) canLoad() bool {
+	return p.c.anyRunning(func(o *process) bool {
+		reads := p.c.healed || p.c.now >= o.shards.failsUntil
+		return reads && (o == p || !o.frozen && p.c.connected(p.id, o.id))
+	})
+}
+
+// dropUncached forgets the shards that the cache has no room for, so that each attempt loads them again.
+func (p *process) dropUncached(own shard.Range) {
+	room := step.ShardsOf(p.task, shard.Range{Hi: step.MostUnits(p.task) - p.shards.uncached}).Len()
+	for k := own.Lo + room; k < own.Hi && !p.c.healed; k++ {
+		delete(p.shards.loadedAt, k)
+	}
+}
+
 // awaitShards calls do when the process has its shards of an attempt, unless the computation is over by then.
 func (p *process) awaitShards(a *step.Attempt, over *bool, do func(waited time.Duration)) {
 	began := p.c.now
+	p.dropUncached(a.Shards)
+	if p.shards.penalty != nil && a.Shards.Len() > 0 {
+		p.shards.loadedAt[a.Shards.Lo] = began + p.shards.penalty(a.Shards)
+	}
 	var poll func()
 	poll = func() {
 		if *over {
@@ -80,6 +123,9 @@ func (p *process) awaitShards(a *step.Attempt, over *bool, do func(waited time.D
 func (p *process) missingShard(own shard.Range) (name string) {
 	for k := own.Lo; k < own.Hi; k++ {
 		if _, started := p.shards.loadedAt[k]; !started {
+			if !p.canLoad() {
+				return p.task.DescribeShard(k)
+			}
 			p.shards.loadedAt[k] = p.c.now + p.c.between(0, maxShardLoad)
 		}
 		if p.c.now < max(p.shards.loadedAt[k], p.c.shards.missingUntil[k]) {

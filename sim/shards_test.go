@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // inShards gives a job shards.
@@ -204,4 +205,50 @@ func TestAShardThatCannotBeReadEndsTheRunAfterACheckpoint(t *testing.T) {
 			})
 		}
 	}
+}
+
+// sharesOf returns how many shards each running node owns.
+func (c *Cluster) sharesOf() (shares []int) {
+	for _, p := range c.running() {
+		shares = append(shares, p.host.Node().Shards().Len())
+	}
+	return shares
+}
+
+// Without data that costs anything, one node would train alone on these links.
+func TestStandbyAndSharesKnowWhatDataCosts(t *testing.T) {
+	t.Parallel()
+	w := longShards(t)
+	units := step.MostUnits(w.Task)
+	onSlowLinks := func(name string, play func(c *Cluster)) {
+		t.Run(name, func(t *testing.T) {
+			mustRun(t, standbyOptions(1, w, 2), func(c *Cluster) {
+				c.slowLink("node-1", slowRate)
+				c.slowLink("node-2", slowRate)
+				c.begin(1)
+				play(c)
+			})
+		})
+	}
+	onSlowLinks("no cache holds all shards", func(c *Cluster) {
+		c.running()[0].shards.uncached, c.running()[1].shards.uncached = units-1, 1
+		c.keepsView(time.Minute)
+		if shares := c.sharesOf(); shares[0] != 1 || shares[1] != units-1 {
+			c.failf("the nodes own %v shards", shares)
+		}
+	})
+	onSlowLinks("a cache fills", func(c *Cluster) {
+		c.awaitTrainers(20*time.Second, 1)
+		c.trainers()[0].shards.uncached, c.standbys()[0].shards.uncached = 1, 1
+		c.awaitTrainers(time.Minute, 2)
+		c.keepsView(time.Minute)
+	})
+	onSlowLinks("more shards are slow for another reason", func(c *Cluster) {
+		for _, p := range c.running() {
+			p.shards.penalty = func(own shard.Range) time.Duration { return time.Duration(own.Len()/units) * 4 * time.Second }
+		}
+		c.awaitTrainers(20*time.Second, 1)
+		c.awaitTrainers(time.Minute, 2)
+		c.keepsView(3 * time.Minute)
+	})
 }

@@ -123,4 +123,6 @@ const (
 	NoGapShares      Rule = 10 // A model stores neither the share of gaps in a column, nor whether IDs were integers.
 	UnstoredFit      Rule = 10 // Checkpoints lack the fit of a table in place, so a new cache reads the sample again.
 	AllSampledGroups Rule = 10 // In place, a target's spread and the baselines come from all row groups of the sample.
+
+	UnreportedRoom Rule = 10 // Nodes do not tell each other how many shards their caches hold.
 )

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -48,7 +49,7 @@ func (s *Store) Reserve(bytes int64) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return fmt.Errorf("writing the decoded columns to a temporary file: %w", err)
 	}
-	freeIn := disk.Free
+	freeIn := func(dir string) (int64, bool) { return decoded.MakeRoom(s.Dir, dir, need) }
 	if s.freeSpace != nil {
 		freeIn = s.freeSpace
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/urls"
@@ -55,9 +56,7 @@ func Await(ctx context.Context, o Options) (*Table, error) {
 			return t, err
 		}
 		if !warned && o.Log != nil {
-			o.Log.Warn(waitingText, "error", err)
+			o.Log.Warn(access.WaitingText, "error", err)
 		}
 	}
 }
-
-const waitingText = "waiting for data: a request has failed, and is repeated until it succeeds"

@@ -53,17 +53,31 @@ func (b *Batch) Load(ctx context.Context, samples []int) ([]supply.Digest, error
 // read reads the runs. The row groups that are not in the cache are loaded at the same time.
 func (b *Batch) read(ctx context.Context) error {
 	s := b.view.Rows.Set
-	for _, r := range b.runs {
-		defer s.expect(r.stretch)()
+	for at := range b.byGroup {
+		defer s.expect(at)()
 	}
-	for _, r := range b.runs {
-		digest, err := s.read(ctx, r.stretch, b.records[r.offset:][:r.n*s.recordSize])
+	for at, runs := range b.byGroup {
+		digest, err := s.read(ctx, at, runs, b.records)
 		if err != nil {
 			return err
 		}
-		b.digests = append(b.digests, supply.Digest{Group: r.group, Value: uint64(digest)})
+		b.digests = append(b.digests, supply.Digest{Group: at.group, Value: uint64(digest)})
 	}
 	return nil
+}
+
+// byGroup yields the runs that follow each other in one row group, with the stretch that covers them.
+func (b *Batch) byGroup(yield func(stretch, []run) bool) {
+	for rest := b.runs; len(rest) > 0; {
+		at, n := rest[0].stretch, 1
+		for ; n < len(rest) && rest[n].group == at.group && rest[n].position >= at.position; n++ {
+			at.n = max(at.n, rest[n].position+rest[n].n-at.position)
+		}
+		if !yield(at, rest[:n]) {
+			return
+		}
+		rest = rest[n:]
+	}
 }
 
 // record returns the record of a sample, or nil if the batch does not have it. b may be nil.

@@ -5,13 +5,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -23,64 +25,101 @@ import (
 //
 // Files are not flushed to the disk, since each record has a checksum.
 type cache struct {
-	dir   string
-	limit int64
+	dir     string
+	limit   int64        // that the user has set
+	budget  atomic.Int64 // that the disk allows: see cache_space.go
+	release func() error // ends the presence of this process: see userName
 
 	// changing is held while a file is removed or gets its name, until its entry is up to date. It is locked before mu,
 	// and readers don't wait for it.
 	changing sync.Mutex
+	space
 
 	mu      sync.Mutex
 	entries map[string]*entry // by file name
 	size    int64
 	writing int64  // bytes that are reserved for the files being written
 	clock   uint64 // counts the uses of entries
-	wasted  int    // evicted files of which little was read
+	lastUse time.Time
+	wasted  int // evicted files of which little was read
+
+	isOnlyCopy bool // the source of the records may be gone, so they do not give way
+
+	opened   []*entry  // which may have a file, the oldest first
+	closedAt time.Time // of the last closeFiles
+	isClosed bool
 }
 
 type entry struct {
-	size int64 // 0 while the file is not known to be there
-	used uint64
-	read int64 // bytes
-	pins int   // readers that wait for the file
+	size    int64        // 0 while the file is not known to be there
+	used    uint64       // 0 if this process has not used it
+	touched time.Time    // the time that this process has given to the file
+	read    atomic.Int64 // bytes
+	pins    int          // readers that wait for the file
 
-	doomed bool // the file is being evicted, so it counts as absent
+	file     *rowFile // nil unless it is open
+	removals int
+	doomed   bool // the file is being evicted, so it counts as absent
 }
 
 const (
 	digestSize = 8
-	allSuffix  = ".rows"
-	heldSuffix = ".held"
+	allSuffix  = decoded.RowsSuffix
+	heldSuffix = decoded.HeldSuffix
+
+	unlimited = 1 << 62
 )
 
-// openCache opens the cache in a directory. It takes at most limit bytes unless that is 0, and not all free space.
-func openCache(dir string, limit int64) (*cache, error) {
+// openCache opens the cache in a directory. It takes at most limit bytes unless that is 0, and not all free space. The
+// caller closes it.
+func openCache(dir string, limit int64, s space) (c *cache, err error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, err
 	}
-	found, err := os.ReadDir(dir)
-	if err := errors.Join(err, files.SweepDir(dir)); err != nil {
-		return nil, err
+	c = &cache{dir: dir, limit: cmp.Or(limit, unlimited), space: s, entries: map[string]*entry{}}
+	if _, c.release, err = files.Temp(filepath.Join(dir, userName)); err != nil {
+		c.release = func() error { return nil } // a cache that is complete may be read-only
 	}
-	c := &cache{dir: dir, limit: cmp.Or(limit, 1<<62), entries: map[string]*entry{}}
-	for _, f := range found {
-		if ext := filepath.Ext(f.Name()); ext == allSuffix || ext == heldSuffix {
-			c.has(f.Name())
-		}
-	}
-	if free, known := disk.Free(dir); known {
-		c.limit = min(c.limit, c.size+free/5*4) // the rest is for checkpoints
+	if _, err := c.evict(0); err != nil {
+		return nil, errors.Join(err, c.close())
 	}
 	return c, nil
 }
 
-// entryOf marks a file as just used. The caller holds the lock.
-func (c *cache) entryOf(name string) *entry {
+func (c *cache) close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosed {
+		return nil
+	}
+	c.isClosed = true
+	c.closeFiles()
+	return c.release()
+}
+
+// capacity returns the bytes that the cache may have.
+func (c *cache) capacity() int64 { return min(c.limit, c.budget.Load()) }
+
+// keepAll keeps the files from giving way to others on the disk.
+func (c *cache) keepAll(keep bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isOnlyCopy = keep
+}
+
+// entry returns the entry of a file. The caller holds the lock.
+func (c *cache) entry(name string) *entry {
 	e := c.entries[name]
 	if e == nil {
 		e = &entry{}
 		c.entries[name] = e
 	}
+	return e
+}
+
+// use is like entry, and marks the file as just used.
+func (c *cache) use(name string) *entry {
+	e := c.entry(name)
 	c.clock++
 	e.used = c.clock
 	return e
@@ -93,7 +132,7 @@ func (c *cache) resize(e *entry, size int64) { c.size, e.size = c.size+size-e.si
 func (c *cache) has(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entryOf(name)
+	e := c.use(name)
 	if e.doomed {
 		return false
 	}
@@ -109,7 +148,7 @@ func (c *cache) has(name string) bool {
 func (c *cache) pin(name string) (unpin func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entryOf(name)
+	e := c.use(name)
 	e.pins++
 	return func() {
 		c.mu.Lock()
@@ -118,42 +157,27 @@ func (c *cache) pin(name string) (unpin func()) {
 	}
 }
 
-// read fills dst with the records of a file from a byte on, and returns the digest of their row group.
-func (c *cache) read(name string, off int64, dst []byte) (record.Key, error) {
-	f, err := files.Open(filepath.Join(c.dir, name))
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close() // only read from
-	var digest [digestSize]byte
-	if _, err = f.ReadAt(digest[:], 0); err == nil {
-		_, err = f.ReadAt(dst, digestSize+off)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.entryOf(name).read += int64(len(dst))
-	return record.Key(binary.LittleEndian.Uint64(digest[:])), err
-}
-
-// readRest returns what follows some bytes of records in a file.
-func (c *cache) readRest(name string, off int64) ([]byte, error) {
-	const mostBytes = 64 << 20
-	f, err := files.Open(filepath.Join(c.dir, name))
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // only read from
-	return io.ReadAll(io.NewSectionReader(f, digestSize+off, mostBytes))
-}
-
-// put stores a file, and evicts others to stay within the limit.
-func (c *cache) put(name string, digest record.Key, records []byte) (err error) {
+// put stores a file, and evicts others to stay within the limit and the budget.
+func (c *cache) put(name string, digest record.Key, records []byte) error {
 	size := digestSize + int64(len(records))
 	unreserve := c.reserve(size)
 	defer unreserve()
 	if err := c.makeRoom(); err != nil {
 		return err
 	}
+	for {
+		err := c.write(name, digest, records, unreserve)
+		if !disk.IsFull(err) { // a quota is not in the free space, and another program may have been faster
+			return err
+		}
+		if freed, failed := c.evict(size); !freed {
+			return errors.Join(err, failed)
+		}
+	}
+}
+
+// write writes a file, and calls unreserve when its entry counts its bytes.
+func (c *cache) write(name string, digest record.Key, records []byte, unreserve func()) (err error) {
 	if err := os.MkdirAll(c.dir, 0o777); err != nil { // the user may have cleared the cache
 		return err
 	}
@@ -173,6 +197,8 @@ func (c *cache) put(name string, digest record.Key, records []byte) (err error) 
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("caching a row group: %w", err)
 	}
+	now := time.Now()
+	decoded.Touch(temp, now)
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	if err := files.Rename(temp, path); err != nil {
@@ -181,10 +207,18 @@ func (c *cache) put(name string, digest record.Key, records []byte) (err error) 
 	unreserve()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entryOf(name)
-	e.read = 0
-	c.resize(e, size)
+	e := c.use(name)
+	e.forget()
+	e.touched, c.lastUse = now, now
+	c.resize(e, digestSize+int64(len(records)))
 	return nil
+}
+
+// forget is called when the file of an entry was replaced or removed. The caller holds cache.mu.
+func (e *entry) forget() {
+	e.closeFile()
+	e.removals++
+	e.read.Store(0)
 }
 
 // reserve counts some bytes against the limit, until the first call of unreserve.
@@ -202,7 +236,7 @@ func (c *cache) reserve(size int64) (unreserve func()) {
 func (c *cache) hasRoom(size int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.size+c.writing+digestSize+size <= c.limit
+	return c.size+c.writing+digestSize+size <= c.capacity()
 }
 
 // makeRoom evicts the files that were not used for the longest time, and those of held-out records last.
@@ -212,7 +246,7 @@ func (c *cache) makeRoom() error {
 	for {
 		name := c.victim()
 		if name == "" {
-			return nil
+			return c.keepBudget()
 		}
 		if err := c.unlink(name); err != nil {
 			return err
@@ -230,21 +264,42 @@ func (c *cache) victim() (victim string) {
 	}
 	least := ^uint64(0)
 	for name, e := range c.entries {
-		rank := e.used
-		if strings.HasSuffix(name, heldSuffix) && rank > uint64(len(c.entries)) { // and used by this process
-			rank += c.clock
-		}
-		if e.size > 0 && e.pins == 0 && rank < least {
-			victim, least = name, rank
+		if e.size > 0 && e.pins == 0 && c.rank(name) < least {
+			victim, least = name, c.rank(name)
 		}
 	}
-	if e := c.entries[victim]; e != nil {
-		e.doomed = true
-		if e.read > 0 && e.read < e.size/8 {
-			c.wasted++
-		}
+	if victim != "" {
+		c.markDoomed(c.entries[victim])
 	}
 	return victim
+}
+
+// rank orders the files for their eviction. The caller holds the lock.
+func (c *cache) rank(name string) uint64 {
+	used := c.entries[name].used
+	if used > 0 && strings.HasSuffix(name, heldSuffix) {
+		return used + c.clock
+	}
+	return used
+}
+
+// doom marks a file as doomed unless it is pinned, and reports whether it has.
+func (c *cache) doom(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entry(name)
+	if e.pins == 0 {
+		c.markDoomed(e)
+	}
+	return e.doomed
+}
+
+// markDoomed begins the eviction of a file. The caller holds the lock.
+func (c *cache) markDoomed(e *entry) {
+	e.doomed = true
+	if read := e.read.Load(); read > 0 && read < e.size/8 {
+		c.wasted++
+	}
 }
 
 // isThrashing reports whether many files were evicted long before all their records were read.
@@ -266,8 +321,9 @@ func (c *cache) unlink(name string) error {
 	err := files.Remove(filepath.Join(c.dir, name))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entryOf(name)
+	e := c.use(name)
 	e.doomed = false
+	e.forget()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("freeing space in the cache: %w", err)
 	}

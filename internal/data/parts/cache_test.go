@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/sys/disk"
 )
 
 func must(t *testing.T, err error) {
@@ -53,7 +54,12 @@ func putFile(c *cache, file int) error { return c.put(nameOf(file), record.Key(f
 
 func checkFile(c *cache, file int) error {
 	got := make([]byte, fileRecordBytes)
-	digest, err := c.read(nameOf(file), 0, got)
+	f, err := c.open(nameOf(file))
+	if err != nil {
+		return err
+	}
+	defer f.release()
+	digest, err := f.digest, f.read(0, got)
 	if err == nil && (digest != record.Key(file) || !bytes.Equal(got, recordsOf(file))) {
 		return fmt.Errorf("file %d has the digest %d and the records %x", file, digest, got)
 	}
@@ -62,8 +68,9 @@ func checkFile(c *cache, file int) error {
 
 func cacheFor(t *testing.T, dir string, files int64) *cache {
 	t.Helper()
-	c, err := openCache(dir, files*fileBytes)
+	c, err := openCache(dir, files*fileBytes, space{freeIn: disk.Free})
 	must(t, err)
+	t.Cleanup(func() { must(t, c.close()) })
 	return c
 }
 

@@ -22,11 +22,7 @@ type Peers interface {
 }
 
 // BorrowFrom implements [supply.Cache].
-func (s *Set) BorrowFrom(l supply.Lender) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lender = l
-}
+func (s *Set) BorrowFrom(l supply.Lender) { s.guard.BorrowFrom(l) }
 
 // BorrowTestRows implements [supply.Cache].
 func (s *Set) BorrowTestRows(ctx context.Context) (missing error) {
@@ -46,39 +42,13 @@ func (s *Set) BorrowTestRows(ctx context.Context) (missing error) {
 	return missing
 }
 
-// errNotCopied means that a set must read a row group from its table.
-var errNotCopied = errors.New("no other node has sent the row group")
-
-// copyFromPeers fills w.records with all records of a row group, or with the held-out ones.
-func (s *Set) copyFromPeers(group int, held bool, w *workspace) (record.Key, error) {
-	wait := func(ctx context.Context, name string, off int64, dst []byte, check func(int) error) error {
-		_, err := s.peers.Part(ctx, name, off, dst, check)
-		return err
-	}
-	switch {
-	case s.table == nil && held:
-		return s.copy(s.life, "rows", group, s.held[group], w, wait)
-	case s.table == nil:
-		return s.copy(s.life, "rows", group, s.groups[group].rows, w, wait)
-	case held:
-		return s.borrow(s.life, group, w)
-	}
-	return 0, errNotCopied
-}
-
 // borrow fills w.records with the held-out records of a row group, if another node has them in its cache.
 func (s *Set) borrow(ctx context.Context, group int, w *workspace) (record.Key, error) {
-	s.mu.Lock()
-	lender := s.lender
-	s.mu.Unlock()
+	lender := s.guard.Lender()
 	if lender == nil {
-		return 0, errNotCopied
+		return 0, fs.ErrNotExist
 	}
-	digest, err := s.copy(ctx, "cached", group, s.held[group], w, lender)
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotCopied, err)
-	}
-	return digest, nil
+	return s.copy(ctx, "cached", group, s.held[group], w, lender)
 }
 
 // copy fills w.records with the first rows of a row group.
@@ -118,7 +88,7 @@ func (s *Set) copy(
 }
 
 // Answer fills dst with the answer to another node's request. The error is fs.ErrNotExist if this node has none.
-func (s *Set) Answer(ctx context.Context, name string, position int64, dst []byte) (err error) {
+func (s *Set) Answer(ctx context.Context, name string, position int64, dst []byte) error {
 	kind, rest, _ := strings.Cut(name, "/")
 	at := stretch{n: (len(dst) - digestSize) / s.recordSize, position: int(position)}
 	if _, err := fmt.Sscanf(rest, "%d", &at.group); err != nil || at.group < 0 || at.group >= len(s.groups) {
@@ -128,15 +98,17 @@ func (s *Set) Answer(ctx context.Context, name string, position int64, dst []byt
 	if at.n < 1 || len(dst) != digestSize+at.n*s.recordSize || !fits {
 		return fmt.Errorf("%s: invalid request for %d bytes from position %d", name, len(dst), position)
 	}
-	var digest record.Key
-	if kind == "rows" && s.table != nil {
-		defer s.expect(at)()
-		digest, err = s.read(ctx, at, dst[digestSize:])
+	runs, records := []run{{stretch: at}}, dst[digestSize:]
+	digest, err := s.readCached(at, runs, records)
+	if err != nil && kind == "rows" && s.table != nil {
+		err = s.guard.Serve(ctx, func(ctx context.Context) (err error) {
+			defer s.expect(at)()
+			digest, err = s.read(ctx, at, runs, records)
+			return err
+		})
 		if broken, ok := errors.AsType[PartError](err); ok {
 			s.unserved.CompareAndSwap(nil, &broken)
 		}
-	} else {
-		digest, err = s.readCached(at, dst[digestSize:])
 	}
 	binary.LittleEndian.PutUint64(dst, uint64(digest))
 	return err

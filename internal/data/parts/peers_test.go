@@ -3,9 +3,12 @@ package parts
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/format/objects"
 )
 
 // A peer answers requests from a set, as another node does.
@@ -71,4 +74,37 @@ func TestBorrowedTestRowsAreNotDownloaded(t *testing.T) {
 	if n := store.requests.Load(); n > 0 {
 		t.Errorf("%d requests to the table", n)
 	}
+}
+
+// A refusingStore fails each request for a range.
+type refusingStore struct {
+	objects.Store
+	err error
+}
+
+func (s refusingStore) Range(context.Context, string, int64, int64) (io.ReadCloser, string, error) {
+	return nil, "", s.err
+}
+
+func TestANodeThatCannotReadItsTableGetsTheRowsFromAnother(t *testing.T) {
+	t.Parallel()
+	healthy, _ := newSet(t, logConfig(t))
+	var failing []*Set
+	for range 2 {
+		c := logConfig(t)
+		c.Table.store, c.CacheBytes = refusingStore{c.Table.store, errors.New("slow down")}, smallCache
+		s, _ := newSet(t, c)
+		failing = append(failing, s)
+	}
+	for i, s := range failing { // each asks the other first
+		s.BorrowFrom(func(ctx context.Context, name string, off int64, dst []byte, check func(int) error) error {
+			if err := (peer{failing[1-i]}).lend(ctx, name, off, dst, check); !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			return peer{healthy}.lend(ctx, name, off, dst, check)
+		})
+	}
+	together(t, func(random *rand.Rand) error {
+		return checkRandomSamples(t.Context(), failing[random.IntN(2)], random)
+	})
 }

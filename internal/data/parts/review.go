@@ -37,12 +37,12 @@ func (r review) encode() ([]byte, error) {
 }
 
 // readReview adds the review in a file of the cache to those of the set, once for each row group.
-func (s *Set) readReview(name string, group int) error {
+func (s *Set) readReview(name string, f *rowFile, group int) error {
 	if s.reviews.added[group].Load() || !strings.HasSuffix(name, allSuffix) {
 		return nil
 	}
 	g := &s.groups[group]
-	text, err := s.cache.readRest(name, int64(g.rows)*int64(s.recordSize))
+	text, err := f.readRest(int64(g.rows) * int64(s.recordSize))
 	var r review
 	if err == nil && len(text) > 0 {
 		err = json.Unmarshal(text, &r)

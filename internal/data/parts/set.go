@@ -11,18 +11,17 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/schema"
-	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
-	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Coding says how rows become samples.
@@ -52,7 +51,8 @@ type Config struct {
 	CheckSample bool    // downloads are compared with [Part.Sampled]
 
 	CacheDir   string
-	CacheBytes int64 // 0 is most of the free space
+	CacheBytes int64  // 0 is most of the free space
+	Decoded    string // the directory of all decoded data, whose unused entries give way; may be empty
 	Log        *slog.Logger
 }
 
@@ -71,6 +71,7 @@ type Set struct {
 	groups []group
 	held   []int // the positions of each row group that are not for training
 	cache  *cache
+	guard  *access.Guard
 	log    *slog.Logger
 
 	represents   []bool // see representativeGroups
@@ -89,9 +90,8 @@ type Set struct {
 	workspaces sync.Pool
 	recent     recentBlocks
 
-	mu     sync.Mutex
-	loads  map[string]*load // by the name of the file
-	lender supply.Lender
+	mu    sync.Mutex
+	loads map[string]*load // by the name of the file
 
 	required  []uint64                  // see Require
 	rewritten sync.Map                  // the version of the last download from each *Part
@@ -104,10 +104,9 @@ type Set struct {
 
 // A load puts a file into the cache.
 type load struct {
-	group   int
-	done    chan struct{}
-	err     error
-	failure atomic.Pointer[error] // of the last request, while it is being repeated
+	group int
+	done  chan struct{}
+	err   error
 }
 
 // NewSet returns the samples of a table. It reads nothing. The caller calls [Set.Hold].
@@ -131,11 +130,12 @@ func NewSet(c Config) (*Set, error) {
 		s.filter, err = schema.ParseFilter(c.Coding.Where)
 	}
 	if err == nil {
-		s.cache, err = openCache(c.CacheDir, c.CacheBytes)
+		s.cache, err = openCache(c.CacheDir, c.CacheBytes, space{root: c.Decoded, freeIn: disk.Free})
 	}
 	if err != nil {
 		return nil, err
 	}
+	s.guard = access.NewGuard(s.patience, s.log)
 	s.layout, s.represents = s.layoutOf(c), s.representativeGroups()
 	s.reviews = reviews{added: make([]atomic.Bool, len(s.groups)), warnings: tabular.Warnings{}}
 	for _, subject := range c.Coding.Warned {
@@ -172,9 +172,9 @@ func (s *Set) Hold(also io.Closer) (release func() error) {
 		s.mu.Unlock()
 		s.running.Wait()
 		if also == nil {
-			return nil
+			return s.cache.close()
 		}
-		return also.Close()
+		return errors.Join(s.cache.close(), also.Close())
 	})
 }
 
@@ -206,15 +206,9 @@ func (s *Set) Changed(group int) error {
 func (s *Set) Activity() supply.Activity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := supply.Activity{Work: s.work.Load(), Loading: len(s.loads) > 0}
+	a := supply.Activity{Work: s.work.Load(), Loading: len(s.loads) > 0, Waiting: s.guard.Waiting()}
 	if broken := s.unserved.Load(); broken != nil {
 		a.Unserved = *broken
-	}
-	for _, l := range s.loads {
-		if err := l.failure.Load(); err != nil {
-			text := fmt.Sprintf("%v: %v", &s.groups[l.group], *err)
-			a.Waiting = min(cmp.Or(a.Waiting, text), text)
-		}
 	}
 	return a
 }
@@ -275,19 +269,13 @@ func (s *Set) expect(at stretch) (done func()) {
 	return done
 }
 
-// readCached fills dst with the records of a stretch. The error is fs.ErrNotExist unless they are in the cache.
-func (s *Set) readCached(at stretch, dst []byte) (record.Key, error) {
+// readCached reads some runs within a stretch into records. The error is fs.ErrNotExist unless they are in the cache.
+func (s *Set) readCached(at stretch, runs []run, records []byte) (record.Key, error) {
 	name := s.cached(at)
 	if name == "" {
 		return 0, fs.ErrNotExist
 	}
-	digest, err := s.cache.read(name, int64(at.position)*int64(s.recordSize), dst)
-	if err == nil {
-		err = s.verify(at, dst, digest)
-	}
-	if err == nil {
-		err = s.readReview(name, at.group)
-	}
+	digest, err := s.readFile(name, runs, records)
 	if err == nil {
 		return digest, nil
 	}
@@ -297,11 +285,30 @@ func (s *Set) readCached(at stretch, dst []byte) (record.Key, error) {
 	return 0, cmp.Or(s.cache.remove(name), fs.ErrNotExist)
 }
 
-// read fills dst with the records of a stretch, and returns the digest of their row group.
-func (s *Set) read(ctx context.Context, at stretch, dst []byte) (record.Key, error) {
+// readFile reads and verifies some runs in a file of the cache.
+func (s *Set) readFile(name string, runs []run, records []byte) (record.Key, error) {
+	f, err := s.cache.open(name)
+	if err != nil {
+		return 0, err
+	}
+	defer f.release()
+	for _, r := range runs {
+		dst := records[r.offset:][:r.n*s.recordSize]
+		if err := f.read(int64(r.position)*int64(s.recordSize), dst); err != nil {
+			return 0, err
+		}
+		if err := s.verify(r.stretch, dst, f.digest); err != nil {
+			return 0, err
+		}
+	}
+	return f.digest, s.readReview(name, f, runs[0].group)
+}
+
+// read reads some runs within a stretch into records, and returns the digest of their row group.
+func (s *Set) read(ctx context.Context, at stretch, runs []run, records []byte) (record.Key, error) {
 	const mostLoads = 5
 	for loads := 0; ; loads++ {
-		digest, err := s.readCached(at, dst)
+		digest, err := s.readCached(at, runs, records)
 		if err == nil && at.group < len(s.required) && cmp.Or(s.required[at.group], uint64(digest)) != uint64(digest) {
 			return 0, s.Changed(at.group)
 		}
@@ -374,22 +381,17 @@ func (s *Set) load(l *load, at stretch, held bool) error {
 	w, _ := s.workspaces.Get().(*workspace)
 	w = cmp.Or(w, new(workspace))
 	defer s.workspaces.Put(w)
-	digest, err := s.copyFromPeers(l.group, held, w)
-	hasAll, version := !held, s.versionOf(l.group)
-	if errors.Is(err, errNotCopied) {
-		hasAll = !held || s.cache.hasRoom(int64(g.rows*s.recordSize)) // a validation must not evict the windows
-		digest, version, err = s.decodeGroup(l, w)
-	}
+	got, err := s.fetch(l.group, held, w)
 	if err != nil {
 		return err
 	}
 	if n := s.held[l.group]; n > 0 && n < g.rows {
-		err = s.cache.put(s.fileOfVersion(l.group, true, version), digest, w.records[:n*s.recordSize])
+		err = s.cache.put(s.fileOfVersion(l.group, true, got.version), got.digest, w.records[:n*s.recordSize])
 	}
-	if err == nil && hasAll {
-		err = s.cache.put(s.fileOfVersion(l.group, false, version), digest, w.records)
+	if err == nil && got.hasAll {
+		err = s.cache.put(s.fileOfVersion(l.group, false, got.version), got.digest, w.records)
 	}
-	s.rewritten.Store(g.part, version)
+	s.rewritten.Store(g.part, got.version)
 	if s.cache.isThrashing() && s.isFirstWarning(s.cache) {
 		s.log.Warn("the cache is too small for this node's shards, so it reads them many times: " + cacheRemedy)
 	}
@@ -402,35 +404,6 @@ func (s *Set) isFirstWarning(subject any) bool {
 	return !reported
 }
 
-// decodeGroup fills w.records from the table, and returns their digest and [download.version]. It waits for as long as
-// the store has transient failures.
-func (s *Set) decodeGroup(l *load, w *workspace) (digest record.Key, version string, err error) {
-	const firstPause, longestPause = 250 * time.Millisecond, 5 * time.Second
-	g := &s.groups[l.group]
-	if err := w.reserve(g.rows * s.recordSize); err != nil {
-		return 0, "", fmt.Errorf("%v: %w", g, err)
-	}
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		d, err := s.download(l.group, w)
-		switch {
-		case err == nil:
-			if _, reported := s.warned.LoadAndDelete(s.table); reported {
-				s.log.Info("no longer waiting for data")
-			}
-			l.failure.Store(nil)
-			digest, err = s.decode(s.life, g, d, w)
-			return digest, d.version, err
-		case source.IsFinal(err) || s.life.Err() != nil:
-			return 0, "", err
-		}
-		l.failure.Store(&err)
-		if _, reported := s.warned.LoadOrStore(s.table, true); !reported {
-			s.log.Warn(waitingText, "error", err)
-		}
-		notify.Wait(s.life, nil, pause)
-	}
-}
-
 // LoadSample puts the representative row groups into the cache, while their bytes are in memory.
 func (s *Set) LoadSample(ctx context.Context) error {
 	return s.loadEach(ctx, func(group int) bool { return s.represents[group] })
@@ -439,17 +412,21 @@ func (s *Set) LoadSample(ctx context.Context) error {
 // LoadAll puts all row groups into the cache, so that the set no longer needs its table or its peers. It fails at once
 // if the cache is too small.
 func (s *Set) LoadAll(ctx context.Context) error {
-	if need := s.Bytes(); need > s.cache.limit {
-		return fmt.Errorf("the cache has room for %d of %d bytes", s.cache.limit, need)
+	if need, room := s.Bytes(), s.CacheBytes(); need > room {
+		return fmt.Errorf("the cache has room for %d of %d bytes", room, need)
 	}
-	return s.loadEach(ctx, func(int) bool { return true })
+	s.cache.keepAll(true)
+	err := s.loadEach(ctx, func(int) bool { return true })
+	s.cache.keepAll(err == nil)
+	return err
 }
 
 func (s *Set) loadEach(ctx context.Context, wanted func(group int) bool) error {
 	rec := make([]byte, s.recordSize)
 	for i := range s.groups {
-		if g := &s.groups[i]; wanted(i) {
-			if _, err := s.read(ctx, stretch{n: 1, group: i, position: g.rows - 1}, rec); err != nil {
+		if wanted(i) {
+			last := stretch{n: 1, group: i, position: s.groups[i].rows - 1}
+			if _, err := s.read(ctx, last, []run{{stretch: last}}, rec); err != nil {
 				return err
 			}
 		}
@@ -467,8 +444,11 @@ func (s *Set) Bytes() (size int64) {
 
 const cacheRemedy = "raise --data-cache, free disk space, add nodes, or set shuffle_window"
 
-// CacheBytes returns the size limit of the cache.
-func (s *Set) CacheBytes() int64 { return s.cache.limit }
+// CacheBytes implements [supply.Cache].
+func (s *Set) CacheBytes() int64 { return s.cache.capacity() }
+
+// GiveWay implements [supply.Cache].
+func (s *Set) GiveWay(dir string, bytes int64) (bool, error) { return s.cache.giveWay(dir, bytes) }
 
 // BytesFor returns the size of the cache that a node needs for some of all shards. window is as in the job.
 func (s *Set) BytesFor(shards, all, window int) int64 {

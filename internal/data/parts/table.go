@@ -21,8 +21,9 @@
 //	view.go                 what package supply asks of them
 //	representatives.go      the few samples that stand for a split
 //	set.go, decode.go       loading a row group; its records
+//	fetch.go, peers.go      where they come from; copying them between nodes
 //	review.go               the warnings on its values
-//	cache.go, peers.go      the records on this node, and on others
+//	cache.go, cache_*.go    the records on this node; their open files; their share of the disk
 package parts
 
 import (

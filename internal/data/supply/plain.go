@@ -24,5 +24,6 @@ func (plain) Reject(int) error  { return ErrBroken }
 func (plain) CacheBytes() int64                    { return 0 }
 func (plain) BytesFor(int, int, int) int64         { return 0 }
 func (plain) Activity() Activity                   { return Activity{} }
+func (plain) GiveWay(string, int64) (bool, error)  { return false, nil }
 func (plain) BorrowFrom(Lender)                    {}
 func (plain) BorrowTestRows(context.Context) error { return nil }

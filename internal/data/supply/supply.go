@@ -114,13 +114,16 @@ type Versions interface {
 
 // A Cache holds the groups that a node has loaded.
 type Cache interface {
-	// CacheBytes returns the size limit.
+	// CacheBytes returns the size that its limit and its disk allow at the moment.
 	CacheBytes() int64
 	// BytesFor returns the size that some of all shards need. window is as in the job.
 	BytesFor(shards, all, window int) int64
 	// Activity describes the loading of groups.
 	Activity() Activity
-	// BorrowFrom makes the cache ask other nodes for held-out samples before it loads their whole group.
+	// GiveWay frees some bytes for good if a directory is on the cache's disk, and reports whether it has freed any.
+	GiveWay(dir string, bytes int64) (freed bool, err error)
+	// BorrowFrom makes the cache ask other nodes for held-out samples before it loads their whole group, and for any
+	// samples while its source fails.
 	BorrowFrom(Lender)
 	// BorrowTestRows copies the test samples that the lender has. The error is fs.ErrNotExist if some are missing.
 	BorrowTestRows(context.Context) error

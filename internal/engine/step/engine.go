@@ -27,6 +27,7 @@ type Contribution struct {
 	Input   Input
 
 	DataWait time.Duration // the longest that a worker has waited for samples; 0 without shards
+	Uncached int           // units of a full step that the node's cache has no room for; set by the caller
 
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
 	SpotCheckTime time.Duration // spent on microbatches that were computed only for their digest

@@ -25,7 +25,7 @@ type header struct {
 	Nanos         uint64    // compute time of the rank
 	Threads       uint64    // threads that it used, and its wait for data: see threadBits
 	GradSum       uint64    // of the rank's integers, mod 2^64, before the all-reduce
-	AuditNanos    uint64    // duration of the rank's last audit
+	AuditNanos    uint64    // duration of the rank's last audit, and the room in its cache: see auditBits
 	CheckedAt     [2]uint64 // microbatches whose digests follow, 1-based; 0 is none
 	CheckedDigest [2]uint64
 	GradSeen      []int16                 // largest exponent in the gradient of each tensor
@@ -51,7 +51,7 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	h := header{
 		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
 		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit,
-		Nanos: nanos, Threads: c.threadsAndWait(), AuditNanos: auditNanos,
+		Nanos: nanos, Threads: c.threadsAndWait(), AuditNanos: t.auditAndRoom(auditNanos, c.Uncached),
 	}
 	if a.Kind == Update {
 		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()+c.Rows.ints()

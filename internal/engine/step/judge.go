@@ -29,6 +29,7 @@ type Verdict struct {
 	BaseKnown bool // a rank already has the results of this BaseAttempt, so the sums are incomplete
 
 	Work        []shard.Work // of each rank, without its wait for shards
+	Uncached    []int        // see Contribution.Uncached, by rank; nil unless the ranks report it
 	NextCosts   []uint16     // of the units of the next step, 0 if unknown; nil if the task has no costs
 	AuditNanos  uint64       // time of an audit on the slowest rank
 	Count       uint64       // samples, without skipped rows
@@ -83,6 +84,9 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 			return vd
 		}
 		vd.add(rank, h)
+		if a.Kind == Update && t.reportsRoom() {
+			vd.Uncached = append(vd.Uncached, int(h.AuditNanos>>auditBits))
+		}
 	}
 	j := judge{t, a, v, hs, vd}
 	j.compareReplicas()
@@ -112,7 +116,7 @@ func (vd *Verdict) add(rank int, h *header) {
 		vd.Leave = append(vd.Leave, rank)
 	}
 	vd.addWork(h)
-	vd.AuditNanos = max(vd.AuditNanos, h.AuditNanos)
+	vd.AuditNanos = max(vd.AuditNanos, h.AuditNanos&maxAuditNanos)
 	vd.Count += h.Count - h.found.skipped
 	vd.found.add(h.found)
 	vd.GradSum += h.GradSum

@@ -155,3 +155,20 @@ func TestOnlyWithShardsTheWaitForDataIsNoWork(t *testing.T) {
 		}
 	}
 }
+
+func TestARankTellsWhatItsCacheHolds(t *testing.T) {
+	for version, want := range map[int][]int{10: nil, 11: {3}} {
+		task := changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Shuffle, j.Numerics = job.ShuffleShards, version })
+		state := task.Start()
+		a := NextAttempt(task, state)
+		c := must(NewEngine(task, 1).Compute(t.Context(), a, shard.Range{Hi: 1}, state.params, nil))(t)
+		const auditNanos = 77
+		plain := EncodeHeader(task, a, c, Checksums{}, 0, 0, auditNanos)
+		c.Uncached = 3
+		head := EncodeHeader(task, a, c, Checksums{}, 0, 0, auditNanos)
+		vd := Judge(task, a, AnonymousView(1), nil, [][]byte{head}, 0)
+		if !slices.Equal(vd.Uncached, want) || vd.AuditNanos != auditNanos || slices.Equal(head, plain) != (want == nil) {
+			t.Errorf("numerics %d: %v uncached, want %v; an audit of %d ns", version, vd.Uncached, want, vd.AuditNanos)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -133,6 +134,24 @@ const (
 // threadsAndWait returns the value of header.Threads.
 func (c *Contribution) threadsAndWait() uint64 {
 	return uint64(min(c.DataWait, maxWait))<<threadBits | uint64(min(c.Threads, math.MaxInt16))
+}
+
+// A header has Contribution.Uncached in the upper bits of header.AuditNanos, if the task reports it.
+const (
+	auditBits     = 48
+	maxAuditNanos = 1<<auditBits - 1
+)
+
+// reportsRoom reports whether headers have Contribution.Uncached. Nodes of earlier releases would ignore it, and so
+// disagree on the shares.
+func (t *Task) reportsRoom() bool { return t.Sharded() && !numerics.UnreportedRoom.In(t.Job.Numerics) }
+
+// auditAndRoom returns the value of header.AuditNanos.
+func (t *Task) auditAndRoom(auditNanos uint64, uncached int) uint64 {
+	if !t.reportsRoom() {
+		uncached = 0
+	}
+	return uint64(min(uncached, math.MaxUint16))<<auditBits | min(auditNanos, maxAuditNanos)
 }
 
 // addWork adds the timing of a rank to the verdict.

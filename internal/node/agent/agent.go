@@ -107,6 +107,7 @@ type agent struct {
 	lenders     atomic.Pointer[[]replica.Lender] // of the last computation
 	localized   shard.Range                      // the shards for which the data cache is prepared
 	wantedCache int64                            // the largest size of that cache that a warning has asked for
+	room        cacheRoom
 
 	epochEnded chan struct{} // see copyTestRows; nil unless the task reads a table in place
 

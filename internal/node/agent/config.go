@@ -50,6 +50,8 @@ type Hooks struct {
 	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
 	// LastPeers, if not nil, receives the gossip addresses of the other nodes when this one has ended.
 	LastPeers func(addrs []string)
+	// Decoded is the directory of decoded data, whose unused entries give way to checkpoints. It may be empty.
+	Decoded string
 	// Port is shared by the calls of Run that are restarts of one node. It may be nil.
 	Port *ChosenPort
 	// Sweeps reports whether the unfinished checkpoints that the node finds at its start are those of dead processes.

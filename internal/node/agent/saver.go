@@ -33,6 +33,8 @@ type saver struct {
 	keep    int    // the number of checkpoints to retain
 	prepare func() // see checkpoint.WriterConfig
 
+	giveWay func(bytes int64) (freed bool) // evicts cached data
+
 	hasNights bool // the job has periods, so a final checkpoint makes earlier runs obsolete
 
 	abandoned *atomic.Bool // all further writes fail with errAbandoned
@@ -59,7 +61,7 @@ func newSaver(a *agent) (*saver, error) {
 	return &saver{
 		store: store, disk: progress, abandoned: abandoned, queue: a.queue, journal: a.report.journal,
 		mirror: a.cfg.Mirror, log: a.log, ctx: a.ctx, writes: a.newRetrier("write a checkpoint", disk.IsTransient),
-		hasNights: a.task.HasPeriods(),
+		hasNights: a.task.HasPeriods(), giveWay: a.giveWay,
 	}, nil
 }
 
@@ -161,17 +163,34 @@ func (s *saver) save(snap *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	})
 }
 
-// retry writes a snapshot again while the result is a transient error. It writes all files, since a failed sync may
-// have dropped any of their content.
+// retry writes a snapshot again while the result is a transient error, or while cached data can give way on a full
+// disk. It writes all files, since a failed sync may have dropped any of their content.
 func (s *saver) retry(r checkpoint.Result) checkpoint.Result {
-	err := s.writes.retry(s.ctx, r.Err, func() error {
+	write := func() error {
 		began := time.Now()
 		r = checkpoint.WriteOne(s.store, s.keep, r.Snapshot)
 		r.Took = time.Since(began)
 		return r.Err
-	})
+	}
+	err := s.writes.retry(s.ctx, r.Err, write)
+	const mostEvictions = 8 // other nodes may take the space, and a quota may be smaller than the disk
+	for n := 0; n < mostEvictions && disk.IsFull(err) && s.giveWay(bytesOf(r.Snapshot)); n++ {
+		err = s.writes.do(s.ctx, write)
+	}
 	r.Err = err
 	return r
+}
+
+// bytesOf returns about the size of a snapshot's checkpoint, without a base that checkpoints share.
+func bytesOf(s *checkpoint.Snapshot) int64 {
+	const manifestBytes = 16 << 10
+	bytes := int64(manifestBytes + len(s.Meta) + len(s.Job) + len(s.Data))
+	for _, t := range slices.Concat(s.Model, s.State) {
+		if !s.Frozen[t.Name] {
+			bytes += 4 * int64(len(t.Data))
+		}
+	}
+	return bytes
 }
 
 // written runs on the goroutine of the writer or of the journal.

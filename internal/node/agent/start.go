@@ -150,10 +150,12 @@ func (a *agent) start(s *step.State) error {
 	if a.task.ReadsRemoteShards() {
 		a.engine.SetBorrow(a.borrow)
 	}
-	if a.task.Supply.Groups > 0 {
-		a.epochEnded = make(chan struct{}, 1)
+	if a.task.Supply.Groups > 0 || a.task.ReadsRemoteShards() {
 		a.peers.restrict(a.task.Trajectory)
 		a.task.Supply.Cache.BorrowFrom(a.peers.lendRows)
+	}
+	if a.task.Supply.Groups > 0 {
+		a.epochEnded = make(chan struct{}, 1)
 		a.calls.Go(func() { a.copyTestRows(a.ctx) })
 	}
 	a.relayData()

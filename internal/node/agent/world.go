@@ -151,7 +151,9 @@ func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.G
 // Compute implements World.
 func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
+	uncached := 0
 	if a.task.ReadsRemoteShards() {
+		uncached = a.uncachedUnits()
 		a.prepareShards(t.Shards)
 	}
 	alone := t.Alone
@@ -160,6 +162,7 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 			a.cfg.brake(ctx, t.Step)
 		}
 		cancel()
+		c.Uncached = uncached
 		if computed := func() { done(c, err) }; alone {
 			a.finish(computed)
 		} else {

@@ -336,10 +336,16 @@ func (n *Node) confirm(now time.Time) {
 	}
 }
 
-// learnPace rebalances the shares of the ranks by their compute times.
+// learnPace rebalances the shares of the ranks by their compute times, and by the room in their caches.
 func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	g := n.gen
-	if n.evenPace || vd.OutOfSync != nil || !g.showsSpeeds(n.task) || !g.pace.Observe(g.ranges, g.usualWork(vd.Work)) {
+	if n.evenPace || vd.OutOfSync != nil {
+		return
+	}
+	by := "speed"
+	if n.learnRoom(vd) {
+		by = "the room in the caches"
+	} else if !g.showsSpeeds(n.task) || !g.pace.Observe(g.ranges, g.usualWork(vd.Work)) {
 		return
 	}
 	n.ownShards()
@@ -347,7 +353,7 @@ func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	for rank, r := range g.pace.Assign(step.MostUnits(n.task), 0) { // of a full step: an epoch's last can be short
 		shares = append(shares, fmt.Sprintf("%s %d", g.view.Members[rank].ID, r.Len()))
 	}
-	n.report(now, report.EventPace, "", "microbatches by speed: "+strings.Join(shares, ", "), 0)
+	n.report(now, report.EventPace, "", "microbatches by "+by+": "+strings.Join(shares, ", "), 0)
 }
 
 func (n *Node) retry(now time.Time, vd *step.Verdict) {

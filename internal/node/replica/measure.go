@@ -20,9 +20,10 @@ type meter struct {
 	all     timing     // those before, older ones with less weight
 	costs   [][]uint16 // the costs of the units in the last few updates, if they are unequal
 	choice  speedup.Choice
-	windows int         // that have ended
-	before  price       // of the view before, if that ended because members went on standby; else zero
-	rested  []view.Node // these members
+	windows int           // that have ended
+	before  price         // of the view before, if that ended because members went on standby; else zero
+	rested  []view.Node   // these members
+	loading time.Duration // the waits for data that were taken for the loading of their shards
 }
 
 // A window has at least windowUpdates updates and lasts at least windowTime. Two windows in a row must agree on a change.
@@ -30,9 +31,13 @@ const (
 	windowTime      = time.Second
 	windowUpdates   = 2
 	undoWindows     = 4   // number of windows in which a view is compared with the one whose members it put on standby
+	longWaits       = 0.1 // the fraction of the updates' time from which waits for data extend that comparison
 	undoneDecisions = 200 // a reverted choice is not repeated for the duration of this many decisions
 	keptCosts       = 8   // the number of updates whose costs are kept
 	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
+
+	// loadTime is how long the members may wait for the shards of those on standby, before such waits count.
+	loadTime = 10 * time.Second
 )
 
 // timing holds sums over updates, in seconds. It keeps sums, not medians, since stalls reduce throughput: those of a link that has used up
@@ -40,7 +45,8 @@ const (
 type timing struct {
 	updates, steps, samples float64
 	units                   int     // of the largest update
-	took                    float64 // from one commit to the next
+	took                    float64 // from one commit to the next, without waits for data
+	waited                  float64 // for data, in addition
 	update                  float64 // from a commit to the next computation
 	slowest                 float64 // computing, on the slowest rank of each update
 	ranks                   []rankTiming
@@ -60,12 +66,15 @@ type measured struct {
 	windows int             // since it last returned from standby
 	undone  undoneRest      // the last one of this node as the coordinator
 	whole   wholeRun
+
+	uncached map[string]int // see uncachedBy
 }
 
 // undoneRest is a choice that was reverted because the members were slower without some nodes.
 type undoneRest struct {
 	rested []view.Node
 	price  price     // without them
+	waited bool      // for data, which would be the same without other nodes
 	until  time.Time // when this expires
 }
 
@@ -95,11 +104,16 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	if costs := g.costs.of(g.attempt); costs != nil && len(costs) == step.MostUnits(n.task) {
 		m.costs = append(m.costs[max(0, len(m.costs)+1-keptCosts):], costs)
 	}
+	took := max(g.tookWithoutWaits(now, vd), 1)
+	waited := max(now.Sub(g.started)-took, 0)
+	if m.rested != nil && m.loading < loadTime {
+		m.loading, waited = m.loading+waited, 0
+	}
 	m.window.add(timing{
 		updates: 1, steps: float64(n.state.Step - g.attempt.Step), samples: float64(vd.Count), units: units,
-		took: max(g.tookWithoutWaits(now, vd), 1).Seconds(), update: max(g.updated.Sub(g.started), 0).Seconds(),
+		took: took.Seconds(), waited: waited.Seconds(), update: max(g.updated.Sub(g.started), 0).Seconds(),
 	}, 1)
-	if m.window.took < windowTime.Seconds() || m.window.updates < windowUpdates {
+	if m.window.took+m.window.waited < windowTime.Seconds() || m.window.updates < windowUpdates {
 		return
 	}
 	n.measured.windows++
@@ -150,7 +164,7 @@ func (n *Node) choose(now time.Time) {
 	steps := stepsAhead(n.task, n.state.Step)
 	model, nodes := n.model(n.gen, m.window.stretched(steps))
 	for i, node := range model.Nodes {
-		if u := n.measured.undone; now.Before(u.until) && slices.Contains(u.rested, nodes[node.Name]) {
+		if u := n.measured.undone; now.Before(u.until) && (u.waited || slices.Contains(u.rested, nodes[node.Name])) {
 			model.Nodes[i].Without = u.price.of(m.window.stretched(steps))
 		}
 	}
@@ -173,7 +187,8 @@ func (n *Node) choose(now time.Time) {
 		if longer, _ := n.model(n.gen, m.all.stretched(steps)); longer.Choose().Call != nil {
 			n.views.Call(now, named(c.Call), c.Reason)
 			if c.Undo {
-				n.measured.undone = undoneRest{m.rested, m.window.price(), now.Add(min(undoneDecisions*n.decisionTime(), maxHold))}
+				until := now.Add(min(undoneDecisions*n.decisionTime(), maxHold))
+				n.measured.undone = undoneRest{m.rested, m.window.priceWithWaits(), m.window.hasLongWaits(), until}
 			}
 		}
 	}
@@ -189,6 +204,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 	m := &speedup.Model{
 		Job: jobCosts(n.task), Step: n.state.Step,
 		Costs: g.meter.costs, Units: t.units, Steps: t.steps / t.updates, Took: t.took / t.updates, Update: t.update / t.updates,
+		Wait: t.waited / t.updates,
 	}
 	exchange, link := max(0, t.took-t.update-t.slowest)/t.updates, 0.0
 	if world := g.view.World(); world > 1 {
@@ -203,7 +219,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 			slowest = max(slowest, r.took/r.samples)
 		}
 	}
-	if g.meter.windows <= undoWindows {
+	if g.meter.windows <= undoWindows || t.hasLongWaits() {
 		m.Before = g.meter.before.of(t)
 	}
 	m.Jitter = max(0, t.slowest-longest) / t.updates
@@ -214,6 +230,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 		} else {
 			node.Name = who.ID
 		}
+		node.Uncached = n.uncachedBy(who.ID)
 		node.Speed = shard.Speed{Wave: max(sampleTime*t.unitSamples(), 1e-9), Threads: max(1, threads)}
 		nodes[node.Name], m.Nodes = who, append(m.Nodes, node)
 	}
@@ -266,7 +283,7 @@ func stepsAhead(t *step.Task, from uint64) float64 {
 func (t *timing) stretched(steps float64) *timing {
 	s, k := *t, max(1, steps*t.updates/max(t.steps, 1))
 	s.steps, s.samples, s.slowest, s.took = k*t.steps, k*t.samples, k*t.slowest, t.took+float64((k-1)*t.slowest)
-	s.ranks = nil
+	s.waited, s.ranks = k*t.waited, nil
 	for _, r := range t.ranks {
 		s.ranks = append(s.ranks, rankTiming{k * r.took, k * r.samples, r.threads})
 	}
@@ -279,6 +296,15 @@ type price struct{ fixed, perSample float64 }
 // price returns zero if there was no update.
 func (t *timing) price() price {
 	return price{(t.took - t.slowest) / max(t.updates, 1), t.slowest / max(t.samples, 1)}
+}
+
+func (t *timing) hasLongWaits() bool { return t.waited > longWaits*t.took }
+
+// priceWithWaits is like price, but includes the waits for data.
+func (t *timing) priceWithWaits() price {
+	p := t.price()
+	p.perSample += t.waited / max(t.samples, 1)
+	return p
 }
 
 // of returns the time of an update with as many samples as those of t.
@@ -321,6 +347,7 @@ func (t *timing) add(o timing, weight float64) {
 	sum(&t.steps, o.steps)
 	sum(&t.samples, o.samples)
 	sum(&t.took, o.took)
+	sum(&t.waited, o.waited)
 	sum(&t.update, o.update)
 	sum(&t.slowest, o.slowest)
 	t.units = max(t.units, o.units)

@@ -40,6 +40,30 @@ func (g *generation) showsSpeeds(t *step.Task) bool {
 	return a.Kind == step.Update && (!t.Sharded() || step.Microbatches(t, a) == step.MostUnits(t))
 }
 
+// learnRoom records what the caches of the members hold, and reports whether shards move because of that.
+func (n *Node) learnRoom(vd *step.Verdict) (moved bool) {
+	if vd.Uncached == nil {
+		return false
+	}
+	if n.measured.uncached == nil {
+		n.measured.uncached = map[string]int{}
+	}
+	units, room := step.MostUnits(n.task), make([]int, len(vd.Uncached))
+	for rank, uncached := range vd.Uncached {
+		n.measured.uncached[n.gen.view.Members[rank].ID] = uncached
+		room[rank] = units - uncached
+	}
+	return n.gen.pace.Limit(units, room)
+}
+
+// uncachedBy returns the step.Contribution.Uncached that a node has last reported, or else this node's own.
+func (n *Node) uncachedBy(id string) int {
+	if uncached, isKnown := n.measured.uncached[id]; isKnown {
+		return uncached
+	}
+	return n.share.Uncached
+}
+
 // tookWithoutWaits returns how long the running attempt would have taken if no rank had waited for its shards.
 func (g *generation) tookWithoutWaits(now time.Time, vd *step.Verdict) time.Duration {
 	took, delay := now.Sub(g.started), vd.DataDelay()

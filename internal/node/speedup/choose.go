@@ -28,11 +28,11 @@ const trialFactor = 1.5
 // Choose returns the change that minimizes the update time. Nodes are called before others go on standby, so that the next choice is based
 // on their joint measurement.
 func (m *Model) Choose() Choice {
-	training := m.training()
+	training, took := m.training(), m.Took+m.Wait
 	wereMembers := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return !n.JustRested })
-	if len(wereMembers) > 0 && m.Before > 0 && m.Before < (1-callGain)*m.Took {
+	if len(wereMembers) > 0 && m.Before > 0 && m.Before < (1-callGain)*took {
 		return Choice{Call: namesWithout(wereMembers, nil), Undo: true, Reason: fmt.Sprintf("%s takes %s on %s, and took %s before",
-			m.update(), duration(m.Took), describe(training), duration(m.Before))}
+			m.update(), duration(took), describe(training), duration(m.Before))}
 	}
 	now := m.cost(training)
 	fewer, withFewer := m.fastestSubset(training)
@@ -43,24 +43,32 @@ func (m *Model) Choose() Choice {
 		if namesWithout(fewer, more) != nil {
 			gain = swapGain
 		}
-		if call := namesWithout(more, training); call != nil && withMore.total() < (1-gain)*withFewer.total() {
+		call := namesWithout(more, training)
+		if withMore.uncached < now.uncached {
+			return Choice{Call: call, Reason: fmt.Sprintf("the data does not fit in the cache of %s", describe(training))}
+		}
+		if call != nil && withMore.total() < (1-gain)*withFewer.total() {
 			return Choice{Call: call, Reason: fmt.Sprintf("%s is estimated to take %s on %s, and currently takes %s on %s",
 				m.update(), duration(withMore.total()), describe(more), duration(now.total()), describe(training))}
 		}
 	}
 	rest := func(but []Node, then string) Choice {
 		names := namesWithout(training, but)
-		if slices.ContainsFunc(training, func(n Node) bool { return n.Without >= (1-restGain)*m.Took && slices.Contains(names, n.Name) }) {
+		if slices.ContainsFunc(training, func(n Node) bool { return n.Without >= (1-restGain)*took && slices.Contains(names, n.Name) }) {
 			return Choice{} // that was tried, and no faster than the nodes are now
 		}
 		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and is estimated to take %s on %s; %s",
 			m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(m.cost(but).total()), describe(but), then)}
 	}
-	if withFewer.total() < (1-restGain)*now.total() {
+	withWaits := func(nodes []Node) float64 {
+		return m.cost(nodes).total() + m.Wait*float64(len(training))/float64(len(nodes))
+	}
+	if withWaits(fewer) < (1-restGain)*withWaits(training) {
 		return rest(fewer, m.remedy(training, now, withFewer))
 	}
 	fastest := m.bySpeed(training)[:1]
-	if _, tried := m.aloneShare(); !tried && now.exchange > minLoss*now.total() && m.cost(fastest).total() < trialFactor*now.total() {
+	isClose := m.cost(fastest).uncached == now.uncached && withWaits(fastest)-m.Wait < trialFactor*now.total()
+	if _, tried := m.aloneShare(); !tried && now.exchange > minLoss*now.total() && isClose {
 		return rest(fastest, "this is close enough to try, and all nodes resume training if it is slower")
 	}
 	return Choice{}
@@ -85,8 +93,9 @@ func (m *Model) remedy(all []Node, now, withFewer cost) string {
 	return text
 }
 
-// fastestSubset returns the nodes with the shortest update; of equal sets the smallest. It tries the fastest nodes among those
-// with the best links: all such sets of a small cluster, a selection in a large one.
+// fastestSubset returns the nodes with the shortest update, among those that cache the most; of equal sets the smallest.
+// It tries the fastest nodes among those with the best links: all such sets of a small cluster, a selection in a large
+// one.
 func (m *Model) fastestSubset(nodes []Node) (best []Node, c cost) {
 	best, c = nodes, m.cost(nodes)
 	var links []float64
@@ -99,7 +108,8 @@ func (m *Model) fastestSubset(nodes []Node) (best []Node, c cost) {
 	for _, k := range sizes(len(links)) {
 		linked := slices.DeleteFunc(slices.Clone(bySpeed), func(n Node) bool { return n.Link > links[k-1] })
 		for _, size := range append(sizes(len(linked)), min(m.Units, len(linked))) {
-			if d := m.cost(linked[:size]); d.total() < c.total() || d.total() == c.total() && size < len(best) {
+			d := m.cost(linked[:size])
+			if cmp.Or(d.uncached-c.uncached, cmp.Compare(d.total(), c.total()), size-len(best)) < 0 {
 				best, c = linked[:size], d
 			}
 		}

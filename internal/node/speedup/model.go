@@ -8,6 +8,8 @@
 //	exchange  (n-1)/n of the slowest Link: each node of an all-reduce sends and receives that share of the vector
 //	update    the same on any number of nodes
 //
+// No subset is chosen whose caches hold less of the data than all nodes do. Waits for data grow as the nodes get fewer.
+//
 // A node computes faster alone than its share in a group suggests, especially if members share processors. So a close case is decided by a
 // trial, and a change that turns out slower is reverted.
 package speedup
@@ -27,7 +29,8 @@ type Model struct {
 	Costs  [][]uint16 // the costs of the units in some updates; nil if all units take the same time
 	Steps  float64    // in an update
 	Took   float64    // time of an update on the nodes that train now
-	Before float64    // time of an update before nodes went on standby, if they just have; else 0
+	Wait   float64    // for data, in addition to Took
+	Before float64    // Took plus Wait before nodes went on standby, if they just have; else 0
 	Update float64    // from the end of the all-reduce to the next computation
 	Jitter float64    // what waiting for the slowest node of each update adds to the slowest node's mean time
 }
@@ -38,7 +41,8 @@ type Node struct {
 	Speed      shard.Speed // Wave in seconds
 	Link       float64     // time of the exchange over its link, in a very large group; 0 if it trains alone
 	Alone      float64     // time of an update when it last trained alone; 0 if it has not
-	Without    float64     // time of an update without it, if it was recently called back because that was slower; else 0
+	Without    float64     // Took plus Wait without it, if it was recently called back because that was slower; else 0
+	Uncached   int         // units of an update that its cache has no room for
 	Standby    bool        // it does not train now
 	Ready      bool        // on standby: its measurements may put it to work
 	JustRested bool        // on standby: it trained in the updates of Model.Before
@@ -69,13 +73,19 @@ func (j Job) LinkTime(rate float64) float64 {
 func LinkOf(exchange float64, n int) float64 { return exchange * float64(n) / float64(n-1) }
 
 // cost is the time of an update, by its parts.
-type cost struct{ compute, exchange, update float64 }
+type cost struct {
+	compute, exchange, update float64
+	uncached                  int // units that no cache has room for; they are read again and again, which outweighs any other time
+}
 
 func (c cost) total() float64 { return c.compute + c.exchange + c.update }
 
 // cost predicts an update on some nodes.
 func (m *Model) cost(nodes []Node) cost {
-	c := cost{compute: m.Makespan(nodes), update: m.Update}
+	c := cost{compute: m.Makespan(nodes), update: m.Update, uncached: m.Units}
+	for _, room := range roomOf(m.Units, nodes) {
+		c.uncached = max(0, c.uncached-room)
+	}
 	switch n, first := float64(len(nodes)), nodes[0]; {
 	case n > 1:
 		c.compute += m.Jitter
@@ -131,9 +141,18 @@ func speedsOf(nodes []Node) []shard.Speed {
 	return speeds
 }
 
+// roomOf returns for how many of some units each node's cache has room.
+func roomOf(units int, nodes []Node) []int {
+	room := make([]int, len(nodes))
+	for i, n := range nodes {
+		room[i] = max(0, units-n.Uncached)
+	}
+	return room
+}
+
 // makespan returns the time that the nodes need for the given number of equal units.
 func makespan(units int, nodes []Node) (t float64) {
-	for i, r := range shard.Assign(units, speedsOf(nodes), 0) {
+	for i, r := range shard.AssignWithin(units, speedsOf(nodes), roomOf(units, nodes), 0) {
 		t = max(t, nodes[i].takes(r.Len()))
 	}
 	return t

@@ -34,6 +34,16 @@ func tried(n Node, alone float64) Node {
 	return n
 }
 
+func lacking(n Node, uncached int) Node {
+	n.Uncached = uncached
+	return n
+}
+
+func waiting(m *Model, wait float64) *Model {
+	m.Wait = wait * ms
+	return m
+}
+
 func before(m *Model, took float64) *Model {
 	m.Before = took * ms
 	m.Nodes[len(m.Nodes)-1].JustRested = true
@@ -112,6 +122,15 @@ func TestWhichNodesTrain(t *testing.T) {
 		"the member is under load":     {model(8, member("a", 30, 0), standby("b", 10, 400)), nil, []string{"b"}, "on node b alone"},
 		"slower than it was alone":     {model(8, tried(member("a", 10, 40), 50), member("b", 10, 40)), []string{"b"}, nil, ""},
 		"calling comes before resting": {model(8, member("a", 10, 400), member("b", 10, 400), standby("c", 2, 400)), nil, []string{"c"}, ""},
+
+		"neither cache holds all": {model: model(8, lacking(member("a", 11, 400), 4), lacking(member("b", 10, 400), 4))},
+		"a cache that has become too small": {
+			model(8, lacking(member("a", 10, 0), 1), standby("b", 10, 400)), nil, []string{"b"}, "does not fit",
+		},
+		"waits that would double": {model: waiting(model(8, member("a", 11, 400), member("b", 10, 400)), 400)},
+		"a rest that has caused waits": {
+			waiting(before(model(8, member("a", 10, 0), standby("b", 10, 400)), 246), 300), nil, []string{"b"}, "382 ms",
+		},
 	} {
 		got := c.model.Choose()
 		if !slices.Equal(got.Rest, c.rest) || !slices.Equal(got.Call, c.call) || !strings.Contains(got.Reason, c.reason) {

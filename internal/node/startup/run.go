@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -186,10 +187,22 @@ func (n *node) setDefaults() error {
 	n.LastPeers = func(addrs []string) { n.lastPeers = addrs }
 	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
+	if cache := cmp.Or(n.Loader.Env.CacheDir, defaultCache()); cache != "" {
+		n.Decoded = decoded.Dir(cache)
+	}
 	if err := adoptOldCopy(n.Dir, n.Loader.Env.KeepDir); err != nil {
 		n.Log.Warn("cannot use the data that an earlier release has cached", "error", err)
 	}
 	return nil
+}
+
+// defaultCache returns the user's cache directory, or "" if there is none.
+func defaultCache() string {
+	dir, err := dataset.DefaultCacheDir()
+	if err != nil {
+		return ""
+	}
+	return dir
 }
 
 func (n *node) setDefaultName() {

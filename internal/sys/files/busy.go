@@ -6,11 +6,15 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"runtime"
 	"time"
 )
 
 // Windows neither removes, renames nor replaces an open file, and renames no directory that contains one. Nor does it open a file that is
 // being renamed or removed. Readers, virus scanners and indexers hold a file only briefly, so the functions here wait for them.
+
+// RemovesOpenFiles is whether a file can be removed or replaced while a process has it open.
+const RemovesOpenFiles = runtime.GOOS != "windows"
 
 // ErrBusy is wrapped by the error of an operation that Windows has kept refusing. It gives a lack of permission the same code.
 var ErrBusy = errors.New("another program may have it open")

@@ -69,6 +69,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "AForkInherits", "ForkRestartsSteps"},
 	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnsharedCheckpoints UnindexedBase"},
 	{"internal/engine/step", "HeadersAreSparse", "DenseHeaders"},
+	{"internal/engine/step", "TellsWhatItsCacheHolds", "UnreportedRoom"},
 	{"internal/engine/step", "RepeatsNothing", "UnguessedRanges"},
 	{"internal/engine/step", "EpochMeans", "MeansCountSkipped"},
 	{"internal/engine/step", "AboutEqualTokens", "UndealtShards"},

@@ -140,7 +140,7 @@ func wrongEpochs(t *journal.Timeline, samples int) (bad []string) {
 	var sum uint64
 	for v := uint64(1); v <= uint64(len(used)+len(ends)); v++ {
 		sum += used[v]
-		if ends[v] {
+		if ends[v] && v > 1 { // a period is scored before it is learned
 			if sum != uint64(samples) {
 				bad = append(bad, fmt.Sprintf("the epoch that ends with state version %d used %d samples, want %d", v, sum, samples))
 			}

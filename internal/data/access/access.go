@@ -1,0 +1,221 @@
+// Package access keeps a node reading while its own source of data fails. The node then asks other nodes, and waits if
+// none of them can help. See docs/design/shards.md.
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+)
+
+// How long a [Guard] repeats requests that fail, if no other node helps.
+const (
+	Minutes = 5 * time.Minute
+	Forever = time.Duration(math.MaxInt64)
+)
+
+const (
+	firstPause, longestPause = 250 * time.Millisecond, 5 * time.Second
+
+	// A read asks other nodes once it has failed for this long. They would have to load data that they do not need.
+	askAfter = time.Second
+	// A node that others help tries its source again after restFactor times the duration of the failed request.
+	restFactor, shortestRest = 20, 10 * time.Second
+	// For this long, a source that has never answered is taken to be misconfigured.
+	startTime = time.Minute
+)
+
+// WaitingText is the warning of a node that waits without a limit.
+const WaitingText = "waiting for data: a request has failed, and is repeated until it succeeds"
+
+// errFailing matches fs.ErrNotExist, which tells the other node to ask elsewhere.
+var errFailing = fmt.Errorf("this node cannot read its source of data: %w", fs.ErrNotExist)
+
+// A Guard watches the reads of one source. It is safe for concurrent use.
+type Guard struct {
+	patience func(error) time.Duration
+	log      *slog.Logger
+
+	mu       sync.Mutex
+	lender   supply.Lender
+	started  time.Time // of BorrowFrom
+	hasRead  bool
+	since    time.Time           // of the first failure after the last success; zero if there is none
+	avoid    time.Time           // until which other nodes are asked first
+	waits    map[*Request]string // the failure of each read that is being repeated
+	warned   map[string]bool     // since the last success
+	failed   context.Context     // ends with the next failure
+	announce context.CancelFunc  // ends failed
+}
+
+// NewGuard returns a guard. patience returns for how long it repeats a request after an error: 0 if no node could
+// read the data, [Minutes], or [Forever]. Minutes apply only to a node that trains, and whose source has worked.
+func NewGuard(patience func(error) time.Duration, log *slog.Logger) *Guard {
+	g := &Guard{patience: patience, log: log, waits: map[*Request]string{}, warned: map[string]bool{}}
+	g.failed, g.announce = context.WithCancel(context.Background())
+	return g
+}
+
+// BorrowFrom gives the guard a way to ask other nodes. A node calls it when it begins to train.
+func (g *Guard) BorrowFrom(l supply.Lender) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.lender, g.started = l, time.Now()
+}
+
+// Lender returns the argument of BorrowFrom, or nil.
+func (g *Guard) Lender() supply.Lender {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.lender
+}
+
+// A Request has two ways to get the same data.
+type Request struct {
+	What   string // names the data
+	Own    func() error
+	Borrow func(supply.Lender) error
+}
+
+// Do reads from the source or from another node, until one of them succeeds. Its error is that of the source.
+func (g *Guard) Do(ctx context.Context, r *Request) error {
+	if g.isAvoided() && r.Borrow(g.Lender()) == nil {
+		return nil
+	}
+	defer g.endWait(r)
+	began := time.Now()
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		sent := time.Now()
+		err := r.Own()
+		if err == nil {
+			g.succeeded()
+			return nil
+		}
+		took, patience := time.Since(sent), g.patienceFor(err)
+		if patience == 0 || ctx.Err() != nil {
+			return err
+		}
+		isOver := g.beginWait(r, err) >= patience
+		lender := g.Lender()
+		if lender != nil && (isOver || time.Since(began) >= askAfter) && r.Borrow(lender) == nil {
+			g.borrowed(err, max(shortestRest, restFactor*took))
+			return nil
+		}
+		if isOver {
+			return err
+		}
+		g.warnOnce(waitingTextFor(patience), err)
+		if !notify.Wait(ctx, nil, pause) {
+			return err
+		}
+	}
+}
+
+func waitingTextFor(patience time.Duration) string {
+	if patience == Forever {
+		return WaitingText
+	}
+	const text = "waiting for data: a request has failed, and is repeated for up to %.0f minutes"
+	return fmt.Sprintf(text, patience.Minutes())
+}
+
+func (g *Guard) patienceFor(err error) time.Duration {
+	patience := g.patience(err)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	hasWorked := g.lender != nil && (g.hasRead || time.Since(g.started) >= startTime)
+	if patience != Forever && !hasWorked {
+		return 0
+	}
+	return patience
+}
+
+func (g *Guard) isAvoided() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Now().Before(g.avoid)
+}
+
+// beginWait records a failure, and returns for how long the source has failed.
+func (g *Guard) beginWait(r *Request, err error) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.since.IsZero() {
+		g.since = time.Now()
+	}
+	g.waits[r] = fmt.Sprintf("%s: %v", r.What, err)
+	g.announce()
+	g.failed, g.announce = context.WithCancel(context.Background())
+	return time.Since(g.since)
+}
+
+func (g *Guard) endWait(r *Request) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.waits, r)
+}
+
+func (g *Guard) succeeded() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.warned) > 0 {
+		g.log.Info("no longer waiting for data")
+		clear(g.warned)
+	}
+	g.hasRead, g.since, g.avoid = true, time.Time{}, time.Time{}
+}
+
+// borrowed makes reads ask other nodes first, for some time.
+func (g *Guard) borrowed(cause error, rest time.Duration) {
+	g.warnOnce("cannot read the data; other nodes send it until this one can", cause)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.avoid = time.Now().Add(rest)
+}
+
+func (g *Guard) warnOnce(text string, cause error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.warned[text] {
+		g.warned[text] = true
+		g.log.Warn(text, "error", cause)
+	}
+}
+
+// Waiting returns why a read is being repeated, or "".
+func (g *Guard) Waiting() (why string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, text := range g.waits {
+		why = min(cmp.Or(why, text), text)
+	}
+	return why
+}
+
+// Serve calls read for another node, but only while this node's source works. Otherwise two nodes could wait for each
+// other. The error matches fs.ErrNotExist if the source fails.
+func (g *Guard) Serve(ctx context.Context, read func(context.Context) error) error {
+	g.mu.Lock()
+	isFailing, failed := len(g.waits) > 0 || time.Now().Before(g.avoid), g.failed
+	g.mu.Unlock()
+	if isFailing {
+		return errFailing
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(failed, func() { cancel(errFailing) })()
+	err := read(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), errFailing) {
+		return errFailing
+	}
+	return err
+}

@@ -1,0 +1,144 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/data/supply"
+)
+
+var (
+	errBusy     = errors.New("busy")
+	errRejected = errors.New("rejected")
+	errCorrupt  = errors.New("corrupt")
+)
+
+// A node has a source that fails with an error until some time.
+type node struct {
+	*Guard
+	failure  error
+	until    time.Time
+	requests atomic.Int32
+}
+
+func newNode() *node {
+	patience := map[error]time.Duration{errBusy: Forever, errRejected: Minutes}
+	return &node{Guard: NewGuard(func(err error) time.Duration { return patience[err] }, slog.New(slog.DiscardHandler))}
+}
+
+func (n *node) read(ctx context.Context) error {
+	return n.Do(ctx, &Request{
+		What: "the rows",
+		Own: func() error {
+			n.requests.Add(1)
+			if time.Now().Before(n.until) {
+				return n.failure
+			}
+			return nil
+		},
+		Borrow: func(l supply.Lender) error { return l(ctx, "", 0, nil, nil) },
+	})
+}
+
+func (n *node) lend(ctx context.Context, _ string, _ int64, _ []byte, _ func(int) error) error {
+	return n.Serve(ctx, n.read)
+}
+
+// pair returns two nodes that help each other, and whose sources have worked.
+func pair(t *testing.T) (a, b *node) {
+	t.Helper()
+	a, b = newNode(), newNode()
+	a.BorrowFrom(b.lend)
+	b.BorrowFrom(a.lend)
+	if err := errors.Join(a.read(t.Context()), b.read(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	return a, b
+}
+
+func TestAReadSucceedsWhileAnyNodeCanRead(t *testing.T) {
+	const day, soon = 24 * time.Hour, 10 * time.Second
+	for name, c := range map[string]struct {
+		failure     error
+		own, others time.Duration // for which their sources fail
+		want        error
+		took        time.Duration // and at most a few seconds more
+	}{
+		"one node is throttled":           {errBusy, day, 0, nil, 0},
+		"one node is rejected":            {errRejected, day, 0, nil, 0},
+		"all are throttled":               {errBusy, time.Hour, time.Hour, nil, time.Hour},
+		"all are rejected for a while":    {errRejected, 4 * time.Minute, day, nil, 4 * time.Minute},
+		"another node gets a new key":     {errRejected, day, 4 * time.Minute, nil, 4 * time.Minute},
+		"all are rejected for good":       {errRejected, day, day, errRejected, Minutes},
+		"the data is corrupt at one node": {errCorrupt, day, 0, errCorrupt, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a, b := pair(t)
+			start := time.Now()
+			a.failure, a.until = c.failure, start.Add(c.own)
+			b.failure, b.until = c.failure, start.Add(c.others)
+			err := a.read(t.Context())
+			if took := time.Since(start); !errors.Is(err, c.want) || took < c.took || took > c.took+soon {
+				t.Errorf("%s: %v after %v, want %v after %v", name, err, took, c.want, c.took)
+			}
+		})
+	}
+}
+
+func TestWrongCredentialsAtTheStartFailAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, start := newNode(), time.Now()
+		n.BorrowFrom(newNode().lend)
+		n.failure, n.until = errRejected, start.Add(time.Hour)
+		if err := n.read(t.Context()); !errors.Is(err, errRejected) || time.Since(start) > 0 {
+			t.Errorf("%v after %v", err, time.Since(start))
+		}
+	})
+}
+
+func TestANodeThatIsHelpedSeldomTriesItsSourceAndReturnsToIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t)
+		a.failure, a.until = errBusy, time.Now().Add(time.Minute)
+		readFor := func(d time.Duration) {
+			a.requests.Store(0)
+			b.requests.Store(0)
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+				if err := a.read(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		readFor(time.Minute)
+		if own, lent := a.requests.Load(), b.requests.Load(); own > lent/10 {
+			t.Errorf("%d requests to the failing source, and %d to the other node", own, lent)
+		}
+		readFor(2 * shortestRest)
+		readFor(time.Minute)
+		if lent := b.requests.Load(); lent > 0 {
+			t.Errorf("%d requests to the other node after the failure has ended", lent)
+		}
+	})
+}
+
+func TestAWaitingNodeSaysWhyAndServesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		n.failure, n.until = errBusy, time.Now().Add(time.Hour)
+		go n.read(t.Context())
+		synctest.Wait()
+		if why := n.Waiting(); !strings.Contains(why, "the rows: busy") {
+			t.Errorf("it waits for %q", why)
+		}
+		if err := n.lend(t.Context(), "", 0, nil, nil); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("it answers %v", err)
+		}
+	})
+}
