@@ -298,6 +298,7 @@ sim: ## simulated clusters under random failures: SEEDS=2000
 
 # make chaos injects FAULTS faults, one every EVERY on average. Empty KINDS means all that work on this machine, and
 # EPOCHS=0 as many epochs as last longer than the faults. LOCAL_STEPS above 0 gives the job a sync section.
+# CHAOS_JOB=log trains a sharded, sparse job with periods from a bucket, which has faults too.
 SEED ?= 1
 FAULTS ?= 500
 EVERY ?= 2500ms
@@ -306,11 +307,12 @@ EPOCHS ?= 0
 LOCAL_STEPS ?= 0
 KINDS ?=
 STANDBY ?= false
+CHAOS_JOB ?= images
 
 .PHONY: chaos
 chaos: build ## real processes under real faults: SEED=7 FAULTS=500 EVERY=3s NODES=5 KINDS= LOCAL_STEPS=25 STANDBY=true
 	go test ./chaos -exec '$(CURDIR)/scripts/as-root.sh' -count=1 -v -timeout 0 -run '^TestChaos$$' -program '$(CURDIR)/bin/dlnode' \
-		-seed $(SEED) -faults $(FAULTS) -every $(EVERY) -nodes $(NODES) -epochs $(EPOCHS) -local-steps $(LOCAL_STEPS) -kinds '$(KINDS)' -standby=$(STANDBY) $(CHAOSFLAGS)
+		-job $(CHAOS_JOB) -seed $(SEED) -faults $(FAULTS) -every $(EVERY) -nodes $(NODES) -epochs $(EPOCHS) -local-steps $(LOCAL_STEPS) -kinds '$(KINDS)' -standby=$(STANDBY) $(CHAOSFLAGS)
 
 .PHONY: tensorboard
 tensorboard: build ## event files of nodes that are killed, read by TensorBoard (needs python3 with venv)

@@ -27,6 +27,7 @@ var (
 	only    = flag.String("kinds", "", "kinds of faults, comma-separated (default all that work here)")
 	epochs  = flag.Int("epochs", 0, "number of epochs; 0 trains long enough to outlast the script")
 	local   = flag.Int("local-steps", 0, "local steps per round; 0 omits the job's sync section")
+	kind    = flag.String("job", "images", "images, or log for a sharded, sparse job with periods in a bucket")
 	standby = flag.Bool("standby", false, "let nodes go on standby")
 	program = flag.String("program", "../bin/dlnode", "path of the dlnode binary to test")
 	dir     = flag.String("dir", "", "directory for the files of the run (default a temporary one, deleted if the run was correct)")
@@ -40,7 +41,8 @@ func TestChaos(t *testing.T) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cfg := config(t)
-	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s LOCAL_STEPS=%d STANDBY=%t\n", *seed, *faults, *every, *nodes, *only, *local, *standby)
+	fmt.Printf("make chaos CHAOS_JOB=%s SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s LOCAL_STEPS=%d STANDBY=%t\n",
+		*kind, *seed, *faults, *every, *nodes, *only, *local, *standby)
 	report, err := Run(ctx, cfg)
 	if err == nil {
 		err = publish(cfg.Dir, report)
@@ -73,7 +75,12 @@ func config(t *testing.T) Config {
 	} else if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if realdata.Has(realdata.MNIST) {
+	switch {
+	case *kind == "log" && *local == 0:
+		cfg.Job = Log()
+	case *kind != "images":
+		t.Fatalf("-job %s: want images, or log without -local-steps", *kind)
+	case realdata.Has(realdata.MNIST):
 		cfg.Job = MNIST()
 		cfg.Env = []string{"DLNODE_DATA=" + realdata.MNISTCache(t)}
 	}

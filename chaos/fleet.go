@@ -56,7 +56,7 @@ func (f *fleet) jobFile() string { return filepath.Join(f.dir, "job.yaml") }
 
 // checkpoints returns a node's directory for checkpoints.
 func (f *fleet) checkpoints(n *node) string {
-	return cmp.Or(n.disk, filepath.Join(f.dir, n.id, "checkpoints"))
+	return filepath.Join(cmp.Or(n.disk, filepath.Join(f.dir, n.id)), "checkpoints")
 }
 
 // start starts a node. With expect > 0 it waits for that many nodes before the first step.
@@ -67,6 +67,10 @@ func (f *fleet) start(n *node, expect int) error {
 		Flags:     []string{"--label", filepath.Base(f.cfg.Dir) + "-" + filepath.Base(f.dir), "--checkpoints", f.checkpoints(n)},
 	}
 	run.Flags = append(run.Flags, "--log-level", "debug") // otherwise a node has nothing to log during an Unread fault
+	if n.gateway != nil {                                 // the cache shares the disk of the checkpoints
+		cache := filepath.Join(cmp.Or(n.disk, filepath.Join(f.dir, n.id)), "data")
+		run.Env = slices.Concat(run.Env, n.gateway.environment(), []string{"DLNODE_DATA=" + cache})
+	}
 	if n.group != nil {
 		run.Through = n.group.Exec()
 	}

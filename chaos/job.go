@@ -12,6 +12,7 @@ type Job struct {
 	Samples  int    // trained on in an epoch
 	Epochs   int
 	Features int
+	IsLog    bool // see Log
 
 	LocalSteps int // of sync; 0 is a job without
 }
@@ -23,6 +24,45 @@ func MNIST() Job { return Job{Data: "mnist", Samples: 54000} }
 func Synthetic() Job {
 	return Job{Data: "{synthetic: {samples: 20000, features: 784, classes: 10}}", Samples: 18000, Features: 784}
 }
+
+// Log is a job with shards and a sparse table, on clicks in a bucket. Each epoch is a day, which is learned once.
+func Log() Job { return Job{IsLog: true, Samples: dayRows} }
+
+// The table of a Log.
+const (
+	dayRows   = 6144
+	groupRows = 512
+	logBatch  = 96
+)
+
+const logJob = `name: chaos
+seed: 1
+data:
+  csv:
+    path: s3://logs/clicks
+    partitions: true
+    in_place: true
+    periods: {by: [dt], rows: %d}
+    target: y
+    ids: [user]
+    id_bins: 4096
+    ignore: [dt, n]
+    missing: median
+model:
+  - embedding: {input_dim: 4096, output_dim: 8, sparse: true, inputs: ids}
+  - flatten: {name: vectors}
+  - concat: {inputs: [vectors, table]}
+  - dense: {units: 256, activation: relu}
+  - dropout: {rate: 0.2}
+  - dense: {units: 64, activation: relu}
+  - dense: {units: 1, activation: sigmoid}
+loss: binary_crossentropy
+optimizer: {adam: {learning_rate: 0.001}}
+sparse_optimizer: {adagrad: {learning_rate: 0.1}}
+batch: {global: %d, microbatch: %d}
+shuffle: shards
+checkpoint: {every_steps: 100, keep: 3}
+`
 
 const (
 	globalBatch    = 384
@@ -39,7 +79,12 @@ func (j Job) Micro() int {
 }
 
 // Steps returns the number of steps in an epoch.
-func (j Job) Steps() int { return (j.Samples + globalBatch - 1) / globalBatch }
+func (j Job) Steps() int {
+	if j.IsLog {
+		return dayRows / logBatch
+	}
+	return (j.Samples + globalBatch - 1) / globalBatch
+}
 
 // epochsFor returns a number of epochs that lasts longer than d at a rate of steps per second.
 func (j Job) epochsFor(d time.Duration, rate float64) int {
@@ -47,6 +92,9 @@ func (j Job) epochsFor(d time.Duration, rate float64) int {
 }
 
 func (j Job) yaml() string {
+	if j.IsLog {
+		return fmt.Sprintf(logJob, dayRows, logBatch, logBatch/j.Micro())
+	}
 	flatten := "  - flatten\n"
 	if j.Features > 0 {
 		flatten = ""

@@ -18,6 +18,8 @@ type machine struct {
 	place rig.Place
 	group *rig.Cgroup // limits CPU time and memory; nil if there are no cgroups
 	disk  string      // small file system for checkpoints; "" if none can be mounted
+
+	gateway *gateway // nil unless the job is a Log
 }
 
 // withClock returns the command that runs a program with an offset of its clocks.

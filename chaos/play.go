@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,6 +42,9 @@ func (p *play) at(when time.Time, do func() error) {
 	p.todo = slices.Insert(p.todo, i, task{when, do})
 }
 
+// errTooShort means that the job has ended before the script.
+var errTooShort = errors.New("the job ended before the script")
+
 // calm is how long the nodes train without faults, before the script and after it.
 const calm = 2 * time.Second
 
@@ -66,9 +70,7 @@ func (p *play) run(script Script, bed *testbed) (err error) {
 	}
 	p.report.Took = time.Since(began)
 	if p.over {
-		p.problem("the job ended before the script: %d of %d faults were injected; use more EPOCHS than %d", len(p.report.Played), len(script), p.cfg.Job.Epochs)
-		p.todo = nil
-		return p.finish()
+		return errTooShort
 	}
 	if err := p.settle(); err != nil {
 		return err
@@ -162,6 +164,8 @@ func (p *play) class(k Kind) Kind {
 		return Kill
 	case LinkDown, Partition, OneWay, Delay, Loss:
 		return ""
+	case Expiry: // a node that starts with a rejected key exits
+		return Kill
 	case Starve:
 		if p.bed.cannot[OutOfMem] != nil { // without cgroups, signals starve a process
 			return Kill
@@ -256,6 +260,12 @@ func (p *play) apply(x *Played, n *node) (heal func() error, err error) {
 		return heal, now.BlockOutput()
 	case FullDisk:
 		return n.fill()
+	case Throttle:
+		return throttle(n.gateway), nil
+	case Outage:
+		return throttle(p.bed.gateways()...), nil
+	case Expiry:
+		return n.gateway.expire(), nil
 	case Starve:
 		return n.starve(n.now, x.Amount)
 	}
@@ -290,7 +300,12 @@ func (p *play) ended(n *node) error {
 	default:
 		p.problem("%s ended unexpectedly: %v", n.id, gone.Err())
 	}
-	p.at(time.Now().Add(again), func() error {
+	var restart func() error
+	restart = func() error {
+		if n.gateway != nil && n.gateway.isThrottled() { // it would fail to list the table
+			p.at(time.Now().Add(look), restart)
+			return nil
+		}
 		if x != nil {
 			x.End = time.Now()
 			if x.Kind == Clock {
@@ -299,6 +314,7 @@ func (p *play) ended(n *node) error {
 		}
 		delete(n.under, Kill)
 		return p.fleet.start(n, 0)
-	})
+	}
+	p.at(time.Now().Add(again), restart)
 	return nil
 }

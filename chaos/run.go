@@ -19,14 +19,30 @@ type Config struct {
 	Program string   // dlnode
 	Env     []string // of its processes
 	Dir     string   // an empty directory for all that the run writes
-	Job     Job      // Epochs 0: as many as last longer than the script
+	Job     Job      // Epochs 0: as many as should last longer than the script
 	Standby bool     // nodes may go on standby
 	Log     func(format string, args ...any)
 }
 
 // Run trains a job while it plays a script. The report has the problems of the run; the error is that the script could not be
-// played.
-func Run(ctx context.Context, cfg Config) (report *Report, err error) {
+// played. If the job ends before the script, Run begins again with twice the epochs.
+func Run(ctx context.Context, cfg Config) (*Report, error) {
+	for {
+		report, err := runOnce(ctx, &cfg)
+		if !errors.Is(err, errTooShort) {
+			return report, err
+		}
+		cfg.Job.Epochs *= 2
+		cfg.Log("%v; beginning again with %d epochs", err, cfg.Job.Epochs)
+		if err := os.RemoveAll(filepath.Join(cfg.Dir, "nodes")); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// runOnce plays the script on new machines. It sets the epochs that it has chosen.
+func runOnce(ctx context.Context, chosen *Config) (report *Report, err error) {
+	cfg := *chosen
 	bed, err := newTestbed(cfg)
 	if err != nil {
 		return nil, err
@@ -41,6 +57,10 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 			return nil, err
 		}
 	}
+	chosen.Job.Epochs = cfg.Job.Epochs
+	if err := bed.provide(cfg.Job.Epochs); err != nil {
+		return nil, err
+	}
 	if err := os.WriteFile(filepath.Join(cfg.Dir, "script.txt"), []byte(script.String()), 0o644); err != nil {
 		return nil, err
 	}
@@ -48,7 +68,7 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.report.Want, err = oracle(ctx, cfg); err != nil {
+	if p.report.Want, err = oracle(ctx, cfg, bed); err != nil {
 		return nil, err
 	}
 	return p.report, p.check()
@@ -74,6 +94,10 @@ func withFleet(ctx context.Context, cfg Config, name string, machines []machine,
 // share the cores of one machine may be faster while faults have removed some, so the second trial has the fewest nodes
 // that faults leave.
 func chooseEpochs(ctx context.Context, cfg Config, bed *testbed, script Script) (epochs int, err error) {
+	const trialDays = 60
+	if err := bed.provide(trialDays); err != nil {
+		return 0, err
+	}
 	var fastest float64
 	for _, nodes := range []int{cfg.Nodes, cfg.Nodes - cfg.Nodes/2} {
 		rate, err := measureRate(ctx, cfg, bed.machines[:nodes])
@@ -84,6 +108,9 @@ func chooseEpochs(ctx context.Context, cfg Config, bed *testbed, script Script) 
 		fastest = max(fastest, rate)
 	}
 	epochs = cfg.Job.epochsFor(script.end()+2*calm, fastest)
+	if cfg.Job.IsLog {
+		epochs = max(epochs, trialDays) // the job learns all that the bucket has
+	}
 	cfg.Log("the job gets %d epochs of %d steps", epochs, cfg.Job.Steps())
 	return epochs, nil
 }
@@ -92,7 +119,7 @@ func chooseEpochs(ctx context.Context, cfg Config, bed *testbed, script Script) 
 func measureRate(ctx context.Context, cfg Config, machines []machine) (rate float64, err error) {
 	var diskless []machine // so that the run finds no checkpoints of the trial
 	for _, m := range machines {
-		diskless = append(diskless, machine{place: m.place})
+		diskless = append(diskless, machine{place: m.place, gateway: m.gateway})
 	}
 	cfg.Job.Epochs = 1000
 	_, err = withFleet(ctx, cfg, fmt.Sprint("trial-", len(machines)), diskless, func(p *play) error {
@@ -111,9 +138,10 @@ func measureRate(ctx context.Context, cfg Config, machines []machine) (rate floa
 }
 
 // oracle trains the job with one process alone.
-func oracle(ctx context.Context, cfg Config) (want rig.Outcome, err error) {
+func oracle(ctx context.Context, cfg Config, bed *testbed) (want rig.Outcome, err error) {
 	cfg.Log("training with one process, to compare")
-	p, err := withFleet(ctx, cfg, "alone", []machine{{}}, (*play).finish)
+	alone := machine{place: bed.machines[0].place, gateway: bed.machines[0].gateway}
+	p, err := withFleet(ctx, cfg, "alone", []machine{alone}, (*play).finish)
 	if err != nil {
 		return want, err
 	}

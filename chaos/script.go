@@ -24,9 +24,13 @@ const (
 	Delay     Kind = "delay"     // packets from the node are delayed
 	Loss      Kind = "loss"      // some packets from the node are lost
 	Bandwidth Kind = "bandwidth" // the node's link is slow
-	FullDisk  Kind = "full-disk" // there is no room for the node's checkpoints
+	FullDisk  Kind = "full-disk" // there is no room for the node's checkpoints, nor for its cache
 	Starve    Kind = "starve"    // the process gets little CPU time
 	Unread    Kind = "unread"    // nobody reads the standard output and error of the process, and their pipes are full
+
+	Throttle Kind = "throttle" // the bucket refuses the requests of the node
+	Outage   Kind = "outage"   // the bucket refuses the requests of all nodes
+	Expiry   Kind = "expiry"   // the node's key expires, and its file gets a new one only at the end
 )
 
 // distribution says how a kind of fault is drawn.
@@ -52,6 +56,9 @@ var kinds = []distribution{
 	{FullDisk, 2, 2 * time.Second, 5 * time.Second, 0},
 	{Starve, 2, time.Second, 3 * time.Second, 300 * time.Millisecond},
 	{Unread, 2, 3 * time.Second, 5 * time.Second, 300 * time.Millisecond},
+	{Throttle, 4, 3 * time.Second, 10 * time.Second, 0},
+	{Outage, 2, time.Second, 7 * time.Second, time.Second},
+	{Expiry, 4, time.Second, 8 * time.Second, 0},
 }
 
 // Kinds returns all kinds.

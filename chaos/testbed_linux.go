@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
@@ -17,6 +18,7 @@ type testbed struct {
 	network  *rig.Network
 	rate     float64 // of a link without faults; 0 if links can't be limited
 	machines []machine
+	bucket   *logBucket     // nil unless the job is a Log
 	cannot   map[Kind]error // why kinds of faults can't be injected
 	undo     []func() error // removes the parts
 }
@@ -39,10 +41,46 @@ func newTestbed(cfg Config) (*testbed, error) {
 	for i := range b.machines {
 		b.equip(i, filepath.Join(cfg.Dir, fmt.Sprint("disk-", i+1)))
 	}
+	if !cfg.Job.IsLog {
+		for _, k := range []Kind{Throttle, Outage, Expiry} {
+			b.cannot[k] = errors.New("the job has no bucket")
+		}
+	} else if err := b.serveBucket(cfg.Dir); err != nil {
+		return nil, errors.Join(err, b.close())
+	}
 	return b, nil
 }
 
-// diskBytes is enough for a few checkpoints of the job.
+// serveBucket gives each machine a gateway to an empty bucket.
+func (b *testbed) serveBucket(dir string) error {
+	b.bucket = &logBucket{Server: fakes3.Server{Bucket: "logs"}}
+	for i := range b.machines {
+		inPlace := func(f func() error) error { return b.network.Do(i, f) }
+		g, stop, err := openGateway(b.bucket, filepath.Join(dir, fmt.Sprint("credentials-", i+1)), inPlace)
+		if err != nil {
+			return err
+		}
+		b.machines[i].gateway, b.undo = g, append(b.undo, stop)
+	}
+	return nil
+}
+
+func (b *testbed) gateways() (all []*gateway) {
+	for _, m := range b.machines {
+		all = append(all, m.gateway)
+	}
+	return all
+}
+
+// provide makes the data last for some epochs.
+func (b *testbed) provide(epochs int) error {
+	if b.bucket == nil {
+		return nil
+	}
+	return b.bucket.grow(epochs)
+}
+
+// diskBytes is enough for a few checkpoints of the job, but not for the rows of a long Log.
 const diskBytes = 16 << 20
 
 // equip gives the i-th machine its place, a cgroup and a disk.
