@@ -69,8 +69,12 @@ func (p *play) run(script Script, bed *testbed) (err error) {
 		return err
 	}
 	p.report.Took = time.Since(began)
-	if p.over {
+	if p.over && len(p.report.Problems) == 0 {
 		return errTooShort
+	}
+	if p.over {
+		p.todo = nil
+		return p.finish()
 	}
 	if err := p.settle(); err != nil {
 		return err

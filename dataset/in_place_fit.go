@@ -210,7 +210,14 @@ func (e Env) tableDir(table *parts.Table, path string) (string, error) {
 	if err := removeOutdated(root, read); err != nil {
 		e.log().Warn("cannot remove outdated data from the cache", "error", err)
 	}
-	return dir, files.WriteJSON(filepath.Join(dir, decoded.SourcesName), read)
+	text, err := json.Marshal(read)
+	if err == nil {
+		err = files.Create(filepath.Join(dir, decoded.SourcesName), text)
+	}
+	if errors.Is(err, fs.ErrExist) { // another process has written it, and may hold its lock
+		err = nil
+	}
+	return dir, err
 }
 
 // fitOnce returns the manifest of a table from its directory in the cache, or else from the run that it is bound to. If

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
@@ -113,7 +114,7 @@ func (s *store) localSum() string {
 func (s *store) forgetRows(machine string) {
 	check(s.t, filepath.WalkDir(s.path(machine), func(path string, _ fs.DirEntry, err error) error {
 		if filepath.Ext(path) == ".rows" {
-			return files.Remove(path)
+			err = errors.Join(os.Truncate(path, 0), files.Remove(path)) // the node may have it open
 		}
 		return files.IgnoreMissing(err) // a node is replacing its files
 	}))

@@ -37,8 +37,8 @@ const (
 // WaitingText is the warning of a node that waits without a limit.
 const WaitingText = "waiting for data: a request has failed, and is repeated until it succeeds"
 
-// errFailing matches fs.ErrNotExist, which tells the other node to ask elsewhere.
-var errFailing = fmt.Errorf("this node cannot read its source of data: %w", fs.ErrNotExist)
+// ErrFailing is an error of [Guard.Serve]. It matches fs.ErrNotExist, which tells the other node to ask elsewhere.
+var ErrFailing = fmt.Errorf("this node cannot read its source of data: %w", fs.ErrNotExist)
 
 // A Guard watches the reads of one source. It is safe for concurrent use.
 type Guard struct {
@@ -49,7 +49,7 @@ type Guard struct {
 	lender   supply.Lender
 	started  time.Time // of BorrowFrom
 	hasRead  bool
-	since    time.Time           // of the first failure after the last success; zero if there is none
+	since    time.Time           // of the first failure since any node has last sent data; zero if there is none
 	avoid    time.Time           // until which other nodes are asked first
 	waits    map[*Request]string // the failure of each read that is being repeated
 	warned   map[string]bool     // since the last success
@@ -179,7 +179,7 @@ func (g *Guard) borrowed(cause error, rest time.Duration) {
 	g.warnOnce("cannot read the data; other nodes send it until this one can", cause)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.avoid = time.Now().Add(rest)
+	g.since, g.avoid = time.Time{}, time.Now().Add(rest)
 }
 
 func (g *Guard) warnOnce(text string, cause error) {
@@ -202,20 +202,20 @@ func (g *Guard) Waiting() (why string) {
 }
 
 // Serve calls read for another node, but only while this node's source works. Otherwise two nodes could wait for each
-// other. The error matches fs.ErrNotExist if the source fails.
+// other. The error is [ErrFailing] if the source fails.
 func (g *Guard) Serve(ctx context.Context, read func(context.Context) error) error {
 	g.mu.Lock()
 	isFailing, failed := len(g.waits) > 0 || time.Now().Before(g.avoid), g.failed
 	g.mu.Unlock()
 	if isFailing {
-		return errFailing
+		return ErrFailing
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(failed, func() { cancel(errFailing) })()
+	defer context.AfterFunc(failed, func() { cancel(ErrFailing) })()
 	err := read(ctx)
-	if err != nil && errors.Is(context.Cause(ctx), errFailing) {
-		return errFailing
+	if err != nil && errors.Is(context.Cause(ctx), ErrFailing) {
+		return ErrFailing
 	}
 	return err
 }

@@ -142,3 +142,20 @@ func TestAWaitingNodeSaysWhyAndServesNoOther(t *testing.T) {
 		}
 	})
 }
+
+func TestThePatienceBeginsWhenTheLastNodeFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t)
+		a.failure, a.until = errRejected, time.Now().Add(24*time.Hour)
+		for range 10 {
+			if err := a.read(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		b.failure, b.until = errRejected, time.Now().Add(Minutes-time.Minute)
+		if err := a.read(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -5,7 +5,6 @@ package decoded
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -40,24 +39,6 @@ func IsRowFile(name string) bool {
 	return strings.HasSuffix(name, RowsSuffix) || strings.HasSuffix(name, HeldSuffix)
 }
 
-// MarkInUse protects an entry until the result is closed. The error is files.ErrLocked if it is being removed.
-func MarkInUse(dir string) (io.Closer, error) {
-	const pause, attempts = 10 * time.Millisecond, 300 // Unused holds the lock for a moment
-	path := filepath.Join(dir, SourcesName)
-	lock, err := files.LockShared(path)
-	for n := 1; n < attempts && errors.Is(err, files.ErrLocked); n++ {
-		time.Sleep(pause)
-		lock, err = files.LockShared(path)
-	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) { // such an entry is never removed
-		return lock, nil
-	}
-	if err == nil {
-		Touch(path, time.Now())
-	}
-	return lock, err
-}
-
 // Touch records the use of a file. A failure only changes the order of evictions; the file may be another user's.
 func Touch(path string, now time.Time) { _ = os.Chtimes(path, now, now) }
 
@@ -89,8 +70,8 @@ func Unused(root, beside string) (all []Item) {
 	}
 	entries, _ := os.ReadDir(root) // it may not exist
 	for _, e := range entries {
-		if e.IsDir() && entryName.MatchString(e.Name()) {
-			all = append(all, itemsOf(filepath.Join(root, e.Name()))...)
+		if dir := filepath.Join(root, e.Name()); e.IsDir() && entryName.MatchString(e.Name()) && dir != beside {
+			all = append(all, itemsOf(dir)...)
 		}
 	}
 	return all
@@ -98,8 +79,7 @@ func Unused(root, beside string) (all []Item) {
 
 // itemsOf returns the row files of an entry that no process uses, and then the rest of it.
 func itemsOf(dir string) (all []Item) {
-	lock, unproven := files.LockTemp(filepath.Join(dir, SourcesName))
-	if errors.Join(unproven, lock.Close()) != nil {
+	if !isUnused(dir) {
 		return nil
 	}
 	rest := Item{Evict: func() bool { return RemoveUnused(dir) == nil && !files.Exists(dir) }}

@@ -40,6 +40,8 @@ func TestUnusedDataGoesInTheOrderOfItsLastUse(t *testing.T) {
 	whole := addEntry(t, entry(root, "csv"), map[string]int{SourcesName: 3, "shard": 9})
 	busy := addEntry(t, entry(root, "busy"), map[string]int{SourcesName: 9, "a.rows": 9})
 	foreign := addEntry(t, filepath.Join(root, "notes"), map[string]int{SourcesName: 9, "a.rows": 9})
+	otherHost := addEntry(t, entry(root, "shared"), map[string]int{SourcesName: 9, "a.rows": 9})
+	addEntry(t, otherHost, map[string]int{".reader.00000000-1.part.lock": 2})
 	inUse, err := MarkInUse(busy)
 	must(t, err)
 	defer inUse.Close()
@@ -54,7 +56,7 @@ func TestUnusedDataGoesInTheOrderOfItsLastUse(t *testing.T) {
 		}
 	}
 	Evict(Unused(root, root), 1<<30)
-	for _, dir := range []string{busy, foreign} {
+	for _, dir := range []string{busy, foreign, otherHost} {
 		if !files.Exists(filepath.Join(dir, "a.rows")) {
 			t.Errorf("%s was evicted", dir)
 		}

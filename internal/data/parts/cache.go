@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // A cache keeps the records of row groups in a directory, which processes may share. A file has the digest of a row
@@ -29,6 +30,8 @@ type cache struct {
 	limit   int64        // that the user has set
 	budget  atomic.Int64 // that the disk allows: see cache_space.go
 	release func() error // ends the presence of this process: see userName
+
+	stopRefreshing func()
 
 	// changing is held while a file is removed or gets its name, until its entry is up to date. It is locked before mu,
 	// and readers don't wait for it.
@@ -45,8 +48,7 @@ type cache struct {
 
 	isOnlyCopy bool // the source of the records may be gone, so they do not give way
 
-	opened   []*entry  // which may have a file, the oldest first
-	closedAt time.Time // of the last closeFiles
+	opened   []*entry // which may have a file, the oldest first
 	isClosed bool
 }
 
@@ -77,9 +79,10 @@ func openCache(dir string, limit int64, s space) (c *cache, err error) {
 		return nil, err
 	}
 	c = &cache{dir: dir, limit: cmp.Or(limit, unlimited), space: s, entries: map[string]*entry{}}
-	if _, c.release, err = files.Temp(filepath.Join(dir, userName)); err != nil {
+	if c.release, err = files.Announce(filepath.Join(dir, userName), time.Hour); err != nil {
 		c.release = func() error { return nil } // a cache that is complete may be read-only
 	}
+	c.stopRefreshing = notify.Every(touchInterval, c.refresh)
 	if _, err := c.evict(0); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
@@ -87,18 +90,20 @@ func openCache(dir string, limit int64, s space) (c *cache, err error) {
 }
 
 func (c *cache) close() error {
+	c.stopRefreshing()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isClosed {
-		return nil
-	}
 	c.isClosed = true
 	c.closeFiles()
 	return c.release()
 }
 
-// capacity returns the bytes that the cache may have.
-func (c *cache) capacity() int64 { return min(c.limit, c.budget.Load()) }
+// capacity returns the bytes that the cache may have. What it has already stays until it stores more.
+func (c *cache) capacity() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return min(c.limit, max(c.budget.Load(), c.size))
+}
 
 // keepAll keeps the files from giving way to others on the disk.
 func (c *cache) keepAll(keep bool) {
@@ -165,9 +170,10 @@ func (c *cache) put(name string, digest record.Key, records []byte) error {
 	if err := c.makeRoom(); err != nil {
 		return err
 	}
-	for {
+	const mostEvictions = 8 // a quota is not in the free space, and another program may have been faster
+	for n := 0; ; n++ {
 		err := c.write(name, digest, records, unreserve)
-		if !disk.IsFull(err) { // a quota is not in the free space, and another program may have been faster
+		if !disk.NeedsSpace(err) || n == mostEvictions {
 			return err
 		}
 		if freed, failed := c.evict(size); !freed {
@@ -236,7 +242,7 @@ func (c *cache) reserve(size int64) (unreserve func()) {
 func (c *cache) hasRoom(size int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.size+c.writing+digestSize+size <= c.capacity()
+	return c.size+c.writing+digestSize+size <= min(c.limit, c.budget.Load())
 }
 
 // makeRoom evicts the files that were not used for the longest time, and those of held-out records last.

@@ -75,9 +75,7 @@ func (c *cache) open(name string) (*rowFile, error) {
 func (c *cache) reuse(name string, now time.Time) (_ *rowFile, _ *entry, removals int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lastUse = now; now.Sub(c.closedAt) >= touchInterval {
-		c.closeFiles()
-	}
+	c.lastUse = now
 	e := c.use(name)
 	if e.file != nil {
 		e.file.holders.Add(1)
@@ -117,5 +115,5 @@ func (c *cache) closeFiles() {
 	for _, e := range c.opened {
 		e.closeFile()
 	}
-	c.opened, c.closedAt = nil, time.Now()
+	c.opened = nil
 }

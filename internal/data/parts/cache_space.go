@@ -34,7 +34,8 @@ type space struct {
 	root   string                                     // the directory of all decoded data; may be ""
 	freeIn func(dir string) (bytes int64, known bool) // disk.Free, except in tests
 
-	keptFree int64 // as of the last survey
+	free     int64 // as of the last survey
+	keptFree int64 // likewise
 	promised int64 // the least keptFree, since a checkpoint has needed so much
 	unused   int64 // the bytes of other tables that could be evicted, as of the last survey
 }
@@ -43,7 +44,7 @@ type space struct {
 func (c *cache) survey(free int64) ([]decoded.Item, error) {
 	own, err := c.ownItems()
 	unused := decoded.Unused(c.root, c.dir)
-	c.unused = decoded.Size(unused)
+	c.free, c.unused = free, decoded.Size(unused)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closeFiles() // they may hold the space of files that another process has evicted
@@ -127,6 +128,30 @@ func (c *cache) measure() (items []decoded.Item, free int64, err error) {
 	}
 	items, err = c.survey(free)
 	return items, free, err
+}
+
+// refresh closes the open files. It also follows the free space, which a cache that stores nothing would not notice.
+func (c *cache) refresh() {
+	const littleChange = 8 // one part in so many of keptFree
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if free, known := c.freeIn(c.dir); known && max(free-c.free, c.free-free) > c.keptFree/littleChange {
+		_, _ = c.survey(free) // the next write reports a directory that cannot be read
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeFiles()
+}
+
+// roomForCopy returns the bytes that the cache may have if its files never give way.
+func (c *cache) roomForCopy() (int64, error) {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	_, free, err := c.measure()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	available := free + c.unused
+	return min(c.limit, c.size+available-available/freeShare), err
 }
 
 // evict frees some bytes on the cache's disk, and reports whether it has freed any.

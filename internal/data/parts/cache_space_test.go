@@ -121,6 +121,17 @@ func TestTheCacheIsTheFirstToGiveWay(t *testing.T) {
 				t.Errorf("only %d bytes are free", free)
 			}
 		},
+		"a disk that was full for a moment": func(t *testing.T, d *smallDisk) {
+			p := d.start("table")
+			p.load(0, 10)
+			for _, c := range []struct{ taken, room int64 }{{10, 10}, {0, 16}} {
+				d.taken = c.taken
+				p.refresh()
+				if got := p.capacity(); got != c.room*fileBytes {
+					t.Errorf("with %d files of others, it has room for %d bytes, want %d files", c.taken, got, c.room)
+				}
+			}
+		},
 		"a checkpoint": func(t *testing.T, d *smallDisk) {
 			p := d.start("table")
 			p.load(0, 16)

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // fetched describes the records of a row group in a workspace.
@@ -19,6 +20,8 @@ type fetched struct {
 	digest  record.Key
 	version string // see [download.version]
 	hasAll  bool   // all records are to be cached, not only the held-out ones
+
+	isBorrowed bool // from another node, because the table could not be read
 }
 
 // fetch fills w.records with the records of a row group, or at least with the held-out ones. It takes them from the
@@ -54,6 +57,7 @@ func (s *Set) fetch(group int, held bool, w *workspace) (got fetched, err error)
 		return err
 	}})
 	if downloaded == nil {
+		got.isBorrowed = true
 		return got, err
 	}
 	w.records = w.records[:g.rows*s.recordSize] // a failed copy may have shortened them
@@ -61,6 +65,14 @@ func (s *Set) fetch(group int, held bool, w *workspace) (got fetched, err error)
 	got.hasAll = !held || s.cache.hasRoom(int64(len(w.records))) // a validation must not evict the windows
 	got.digest, err = s.decode(s.life, g, downloaded, w)
 	return got, err
+}
+
+// removeBorrowed keeps later runs from taking the rows of other nodes for those of the table. They also lack a review.
+func (s *Set) removeBorrowed() (err error) {
+	for name := range s.borrowed.Range {
+		err = errors.Join(err, files.IgnoreBusy(s.cache.remove(name.(string))))
+	}
+	return err
 }
 
 // awaitPeers is a [supply.Lender] that waits for an answer.

@@ -95,6 +95,7 @@ type Set struct {
 
 	required  []uint64                  // see Require
 	rewritten sync.Map                  // the version of the last download from each *Part
+	borrowed  sync.Map                  // the names of the files that have come from other nodes although the set has a table
 	unserved  atomic.Pointer[PartError] // see supply.Activity
 
 	work        atomic.Uint64
@@ -171,10 +172,11 @@ func (s *Set) Hold(also io.Closer) (release func() error) {
 		s.stop()
 		s.mu.Unlock()
 		s.running.Wait()
+		err := errors.Join(s.removeBorrowed(), s.cache.close())
 		if also == nil {
-			return s.cache.close()
+			return err
 		}
-		return errors.Join(s.cache.close(), also.Close())
+		return errors.Join(err, also.Close())
 	})
 }
 
@@ -391,6 +393,9 @@ func (s *Set) load(l *load, at stretch, held bool) error {
 	if err == nil && got.hasAll {
 		err = s.cache.put(s.fileOfVersion(l.group, false, got.version), got.digest, w.records)
 	}
+	if got.isBorrowed && got.hasAll {
+		s.borrowed.Store(s.fileOfVersion(l.group, false, got.version), true)
+	}
 	s.rewritten.Store(g.part, got.version)
 	if s.cache.isThrashing() && s.isFirstWarning(s.cache) {
 		s.log.Warn("the cache is too small for this node's shards, so it reads them many times: " + cacheRemedy)
@@ -412,12 +417,15 @@ func (s *Set) LoadSample(ctx context.Context) error {
 // LoadAll puts all row groups into the cache, so that the set no longer needs its table or its peers. It fails at once
 // if the cache is too small.
 func (s *Set) LoadAll(ctx context.Context) error {
-	if need, room := s.Bytes(), s.CacheBytes(); need > room {
-		return fmt.Errorf("the cache has room for %d of %d bytes", room, need)
+	s.cache.keepAll(s.table == nil)
+	room, err := s.cache.roomForCopy()
+	if need := s.Bytes(); err == nil && need > room {
+		err = fmt.Errorf("the cache has room for %d of %d bytes", room, need)
 	}
-	s.cache.keepAll(true)
-	err := s.loadEach(ctx, func(int) bool { return true })
-	s.cache.keepAll(err == nil)
+	if err == nil {
+		err = s.loadEach(ctx, func(int) bool { return true })
+	}
+	s.cache.keepAll(s.table == nil && (err == nil || ctx.Err() != nil))
 	return err
 }
 

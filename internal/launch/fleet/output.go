@@ -185,7 +185,9 @@ func (o *Output) event(now time.Time, id string, e train.Event) {
 	o.seen[key] = true
 	if e.EventKind() == report.EventPace { // shown once, although the shares can keep changing
 		why := "faster nodes get more"
-		if idle.MatchString(e.Text) {
+		if !strings.Contains(e.Text, "by speed") {
+			why = "a node gets no more shards than its cache holds"
+		} else if idle.MatchString(e.Text) {
 			why = "steps are faster without the nodes that get 0, as on a machine with fewer free CPUs than nodes"
 		}
 		e.Text += " (for now: " + why + "; the result is the same)"

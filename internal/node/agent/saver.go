@@ -174,7 +174,7 @@ func (s *saver) retry(r checkpoint.Result) checkpoint.Result {
 	}
 	err := s.writes.retry(s.ctx, r.Err, write)
 	const mostEvictions = 8 // other nodes may take the space, and a quota may be smaller than the disk
-	for n := 0; n < mostEvictions && disk.IsFull(err) && s.giveWay(bytesOf(r.Snapshot)); n++ {
+	for n := 0; n < mostEvictions && disk.NeedsSpace(err) && s.giveWay(bytesOf(r.Snapshot)); n++ {
 		err = s.writes.do(s.ctx, write)
 	}
 	r.Err = err

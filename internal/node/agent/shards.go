@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -79,6 +80,9 @@ func (s *server) serveData(ctx context.Context, name string, r rpc.PartRequest) 
 	part, err := s.data.part(ctx, name, r.Offset, r.Length)
 	if s.agent.task.Supply.Groups > 0 && errors.Is(err, fs.ErrNotExist) { // the request was only for cached rows
 		return part, err
+	}
+	if errors.Is(err, access.ErrFailing) { // the guard has warned of it
+		return nil, err
 	}
 	if err != nil && r.Length > 0 && ctx.Err() == nil && s.agent.isSourceOfShards() && !s.unserved.Swap(true) {
 		s.agent.log.Warn("cannot read data for another node, which waits for it; restore the data", "error", err)

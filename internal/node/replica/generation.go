@@ -343,7 +343,7 @@ func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 		return
 	}
 	by := "speed"
-	if n.learnRoom(vd) {
+	if n.learnRoom(now, vd) {
 		by = "the room in the caches"
 	} else if !g.showsSpeeds(n.task) || !g.pace.Observe(g.ranges, g.usualWork(vd.Work)) {
 		return

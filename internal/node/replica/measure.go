@@ -23,7 +23,7 @@ type meter struct {
 	windows int           // that have ended
 	before  price         // of the view before, if that ended because members went on standby; else zero
 	rested  []view.Node   // these members
-	loading time.Duration // the waits for data that were taken for the loading of their shards
+	loading time.Duration // the waits for data that were taken for the loading of new shards
 }
 
 // A window has at least windowUpdates updates and lasts at least windowTime. Two windows in a row must agree on a change.
@@ -36,7 +36,7 @@ const (
 	keptCosts       = 8   // the number of updates whose costs are kept
 	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
 
-	// loadTime is how long the members may wait for the shards of those on standby, before such waits count.
+	// loadTime is how long the members of a new view may wait for their shards, before such waits count.
 	loadTime = 10 * time.Second
 )
 
@@ -67,7 +67,7 @@ type measured struct {
 	undone  undoneRest      // the last one of this node as the coordinator
 	whole   wholeRun
 
-	uncached map[string]int // see uncachedBy
+	uncached map[string]reportedRoom // see uncachedBy
 }
 
 // undoneRest is a choice that was reverted because the members were slower without some nodes.
@@ -106,7 +106,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	}
 	took := max(g.tookWithoutWaits(now, vd), 1)
 	waited := max(now.Sub(g.started)-took, 0)
-	if m.rested != nil && m.loading < loadTime {
+	if m.loading < loadTime {
 		m.loading, waited = m.loading+waited, 0
 	}
 	m.window.add(timing{

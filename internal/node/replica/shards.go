@@ -41,25 +41,34 @@ func (g *generation) showsSpeeds(t *step.Task) bool {
 }
 
 // learnRoom records what the caches of the members hold, and reports whether shards move because of that.
-func (n *Node) learnRoom(vd *step.Verdict) (moved bool) {
+func (n *Node) learnRoom(now time.Time, vd *step.Verdict) (moved bool) {
 	if vd.Uncached == nil {
 		return false
 	}
 	if n.measured.uncached == nil {
-		n.measured.uncached = map[string]int{}
+		n.measured.uncached = map[string]reportedRoom{}
 	}
 	units, room := step.MostUnits(n.task), make([]int, len(vd.Uncached))
 	for rank, uncached := range vd.Uncached {
-		n.measured.uncached[n.gen.view.Members[rank].ID] = uncached
+		n.measured.uncached[n.gen.view.Members[rank].ID] = reportedRoom{uncached, now}
 		room[rank] = units - uncached
 	}
 	return n.gen.pace.Limit(units, room)
 }
 
-// uncachedBy returns the step.Contribution.Uncached that a node has last reported, or else this node's own.
+// reportedRoom is the step.Contribution.Uncached of a node's last header.
+type reportedRoom struct {
+	uncached int
+	at       time.Time
+}
+
+// roomMemory is how long that holds for a node on standby, whose disk may have space again.
+const roomMemory = 10 * time.Minute
+
+// uncachedBy returns the step.Contribution.Uncached that a node has lately reported, or else this node's own.
 func (n *Node) uncachedBy(id string) int {
-	if uncached, isKnown := n.measured.uncached[id]; isKnown {
-		return uncached
+	if r, isKnown := n.measured.uncached[id]; isKnown && n.gen != nil && n.gen.started.Sub(r.at) < roomMemory {
+		return r.uncached
 	}
 	return n.share.Uncached
 }

@@ -76,6 +76,9 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	log, flush := repeat.Logger(cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)))
 	defer flush()
 	cfg.Log, cfg.Port = log, new(agent.ChosenPort)
+	if cache := cmp.Or(cfg.Loader.Env.CacheDir, defaultCache()); cache != "" {
+		cfg.Decoded = decoded.Dir(cache)
+	}
 	if cfg.Job == nil {
 		return (&node{Config: cfg}).runOwnTask(ctx)
 	}
@@ -187,9 +190,6 @@ func (n *node) setDefaults() error {
 	n.LastPeers = func(addrs []string) { n.lastPeers = addrs }
 	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
-	if cache := cmp.Or(n.Loader.Env.CacheDir, defaultCache()); cache != "" {
-		n.Decoded = decoded.Dir(cache)
-	}
 	if err := adoptOldCopy(n.Dir, n.Loader.Env.KeepDir); err != nil {
 		n.Log.Warn("cannot use the data that an earlier release has cached", "error", err)
 	}

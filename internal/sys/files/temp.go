@@ -12,7 +12,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // The temporary file or directory for NAME is .NAME.HOST-DIGITS.part. Its owner holds a lock on an empty file of that name plus .lock,
@@ -55,6 +58,23 @@ func Temp(path string) (name string, release func() error, err error) {
 		}
 		_ = lock.Close() // a Sweep got to the file before it was locked
 	}
+}
+
+// Announce holds a temporary name of path, by which processes on any host can see that this one is alive. It renews the
+// name at an interval, which must be well below a day. release may be called several times.
+func Announce(path string, interval time.Duration) (release func() error, err error) {
+	name, remove, err := Temp(path)
+	if err != nil {
+		return nil, err
+	}
+	stop := notify.Every(interval, func() {
+		now := time.Now()
+		_ = os.Chtimes(name+lockSuffix, now, now) // the user may have removed the directory
+	})
+	return sync.OnceValue(func() error {
+		stop()
+		return remove()
+	}), nil
 }
 
 // Scratch creates a private file in dir that disappears when it is closed or the process ends. An empty dir stands for os.TempDir.
