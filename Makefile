@@ -26,14 +26,14 @@ export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -
 RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./internal/compute/team ./internal/sys/samehost
 RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./exchange/transformers ./gonumblas ./infer \
-	$(addprefix ./internal/data/,download httprange hub parallel parts source tabular) \
+	$(addprefix ./internal/data/,access download httprange hub parallel parts source tabular) \
 	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
 	$(addprefix ./internal/engine/,diagnose inference step) \
 	$(addprefix ./internal/format/,gguf pieces) \
 	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
 	$(addprefix ./internal/net/,bucket gate mutualtls) \
 	$(addprefix ./internal/node/,agent journal rendezvous startup swarm) \
-	$(addprefix ./internal/sys/,desktop files interrupt proc retry spool) \
+	$(addprefix ./internal/sys/,desktop files interrupt notify proc retry spool) \
 	$(addprefix ./internal/testutil/,rig watchdog) \
 	./observe/samples ./observe/tensorboard ./observe/web ./train ./train/traintest
 

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 	"github.com/dlnode/dlnode/train"
 )
@@ -170,14 +171,26 @@ func (f *fleet) usage() (all []Usage, err error) {
 		}
 		kilobytes, errRSS := n.now.Counter("status", "VmRSS:", 0)
 		threads, errThreads := n.now.Counter("status", "Threads:", 0)
-		files, errFiles := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.now.PID()))
+		files, errFiles := openFiles(n.now.PID())
 		status, errStatus := f.status(n)
 		if err := errors.Join(errRSS, errThreads, errFiles, errStatus); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.id, err)
 		}
-		all = append(all, Usage{Node: n.id, RSS: int64(kilobytes) << 10, Files: len(files), Threads: int(threads), Goroutines: status.Goroutines})
+		all = append(all, Usage{Node: n.id, RSS: int64(kilobytes) << 10, Files: files, Threads: int(threads), Goroutines: status.Goroutines})
 	}
 	return all, nil
+}
+
+// openFiles counts the descriptors of a process, without those of its cache of rows. That opens and closes its files
+// all the time, within a limit of its own.
+func openFiles(pid int) (count int, err error) {
+	links, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	for _, link := range links {
+		if path, closed := os.Readlink(link); closed == nil && !decoded.IsRowFile(path) {
+			count++
+		}
+	}
+	return count, err
 }
 
 // status asks a node for its status.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -95,7 +96,7 @@ func (b *testbed) equip(i int, disk string) {
 	if unmount, err := rig.MountDisk(disk, diskBytes); err != nil {
 		b.cannot[FullDisk] = err
 	} else {
-		m.disk, b.undo = disk, append(b.undo, unmount)
+		m.disk, b.undo = disk, append(b.undo, unmount, func() error { return os.Remove(disk) })
 	}
 }
 

@@ -19,7 +19,8 @@ func removeOutdated(root string, now source.Versions) error {
 			continue
 		}
 		dir := filepath.Join(root, e.Name())
-		if old, unknown := files.ReadJSON[source.Versions](filepath.Join(dir, decoded.SourcesName)); unknown == nil && now.ChangedSince(old) {
+		old, unknown := files.ReadJSON[source.Versions](filepath.Join(dir, decoded.SourcesName))
+		if unknown == nil && now.ChangedSince(old) {
 			err = errors.Join(err, decoded.RemoveUnused(dir))
 		}
 	}

@@ -34,7 +34,9 @@ func packedPatience(err error) time.Duration {
 type servedKey struct{}
 
 // Part implements [Source].
-func (s guardedSource) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
+func (s guardedSource) Part(
+	ctx context.Context, name string, off int64, dst []byte, check func(int) error,
+) (int, error) {
 	var length int
 	checked := func(n int) error {
 		length = n

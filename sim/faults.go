@@ -116,9 +116,11 @@ func incidents() []incident {
 		{"donor-gone", 0, (*Cluster).loseDonor},                                                   // a node joins, and its donor fails or leaves during the copy
 		{"stop", 0, (*Cluster).stopRun},                                                           // dlnode stop, while the disk of one node may hang
 		{"lose-shard", 0, (*Cluster).loseShard},                                                   // no node can read a shard
-		{"lose-source", 0, (*Cluster).loseSource},                                                 // the reads of one node fail
-		{"fill-cache", 0, (*Cluster).fillCache},                                                   // the cache of one node has room for other shards
 		{"new-address", 3, (*Cluster).readdressOne},                                               // the address of a node changes
+
+		// See shards.go.
+		{"lose-source", 0, (*Cluster).loseSource},
+		{"fill-cache", 0, (*Cluster).fillCache},
 
 		// See outsiders.go.
 		{"slow-joiner", 0, (*Cluster).joinSlowly},

@@ -245,7 +245,9 @@ func TestStandbyAndSharesKnowWhatDataCosts(t *testing.T) {
 	})
 	onSlowLinks("more shards are slow for another reason", func(c *Cluster) {
 		for _, p := range c.running() {
-			p.shards.penalty = func(own shard.Range) time.Duration { return time.Duration(own.Len()/units) * 4 * time.Second }
+			p.shards.penalty = func(own shard.Range) time.Duration {
+				return time.Duration(own.Len()/units) * 4 * time.Second
+			}
 		}
 		c.awaitTrainers(20*time.Second, 1)
 		c.awaitTrainers(time.Minute, 2)

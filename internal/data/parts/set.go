@@ -95,7 +95,7 @@ type Set struct {
 
 	required  []uint64                  // see Require
 	rewritten sync.Map                  // the version of the last download from each *Part
-	borrowed  sync.Map                  // the names of the files that have come from other nodes although the set has a table
+	borrowed  sync.Map                  // the names of the files with [fetched.isBorrowed]
 	unserved  atomic.Pointer[PartError] // see supply.Activity
 
 	work        atomic.Uint64

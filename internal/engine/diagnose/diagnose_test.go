@@ -140,7 +140,8 @@ outputs: [{layer: y, loss: huber}, {layer: z, loss: huber}]`, []float32{-1},
 			if slices.ContainsFunc(a.Comparisons, func(c report.Comparison) bool { return c.Metric == "log_loss" }) {
 				t.Errorf("the released list has a new kind of entry: %+v", a.Comparisons)
 			}
-			if !slices.EqualFunc(slices.Concat(a.Comparisons, a.Probabilities), c.want, func(got report.Comparison, w want) bool {
+			all := slices.Concat(a.Comparisons, a.Probabilities)
+			if !slices.EqualFunc(all, c.want, func(got report.Comparison, w want) bool {
 				return got.Metric == w.metric && got.Rule == w.rule && got.Beats == w.beats && got.Samples == 20 &&
 					math.Abs(float64(got.Model)-w.model) < 1e-4 && math.Abs(float64(got.Baseline)-w.baseline) < 1e-4
 			}) {

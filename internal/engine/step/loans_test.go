@@ -158,7 +158,8 @@ func TestOnlyWithShardsTheWaitForDataIsNoWork(t *testing.T) {
 
 func TestARankTellsWhatItsCacheHolds(t *testing.T) {
 	for version, want := range map[int][]int{10: nil, 11: {3}} {
-		task := changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Shuffle, j.Numerics = job.ShuffleShards, version })
+		change := func(j *job.Job) { j.Shuffle, j.Numerics = job.ShuffleShards, version }
+		task := changedTask(t, testjobs.Stopping, change)
 		state := task.Start()
 		a := NextAttempt(task, state)
 		c := must(NewEngine(task, 1).Compute(t.Context(), a, shard.Range{Hi: 1}, state.params, nil))(t)
@@ -167,7 +168,8 @@ func TestARankTellsWhatItsCacheHolds(t *testing.T) {
 		c.Uncached = 3
 		head := EncodeHeader(task, a, c, Checksums{}, 0, 0, auditNanos)
 		vd := Judge(task, a, AnonymousView(1), nil, [][]byte{head}, 0)
-		if !slices.Equal(vd.Uncached, want) || vd.AuditNanos != auditNanos || slices.Equal(head, plain) != (want == nil) {
+		isAsBefore := slices.Equal(head, plain)
+		if !slices.Equal(vd.Uncached, want) || vd.AuditNanos != auditNanos || isAsBefore != (want == nil) {
 			t.Errorf("numerics %d: %v uncached, want %v; an audit of %d ns", version, vd.Uncached, want, vd.AuditNanos)
 		}
 	}

@@ -274,7 +274,8 @@ func (b *Bucket) PutNew(ctx context.Context, name string, content []byte) error 
 	opts := minio.PutObjectOptions{ContentType: "application/octet-stream"}
 	opts.SetMatchETagExcept("*")
 	return b.request(ctx, "write", name, func() error {
-		_, err := b.core.Client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(content), int64(len(content)), opts)
+		r := bytes.NewReader(content)
+		_, err := b.core.Client.PutObject(ctx, b.name, b.prefix+name, r, r.Size(), opts)
 		return err
 	})
 }

@@ -18,10 +18,10 @@ func TestARestartedNodeAsksForItsPortAgain(t *testing.T) {
 		if !strings.HasSuffix(cfg.Bind, ":0") {
 			return nil, socket.AddrInUse
 		}
-		return cluster.Start(cfg, view.Fact{ID: "a"}, func(cluster.Event) {})
+		return cluster.Start(cfg, view.Fact{ID: "a", Incarnation: 1, Addr: "127.0.0.1:1"}, func(cluster.Event) {})
 	}
 	var port ChosenPort
-	cfg := cluster.Config{Name: "a", Bind: "127.0.0.1:0"}
+	cfg := cluster.Config{Name: "a", Incarnation: 1, Bind: "127.0.0.1:0"}
 	first := must(port.startGossip(cfg, start))(t)
 	first.Close()
 	must(port.startGossip(cfg, start))(t).Close()

@@ -45,7 +45,7 @@ func (m *Model) Choose() Choice {
 		}
 		call := namesWithout(more, training)
 		if withMore.uncached < now.uncached {
-			return Choice{Call: call, Reason: fmt.Sprintf("the data does not fit in the cache of %s", describe(training))}
+			return Choice{Call: call, Reason: "the data does not fit in the cache of " + describe(training)}
 		}
 		if call != nil && withMore.total() < (1-gain)*withFewer.total() {
 			return Choice{Call: call, Reason: fmt.Sprintf("%s is estimated to take %s on %s, and currently takes %s on %s",
@@ -54,7 +54,8 @@ func (m *Model) Choose() Choice {
 	}
 	rest := func(but []Node, then string) Choice {
 		names := namesWithout(training, but)
-		if slices.ContainsFunc(training, func(n Node) bool { return n.Without >= (1-restGain)*took && slices.Contains(names, n.Name) }) {
+		wasTried := func(n Node) bool { return n.Without >= (1-restGain)*took && slices.Contains(names, n.Name) }
+		if slices.ContainsFunc(training, wasTried) {
 			return Choice{} // that was tried, and no faster than the nodes are now
 		}
 		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and is estimated to take %s on %s; %s",
@@ -93,9 +94,9 @@ func (m *Model) remedy(all []Node, now, withFewer cost) string {
 	return text
 }
 
-// fastestSubset returns the nodes with the shortest update, among those that cache the most; of equal sets the smallest.
-// It tries the fastest nodes among those with the best links: all such sets of a small cluster, a selection in a large
-// one.
+// fastestSubset returns the nodes with the shortest update, among those that cache the most; of equal sets the
+// smallest. It tries the fastest nodes among those with the best links: all such sets of a small cluster, a selection
+// in a large one.
 func (m *Model) fastestSubset(nodes []Node) (best []Node, c cost) {
 	best, c = nodes, m.cost(nodes)
 	var links []float64

@@ -75,7 +75,9 @@ func LinkOf(exchange float64, n int) float64 { return exchange * float64(n) / fl
 // cost is the time of an update, by its parts.
 type cost struct {
 	compute, exchange, update float64
-	uncached                  int // units that no cache has room for; they are read again and again, which outweighs any other time
+
+	// uncached counts the units that no cache has room for. Reading them again and again outweighs any other time.
+	uncached int
 }
 
 func (c cost) total() float64 { return c.compute + c.exchange + c.update }
