@@ -364,7 +364,7 @@ func TestARareClassIsJudgedByItsProbabilities(t *testing.T) {
 			[]string{"--threshold 0.09"}},
 		{"ignore: [w]", "", 0.01, -5, 0.4224487, 0.3250830, 845.0 / 900,
 			[]string{"class b has the rate 0.1 and the mean prediction 0.0114"}, []string{"--threshold 0.0147"}},
-		{"ignore: [w]", "", 0, 0, math.Ln2, 0.3250830, 0.5, []string{"does not beat the baseline: log_loss"}, nil},
+		{"ignore: [w]", "", 0, 0, math.Ln2, 0.3250830, 0.5, []string{"does not beat the baseline: accuracy"}, nil},
 	} {
 		for model, params := range map[string][]float32{
 			sigmoid: {c.slope, c.bias}, softmax + "loss: categorical_crossentropy": {0, c.slope, 0, c.bias},

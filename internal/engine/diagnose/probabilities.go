@@ -60,7 +60,6 @@ func (s Subject) judgeProbabilities(
 		model := p.LogLoss(weights)
 		baseline := weights.Mean(p.ByRecord(recipe.FrequencyLosses(o.classSizes(train)))).Value
 		loss, isLower = compare(recipe.LogLoss, model, baseline, model < (1-minGain)*baseline), model < baseline
-		j.warning = shortfall(loss, model, baseline)
 	}
 	ranks := false
 	if auc, byChance := p.AUC(weights); !math.IsNaN(auc) {
