@@ -56,9 +56,9 @@ var kinds = []distribution{
 	{FullDisk, 2, 2 * time.Second, 5 * time.Second, 0},
 	{Starve, 2, time.Second, 3 * time.Second, 300 * time.Millisecond},
 	{Unread, 2, 3 * time.Second, 5 * time.Second, 300 * time.Millisecond},
-	{Throttle, 4, 3 * time.Second, 10 * time.Second, 0},
-	{Outage, 2, time.Second, 7 * time.Second, time.Second},
-	{Expiry, 4, time.Second, 8 * time.Second, 0},
+	{Throttle, 3, 2 * time.Second, 5 * time.Second, time.Second},
+	{Outage, 2, time.Second, 6 * time.Second, time.Second},
+	{Expiry, 3, time.Second, 4 * time.Second, time.Second},
 }
 
 // Kinds returns all kinds.
