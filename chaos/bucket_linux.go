@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
@@ -21,10 +22,17 @@ type logBucket struct {
 	days int
 }
 
+// One row in so many is a click whoever the user is. Otherwise the gradients would vanish after the first days.
+const noiseEvery = 5
+
 // grow adds parts until the table has some days.
 func (b *logBucket) grow(days int) error {
 	for ; b.days < days; b.days++ {
-		part, err := parquetfile.Encode(parquetfile.ClickLog(b.days*dayRows, (b.days+1)*dayRows), groupRows)
+		rows := parquetfile.ClickLog(b.days*dayRows, (b.days+1)*dayRows)
+		for i := 1; i < len(rows); i += noiseEvery {
+			rows[i][len(rows[i])-1] = "1"
+		}
+		part, err := parquetfile.Encode(rows, groupRows)
 		if err != nil {
 			return err
 		}
@@ -39,6 +47,7 @@ type gateway struct {
 	bucket      *logBucket
 	url         string
 	credentials string // the machine's file
+	refused     atomic.Int64
 
 	mu        sync.Mutex
 	key       int // the number of the valid key
@@ -111,10 +120,12 @@ func throttle(all ...*gateway) (heal func() error) {
 	}
 }
 
-func (g *gateway) isThrottled() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.throttled > 0
+// refusals returns the number of requests that were throttled so far. g may be nil.
+func (g *gateway) refusals() int64 {
+	if g == nil {
+		return 0
+	}
+	return g.refused.Load()
 }
 
 // ServeHTTP implements http.Handler.
@@ -124,6 +135,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.mu.Unlock()
 	switch {
 	case isThrottled:
+		g.refused.Add(1)
 		http.Error(w, "<Error><Code>SlowDown</Code></Error>", http.StatusServiceUnavailable)
 	case !strings.Contains(r.Header.Get("Authorization"), valid):
 		http.Error(w, "<Error><Code>ExpiredToken</Code></Error>", http.StatusBadRequest)

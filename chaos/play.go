@@ -282,6 +282,9 @@ func (p *play) apply(x *Played, n *node) (heal func() error, err error) {
 // oomTimeout is how long the kernel has to kill a process that has no memory left.
 const oomTimeout = 5 * time.Second
 
+// dataExitCode is that of a process that cannot open its data.
+const dataExitCode = 3
+
 // ended handles the end of a process: the node has finished, or it is started again.
 func (p *play) ended(n *node) error {
 	if err := n.clean(); err != nil {
@@ -299,17 +302,14 @@ func (p *play) ended(n *node) error {
 	case gone.Err() == nil && result != nil && strings.HasPrefix(result.Reason, "the run is finished"):
 		p.over = true
 		return nil
+	case gone.Output().Ready == nil && gone.ExitCode() == dataExitCode && n.gateway.refusals() > n.refusedBefore:
+		p.cfg.Log("%s could not open the table during a fault of the bucket, and is started again", n.id)
 	case result != nil:
 		p.problem("%s ended unexpectedly: %v; reason %q, error %q", n.id, gone.Err(), result.Reason, result.Error)
 	default:
 		p.problem("%s ended unexpectedly: %v", n.id, gone.Err())
 	}
-	var restart func() error
-	restart = func() error {
-		if n.gateway != nil && n.gateway.isThrottled() { // it would fail to list the table
-			p.at(time.Now().Add(look), restart)
-			return nil
-		}
+	p.at(time.Now().Add(again), func() error {
 		if x != nil {
 			x.End = time.Now()
 			if x.Kind == Clock {
@@ -318,7 +318,6 @@ func (p *play) ended(n *node) error {
 		}
 		delete(n.under, Kill)
 		return p.fleet.start(n, 0)
-	}
-	p.at(time.Now().Add(again), restart)
+	})
 	return nil
 }
