@@ -127,8 +127,10 @@ func (t *Table) keepFooter(p *Part, f *footer) {
 // contentOf returns [Part.Content].
 func (t *Table) contentOf(ctx context.Context, p *Part, f *footer) (record.Key, error) {
 	first := make([]byte, min(contentBytes, p.Size))
-	_, err := t.readAt(ctx, p, first, 0)
-	return record.OfBytes(first).With(f.lastPage) | 1, err
+	if _, err := t.readAt(ctx, p, first, 0); err != nil {
+		return 0, err
+	}
+	return record.OfBytes(first).With(f.lastPage) | 1, nil
 }
 
 // A download holds the bytes of some columns of a row group.
