@@ -179,7 +179,9 @@ func (f *fleet) usage() (all []Usage, err error) {
 		if err := errors.Join(errRSS, errThreads, errFiles, errStatus); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.id, err)
 		}
-		all = append(all, Usage{Node: n.id, RSS: int64(kilobytes) << 10, Files: files, Threads: int(threads), Goroutines: status.Goroutines})
+		all = append(all, Usage{
+			Node: n.id, RSS: int64(kilobytes) << 10, Files: files, Threads: int(threads), Goroutines: status.Goroutines,
+		})
 	}
 	return all, nil
 }

@@ -200,7 +200,7 @@ func (e Env) tableDir(table *parts.Table, path string) (string, error) {
 	if files.Exists(filepath.Join(dir, decoded.SourcesName)) {
 		return dir, nil
 	}
-	const fitBytes = 256 << 10 // for the description of the table, if other programs have filled the disk
+	const fitBytes = 256 << 10 // for the description of the table, if other files have filled the disk
 	decoded.MakeRoom(root, root, fitBytes)
 	read := source.Versions{"parts at " + path: hex.EncodeToString(version[:])}
 	if err := os.MkdirAll(dir, 0o777); err != nil {

@@ -18,7 +18,7 @@ import (
 // space, its own files and all unused decoded data together, and evicts until a fifth of that is free.
 
 const (
-	freeShare  = 5  // one part in so many stays free, for checkpoints and other programs
+	freeShare  = 5  // one part in so many stays free, for checkpoints and other files
 	batchShare = 64 // one part in so many is evicted in addition, so that few writes need a survey
 
 	// A process records its use of a file in the file's time, and others do not evict the file soon after.

@@ -16,7 +16,7 @@ type smallDisk struct {
 	t     *testing.T
 	root  string
 	files int64 // that fit
-	taken int64 // by other programs, in files
+	taken int64 // by other processes, in files
 }
 
 func newSmallDisk(t *testing.T, files int64) *smallDisk {
