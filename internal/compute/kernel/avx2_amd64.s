@@ -33749,6 +33749,63 @@ done:
 	VZEROUPPER
 	RET
 
+// func addNibbleRowsVec256(table []float64, packed []byte, rows []PackedRow, first uint64, width int)
+// Requires: AVX, AVX2
+TEXT ·addNibbleRowsVec256(SB), $0-88
+	MOVQ    table_base+0(FP), AX
+	MOVQ    packed_base+24(FP), CX
+	MOVQ    rows_base+48(FP), DX
+	MOVQ    rows_len+56(FP), BX
+	MOVQ    first+72(FP), SI
+	MOVQ    width+80(FP), DI
+	SHLQ    $0x03, DI
+	VMOVDQU nibblesToTop<>+0(SB), Y0
+
+row:
+	MOVL         (DX), R8
+	SUBQ         SI, R8
+	IMULQ        DI, R8
+	ADDQ         AX, R8
+	MOVQ         R8, R11
+	ADDQ         DI, R11
+	MOVL         4(DX), R9
+	ADDQ         CX, R9
+	MOVBLZX      8(DX), R10
+	ADDQ         $0x000003ff, R10
+	SHLQ         $0x34, R10
+	VMOVQ        R10, X1
+	VPBROADCASTQ X1, Y1
+
+word:
+	VPBROADCASTD (R9), Y2
+	VPMULLD      Y0, Y2, Y2
+	VPSRAD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VEXTRACTF128 $0x01, Y2, X3
+	VCVTPS2PD    X2, Y2
+	VMULPD       Y1, Y2, Y2
+	VADDPD       (R8), Y2, Y2
+	VMOVUPD      Y2, (R8)
+	VCVTPS2PD    X3, Y2
+	VMULPD       Y1, Y2, Y2
+	VADDPD       32(R8), Y2, Y2
+	VMOVUPD      Y2, 32(R8)
+	ADDQ         $0x04, R9
+	ADDQ         $0x40, R8
+	CMPQ         R8, R11
+	JNE          word
+	ADDQ         $0x0c, DX
+	DECQ         BX
+	JNZ          row
+	VZEROUPPER
+	RET
+
+DATA nibblesToTop<>+0(SB)/8, $0x0100000010000000
+DATA nibblesToTop<>+8(SB)/8, $0x0001000000100000
+DATA nibblesToTop<>+16(SB)/8, $0x0000010000001000
+DATA nibblesToTop<>+24(SB)/8, $0x0000000100000010
+GLOBL nibblesToTop<>(SB), RODATA|NOPTR, $32
+
 // func transposeVec256(dst *float32, src *float32, blocks int, dstStride int, srcStride int)
 // Requires: AVX
 TEXT ·transposeVec256(SB), $0-40
@@ -34321,6 +34378,60 @@ GLOBL c3780000037800000<>(SB), RODATA|NOPTR, $8
 
 DATA c0000000000000008<>+0(SB)/8, $0x0000000000000008
 GLOBL c0000000000000008<>(SB), RODATA|NOPTR, $8
+
+// func rowChecksumsVec256(checksums []uint32, rows []float32, width int)
+// Requires: SSE4.2
+TEXT ·rowChecksumsVec256(SB), $0-56
+	MOVQ checksums_base+0(FP), AX
+	MOVQ rows_base+24(FP), CX
+	MOVQ checksums_len+8(FP), DX
+	MOVQ width+48(FP), BX
+	MOVL $-1, SI
+
+row:
+	MOVQ SI, DI
+	MOVQ BX, R8
+
+elements16:
+	CMPQ   R8, $0x00000010
+	JL     underelements16
+	CRC32Q (CX), DI
+	CRC32Q 8(CX), DI
+	CRC32Q 16(CX), DI
+	CRC32Q 24(CX), DI
+	CRC32Q 32(CX), DI
+	CRC32Q 40(CX), DI
+	CRC32Q 48(CX), DI
+	CRC32Q 56(CX), DI
+	ADDQ   $0x00000040, CX
+	SUBQ   $0x00000010, R8
+	JMP    elements16
+
+underelements16:
+elements2:
+	CMPQ   R8, $0x00000002
+	JL     underelements2
+	CRC32Q (CX), DI
+	ADDQ   $0x00000008, CX
+	SUBQ   $0x00000002, R8
+	JMP    elements2
+
+underelements2:
+last:
+	CMPQ   R8, $0x00000001
+	JL     underlast
+	CRC32L (CX), DI
+	ADDQ   $0x00000004, CX
+	SUBQ   $0x00000001, R8
+	JMP    last
+
+underlast:
+	XORQ SI, DI
+	MOVL DI, (AX)
+	ADDQ $0x04, AX
+	DECQ DX
+	JNZ  row
+	RET
 
 // func quantizeInt8Vec256(dst []uint32, x []float32, lanes int, width int, flip uint32)
 // Requires: AVX, AVX2, FMA3, MMX+

@@ -130,6 +130,7 @@ var avx512Functions = map[string]any{
 	"scatterRows":        scatterRowsAVX512,
 	"addToRows":          addToRowsAVX512,
 	"addToRowsF64":       addToRowsF64AVX512,
+	"addNibbleRows":      addNibbleRowsAVX512,
 	"foldCRC":            foldCRCAVX512,
 	"quantizeInt8Wide":   quantizeInt8WideAVX512,
 }
@@ -258,5 +259,6 @@ func gatherRowsAVX512(table, rows []float32, indices []uint32, width int)
 func scatterRowsAVX512(table, rows []float32, indices []uint32, width int)
 func addToRowsAVX512(table, rows []float32, indices []uint32, width int)
 func addToRowsF64AVX512(table, rows []float64, indices []uint32, width int)
+func addNibbleRowsAVX512(table []float64, packed []byte, rows []PackedRow, first uint64, width int)
 func foldCRCAVX512(state *[foldLen]byte, p []byte)
 func quantizeInt8WideAVX512(dst []uint32, x []float32, lanes, width int, flip uint32)

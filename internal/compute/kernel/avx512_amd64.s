@@ -44305,6 +44305,58 @@ done:
 	VZEROUPPER
 	RET
 
+// func addNibbleRowsAVX512(table []float64, packed []byte, rows []PackedRow, first uint64, width int)
+// Requires: AVX, AVX2, AVX512F
+TEXT ·addNibbleRowsAVX512(SB), $0-88
+	MOVQ    table_base+0(FP), AX
+	MOVQ    packed_base+24(FP), CX
+	MOVQ    rows_base+48(FP), DX
+	MOVQ    rows_len+56(FP), BX
+	MOVQ    first+72(FP), SI
+	MOVQ    width+80(FP), DI
+	SHLQ    $0x03, DI
+	VMOVDQU nibblesToTop<>+0(SB), Y0
+
+row:
+	MOVL         (DX), R8
+	SUBQ         SI, R8
+	IMULQ        DI, R8
+	ADDQ         AX, R8
+	MOVQ         R8, R11
+	ADDQ         DI, R11
+	MOVL         4(DX), R9
+	ADDQ         CX, R9
+	MOVBLZX      8(DX), R10
+	ADDQ         $0x000003ff, R10
+	SHLQ         $0x34, R10
+	VMOVQ        R10, X1
+	VPBROADCASTQ X1, Z1
+
+word:
+	VPBROADCASTD (R9), Y2
+	VPMULLD      Y0, Y2, Y2
+	VPSRAD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VCVTPS2PD    Y2, Z2
+	VMULPD       Z1, Z2, Z2
+	VADDPD       (R8), Z2, Z2
+	VMOVUPD      Z2, (R8)
+	ADDQ         $0x04, R9
+	ADDQ         $0x40, R8
+	CMPQ         R8, R11
+	JNE          word
+	ADDQ         $0x0c, DX
+	DECQ         BX
+	JNZ          row
+	VZEROUPPER
+	RET
+
+DATA nibblesToTop<>+0(SB)/8, $0x0100000010000000
+DATA nibblesToTop<>+8(SB)/8, $0x0001000000100000
+DATA nibblesToTop<>+16(SB)/8, $0x0000010000001000
+DATA nibblesToTop<>+24(SB)/8, $0x0000000100000010
+GLOBL nibblesToTop<>(SB), RODATA|NOPTR, $32
+
 // func foldCRCAVX512(state *[256]byte, p []byte)
 // Requires: AVX, AVX512F, VPCLMULQDQ
 TEXT ·foldCRCAVX512(SB), $0-32

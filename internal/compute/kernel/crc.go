@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"slices"
+	"unsafe"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -16,7 +17,10 @@ const (
 	foldPiece = 1 << 16 // of one call in assembly, see piece
 )
 
-var foldCRCKernel = define[func(state *[foldLen]byte, p []byte)]("foldCRC", nil)
+var (
+	foldCRCKernel      = define[func(state *[foldLen]byte, p []byte)]("foldCRC", nil)
+	rowChecksumsKernel = define("rowChecksums", rowChecksumsGeneric)
+)
 
 // CRC32C extends the checksum crc, initially 0, by p. It equals crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p).
 func CRC32C(crc uint32, p []byte) uint32 {
@@ -45,4 +49,25 @@ func CRC32CFar(crc uint32, p []byte) uint32 {
 		crc = crc32.Update(crc, castagnoli, p[:run])
 	}
 	return CRC32C(crc, p)
+}
+
+// RowChecksums sets each checksum to the CRC32C of the memory of a row of rows [len(checksums), width].
+func RowChecksums(checksums []uint32, rows []float32, width int) {
+	same("RowChecksums", len(rows), len(checksums)*width)
+	const longRow = 128 // from this width on, the processor no longer overlaps the instructions of several rows
+	if width >= longRow {
+		rowChecksumsGeneric(checksums, rows, width)
+		return
+	}
+	for some := range slices.Chunk(checksums, pieceElements/width) {
+		rowChecksumsKernel.run(some, rows, width)
+		rows = rows[len(some)*width:]
+	}
+}
+
+func rowChecksumsGeneric(checksums []uint32, rows []float32, width int) {
+	for i := range checksums {
+		row := rows[i*width:][:width]
+		checksums[i] = CRC32C(0, unsafe.Slice((*byte)(unsafe.Pointer(&row[0])), 4*width))
+	}
 }

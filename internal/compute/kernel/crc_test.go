@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"encoding/binary"
 	"hash/crc32"
 	"math/rand/v2"
 	"testing"
@@ -32,6 +33,25 @@ func TestCRC32CIsThatOfTheStandardLibrary(t *testing.T) {
 		compare(b)
 		clear(b)
 		compare(b)
+	})
+}
+
+func TestRowsHaveTheChecksumsOfTheStandardLibrary(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src := source(37)
+		for _, width := range []int{1, 2, 3, 16, 17, 35, 127, 128, 300} {
+			for _, count := range []int{0, 1, 300} {
+				rows, got := src.normal(count*width), make([]uint32, count)
+				RowChecksums(got, rows, width)
+				for i := range got {
+					b, err := binary.Append(nil, binary.NativeEndian, rows[i*width:][:width])
+					must(t, err)
+					if want := crc32.Checksum(b, castagnoli); got[i] != want {
+						t.Fatalf("row %d of width %d has the checksum %08x, want %08x", i, width, got[i], want)
+					}
+				}
+			}
+		}
 	})
 }
 

@@ -10,6 +10,9 @@ var (
 	addToRowsF64Kernel = define("addToRowsF64", addToRowsF64Generic)
 )
 
+// pieceElements limits the elements of the rows in one call, since assembly cannot be preempted.
+const pieceElements = 1 << 15
+
 // GatherRows copies rows of table [any, width] to dst [len(indices), width]:
 //
 //	for i, r := range indices {
@@ -52,7 +55,6 @@ func byIndex[T any](run func(table, rows []T, indices []uint32, width int), tabl
 	if len(indices) > 0 && int64(last) >= int64(len(table)/width) {
 		panic("kernel: the index of a row is beyond the table")
 	}
-	const pieceElements = 1 << 15 // assembly cannot be preempted
 	most := max(1, pieceElements/width)
 	for lo := 0; lo < len(indices); lo += most {
 		hi := min(lo+most, len(indices))

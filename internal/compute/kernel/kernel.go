@@ -64,7 +64,7 @@
 //	norm.go, rows.go, squares.go      normalizations over columns and over rows; sums of squares
 //	vector.go, blend.go, maximum.go   element-wise arithmetic
 //	update.go                         the steps of optimizers
-//	indexed.go                        gathering and scattering the rows of a table
+//	indexed.go, packed_rows.go        gathering and scattering the rows of a table; adding rows of few bits
 //	sum.go, regrid.go, quantize.go    the fixed-point sum of gradients, and their quantization
 //	pack.go, crc.go                   lossless packing of sums; checksums
 package kernel

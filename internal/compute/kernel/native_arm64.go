@@ -6,7 +6,7 @@ import "golang.org/x/sys/cpu"
 func native() []variant { return []variant{eightLanes("neon")} }
 
 func assembly(function, variant string) any {
-	if variant == "generic" {
+	if variant == "generic" || function == "rowChecksums" && !cpu.ARM64.HasCRC32 {
 		return nil
 	}
 	return vec256Functions[function]

@@ -53456,6 +53456,66 @@ done:
 	BNE row
 	RET
 
+TEXT ·addNibbleRowsVec256(SB), $0-88
+	MOVD $constants<>(SB), R0
+	MOVD table_base+0(FP), R1
+	MOVD packed_base+24(FP), R2
+	MOVD rows_base+48(FP), R3
+	MOVD rows_len+56(FP), R4
+	MOVD first+72(FP), R5
+	MOVD width+80(FP), R6
+	LSL $3, R6, R6
+	FMOVQ 3456(R0), F0
+	FMOVQ 3472(R0), F1
+
+row:
+	MOVWU 0(R3), R0
+	SUB R5, R0, R0
+	MUL R6, R0, R0
+	ADD R1, R0, R0
+	ADD R6, R0, R7
+	MOVWU 4(R3), R8
+	ADD R2, R8, R8
+	MOVBU 8(R3), R9
+	ADD $1023, R9, R9
+	LSL $52, R9, R9
+	FMOVD R9, F2
+	WORD $0x4e080442 // dup v2.2d, v2.d[0]
+
+word:
+	FMOVS 0(R8), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4ea09c64 // mul v4.4s, v3.4s, v0.4s
+	WORD $0x4ea19c63 // mul v3.4s, v3.4s, v1.4s
+	WORD $0x4f240484 // sshr v4.4s, v4.4s, #28
+	WORD $0x4f240463 // sshr v3.4s, v3.4s, #28
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x0e617885 // fcvtl v5.2d, v4.2s
+	WORD $0x4e617884 // fcvtl2 v4.2d, v4.4s
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e62dc84 // fmul v4.2d, v4.2d, v2.2d
+	FLDPQ 0(R0), (F6, F7)
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
+	FSTPQ (F5, F4), 0(R0)
+	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
+	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
+	WORD $0x6e62dc84 // fmul v4.2d, v4.2d, v2.2d
+	WORD $0x6e62dc63 // fmul v3.2d, v3.2d, v2.2d
+	FLDPQ 32(R0), (F5, F6)
+	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
+	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
+	FSTPQ (F4, F3), 32(R0)
+	ADD $4, R8, R8
+	ADD $64, R0, R0
+	CMP R7, R0
+	BNE word
+	ADD $12, R3, R3
+	SUBS $1, R4, R4
+	BNE row
+	RET
+
 TEXT ·transposeVec256(SB), $0-40
 	MOVD dst+0(FP), R0
 	MOVD src+8(FP), R1
@@ -53935,7 +53995,7 @@ loop:
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 3456(R0), F8
+	FMOVQ 3488(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
@@ -53945,7 +54005,7 @@ loop:
 	FMOVQ 2096(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 3472(R0), F12
+	FMOVQ 3504(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -53963,7 +54023,7 @@ loop:
 	FMOVQ 2096(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 3472(R0), F8
+	FMOVQ 3504(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -53976,7 +54036,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 3456(R0), F5
+	FMOVQ 3488(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
@@ -53986,7 +54046,7 @@ loop:
 	FMOVQ 2096(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 3472(R0), F9
+	FMOVQ 3504(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -54004,7 +54064,7 @@ loop:
 	FMOVQ 2096(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 3472(R0), F7
+	FMOVQ 3504(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -54297,7 +54357,7 @@ loop:
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 3456(R0), F8
+	FMOVQ 3488(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
@@ -54307,7 +54367,7 @@ loop:
 	FMOVQ 2096(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 3472(R0), F10
+	FMOVQ 3504(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -54325,7 +54385,7 @@ loop:
 	FMOVQ 2096(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 3472(R0), F8
+	FMOVQ 3504(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -54338,7 +54398,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 3456(R0), F5
+	FMOVQ 3488(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
@@ -54348,7 +54408,7 @@ loop:
 	FMOVQ 2096(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 3472(R0), F8
+	FMOVQ 3504(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -54366,7 +54426,7 @@ loop:
 	FMOVQ 2096(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 3472(R0), F6
+	FMOVQ 3504(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -54381,7 +54441,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 3488(R0), F2
+	FMOVQ 3520(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -54389,6 +54449,71 @@ next:
 	JMP loop
 
 underloop:
+	RET
+
+TEXT ·rowChecksumsVec256(SB), $0-56
+	MOVD checksums_base+0(FP), R0
+	MOVD rows_base+24(FP), R1
+	MOVD checksums_len+8(FP), R2
+	MOVD width+48(FP), R3
+	MOVD $-1, R4
+	MOVWU R4, R4
+
+row:
+	MOVD R4, R5
+	MOVD R3, R6
+
+elements16:
+	CMP $16, R6
+	BLT underelements16
+	MOVD 0(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 8(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 16(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 24(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 32(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 40(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 48(R1), R7
+	CRC32CX R7, R5, R5
+	MOVD 56(R1), R7
+	CRC32CX R7, R5, R5
+	ADD $64, R1, R1
+	SUB $16, R6, R6
+	JMP elements16
+
+underelements16:
+
+elements2:
+	CMP $2, R6
+	BLT underelements2
+	MOVD 0(R1), R7
+	CRC32CX R7, R5, R5
+	ADD $8, R1, R1
+	SUB $2, R6, R6
+	JMP elements2
+
+underelements2:
+
+last:
+	CMP $1, R6
+	BLT underlast
+	MOVWU 0(R1), R7
+	CRC32CW R7, R5, R5
+	ADD $4, R1, R1
+	SUB $1, R6, R6
+	JMP last
+
+underlast:
+	EOR R4, R5, R5
+	MOVW R5, 0(R0)
+	ADD $4, R0, R0
+	SUBS $1, R2, R2
+	BNE row
 	RET
 
 TEXT ·quantizeInt8Vec256(SB), $0-68
@@ -55715,9 +55840,9 @@ rotate:
 	WORD $0x6ea46400 // umax v0.4s, v0.4s, v4.4s
 	WORD $0x6ea76463 // umax v3.4s, v3.4s, v7.4s
 	FMOVQ 2496(R0), F4
-	FMOVQ 3504(R0), F5
-	FMOVQ 3520(R0), F6
-	FMOVQ 3536(R0), F7
+	FMOVQ 3536(R0), F5
+	FMOVQ 3552(R0), F6
+	FMOVQ 3568(R0), F7
 	WORD $0x6e27dc00 // fmul v0.4s, v0.4s, v7.4s
 	WORD $0x6e27dc63 // fmul v3.4s, v3.4s, v7.4s
 	WORD $0x6eaa6487 // umax v7.4s, v4.4s, v10.4s
@@ -55748,11 +55873,11 @@ rotate:
 
 round:
 	FLDPQ 0(R2), (F0, F1)
-	FMOVQ 3552(R0), F2
-	FMOVQ 3568(R0), F3
+	FMOVQ 3584(R0), F2
+	FMOVQ 3600(R0), F3
 	FMOVS flip+64(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3584(R0), F5
+	FMOVQ 3616(R0), F5
 	FLDPQ 0(R3), (F6, F7)
 	VMOV V2.B16, V8.B16
 	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
@@ -57127,22 +57252,26 @@ DATA constants<>+3424(SB)/8, $0x0706050403020100
 DATA constants<>+3432(SB)/8, $0x0f0e0d0c0b0a0908
 DATA constants<>+3440(SB)/8, $0x0f0e0d0c07060504
 DATA constants<>+3448(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+3456(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+3464(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+3472(SB)/8, $0x3780000037800000
-DATA constants<>+3480(SB)/8, $0x3780000037800000
-DATA constants<>+3488(SB)/8, $0x0000000000000008
-DATA constants<>+3496(SB)/8, $0x0000000000000008
-DATA constants<>+3504(SB)/8, $0x4332000043320000
-DATA constants<>+3512(SB)/8, $0x4332000043320000
-DATA constants<>+3520(SB)/8, $0x3a3817033a381703
-DATA constants<>+3528(SB)/8, $0x3a3817033a381703
-DATA constants<>+3536(SB)/8, $0x4050000040500000
-DATA constants<>+3544(SB)/8, $0x4050000040500000
-DATA constants<>+3552(SB)/8, $0x4b4000804b400080
-DATA constants<>+3560(SB)/8, $0x4b4000804b400080
-DATA constants<>+3568(SB)/8, $0x4b4075404b407540
-DATA constants<>+3576(SB)/8, $0x4b4075404b407540
-DATA constants<>+3584(SB)/8, $0xd4002000d4002000
-DATA constants<>+3592(SB)/8, $0xd4002000d4002000
-GLOBL constants<>(SB), RODATA|NOPTR, $3600
+DATA constants<>+3456(SB)/8, $0x0100000010000000
+DATA constants<>+3464(SB)/8, $0x0001000000100000
+DATA constants<>+3472(SB)/8, $0x0000010000001000
+DATA constants<>+3480(SB)/8, $0x0000000100000010
+DATA constants<>+3488(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3496(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3504(SB)/8, $0x3780000037800000
+DATA constants<>+3512(SB)/8, $0x3780000037800000
+DATA constants<>+3520(SB)/8, $0x0000000000000008
+DATA constants<>+3528(SB)/8, $0x0000000000000008
+DATA constants<>+3536(SB)/8, $0x4332000043320000
+DATA constants<>+3544(SB)/8, $0x4332000043320000
+DATA constants<>+3552(SB)/8, $0x3a3817033a381703
+DATA constants<>+3560(SB)/8, $0x3a3817033a381703
+DATA constants<>+3568(SB)/8, $0x4050000040500000
+DATA constants<>+3576(SB)/8, $0x4050000040500000
+DATA constants<>+3584(SB)/8, $0x4b4000804b400080
+DATA constants<>+3592(SB)/8, $0x4b4000804b400080
+DATA constants<>+3600(SB)/8, $0x4b4075404b407540
+DATA constants<>+3608(SB)/8, $0x4b4075404b407540
+DATA constants<>+3616(SB)/8, $0xd4002000d4002000
+DATA constants<>+3624(SB)/8, $0xd4002000d4002000
+GLOBL constants<>(SB), RODATA|NOPTR, $3632

@@ -49,6 +49,9 @@ var ownTests = map[string]func(t *testing.T){
 	"addToRows":    TestRowsMoveByTheirIndices,
 	"addToRowsF64": TestRowsMoveByTheirIndices,
 
+	"addNibbleRows": TestPackedRowsAreAddedUntilOneIsNotInTheTable,
+	"rowChecksums":  TestRowsHaveTheChecksumsOfTheStandardLibrary,
+
 	"adam":             TestAdamIsItsLoop,
 	"addRows":          TestARowIsCombinedWithAllRows,
 	"copySteps":        TestAttentionMatchesItsLoops,

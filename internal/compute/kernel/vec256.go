@@ -130,9 +130,11 @@ var vec256Functions = map[string]any{
 	"scatterRows":        scatterRowsVec256,
 	"addToRows":          addToRowsVec256,
 	"addToRowsF64":       addToRowsF64Vec256,
+	"addNibbleRows":      addNibbleRowsVec256,
 	"transpose":          transposeVec256,
 	"copySteps":          copyStepsVec256,
 	"quantize":           quantizeVec256,
+	"rowChecksums":       rowChecksumsVec256,
 	"quantizeInt8":       quantizeInt8Vec256,
 	"widenBFloat16":      widenBFloat16Vec256,
 	"addRowsBFloat16":    addRowsBFloat16Vec256,
@@ -264,9 +266,11 @@ func gatherRowsVec256(table, rows []float32, indices []uint32, width int)
 func scatterRowsVec256(table, rows []float32, indices []uint32, width int)
 func addToRowsVec256(table, rows []float32, indices []uint32, width int)
 func addToRowsF64Vec256(table, rows []float64, indices []uint32, width int)
+func addNibbleRowsVec256(table []float64, packed []byte, rows []PackedRow, first uint64, width int)
 func transposeVec256(dst, src *float32, blocks, dstStride, srcStride int)
 func copyStepsVec256(dst, src *float32, n, dim, dstStride, srcStride int)
 func quantizeVec256(x []float32, k0, k1 uint32, first uint64)
+func rowChecksumsVec256(checksums []uint32, rows []float32, width int)
 func quantizeInt8Vec256(dst []uint32, x []float32, lanes, width int, flip uint32)
 func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)
 func addRowsBFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)

@@ -1,6 +1,9 @@
 package rowsum
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+)
 
 // The rows of a table are dealt to the stripes in runs. All stripes so get a share of any part of the table, and yet
 // the rows of a page of memory belong to one stripe.
@@ -22,60 +25,80 @@ func indexAt(stripe int, place uint64) uint64 {
 	return (place/runRows*stripes+uint64(stripe))*runRows + place%runRows
 }
 
-// A sorter orders the rows of a stripe, with a radix sort. Its results are positions in a list of indices, and are
-// valid until its next call.
-type sorter struct {
-	order, spare []uint32
-	starts       []uint32
+// A ranking numbers the rows of a stripe in ascending order. It has a bit for each place, and another for each word
+// of those bits, so that its time hardly depends on the size of the table.
+//
+// After reset, add some places and call number. Then rank gives the number of each.
+type ranking struct {
+	words  []uint64 // a bit for each place
+	used   []uint64 // a bit for each of the words that is not zero
+	before []uint32 // for each such word, the number of places in the words before it
+	mask   uint32   // keeps a corrupt place within the words
+	order  []uint32 // the result of sort
 }
 
-// byRun returns an order of some rows in which their runs ascend.
-func (s *sorter) byRun(indices []uint32, tableRows int) []uint32 {
-	s.start(len(indices))
-	return s.sortByRun(indices, tableRows)
+// reset empties the ranking. It is always called with the same number of rows.
+func (r *ranking) reset(tableRows int) {
+	if r.words == nil {
+		places := max(64*64, 1<<bits.Len32(placeOf(uint32(tableRows-1))|(runRows-1)))
+		r.words, r.used = make([]uint64, places/64), make([]uint64, places/64/64)
+		r.before, r.mask = make([]uint32, places/64), uint32(places-1)
+	}
+	for i := range r.usedWords {
+		r.words[i] = 0
+	}
+	clear(r.used)
 }
 
-// byIndex returns the ascending order of some rows.
-func (s *sorter) byIndex(indices []uint32, tableRows int) []uint32 {
-	s.start(len(indices))
-	s.sortByDigit(indices, 0, runRows)
-	return s.sortByRun(indices, tableRows)
-}
-
-func (s *sorter) start(n int) {
-	s.order = resize(s.order, n)
-	for i := range s.order {
-		s.order[i] = uint32(i)
+// usedWords yields the indices of the words that are not zero, in ascending order.
+func (r *ranking) usedWords(yield func(int) bool) {
+	for i, used := range r.used {
+		for ; used != 0; used &= used - 1 {
+			if !yield(64*i + bits.TrailingZeros64(used)) {
+				return
+			}
+		}
 	}
 }
 
-func (s *sorter) sortByRun(indices []uint32, tableRows int) []uint32 {
-	const shift = runBits + stripeBits
-	runs := 1
-	for runs<<shift < tableRows {
-		runs *= 2
-	}
-	s.sortByDigit(indices, shift, runs)
-	return s.order
+func (r *ranking) add(place uint32) {
+	word := place & r.mask / 64
+	r.words[word] |= 1 << (place % 64)
+	r.used[word/64] |= 1 << (word % 64)
 }
 
-// sortByDigit sorts the order stably by the bits of the indices from shift on, modulo radix, which is a power of two.
-func (s *sorter) sortByDigit(indices []uint32, shift uint, radix int) {
-	starts, mask := resize(s.starts, radix+1), uint32(radix-1)
-	clear(starts)
+// number returns the ascending indices of the rows that were added, in the memory of indices.
+func (r *ranking) number(indices []uint32, stripe int) []uint32 {
+	indices = indices[:0]
+	for i := range r.usedWords {
+		r.before[i] = uint32(len(indices))
+		first := uint32(indexAt(stripe, uint64(64*i))) // a word lies within a run
+		for word := r.words[i]; word != 0; word &= word - 1 {
+			indices = append(indices, first+uint32(bits.TrailingZeros64(word)))
+		}
+	}
+	return indices
+}
+
+// rank returns the position of an added place in the result of number.
+func (r *ranking) rank(place uint32) uint32 {
+	word := place & r.mask / 64
+	return r.before[word] + uint32(bits.OnesCount64(r.words[word]&(1<<(place%64)-1)))
+}
+
+// sort returns some distinct indices of a stripe in ascending order, in the memory of dst. It also returns where each
+// was before, which is valid until the next call.
+func (r *ranking) sort(dst, indices []uint32, stripe, tableRows int) (sorted, order []uint32) {
+	r.reset(tableRows)
 	for _, index := range indices {
-		starts[index>>shift&mask+1]++
+		r.add(placeOf(index))
 	}
-	for digit := range radix {
-		starts[digit+1] += starts[digit]
+	sorted = r.number(dst, stripe)
+	r.order = resize(r.order, len(sorted))
+	for position, index := range indices {
+		r.order[r.rank(placeOf(index))] = uint32(position)
 	}
-	sorted := resize(s.spare, len(indices))
-	for _, position := range s.order {
-		next := &starts[indices[position]>>shift&mask]
-		sorted[*next] = position
-		*next++
-	}
-	s.order, s.spare, s.starts = sorted, s.order, starts
+	return sorted, r.order
 }
 
 // resize returns a slice of n elements, in the memory of s if that suffices. Their values are undefined.

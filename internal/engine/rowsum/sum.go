@@ -14,7 +14,6 @@ package rowsum
 
 import (
 	"math"
-	"slices"
 	"sync"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -77,11 +76,12 @@ func (t *totals) add(indices []uint32, values []float64) {
 // A workspace is the memory for encoding or finishing one stripe. A thread uses it for one stripe after the other, so
 // it stays in the processor's cache.
 type workspace struct {
-	sorter
-	row     []int64              // that is being encoded
-	decoded rowset.Rows[float64] // of one rank
-	merged  totals               // of all ranks
-	mean    []float32            // in the order of the totals
+	ranking
+	indices  []uint32  // of the stripe that is being encoded
+	row      []int64   // that is being encoded
+	received []message // by rank
+	totals   []float64 // of all ranks, for some rows
+	mean     []float32 // of a rank that is alone, in the order of its totals
 }
 
 // takeWorkspace returns the workspace that was last put back, or a new one if all are in use.
@@ -197,82 +197,6 @@ func (s *Sum) Used() [][]uint32 {
 		lists[i] = s.stripes[i].Indices
 	}
 	return lists
-}
-
-// Finish divides the totals of all ranks by a divisor, as exact.Finish does. It returns the rows of the mean that are
-// not zero, in several parts, which are valid until the next Finish. Rows that are close in the table are close in a
-// part, which saves an update most of its misses of the TLB.
-//
-// messages is nil if this rank is alone. Otherwise there is one for each rank, this one included. Each begins with the
-// result of that rank's Append, which Finish removes from it.
-//
-// Unless a bit has flipped or a grid has overflowed, total is the sum of the Ints of all ranks.
-func (s *Sum) Finish(messages [][]byte, divisor float64, parallel ParallelFor) (mean []Rows, total uint64) {
-	received := make([][stripes][]byte, len(messages))
-	for rank := range messages {
-		received[rank], messages[rank] = cutStripes(messages[rank])
-	}
-	var sums [stripes]uint64
-	parallel(stripes, func(i int) {
-		w := s.takeWorkspace()
-		defer s.putBack(w)
-		all := &s.stripes[i].totals
-		if messages != nil {
-			all = s.merge(w, i, received)
-		}
-		sums[i] = s.divide(w, &s.mean[i], all, divisor)
-	})
-	for _, sum := range sums {
-		total += sum
-	}
-	return s.mean[:], total
-}
-
-// merge adds up stripe i of all ranks in a workspace.
-func (s *Sum) merge(w *workspace, i int, received [][stripes][]byte) *totals {
-	w.merged.reset(s.width)
-	for rank := range received {
-		if s.decode(&w.decoded, i, received[rank][i]) {
-			w.merged.add(w.decoded.Indices, w.decoded.Values)
-		} else {
-			w.merged.indexSum += 0x9e3779b97f4a7c15 // any odd number spoils the total
-		}
-	}
-	return &w.merged
-}
-
-// divide is Finish for the totals of one stripe.
-func (s *Sum) divide(w *workspace, mean *Rows, all *totals, divisor float64) (total uint64) {
-	w.mean = resize(w.mean, len(all.Values))
-	whole := []exact.Window{{Hi: len(w.mean)}}
-	total = exact.Finish(w.mean, all.Values, 0, whole, []int16{s.exponent}, s.bits, divisor)
-
-	order := w.byRun(all.Indices, s.tableRows)
-	mean.Indices, mean.Values = resize(mean.Indices, len(order)), resize(mean.Values, len(w.mean))
-	kernel.GatherRows(mean.Values, w.mean, order, s.width)
-	for k, position := range order {
-		mean.Indices[k] = all.Indices[position]
-	}
-	total += all.indexSum - sumOf(mean.Indices)
-	dropZeros(mean, s.width)
-	return total
-}
-
-// dropZeros removes the rows whose values are all zero.
-func dropZeros(r *Rows, width int) {
-	kept := 0
-	for i, index := range r.Indices {
-		row := r.Values[i*width:][:width]
-		if row[0] == 0 && !slices.ContainsFunc(row, func(x float32) bool { return x != 0 }) {
-			continue
-		}
-		if kept < i {
-			r.Indices[kept] = index
-			copy(r.Values[kept*width:], row)
-		}
-		kept++
-	}
-	r.Indices, r.Values = r.Indices[:kept], r.Values[:kept*width]
 }
 
 // Bytes returns an upper bound of the memory of a sum that has held some rows, with its mean.

@@ -96,7 +96,7 @@ func TestTheRowsOfAStripeAreSortedAndKeepTheirIndices(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		tableRows := rapid.IntRange(1, 1<<24).Draw(t, "rows")
-		indices := rapid.SliceOf(rapid.Uint32Max(uint32(tableRows-1))).Draw(t, "indices")
+		indices := rapid.SliceOfDistinct(rapid.Uint32Max(uint32(tableRows-1)), rapid.ID).Draw(t, "indices")
 		var byStripe [stripes][]uint32
 		for _, index := range indices {
 			stripe := stripeOf(index)
@@ -105,14 +105,16 @@ func TestTheRowsOfAStripeAreSortedAndKeepTheirIndices(t *testing.T) {
 			}
 			byStripe[stripe] = append(byStripe[stripe], index)
 		}
-		var s sorter
-		for _, rows := range byStripe {
-			var got []uint32
-			for _, position := range s.byIndex(rows, tableRows) {
-				got = append(got, rows[position])
+		var r ranking
+		for stripe, rows := range byStripe {
+			sorted, order := r.sort(nil, rows, stripe, tableRows)
+			var ordered []uint32
+			for _, position := range order {
+				ordered = append(ordered, rows[position])
 			}
-			if !slices.Equal(got, slices.Sorted(slices.Values(rows))) {
-				t.Fatalf("%v is sorted as %v", rows, got)
+			want := slices.Sorted(slices.Values(rows))
+			if !slices.Equal(sorted, want) || !slices.Equal(ordered, want) {
+				t.Fatalf("%v is sorted as %v, and its order gives %v", rows, sorted, ordered)
 			}
 		}
 	})

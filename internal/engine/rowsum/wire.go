@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/compute/rowset"
 )
 
 // The encoding of a sum is the length of each stripe in 4 bytes, followed by the stripes. All integers are
@@ -55,12 +54,14 @@ func (s *Sum) encode(i int) {
 	w := s.takeWorkspace()
 	defer s.putBack(w)
 	p := &s.stripes[i]
-	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(p.Indices)))
+	var order []uint32
+	w.indices, order = w.sort(w.indices, p.Indices, i, s.tableRows)
+	b := binary.LittleEndian.AppendUint32(p.encoded[:0], uint32(len(order)))
 	w.row = resize(w.row, s.width)
 	var lastPlace uint64
 	var lastSize uint
-	for _, position := range w.byIndex(p.Indices, s.tableRows) {
-		place := uint64(placeOf(p.Indices[position]))
+	for k, position := range order {
+		place := uint64(placeOf(w.indices[k]))
 		shift, size := toIntegers(w.row, p.Values[int(position)*s.width:][:s.width])
 		b = binary.AppendUvarint(b, place-lastPlace)
 		if size == lastSize {
@@ -92,6 +93,13 @@ func toIntegers(ints []int64, row []float64) (shift, size uint) {
 func appendBits(b []byte, ints []int64, shift, size uint) []byte {
 	end := len(b) + valueBytes(len(ints), int(size))
 	out := slices.Grow(b, end-len(b)+8)[:end+8] // each write has 8 bytes
+	if size == leastBits && len(ints)%2 == 0 {  // fast path for a quantized row
+		pairs := out[len(b):end]
+		for j := range pairs {
+			pairs[j] = byte(ints[2*j]>>(shift&63))&15 | byte(ints[2*j+1]>>(shift&63))<<4
+		}
+		return out[:end]
+	}
 	at, mask := len(b), uint64(1)<<size-1
 	var pending uint64
 	var count uint // the bits in pending
@@ -120,8 +128,16 @@ func cutStripes(b []byte) (parts [stripes][]byte, rest []byte) {
 	return parts, rest
 }
 
-// decode fills out, and reports whether b is a valid encoding of stripe i.
-func (s *Sum) decode(out *rowset.Rows[float64], i int, b []byte) (ok bool) {
+// A message is a stripe as a rank has encoded it.
+type message struct {
+	bytes    []byte
+	rows     []kernel.PackedRow // in ascending order
+	left     []kernel.PackedRow // those of the rows that are not merged yet
+	indexSum uint64             // what their indices must add up to, unless the bytes are corrupt
+}
+
+// decode finds the rows in b, and reports whether it has the form of stripe i. The Row of each is its place.
+func (s *Sum) decode(m *message, i int, b []byte) (ok bool) {
 	if len(b) < stripeOverhead {
 		return false
 	}
@@ -129,52 +145,37 @@ func (s *Sum) decode(out *rowset.Rows[float64], i int, b []byte) (ok bool) {
 	if uint64(count) > uint64(min((end-4)/leastRow, s.tableRows/stripes+runRows)) {
 		return false
 	}
-	out.Indices, out.Values = resize(out.Indices, int(count)), resize(out.Values, int(count)*s.width)
-	at, place := 4, uint64(0)
-	var size uint
-	for k := range out.Indices {
-		gap, n := binary.Uvarint(b[at : at+3]) // the checksum follows, so 8 bytes are there
-		if n <= 0 {
-			return false
-		}
-		shift := uint(b[at+n])
-		at += n + 1
+	m.bytes, m.rows = b, resize(m.rows, int(count))
+	m.indexSum = binary.LittleEndian.Uint64(b[end:]) - uint64(kernel.CRC32C(0, b[:end]))
+
+	rows, at := m.rows, 4
+	var place uint64
+	var size uint16
+	var rowBytes int
+	for k := range rows {
+		head := binary.LittleEndian.Uint64(b[at:]) // the checksum follows, so 8 bytes are there
+		gap, n := readGap(head)
+		shift := uint8(head >> (8 * n & 63))
+		at += int(n) + 1
 		if shift >= newSize {
-			shift, size, at = shift-newSize, uint(b[at]), at+1
+			shift, size = shift-newSize, uint16(b[at])
+			at, rowBytes = at+1, valueBytes(s.width, int(size))
 		}
 		place += gap
-		index, next := indexAt(i, place), at+valueBytes(s.width, int(size))
-		if next > end || size > maxBits || index >= uint64(s.tableRows) {
+		rows[k] = kernel.PackedRow{Row: uint32(place), Offset: uint32(at), Shift: uint16(shift % 64), Size: size}
+		if at += rowBytes; at > end || size > maxBits {
 			return false
 		}
-		out.Indices[k] = uint32(index)
-		readBits(out.Values[k*s.width:][:s.width], b[at:], shift, size)
-		at = next
 	}
-	return at == end && sumOf(out.Indices)+uint64(kernel.CRC32C(0, b[:end])) == binary.LittleEndian.Uint64(b[end:])
+	return at == end && (count == 0 || indexAt(i, place) < uint64(s.tableRows))
 }
 
-// nibbles holds the signed integers of 4 bits.
-var nibbles = [16]float64{0, 1, 2, 3, 4, 5, 6, 7, -8, -7, -6, -5, -4, -3, -2, -1}
-
-// readBits is the inverse of appendBits. b has at least 8 bytes after the values.
-func readBits(row []float64, b []byte, shift, size uint) {
-	if size == 0 {
-		clear(row)
-		return
+// readGap returns the varint of up to 3 bytes with which a word begins, and its length. Gaps of one and of two bytes
+// are both common, so it tells them apart without a branch.
+func readGap(word uint64) (gap, length uint64) {
+	if word&0x8080 == 0x8080 {
+		return word&0x7f | word>>1&0x3f80 | word>>2&0x3fc000, 3
 	}
-	if size == leastBits && len(row)%2 == 0 { // fast path for a quantized row
-		scale := float64(int64(1) << (shift & 63))
-		for j, pair := range b[:len(row)/2] {
-			row[2*j], row[2*j+1] = nibbles[pair&15]*scale, nibbles[pair>>4]*scale
-		}
-		return
-	}
-	unused := (64 - size) & 63
-	var bit uint
-	for j := range row {
-		word := binary.LittleEndian.Uint64(b[bit/8:]) >> (bit % 8)
-		row[j] = float64(int64(word<<unused) >> unused << (shift & 63))
-		bit += size
-	}
+	hasSecond := word >> 7 & 1
+	return word&0x7f | word>>1&0x3f80&-hasSecond, 1 + hasSecond
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
-	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
 // A step cannot afford a checksum of a whole sparse table. So a node keeps one for each row, and renews it with the
@@ -39,11 +38,6 @@ type stateTable struct {
 // weighted returns the term of a row in stateTable.digest. The factor is odd, so any other checksum gives another term.
 func weighted(index, checksum uint32) uint64 { return (2*uint64(index) + 1) * uint64(checksum) }
 
-// checksumOf returns the checksum of row i of some rows.
-func (t *stateTable) checksumOf(rows []float32, i int) uint32 {
-	return kernel.CRC32C(0, tensors.Bytes(rows[i*t.width:][:t.width]))
-}
-
 // eachPart calls do with consecutive ranges of rows, which cover the table.
 func (t *stateTable) eachPart(parallel ParallelFor, do func(lo, hi int)) {
 	rows, each := len(t.params)/t.width, max(1, pieceLen/t.width)
@@ -60,9 +54,9 @@ func (t *stateTable) ensureChecksums(parallel ParallelFor) {
 	}
 	var digest atomic.Uint64
 	t.eachPart(parallel, func(lo, hi int) {
+		kernel.RowChecksums(t.checksums[lo:hi], t.params[lo*t.width:hi*t.width], t.width)
 		var part uint64
 		for i := lo; i < hi; i++ {
-			t.checksums[i] = t.checksumOf(t.params, i)
 			part += weighted(uint32(i), t.checksums[i])
 		}
 		digest.Add(part)
@@ -70,12 +64,12 @@ func (t *stateTable) ensureChecksums(parallel ParallelFor) {
 	t.digest, t.isSummed = digest.Load(), true
 }
 
-// storeChecksums renews the checksums of some rows, given their values. It returns the change of the digest.
-func (t *stateTable) storeChecksums(indices []uint32, rows []float32) (change uint64) {
-	for i, index := range indices {
-		change -= weighted(index, t.checksums[index])
-		t.checksums[index] = t.checksumOf(rows, i)
-		change += weighted(index, t.checksums[index])
+// storeChecksums renews the checksums of some rows from their values in b. It returns the change of the digest.
+func (t *stateTable) storeChecksums(b *rowBuffers, indices []uint32) (change uint64) {
+	for i, checksum := range b.checksumsOf(b.params, t.width) {
+		index := indices[i]
+		change += weighted(index, checksum) - weighted(index, t.checksums[index])
+		t.checksums[index] = checksum
 	}
 	return change
 }
@@ -132,17 +126,26 @@ func (t *stateTable) check(rows []uint32) error {
 
 // gatherChecked copies some rows to b.params. It returns an error if one differs from its checksum.
 func (t *stateTable) gatherChecked(b *rowBuffers, indices []uint32) error {
-	b.checksums = slices.Grow(b.checksums[:0], len(indices))[:len(indices)]
+	b.stored = slices.Grow(b.stored[:0], len(indices))[:len(indices)]
+	stored, checksums := b.stored, t.checksums
 	for i, index := range indices { // a short loop waits for many cache misses at once
-		b.checksums[i] = t.checksums[index]
+		stored[i] = checksums[index]
 	}
 	b.params = gatherRows(b.params, t.params, indices, t.width)
-	for i, index := range indices {
-		if t.checksumOf(b.params, i) != b.checksums[i] {
-			return t.corrupt(int(index))
-		}
+	if i := firstDifference(b.checksumsOf(b.params, t.width), stored); i >= 0 {
+		return t.corrupt(int(indices[i]))
 	}
 	return nil
+}
+
+// firstDifference returns the first index at which two lists of the same length differ, or -1.
+func firstDifference(a, b []uint32) int {
+	for i := range a {
+		if a[i] != b[i] {
+			return i
+		}
+	}
+	return -1
 }
 
 // CheckAllRows returns an error if any row of a sparse table differs from its checksum.
@@ -152,10 +155,11 @@ func CheckAllRows(s *State, parallel ParallelFor) error {
 		table.ensureChecksums(parallel)
 		var corrupt atomic.Int64 // 1 plus the index of such a row
 		table.eachPart(parallel, func(lo, hi int) {
-			for i := lo; i < hi; i++ {
-				if table.checksumOf(table.params, i) != table.checksums[i] {
-					corrupt.Store(int64(i) + 1)
-				}
+			b := rowBufferPool.Get().(*rowBuffers)
+			defer rowBufferPool.Put(b)
+			computed := b.checksumsOf(table.params[lo*table.width:hi*table.width], table.width)
+			if i := firstDifference(computed, table.checksums[lo:hi]); i >= 0 {
+				corrupt.Store(int64(lo+i) + 1)
 			}
 		})
 		if row := corrupt.Load(); row > 0 {

@@ -11,9 +11,17 @@ import (
 
 // rowBuffers holds copies of some rows of a table, which fit in the L1 cache together.
 type rowBuffers struct {
-	params    []float32
-	slots     [][]float32
-	checksums []uint32 // as stored
+	params   []float32
+	slots    [][]float32
+	stored   []uint32 // checksums of the rows, as the table has them
+	computed []uint32 // the result of checksumsOf
+}
+
+// checksumsOf returns the checksum of each of some rows. The result is valid until the next call.
+func (b *rowBuffers) checksumsOf(rows []float32, width int) []uint32 {
+	b.computed = slices.Grow(b.computed[:0], len(rows)/width)[:len(rows)/width]
+	kernel.RowChecksums(b.computed, rows, width)
+	return b.computed
 }
 
 var rowBufferPool = sync.Pool{New: func() any { return new(rowBuffers) }}
@@ -69,7 +77,7 @@ func (t *stateTable) update(mean rowsum.Rows, rule rowRule) (change uint64, corr
 		for k, slot := range t.slots {
 			kernel.ScatterRows(slot, b.slots[k], indices, t.width)
 		}
-		change += t.storeChecksums(indices, b.params)
+		change += t.storeChecksums(b, indices)
 	}
 	return change, corruption
 }

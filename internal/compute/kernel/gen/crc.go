@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"math/bits"
 
 	. "github.com/mmcloughlin/avo/build"
@@ -52,6 +53,33 @@ func foldCRC() {
 		VMOVDQU64(a[i], Mem{Base: state, Disp: 64 * i})
 	}
 	finish()
+}
+
+// rowChecksums writes the CRC-32C of each of some short rows, of which there is at least one. Both variants run it.
+func rowChecksums() {
+	avx2.function("rowChecksums")
+	checksums, rows := open("checksums", 4), open("rows", 4)
+	count, width, ones := length("checksums"), integer(Param("width")), GP64()
+	MOVL(I32(-1), ones.As32())
+
+	Label("row")
+	crc, left := GP64(), GP64()
+	MOVQ(ones, crc)
+	MOVQ(width, left)
+	for _, elements := range []int{16, 2} {
+		repeat(fmt.Sprint("elements", elements), left, elements, []stream{rows}, func([]*mask) {
+			for i := 0; i < elements; i += 2 {
+				CRC32Q(rows.at(i), crc)
+			}
+		})
+	}
+	repeat("last", left, 1, []stream{rows}, func([]*mask) { CRC32L(rows.mem(), crc.As32()) })
+	XORQ(ones, crc)
+	MOVL(crc.As32(), checksums.mem())
+	ADDQ(U8(4), checksums.ptr)
+	DECQ(count)
+	JNZ(LabelRef("row"))
+	RET()
 }
 
 // power is x^n modulo the polynomial of CRC-32C, reflected in 33 bits: a product of two

@@ -36,6 +36,7 @@ func main() {
 		transpose()
 		copySteps()
 		quantize()
+		rowChecksums()
 		quantizeInt8(s, "quantizeInt8")
 		halfKernels("BFloat16", fromBFloat16)
 		halfKernels("Float16", fromFloat16)
@@ -162,4 +163,5 @@ func functions(s isa) {
 	unpack(s, 4, false)
 	adagrad(s)
 	indexed(s)
+	addNibbleRows(s)
 }

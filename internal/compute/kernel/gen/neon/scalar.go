@@ -32,6 +32,8 @@ func scalarRules() map[string]rule {
 		"IMULQ":      arithmetic("MUL", 8),
 		"IMUL3Q":     arithmetic("MUL", 8),
 		"BZHIQ":      keepLowBits,
+		"CRC32Q":     arithmetic("CRC32CX", 8),
+		"CRC32L":     arithmetic("CRC32C", 4),
 		"PREFETCHT0": prefetch("PLDL1KEEP"),
 		"PREFETCHT1": prefetch("PLDL2KEEP"),
 	}

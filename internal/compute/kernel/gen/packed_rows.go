@@ -1,0 +1,77 @@
+package main
+
+import (
+	. "github.com/mmcloughlin/avo/build"
+	. "github.com/mmcloughlin/avo/operand"
+	. "github.com/mmcloughlin/avo/reg"
+)
+
+// The layout of kernel.PackedRow, in bytes.
+const (
+	packedRowAt    = 0
+	packedOffsetAt = 4
+	packedShiftAt  = 8
+	packedRowBytes = 12
+)
+
+// addNibbleRows writes the addition of rows of 4-bit integers. There is at least one row, and its width is a multiple
+// of 8.
+func addNibbleRows(s isa) {
+	s.function("addNibbleRows")
+	table, packed, rows := open("table", 8), open("packed", 1), open("rows", 1)
+	count, first, rowBytes := length("rows"), integer(Param("first")), integer(Param("width"))
+	SHLQ(U8(3), rowBytes)
+
+	// Multiplying a word by lane j moves its nibble j to the top.
+	toTop := YMM()
+	factors := []uint64{1<<28 | 1<<24<<32, 1<<20 | 1<<16<<32, 1<<12 | 1<<8<<32, 1<<4 | 1<<32}
+	VMOVDQU(s.row("nibblesToTop", factors), toTop)
+
+	Label("row")
+	sums, words, exponent, end := GP64(), GP64(), GP64(), GP64()
+	MOVL(rows.at(packedRowAt), sums.As32())
+	SUBQ(first, sums)
+	IMULQ(rowBytes, sums)
+	ADDQ(table.ptr, sums)
+	MOVQ(sums, end)
+	ADDQ(rowBytes, end)
+	MOVL(rows.at(packedOffsetAt), words.As32())
+	ADDQ(packed.ptr, words)
+
+	const bias = 1023 // of the exponent of a float64
+	MOVBLZX(rows.at(packedShiftAt), exponent.As32())
+	ADDQ(U32(bias), exponent)
+	SHLQ(U8(52), exponent)
+	low, unit := XMM(), s.vec()
+	VMOVQ(exponent, low)
+	VPBROADCASTQ(low, unit)
+
+	Label("word")
+	values := YMM()
+	VPBROADCASTD(Mem{Base: words}, values)
+	VPMULLD(toTop, values, values)
+	VPSRAD(U8(28), values, values)
+	VCVTDQ2PS(values, values)
+	parts := []Register{values}
+	if !s.wide {
+		upper := XMM()
+		VEXTRACTF128(U8(1), values, upper)
+		parts = []Register{values.AsX(), upper}
+	}
+	for i, part := range parts {
+		at, x := Mem{Base: sums, Disp: 32 * i}, s.vec()
+		VCVTPS2PD(part, x)
+		VMULPD(unit, x, x)
+		VADDPD(at, x, x)
+		VMOVUPD(x, at)
+	}
+	ADDQ(U8(4), words)
+	ADDQ(U8(64), sums)
+	CMPQ(sums, end)
+	JNE(LabelRef("word"))
+
+	ADDQ(U8(packedRowBytes), rows.ptr)
+	DECQ(count)
+	JNZ(LabelRef("row"))
+	finish()
+}
