@@ -34379,6 +34379,266 @@ GLOBL c3780000037800000<>(SB), RODATA|NOPTR, $8
 DATA c0000000000000008<>+0(SB)/8, $0x0000000000000008
 GLOBL c0000000000000008<>(SB), RODATA|NOPTR, $8
 
+// func streamBlocksVec256(dst []byte, numbers []uint64, k0 uint32, k1 uint32)
+// Requires: AVX, AVX2
+TEXT ·streamBlocksVec256(SB), $0-56
+	MOVQ dst_base+0(FP), AX
+	MOVQ numbers_base+24(FP), CX
+	MOVQ numbers_len+32(FP), DX
+
+loop:
+	CMPQ         DX, $0x00000004
+	JL           underloop
+	VMOVDQU      (CX), Y0
+	VBROADCASTSS k0+48(FP), Y1
+	VBROADCASTSS k1+52(FP), Y2
+	VPXOR        X4, X4, X4
+	VPADDQ       Y0, Y4, Y0
+	VPXOR        X3, X3, X3
+	VPXOR        X4, X4, X4
+	VPXOR        X5, X5, X5
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y6
+	VPMULUDQ     Y6, Y0, Y0
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y6
+	VPMULUDQ     Y6, Y4, Y6
+	VPSRLQ       $0x20, Y6, Y7
+	VPXOR        Y1, Y7, Y7
+	VPXOR        Y7, Y3, Y3
+	VPSRLQ       $0x20, Y0, Y7
+	VPXOR        Y2, Y7, Y7
+	VPXOR        Y7, Y5, Y5
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y7
+	VPADDD       Y7, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y7
+	VPADDD       Y7, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y7
+	VPMULUDQ     Y7, Y3, Y7
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y8
+	VPMULUDQ     Y8, Y5, Y8
+	VPSRLQ       $0x20, Y8, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y6, Y6
+	VPSRLQ       $0x20, Y7, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y0, Y0
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y6, Y6
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y0, Y0
+	VPSRLQ       $0x20, Y0, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y8, Y8
+	VPSRLQ       $0x20, Y6, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y7, Y7
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y8, Y8
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y7, Y7
+	VPSRLQ       $0x20, Y7, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y0, Y0
+	VPSRLQ       $0x20, Y8, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y6, Y6
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y0, Y0
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y6, Y6
+	VPSRLQ       $0x20, Y6, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y7, Y7
+	VPSRLQ       $0x20, Y0, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y8, Y8
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y7, Y7
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y8, Y8
+	VPSRLQ       $0x20, Y8, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y6, Y6
+	VPSRLQ       $0x20, Y7, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y0, Y0
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y6, Y6
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y0, Y0
+	VPSRLQ       $0x20, Y0, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y8, Y8
+	VPSRLQ       $0x20, Y6, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y7, Y7
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y8, Y8
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y7, Y7
+	VPSRLQ       $0x20, Y7, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y0, Y0
+	VPSRLQ       $0x20, Y8, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y6, Y6
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y0, Y0
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y6, Y6
+	VPSRLQ       $0x20, Y6, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y7, Y7
+	VPSRLQ       $0x20, Y0, Y9
+	VPXOR        Y2, Y9, Y9
+	VPXOR        Y9, Y8, Y8
+	VBROADCASTSS c9e3779b99e3779b9<>+0(SB), Y9
+	VPADDD       Y9, Y1, Y1
+	VBROADCASTSS cbb67ae85bb67ae85<>+0(SB), Y9
+	VPADDD       Y9, Y2, Y2
+	VBROADCASTSS cd2511f53d2511f53<>+0(SB), Y9
+	VPMULUDQ     Y9, Y7, Y7
+	VBROADCASTSS ccd9e8d57cd9e8d57<>+0(SB), Y9
+	VPMULUDQ     Y9, Y8, Y8
+	VPSRLQ       $0x20, Y8, Y9
+	VPXOR        Y1, Y9, Y9
+	VPXOR        Y9, Y6, Y6
+	VPSRLQ       $0x20, Y7, Y1
+	VPXOR        Y2, Y1, Y1
+	VPXOR        Y1, Y0, Y0
+	VPSLLQ       $0x20, Y8, Y1
+	VPBLENDD     $0x55, Y6, Y1, Y1
+	VPSLLQ       $0x20, Y7, Y2
+	VPBLENDD     $0x55, Y0, Y2, Y2
+	VPUNPCKLQDQ  Y2, Y1, Y0
+	VPUNPCKHQDQ  Y2, Y1, Y1
+	VEXTRACTI128 $0x01, Y0, X2
+	VMOVDQU      X0, (AX)
+	VMOVDQU      X2, 32(AX)
+	VEXTRACTI128 $0x01, Y1, X0
+	VMOVDQU      X1, 16(AX)
+	VMOVDQU      X0, 48(AX)
+	ADDQ         $0x00000040, AX
+	ADDQ         $0x00000020, CX
+	SUBQ         $0x00000004, DX
+	JMP          loop
+
+underloop:
+	VZEROUPPER
+	RET
+
+// func quantizeRowsVec256(rows []float32, noise []byte, width int, noiseStride int)
+// Requires: AVX, AVX2
+TEXT ·quantizeRowsVec256(SB), $0-64
+	MOVQ         rows_base+0(FP), AX
+	MOVQ         noise_base+24(FP), CX
+	MOVQ         rows_len+8(FP), DX
+	MOVQ         width+48(FP), BX
+	MOVQ         noiseStride+56(FP), SI
+	VBROADCASTSS c7fffffff7fffffff<>+0(SB), Y0
+	VBROADCASTSS c4780000047800000<>+0(SB), Y1
+	VBROADCASTSS c0000008000000080<>+0(SB), Y2
+
+row:
+	VBROADCASTSS c0d8000000d800000<>+0(SB), Y3
+	MOVQ         AX, DI
+	MOVQ         CX, R8
+	MOVQ         BX, R9
+
+largest:
+	CMPQ    R9, $0x00000008
+	JL      underlargest
+	VANDPS  (DI), Y0, Y4
+	VPMAXUD Y4, Y3, Y3
+	ADDQ    $0x00000020, DI
+	ADDQ    $0x00000008, R8
+	SUBQ    $0x00000008, R9
+	JMP     largest
+
+underlargest:
+	VEXTRACTI128 $0x01, Y3, X4
+	VPMAXUD      X4, X3, X3
+	VPSHUFD      $0x4e, X3, X4
+	VPMAXUD      X4, X3, X3
+	VPSHUFD      $0xb1, X3, X4
+	VPMAXUD      X4, X3, X3
+	VMOVD        X3, DI
+	CMPL         DI, $0x7f800000
+	JAE          next
+	ADDL         $0x001fffff, DI
+	ANDL         $0x7f800000, DI
+	SUBL         $0x01000000, DI
+	MOVL         $0x7f000000, R8
+	SUBL         DI, R8
+	VMOVD        DI, X3
+	VPBROADCASTD X3, Y3
+	VMOVD        R8, X4
+	VPBROADCASTD X4, Y4
+	MOVQ         AX, DI
+	MOVQ         CX, R8
+	MOVQ         BX, R9
+
+round:
+	CMPQ       R9, $0x00000008
+	JL         underround
+	VMULPS     (DI), Y4, Y5
+	VMULPS     Y1, Y5, Y5
+	VCVTTPS2DQ Y5, Y5
+	VPMOVZXBD  (R8), Y6
+	VPSLLD     $0x08, Y6, Y6
+	VPADDD     Y2, Y6, Y6
+	VPADDD     Y6, Y5, Y5
+	VPSRAD     $0x10, Y5, Y5
+	VCVTDQ2PS  Y5, Y5
+	VMULPS     Y3, Y5, Y5
+	VMOVUPS    Y5, (DI)
+	ADDQ       $0x00000020, DI
+	ADDQ       $0x00000008, R8
+	SUBQ       $0x00000008, R9
+	JMP        round
+
+underround:
+next:
+	LEAQ (AX)(BX*4), AX
+	ADDQ SI, CX
+	SUBQ BX, DX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+DATA c4780000047800000<>+0(SB)/8, $0x4780000047800000
+GLOBL c4780000047800000<>(SB), RODATA|NOPTR, $8
+
+DATA c0000008000000080<>+0(SB)/8, $0x0000008000000080
+GLOBL c0000008000000080<>(SB), RODATA|NOPTR, $8
+
 // func rowChecksumsVec256(checksums []uint32, rows []float32, width int)
 // Requires: SSE4.2
 TEXT ·rowChecksumsVec256(SB), $0-56

@@ -20,6 +20,7 @@ type Scratch struct {
 	columns       []span    // of an image, by the taps that they meet
 	tiles         tileBuffers
 	filters       filters
+	rowNoise      rowNoise
 	prefetchLists prefetchLists
 	panel         panel
 

@@ -1,5 +1,7 @@
 package kernel
 
+import "unsafe"
+
 // The functions of this file move the rows of a table that a list of indices selects. Such rows are in no cache, so
 // the assembly prefetches those of later indices.
 
@@ -20,6 +22,14 @@ const pieceElements = 1 << 15
 //	}
 func GatherRows(dst, table []float32, indices []uint32, width int) {
 	byIndex(gatherRowsKernel.run, table, dst, indices, width)
+}
+
+// GatherRowsF64 is GatherRows in float64.
+func GatherRowsF64(dst, table []float64, indices []uint32, width int) {
+	halves := func(x []float64) []float32 {
+		return unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(x))), 2*len(x))
+	}
+	GatherRows(halves(dst), halves(table), indices, 2*width)
 }
 
 // ScatterRows is the inverse of GatherRows:

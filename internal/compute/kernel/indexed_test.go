@@ -1,11 +1,8 @@
 package kernel
 
 import (
-	"math"
 	"slices"
 	"testing"
-
-	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // someIndices returns indices below rows, which may repeat.
@@ -66,30 +63,4 @@ func TestAnIndexBeyondTheTablePanics(t *testing.T) {
 		}
 	}()
 	GatherRows(make([]float32, 8), make([]float32, 11), []uint32{0, 2}, 4)
-}
-
-func TestQuantizedRowsAreUnbiasedAndDependOnTheirIndices(t *testing.T) {
-	const draws, unit = 20_000, 0x1p-3
-	src, noise := source(29), rng.New(1, rng.Quantize, 0, 0, 1)
-	row := make([]float32, 21)
-	for j := range row {
-		row[j] = float32(src.below(1400)-700) / 1000
-	}
-	row[20] = -0.8 // between 3.5 and 7 units
-	means := make([]float64, len(row))
-	for index := range uint32(draws) {
-		x := slices.Clone(row)
-		QuantizeRow(x, index, noise)
-		for j, v := range x {
-			if units := float64(v) / unit; units != math.Round(units) || math.Abs(float64(v-row[j])) >= unit {
-				t.Fatalf("row %d: %v becomes %v, which is no neighboring multiple of %v", index, row[j], v, unit)
-			}
-			means[j] += float64(v) / draws
-		}
-	}
-	for j, mean := range means {
-		if math.Abs(mean-float64(row[j])) > 0.02*unit { // five standard deviations, and the resolution of the noise
-			t.Errorf("%v has the mean %v", row[j], mean)
-		}
-	}
 }

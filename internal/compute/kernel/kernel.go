@@ -65,7 +65,7 @@
 //	vector.go, blend.go, maximum.go   element-wise arithmetic
 //	update.go                         the steps of optimizers
 //	indexed.go, packed_rows.go        gathering and scattering the rows of a table; adding rows of few bits
-//	sum.go, regrid.go, quantize.go    the fixed-point sum of gradients, and their quantization
+//	sum.go, regrid.go, quantize*      the fixed-point sum of gradients, and their quantization
 //	pack.go, crc.go                   lossless packing of sums; checksums
 package kernel
 

@@ -54451,6 +54451,402 @@ next:
 underloop:
 	RET
 
+TEXT ·streamBlocksVec256(SB), $0-56
+	MOVD $constants<>(SB), R0
+	MOVD dst_base+0(FP), R1
+	MOVD numbers_base+24(FP), R2
+	MOVD numbers_len+32(FP), R3
+
+loop:
+	CMP $4, R3
+	BLT underloop
+	FLDPQ 0(R2), (F0, F1)
+	FMOVS k0+48(FP), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	FMOVS k1+52(FP), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x6f00e404 // movi v4.2d, #0x0
+	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
+	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
+	FMOVQ 2928(R0), F5
+	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
+	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
+	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
+	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
+	FMOVQ 2944(R0), F1
+	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
+	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
+	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
+	WORD $0x6ea1c0c1 // umull2 v1.2d, v6.4s, v1.4s
+	WORD $0x6f6004e6 // ushr v6.2d, v7.2d, #32
+	WORD $0x6f600428 // ushr v8.2d, v1.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d08 // eor v8.16b, v8.16b, v2.16b
+	WORD $0x6e261c86 // eor v6.16b, v4.16b, v6.16b
+	WORD $0x6e281c88 // eor v8.16b, v4.16b, v8.16b
+	WORD $0x6f6004a9 // ushr v9.2d, v5.2d, #32
+	WORD $0x6f60040a // ushr v10.2d, v0.2d, #32
+	WORD $0x6e231d29 // eor v9.16b, v9.16b, v3.16b
+	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
+	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
+	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
+	FMOVQ 2960(R0), F10
+	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
+	FMOVQ 2976(R0), F10
+	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
+	FMOVQ 2928(R0), F10
+	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
+	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
+	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
+	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
+	FMOVQ 2944(R0), F8
+	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
+	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
+	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
+	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
+	WORD $0x6f600528 // ushr v8.2d, v9.2d, #32
+	WORD $0x6f60048b // ushr v11.2d, v4.2d, #32
+	WORD $0x6e221d08 // eor v8.16b, v8.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e281ce7 // eor v7.16b, v7.16b, v8.16b
+	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
+	WORD $0x6f600548 // ushr v8.2d, v10.2d, #32
+	WORD $0x6f6004cb // ushr v11.2d, v6.2d, #32
+	WORD $0x6e231d08 // eor v8.16b, v8.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
+	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
+	FMOVQ 2960(R0), F8
+	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
+	FMOVQ 2976(R0), F8
+	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
+	FMOVQ 2928(R0), F8
+	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
+	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
+	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
+	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
+	FMOVQ 2944(R0), F7
+	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
+	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
+	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
+	WORD $0x6ea5c000 // umull2 v0.2d, v0.4s, v5.4s
+	WORD $0x6f6004e5 // ushr v5.2d, v7.2d, #32
+	WORD $0x6f60040b // ushr v11.2d, v0.2d, #32
+	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e251d25 // eor v5.16b, v9.16b, v5.16b
+	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
+	WORD $0x6f600509 // ushr v9.2d, v8.2d, #32
+	WORD $0x6f60042b // ushr v11.2d, v1.2d, #32
+	WORD $0x6e231d29 // eor v9.16b, v9.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
+	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
+	FMOVQ 2960(R0), F10
+	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
+	FMOVQ 2976(R0), F10
+	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
+	FMOVQ 2928(R0), F10
+	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
+	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
+	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
+	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
+	FMOVQ 2944(R0), F5
+	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
+	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
+	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
+	WORD $0x6ea5c0c5 // umull2 v5.2d, v6.4s, v5.4s
+	WORD $0x6f600526 // ushr v6.2d, v9.2d, #32
+	WORD $0x6f6004ab // ushr v11.2d, v5.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e261ce6 // eor v6.16b, v7.16b, v6.16b
+	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
+	WORD $0x6f600547 // ushr v7.2d, v10.2d, #32
+	WORD $0x6f60048b // ushr v11.2d, v4.2d, #32
+	WORD $0x6e231ce7 // eor v7.16b, v7.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
+	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
+	FMOVQ 2960(R0), F8
+	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
+	FMOVQ 2976(R0), F8
+	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
+	FMOVQ 2928(R0), F8
+	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
+	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
+	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
+	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
+	FMOVQ 2944(R0), F6
+	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
+	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
+	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
+	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
+	WORD $0x6f6004e6 // ushr v6.2d, v7.2d, #32
+	WORD $0x6f60042b // ushr v11.2d, v1.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e261d26 // eor v6.16b, v9.16b, v6.16b
+	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
+	WORD $0x6f600509 // ushr v9.2d, v8.2d, #32
+	WORD $0x6f60040b // ushr v11.2d, v0.2d, #32
+	WORD $0x6e231d29 // eor v9.16b, v9.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
+	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
+	FMOVQ 2960(R0), F10
+	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
+	FMOVQ 2976(R0), F10
+	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
+	FMOVQ 2928(R0), F10
+	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
+	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
+	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
+	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
+	FMOVQ 2944(R0), F6
+	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
+	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
+	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
+	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
+	WORD $0x6f600526 // ushr v6.2d, v9.2d, #32
+	WORD $0x6f60048b // ushr v11.2d, v4.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e261ce6 // eor v6.16b, v7.16b, v6.16b
+	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
+	WORD $0x6f600547 // ushr v7.2d, v10.2d, #32
+	WORD $0x6f6004ab // ushr v11.2d, v5.2d, #32
+	WORD $0x6e231ce7 // eor v7.16b, v7.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
+	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
+	FMOVQ 2960(R0), F8
+	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
+	FMOVQ 2976(R0), F8
+	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
+	FMOVQ 2928(R0), F8
+	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
+	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
+	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
+	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
+	FMOVQ 2944(R0), F6
+	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
+	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
+	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
+	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
+	WORD $0x6f6004e6 // ushr v6.2d, v7.2d, #32
+	WORD $0x6f60040b // ushr v11.2d, v0.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e261d26 // eor v6.16b, v9.16b, v6.16b
+	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
+	WORD $0x6f600509 // ushr v9.2d, v8.2d, #32
+	WORD $0x6f60042b // ushr v11.2d, v1.2d, #32
+	WORD $0x6e231d29 // eor v9.16b, v9.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
+	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
+	FMOVQ 2960(R0), F10
+	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
+	FMOVQ 2976(R0), F10
+	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
+	FMOVQ 2928(R0), F10
+	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
+	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
+	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
+	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
+	FMOVQ 2944(R0), F6
+	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
+	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
+	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
+	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
+	WORD $0x6f600526 // ushr v6.2d, v9.2d, #32
+	WORD $0x6f6004ab // ushr v11.2d, v5.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e261ce6 // eor v6.16b, v7.16b, v6.16b
+	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
+	WORD $0x6f600547 // ushr v7.2d, v10.2d, #32
+	WORD $0x6f60048b // ushr v11.2d, v4.2d, #32
+	WORD $0x6e231ce7 // eor v7.16b, v7.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
+	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
+	FMOVQ 2960(R0), F8
+	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
+	FMOVQ 2976(R0), F8
+	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
+	FMOVQ 2928(R0), F8
+	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
+	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
+	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
+	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
+	FMOVQ 2944(R0), F6
+	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
+	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
+	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
+	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
+	WORD $0x6f6004e6 // ushr v6.2d, v7.2d, #32
+	WORD $0x6f60042b // ushr v11.2d, v1.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d6b // eor v11.16b, v11.16b, v2.16b
+	WORD $0x6e261d26 // eor v6.16b, v9.16b, v6.16b
+	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
+	WORD $0x6f600509 // ushr v9.2d, v8.2d, #32
+	WORD $0x6f60040b // ushr v11.2d, v0.2d, #32
+	WORD $0x6e231d29 // eor v9.16b, v9.16b, v3.16b
+	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
+	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
+	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
+	FMOVQ 2960(R0), F10
+	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
+	FMOVQ 2976(R0), F10
+	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
+	FMOVQ 2928(R0), F10
+	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
+	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
+	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
+	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
+	FMOVQ 2944(R0), F6
+	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
+	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
+	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
+	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
+	WORD $0x6f600526 // ushr v6.2d, v9.2d, #32
+	WORD $0x6f60048b // ushr v11.2d, v4.2d, #32
+	WORD $0x6e221cc6 // eor v6.16b, v6.16b, v2.16b
+	WORD $0x6e221d62 // eor v2.16b, v11.16b, v2.16b
+	WORD $0x6e261ce6 // eor v6.16b, v7.16b, v6.16b
+	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
+	WORD $0x6f600542 // ushr v2.2d, v10.2d, #32
+	WORD $0x6f6004a7 // ushr v7.2d, v5.2d, #32
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	WORD $0x6e231ce3 // eor v3.16b, v7.16b, v3.16b
+	WORD $0x6e221d02 // eor v2.16b, v8.16b, v2.16b
+	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
+	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
+	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
+	FMOVQ 2992(R0), F7
+	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
+	FMOVQ 2992(R0), F3
+	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
+	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
+	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
+	FMOVQ 2992(R0), F5
+	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
+	FMOVQ 2992(R0), F1
+	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
+	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
+	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
+	WORD $0x4ec578e4 // zip2 v4.2d, v7.2d, v5.2d
+	WORD $0x4ec17861 // zip2 v1.2d, v3.2d, v1.2d
+	FMOVQ F0, 0(R1)
+	FMOVQ F2, 32(R1)
+	FMOVQ F4, 16(R1)
+	FMOVQ F1, 48(R1)
+	ADD $64, R1, R1
+	ADD $32, R2, R2
+	SUB $4, R3, R3
+	JMP loop
+
+underloop:
+	RET
+
+TEXT ·quantizeRowsVec256(SB), $0-64
+	MOVD $constants<>(SB), R0
+	MOVD rows_base+0(FP), R1
+	MOVD noise_base+24(FP), R2
+	MOVD rows_len+8(FP), R3
+	MOVD width+48(FP), R4
+	MOVD noiseStride+56(FP), R5
+	FMOVQ 896(R0), F0
+	FMOVQ 3536(R0), F1
+	FMOVQ 3552(R0), F2
+
+row:
+	FMOVQ 2496(R0), F3
+	VMOV V3.B16, V4.B16
+	MOVD R1, R6
+	MOVD R4, R7
+
+largest:
+	CMP $8, R7
+	BLT underlargest
+	FLDPQ 0(R6), (F5, F6)
+	WORD $0x4e251c05 // and v5.16b, v0.16b, v5.16b
+	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
+	WORD $0x6ea56463 // umax v3.4s, v3.4s, v5.4s
+	WORD $0x6ea66484 // umax v4.4s, v4.4s, v6.4s
+	ADD $32, R6, R6
+	SUB $8, R7, R7
+	JMP largest
+
+underlargest:
+	WORD $0x6ea46463 // umax v3.4s, v3.4s, v4.4s
+	FMOVQ 880(R0), F4
+	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
+	WORD $0x6ea46463 // umax v3.4s, v3.4s, v4.4s
+	FMOVQ 944(R0), F4
+	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
+	WORD $0x6ea46463 // umax v3.4s, v3.4s, v4.4s
+	FMOVS F3, R6
+	CMPW $2139095040, R6
+	BHS next
+	ADDW $2097151, R6, R6
+	ANDW $2139095040, R6, R6
+	SUBW $16777216, R6, R6
+	MOVD $2130706432, R7
+	MOVWU R7, R7
+	SUBW R6, R7, R7
+	FMOVS R6, F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	FMOVS R7, F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	MOVD R1, R6
+	MOVD R2, R7
+	MOVD R4, R8
+
+round:
+	CMP $8, R8
+	BLT underround
+	FLDPQ 0(R6), (F5, F6)
+	WORD $0x6e25dc85 // fmul v5.4s, v4.4s, v5.4s
+	WORD $0x6e26dc86 // fmul v6.4s, v4.4s, v6.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e21dcc6 // fmul v6.4s, v6.4s, v1.4s
+	WORD $0x4ea1b8a5 // fcvtzs v5.4s, v5.4s
+	WORD $0x4ea1b8c6 // fcvtzs v6.4s, v6.4s
+	FMOVD 0(R7), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f285508 // shl v8.4s, v8.4s, #8
+	WORD $0x4f2854e7 // shl v7.4s, v7.4s, #8
+	WORD $0x4ea28508 // add v8.4s, v8.4s, v2.4s
+	WORD $0x4ea284e7 // add v7.4s, v7.4s, v2.4s
+	WORD $0x4ea884a5 // add v5.4s, v5.4s, v8.4s
+	WORD $0x4ea784c6 // add v6.4s, v6.4s, v7.4s
+	WORD $0x4f3004a5 // sshr v5.4s, v5.4s, #16
+	WORD $0x4f3004c6 // sshr v6.4s, v6.4s, #16
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	WORD $0x6e23dcc6 // fmul v6.4s, v6.4s, v3.4s
+	FSTPQ (F5, F6), 0(R6)
+	ADD $32, R6, R6
+	ADD $8, R7, R7
+	SUB $8, R8, R8
+	JMP round
+
+underround:
+
+next:
+	ADD R4<<2, R1, R1
+	ADD R5, R2, R2
+	SUBS R4, R3, R3
+	BNE row
+	RET
+
 TEXT ·rowChecksumsVec256(SB), $0-56
 	MOVD checksums_base+0(FP), R0
 	MOVD rows_base+24(FP), R1
@@ -55840,9 +56236,9 @@ rotate:
 	WORD $0x6ea46400 // umax v0.4s, v0.4s, v4.4s
 	WORD $0x6ea76463 // umax v3.4s, v3.4s, v7.4s
 	FMOVQ 2496(R0), F4
-	FMOVQ 3536(R0), F5
-	FMOVQ 3552(R0), F6
-	FMOVQ 3568(R0), F7
+	FMOVQ 3568(R0), F5
+	FMOVQ 3584(R0), F6
+	FMOVQ 3600(R0), F7
 	WORD $0x6e27dc00 // fmul v0.4s, v0.4s, v7.4s
 	WORD $0x6e27dc63 // fmul v3.4s, v3.4s, v7.4s
 	WORD $0x6eaa6487 // umax v7.4s, v4.4s, v10.4s
@@ -55873,11 +56269,11 @@ rotate:
 
 round:
 	FLDPQ 0(R2), (F0, F1)
-	FMOVQ 3584(R0), F2
-	FMOVQ 3600(R0), F3
+	FMOVQ 3616(R0), F2
+	FMOVQ 3632(R0), F3
 	FMOVS flip+64(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3616(R0), F5
+	FMOVQ 3648(R0), F5
 	FLDPQ 0(R3), (F6, F7)
 	VMOV V2.B16, V8.B16
 	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
@@ -57262,16 +57658,20 @@ DATA constants<>+3504(SB)/8, $0x3780000037800000
 DATA constants<>+3512(SB)/8, $0x3780000037800000
 DATA constants<>+3520(SB)/8, $0x0000000000000008
 DATA constants<>+3528(SB)/8, $0x0000000000000008
-DATA constants<>+3536(SB)/8, $0x4332000043320000
-DATA constants<>+3544(SB)/8, $0x4332000043320000
-DATA constants<>+3552(SB)/8, $0x3a3817033a381703
-DATA constants<>+3560(SB)/8, $0x3a3817033a381703
-DATA constants<>+3568(SB)/8, $0x4050000040500000
-DATA constants<>+3576(SB)/8, $0x4050000040500000
-DATA constants<>+3584(SB)/8, $0x4b4000804b400080
-DATA constants<>+3592(SB)/8, $0x4b4000804b400080
-DATA constants<>+3600(SB)/8, $0x4b4075404b407540
-DATA constants<>+3608(SB)/8, $0x4b4075404b407540
-DATA constants<>+3616(SB)/8, $0xd4002000d4002000
-DATA constants<>+3624(SB)/8, $0xd4002000d4002000
-GLOBL constants<>(SB), RODATA|NOPTR, $3632
+DATA constants<>+3536(SB)/8, $0x4780000047800000
+DATA constants<>+3544(SB)/8, $0x4780000047800000
+DATA constants<>+3552(SB)/8, $0x0000008000000080
+DATA constants<>+3560(SB)/8, $0x0000008000000080
+DATA constants<>+3568(SB)/8, $0x4332000043320000
+DATA constants<>+3576(SB)/8, $0x4332000043320000
+DATA constants<>+3584(SB)/8, $0x3a3817033a381703
+DATA constants<>+3592(SB)/8, $0x3a3817033a381703
+DATA constants<>+3600(SB)/8, $0x4050000040500000
+DATA constants<>+3608(SB)/8, $0x4050000040500000
+DATA constants<>+3616(SB)/8, $0x4b4000804b400080
+DATA constants<>+3624(SB)/8, $0x4b4000804b400080
+DATA constants<>+3632(SB)/8, $0x4b4075404b407540
+DATA constants<>+3640(SB)/8, $0x4b4075404b407540
+DATA constants<>+3648(SB)/8, $0xd4002000d4002000
+DATA constants<>+3656(SB)/8, $0xd4002000d4002000
+GLOBL constants<>(SB), RODATA|NOPTR, $3664

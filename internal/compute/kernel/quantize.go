@@ -76,36 +76,3 @@ func quantizationUnit(top uint32) (unit, inverse float32) {
 	bits := (top+0x1fffff)&infinityBits - 2<<23 // a mantissa above 1.75 carries into the exponent
 	return math.Float32frombits(bits), math.Float32frombits(254<<23 - bits)
 }
-
-// QuantizeRow is Quantize for one row of a table, whose elements share a unit. The random numbers depend on the index
-// of the row, and not on which other rows are quantized:
-//
-//	for j := range x {
-//		r := byte j%16 of s.Block(index * ceil(len(x)/16) + j/16), the least significant byte of a word first
-//		q := x[j]/unit, truncated to a multiple of 2^-16
-//		x[j] = floor(q + (r+0.5)/256) * unit
-//	}
-//
-// A row with a NaN or an infinity is left as it is.
-func QuantizeRow(x []float32, index uint32, s rng.Stream) {
-	top := uint32(leastTopBits)
-	for _, v := range x {
-		top = max(top, math.Float32bits(v)&absMask32)
-	}
-	if top >= infinityBits {
-		return
-	}
-	unit, inverse := quantizationUnit(top)
-	const perBlock = 16 // bytes in a block of the stream
-	first := uint64(index) * uint64((len(x)+perBlock-1)/perBlock)
-	for lo := 0; lo < len(x); lo += perBlock {
-		words := s.Block(first + uint64(lo/perBlock))
-		part := x[lo:min(lo+perBlock, len(x))]
-		for j, v := range part {
-			// In integers, the sum with the noise is exact, and the shift rounds down.
-			noise := int32(words[j/4&3] >> (j % 4 * 8) & 0xff)
-			scaled := int32(float32(v*inverse) * 0x1p16)
-			part[j] = float32((scaled+noise<<8+1<<7)>>16) * unit
-		}
-	}
-}

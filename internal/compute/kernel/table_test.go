@@ -50,6 +50,8 @@ var ownTests = map[string]func(t *testing.T){
 	"addToRowsF64": TestRowsMoveByTheirIndices,
 
 	"addNibbleRows": TestPackedRowsAreAddedUntilOneIsNotInTheTable,
+	"quantizeRows":  TestQuantizeRowsIsItsLoop,
+	"streamBlocks":  TestQuantizeRowsIsItsLoop,
 	"rowChecksums":  TestRowsHaveTheChecksumsOfTheStandardLibrary,
 
 	"adam":             TestAdamIsItsLoop,

@@ -134,6 +134,8 @@ var vec256Functions = map[string]any{
 	"transpose":          transposeVec256,
 	"copySteps":          copyStepsVec256,
 	"quantize":           quantizeVec256,
+	"streamBlocks":       streamBlocksVec256,
+	"quantizeRows":       quantizeRowsVec256,
 	"rowChecksums":       rowChecksumsVec256,
 	"quantizeInt8":       quantizeInt8Vec256,
 	"widenBFloat16":      widenBFloat16Vec256,
@@ -270,6 +272,8 @@ func addNibbleRowsVec256(table []float64, packed []byte, rows []PackedRow, first
 func transposeVec256(dst, src *float32, blocks, dstStride, srcStride int)
 func copyStepsVec256(dst, src *float32, n, dim, dstStride, srcStride int)
 func quantizeVec256(x []float32, k0, k1 uint32, first uint64)
+func streamBlocksVec256(dst []byte, numbers []uint64, k0, k1 uint32)
+func quantizeRowsVec256(rows []float32, noise []byte, width, noiseStride int)
 func rowChecksumsVec256(checksums []uint32, rows []float32, width int)
 func quantizeInt8Vec256(dst []uint32, x []float32, lanes, width int, flip uint32)
 func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)

@@ -11,9 +11,6 @@ import (
 // spoiler is added to the total of Finish if a message is corrupt. Any odd number would do.
 const spoiler = 0x9e3779b97f4a7c15
 
-// mergedAtOnce is the number of totals that are added up at a time. They fit in the L1 cache.
-const mergedAtOnce = 2048
-
 // Finish divides the totals of all ranks by a divisor, as exact.Finish does. It returns the rows of the mean that are
 // not zero, in several parts, which are valid until the next Finish. The rows of a part ascend, which saves an update
 // most of its misses of the TLB.
@@ -91,7 +88,7 @@ func (s *Sum) locate(w *workspace, i int, received [][stripes][]byte) (spoiled u
 
 // merge adds up the rows that locate has found, and sets the values of the mean of stripe i.
 func (s *Sum) merge(w *workspace, i int, divisor float64) (total uint64) {
-	mean, rowsAtOnce := &s.mean[i], max(1, mergedAtOnce/s.width)
+	mean, rowsAtOnce := &s.mean[i], s.rowsAtOnce()
 	mean.Values = resize(mean.Values, len(mean.Indices)*s.width)
 	for rank := range w.received {
 		w.received[rank].left = w.received[rank].rows

@@ -80,9 +80,12 @@ type workspace struct {
 	indices  []uint32  // of the stripe that is being encoded
 	row      []int64   // that is being encoded
 	received []message // by rank
-	totals   []float64 // of all ranks, for some rows
+	totals   []float64 // of the rows that are being encoded or merged
 	mean     []float32 // of a rank that is alone, in the order of its totals
 }
+
+// rowsAtOnce returns the number of rows in workspace.totals. They fit in the L1 cache.
+func (s *Sum) rowsAtOnce() int { return max(1, 2048/s.width) }
 
 // takeWorkspace returns the workspace that was last put back, or a new one if all are in use.
 func (s *Sum) takeWorkspace() *workspace {

@@ -60,9 +60,17 @@ func (s *Sum) encode(i int) {
 	w.row = resize(w.row, s.width)
 	var lastPlace uint64
 	var lastSize uint
-	for k, position := range order {
-		place := uint64(placeOf(w.indices[k]))
-		shift, size := toIntegers(w.row, p.Values[int(position)*s.width:][:s.width])
+	var gathered []float64 // the totals of the next rows; gathering many overlaps their cache misses
+	for k, index := range w.indices {
+		if len(gathered) == 0 {
+			some := order[k:min(k+s.rowsAtOnce(), len(order))]
+			w.totals = resize(w.totals, len(some)*s.width)
+			kernel.GatherRowsF64(w.totals, p.Values, some, s.width)
+			gathered = w.totals
+		}
+		place := uint64(placeOf(index))
+		shift, size := toIntegers(w.row, gathered[:s.width])
+		gathered = gathered[s.width:]
 		b = binary.AppendUvarint(b, place-lastPlace)
 		if size == lastSize {
 			b = append(b, byte(shift))

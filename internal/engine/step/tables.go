@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 	"github.com/dlnode/dlnode/internal/compute/rowset"
 	"github.com/dlnode/dlnode/internal/engine/rowsum"
 	"github.com/dlnode/dlnode/nn"
@@ -203,18 +204,27 @@ func (w *worker) accumulateRows() {
 // contributeRows is worker.contribute for the sparse tables. Each row is quantized on its own. The mean of these rows
 // is not quantized again, because no rank sends it.
 func (w *worker) contributeRows(unit int) {
-	const rowsPerPart = 1024
 	for i := range w.virtual.rows {
-		sum, noise := &w.virtual.rows[i], w.task.tableNoise(w.attempt.Step, unit, i)
-		w.parallel((len(sum.Indices)+rowsPerPart-1)/rowsPerPart, func(part int) {
-			for k := part * rowsPerPart; k < min((part+1)*rowsPerPart, len(sum.Indices)); k++ {
-				kernel.QuantizeRow(sum.Values[k*sum.Width:][:sum.Width], sum.Indices[k], noise)
-			}
-		})
+		sum := &w.virtual.rows[i]
+		q := rowQuantizing{sum, w.task.tableNoise(w.attempt.Step, unit, i)}
+		division := w.scratch.Dynamic(6 * kernel.PassCost(len(sum.Values)))
+		kernel.Share(&w.scratch, division, len(sum.Indices), q, rowQuantizing.quantize)
 		if !w.checking {
 			w.addRows(i, sum.Rows)
 		}
 	}
+}
+
+// rowQuantizing holds the arguments of the loop of worker.contributeRows.
+type rowQuantizing struct {
+	rows  *rowset.Set[float32]
+	noise rng.Stream
+}
+
+// quantize quantizes rows [first, end).
+func (q rowQuantizing) quantize(s *kernel.Scratch, first, end int) {
+	width := q.rows.Width
+	kernel.QuantizeRows(s, q.rows.Values[first*width:end*width], q.rows.Indices[first:end], width, q.noise)
 }
 
 // rowSumBytes returns an upper bound of the memory of a rank's RowSums.

@@ -36,6 +36,8 @@ func main() {
 		transpose()
 		copySteps()
 		quantize()
+		streamBlocks()
+		quantizeRows()
 		rowChecksums()
 		quantizeInt8(s, "quantizeInt8")
 		halfKernels("BFloat16", fromBFloat16)

@@ -11,7 +11,7 @@ import (
 // quantize writes stochastic rounding of blocks of 64 elements, which both variants run with AVX2. Each word of the stream serves
 // two elements.
 func quantize() {
-	const block, infinity = 64, 0x7f800000
+	const block = 64
 	s := avx2
 	s.function("quantize")
 	x := open("x", 4)
@@ -28,16 +28,7 @@ func quantize() {
 			VANDPS(at(i), abs, v)
 			VPMAXUD(v, most, most)
 		}
-		bits, inverseBits := GP32(), GP32()
-		VMOVD(s.fold(most, 4, VPMAXUD), bits)
-		CMPL(bits, U32(infinity))
-		JAE(LabelRef("next"))
-		ADDL(U32(0x1fffff), bits)
-		ANDL(U32(infinity), bits)
-		SUBL(U32(2<<23), bits)
-		MOVL(U32(254<<23), inverseBits)
-		SUBL(bits, inverseBits)
-		unit, inverse := spread(bits), spread(inverseBits)
+		unit, inverse := quantizationUnit(most, "next")
 		round := func(i int, r VecVirtual) {
 			v := s.vec()
 			VCVTDQ2PS(r, r)
@@ -63,6 +54,86 @@ func quantize() {
 		Label("next")
 		VPADDQ(all64bits(s.vec(), block/8), counter, counter)
 	})
+	finish()
+}
+
+// quantizationUnit returns the unit for the largest magnitude in the lanes of most, and its inverse. It jumps to a
+// label instead if that magnitude is not finite.
+func quantizationUnit(most VecVirtual, notFinite string) (unit, inverse VecVirtual) {
+	const infinity = 0x7f800000
+	bits, inverseBits := GP32(), GP32()
+	VMOVD(avx2.fold(most, 4, VPMAXUD), bits)
+	CMPL(bits, U32(infinity))
+	JAE(LabelRef(notFinite))
+	ADDL(U32(0x1fffff), bits)
+	ANDL(U32(infinity), bits)
+	SUBL(U32(2<<23), bits)
+	MOVL(U32(254<<23), inverseBits)
+	SUBL(bits, inverseBits)
+	return spread(bits), spread(inverseBits)
+}
+
+// streamBlocks writes the drawing of the blocks of a stream by their numbers, of which there are a multiple of 4.
+func streamBlocks() {
+	s := avx2
+	s.function("streamBlocks")
+	dst, numbers := open("dst", 16), open("numbers", 8)
+	repeat("loop", length("numbers"), 4, []stream{dst, numbers}, func([]*mask) {
+		counter := s.vec()
+		VMOVDQU(numbers.mem(), counter)
+		for i, words := range s.philox(counter) { // blocks 0 and 2, then 1 and 3
+			upper := XMM()
+			VEXTRACTI128(U8(1), words, upper)
+			VMOVDQU(words.AsX(), dst.at(i))
+			VMOVDQU(upper, dst.at(i+2))
+		}
+	})
+	finish()
+}
+
+// quantizeRows writes stochastic rounding of at least one row, whose width is a multiple of 8. Both variants run it.
+func quantizeRows() {
+	s := avx2
+	s.function("quantizeRows")
+	rows, noise := open("rows", 4), open("noise", 1)
+	left, width, noiseStride := length("rows"), integer(Param("width")), integer(Param("noiseStride"))
+	abs, scale, half := all32bits(s.vec(), math.MaxInt32), s.all32(0x1p16), all32bits(s.vec(), 1<<7)
+	eachVector := func(label string, turn func(x, noise Mem)) {
+		x, r, n := stream{ptr: GP64(), size: 4}, stream{ptr: GP64(), size: 1}, GP64()
+		MOVQ(rows.ptr, x.ptr)
+		MOVQ(noise.ptr, r.ptr)
+		MOVQ(width, n)
+		repeat(label, n, 8, []stream{x, r}, func([]*mask) { turn(x.mem(), r.mem()) })
+	}
+
+	Label("row")
+	most := all32bits(s.vec(), tinyBits)
+	eachVector("largest", func(x, _ Mem) {
+		v := s.vec()
+		VANDPS(x, abs, v)
+		VPMAXUD(v, most, most)
+	})
+	unit, inverse := quantizationUnit(most, "next")
+	eachVector("round", func(x, noise Mem) {
+		v, r := s.vec(), s.vec()
+		VMULPS(x, inverse, v)
+		VMULPS(scale, v, v)
+		VCVTTPS2DQ(v, v)
+		VPMOVZXBD(noise, r)
+		VPSLLD(U8(8), r, r)
+		VPADDD(half, r, r)
+		VPADDD(r, v, v)
+		VPSRAD(U8(16), v, v)
+		VCVTDQ2PS(v, v)
+		VMULPS(unit, v, v)
+		VMOVUPS(v, x)
+	})
+
+	Label("next")
+	LEAQ(Mem{Base: rows.ptr, Index: width, Scale: 4}, rows.ptr)
+	ADDQ(noiseStride, noise.ptr)
+	SUBQ(width, left)
+	JNZ(LabelRef("row"))
 	finish()
 }
 

@@ -63,6 +63,7 @@ var (
 	frintp = unary("frintp", 0x4ea18800)
 	frintz = unary("frintz", 0x4ea19800)
 	scvtf  = unary("scvtf", 0x4e21d800)
+	fcvtzs = unary("fcvtzs", 0x4ea1b800)
 
 	fmla = encoded("fmla", 0x4e20cc00, "u", "4s", "4s", "4s")
 	fmls = encoded("fmls", 0x4ea0cc00, "u", "4s", "4s", "4s")

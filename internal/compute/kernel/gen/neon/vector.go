@@ -18,6 +18,7 @@ func vectorRules() map[string]rule {
 
 		"VFMADD213PS": fused(fmla, 0, 1, 2), "VFMADD231PS": fused(fmla, 1, 2, 0), "VFNMADD231PS": fused(fmls, 1, 2, 0),
 		multiplyByLane: addByLane,
+		"VCVTTPS2DQ":   each(plain(fcvtzs)), // they differ only for numbers that no int32 holds
 		"VCVTDQ2PS":    each(plain(scvtf)), "VCVTPS2PD": widenFloats(fcvtl[32]), "VCVTPH2PS": widenFloats(fcvtl[16]), "VCVTPD2PSY": narrowFloats,
 
 		"VPADDD": each(plain(add)), "VPADDQ": each(plain(add.of(64))), "VPSUBD": each(plain(sub)), "VPSUBQ": each(plain(sub.of(64))),
