@@ -190,7 +190,6 @@ func (c *exchanger) writeGradients(ctx context.Context, task *step.Task, env *ha
 func (c *exchanger) side(ctx context.Context, env *harness.Env, name string, gradients []string, program ...string) (costs []turnResult, err error) {
 	m := c.model
 	m.link = slices.Max(c.links)
-	m.burst = rig.Burst(float64(m.link)) // so that packets are as large, and cost as little CPU time, as on a link that is not slowed
 	err = withMachines(m, env.Dir, func(s *machines) error {
 		if err := startRanks(s, name, gradients, program); err != nil {
 			return err

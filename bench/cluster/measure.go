@@ -48,11 +48,12 @@ func (b *bench) prepare(ctx context.Context, env *harness.Env) error {
 	return b.build(ctx)
 }
 
-// The first updates are measured apart from the others: nodes measure their links, find the grids of their sums, and touch their memory. A cluster
-// makes its first spot check in the eighth; later ones are spaced to take less than 1 % of the time.
+// The first updates are measured apart from the others: nodes measure their links, find the grids of their sums, and
+// touch their memory. A cluster makes its first spot check in the ninth; later ones are spaced to take less than 1 % of
+// the time.
 const (
 	warmUpAlone   = 2
-	warmUpCluster = 8
+	warmUpCluster = 9
 )
 
 const (

@@ -24,13 +24,14 @@ type model struct {
 	share    float64       // of a CPU, for a node of speed 1; 0 is no scaling: a node is one thread without a quota
 	quota    time.Duration // CPU time of a node of speed 1 in each period
 	unscaled bool          // set by the flag; see share
-	burst    int           // frames that may exceed the rate limit; 0 is the least for the slowed link
+	burst    int           // frames that may exceed the rate limit; see realLink for 0
 }
 
 func (m *model) flags(flags *flag.FlagSet) {
 	m.link = 1e9
 	flags.Var(&m.link, "link", "`rate` of each machine's link, such as 100mbit")
 	flags.DurationVar(&m.latency, "latency", 100*time.Microsecond, "latency between two machines, one way")
+	flags.IntVar(&m.burst, "burst", 0, "`frames` that a link may send at once (default those of 125 µs, at least 4)")
 	m.machineFlags(flags)
 }
 
@@ -57,6 +58,8 @@ func (m *model) resolve() error {
 		return errors.New("-machines must be 1 to 250")
 	case m.cores < 1 || m.latency < 0:
 		return errors.New("-cores must be at least 1, and -latency at least 0")
+	case m.burst != 0 && m.burst < 4:
+		return errors.New("-burst must be at least 4")
 	case m.slow <= 0 || m.slow > 1:
 		return errors.New("-slow must be above 0 and at most 1")
 	case m.share < 0 || m.share > 1 || m.share*m.speeds() > float64(runtime.NumCPU()):
@@ -85,9 +88,12 @@ func (m model) stretch() float64 {
 func (m model) real(d time.Duration) time.Duration { return time.Duration(float64(d) * m.stretch()) }
 
 // realLink returns the link of a node on this computer.
+//
+// Its burst is that of the machines' link, so that TCP's packets are as large as there. Smaller packets would give the
+// kernel so much work that the nodes could not use their quotas.
 func (m model) realLink() rig.Link {
 	bits := float64(m.link) / m.stretch()
-	return rig.Link{Rate: bits, Burst: cmp.Or(m.burst, rig.Burst(bits)), Delay: m.real(m.latency)}
+	return rig.Link{Rate: bits, Burst: cmp.Or(m.burst, rig.Burst(float64(m.link))), Delay: m.real(m.latency)}
 }
 
 func (m model) speed(node int) float64 {

@@ -26,6 +26,8 @@ type trial struct {
 	fullRoundsFrom uint64 // see overlay/ramp.go.txt
 	kill           uint64 // the step after which the first machine is killed; 0 means never
 	enough         func(*timeline) bool
+
+	env [][]string // further variables of each node; may be nil
 }
 
 // train runs a trial until enough is true for each run or the run is finished. It returns a timeline for each run.
@@ -69,6 +71,9 @@ func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err err
 	}
 	for i := range t.machines {
 		n := rig.Node{Name: fmt.Sprint("node-", i), Dir: s.dir, Program: string(b.program), Through: s.inGroup(i), Standby: t.standby, Env: env}
+		if t.env != nil {
+			n.Env = slices.Concat(env, t.env[i])
+		}
 		n.Job = filepath.Join(s.dir, n.Name+".yaml")
 		if t.apart {
 			t.job = t.job.with("seed", i)

@@ -58,7 +58,7 @@ func openTun(name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("opening /dev/net/tun: %w", err)
@@ -67,6 +67,22 @@ func openTun(name string) (*os.File, error) {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), name), nil
+}
+
+// offload sets whether TCP's large packets pass the cable whole, as they pass a network card. Otherwise the kernel cuts
+// them into frames, each of which takes about as much CPU time here as the whole packet.
+func (c *cable) offload(on bool) error {
+	features := 0
+	if on {
+		features = unix.TUN_F_CSUM | unix.TUN_F_TSO4
+	}
+	raw, err := c.tun.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var failed error
+	err = raw.Control(func(fd uintptr) { failed = unix.IoctlSetInt(int(fd), unix.TUNSETOFFLOAD, features) })
+	return cmp.Or(err, failed)
 }
 
 // carry reads packets and writes them back in order, delayed or lost as w says. It returns the first error of reading or writing.
@@ -79,7 +95,7 @@ func (c *cable) carry(w *wire) (err error) {
 	var ended error // of reading; set before queue is closed
 	go func() {
 		defer close(queue)
-		buffer := make([]byte, 32<<10)
+		buffer := make([]byte, 128<<10) // more than the largest packet
 		for n := 0; ended == nil; {
 			n, ended = c.tun.Read(buffer)
 			if hold, lost := w.pass(); n > 0 && !lost {

@@ -180,6 +180,11 @@ func (n *Network) Set(i int, l Link) (err error) {
 			return err
 		}
 	}
+	if h.cable != nil {
+		if err := h.cable.offload(l.Loss == 0); err != nil { // a link loses single frames
+			return fmt.Errorf("setting the offloads of a device: %w", err)
+		}
+	}
 	newCable := h.cable != nil && !hadCable
 	if l.Rate != old.Rate || l.Burst != old.Burst || newCable {
 		if err := n.limit(i, old, l); err != nil {

@@ -33,10 +33,16 @@ type Server struct {
 	parts   map[string]map[int][]byte // of uploads, by key and id
 }
 
+// An object does not change once it is in the bucket.
 type object struct {
 	content  []byte
+	etag     string
 	modified time.Time
 	meta     http.Header
+}
+
+func newObject(content []byte) *object {
+	return &object{content: content, etag: etag(content), modified: time.Now(), meta: http.Header{}}
 }
 
 // ServeHTTP answers a request in path style: /BUCKET/KEY.
@@ -55,6 +61,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case bucket != s.Bucket:
 		fail(w, http.StatusNotFound, "NoSuchBucket")
+		return
+	case key != "" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
+		s.get(w, r, key)
 		return
 	}
 	s.mu.Lock()
@@ -82,7 +91,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		delete(s.objects, key)
 		w.WriteHeader(http.StatusNoContent)
 	default:
-		s.get(w, r, key)
+		fail(w, http.StatusMethodNotAllowed, "MethodNotAllowed")
 	}
 }
 
@@ -97,7 +106,7 @@ func (s *Server) Add(key string, content []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.begin()
-	s.objects[key] = &object{content: content, modified: time.Now()}
+	s.objects[key] = newObject(content)
 }
 
 // Names returns the keys of all objects, sorted.
@@ -112,24 +121,27 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string, body []
 		fail(w, http.StatusPreconditionFailed, "PreconditionFailed")
 		return
 	}
-	o := &object{content: body, modified: time.Now(), meta: http.Header{}}
+	o := newObject(body)
 	for name, values := range r.Header {
 		if strings.HasPrefix(name, "X-Amz-Meta-") {
 			o.meta[name] = values
 		}
 	}
 	s.objects[key] = o
-	w.Header().Set("ETag", etag(body))
+	w.Header().Set("ETag", o.etag)
 }
 
+// get sends an object without the lock, so that a slow reader delays no other.
 func (s *Server) get(w http.ResponseWriter, r *http.Request, key string) {
+	s.mu.Lock()
 	o := s.objects[key]
+	s.mu.Unlock()
 	if o == nil {
 		fail(w, http.StatusNotFound, "NoSuchKey")
 		return
 	}
 	maps.Copy(w.Header(), o.meta)
-	w.Header().Set("ETag", etag(o.content))
+	w.Header().Set("ETag", o.etag)
 	http.ServeContent(w, r, "", o.modified, bytes.NewReader(o.content))
 }
 
@@ -151,7 +163,7 @@ func (s *Server) part(w http.ResponseWriter, r *http.Request, key string, body [
 			whole = append(whole, s.parts[id][n]...)
 		}
 		delete(s.parts, id)
-		s.objects[key] = &object{content: whole, modified: time.Now()}
+		s.objects[key] = newObject(whole)
 		answer(w, "CompleteMultipartUploadResult", struct{ Bucket, Key, ETag string }{s.Bucket, key, etag(whole)})
 	default:
 		delete(s.parts, id)
@@ -183,7 +195,8 @@ func (s *Server) list(w http.ResponseWriter, prefix, after string) {
 			break
 		}
 		o := s.objects[key]
-		page.Contents = append(page.Contents, entry{key, len(o.content), o.modified.UTC().Format("2006-01-02T15:04:05.000Z"), etag(o.content)})
+		modified := o.modified.UTC().Format("2006-01-02T15:04:05.000Z")
+		page.Contents = append(page.Contents, entry{key, len(o.content), modified, o.etag})
 	}
 	answer(w, "ListBucketResult", page)
 }
