@@ -29,6 +29,7 @@ var Command = harness.Command[Result]{
 	Flags: func(flags *flag.FlagSet) harness.Measure[Result] {
 		c := &config{}
 		c.dlnode.Flag(flags)
+		flags.StringVar(&c.other, "beside", "", "another `program` dlnode, which is also measured over TCP")
 		flags.StringVar(&c.python, "python", "python3", "`interpreter` with torch")
 		harness.List(flags, &c.kib, "kib", "64,4096,65536", "`sizes` of the vector in KiB, at 4 bytes per element", harness.Positive)
 		harness.Count(flags, &c.rounds, "rounds", 5, "`number` of turns of each side")
@@ -37,11 +38,12 @@ var Command = harness.Command[Result]{
 	},
 }
 
-// The sides. Those of dlnode are values of its flag --transport.
+// The sides. tcp and memory are values of dlnode's flag --transport.
 const (
 	gloo   = "gloo"
 	tcp    = "tcp"
 	memory = "memory"
+	beside = "beside"
 )
 
 // Result is the result of Command.
@@ -55,9 +57,18 @@ type Row struct {
 
 // Tables returns one table, with a row for each size.
 func (rows Result) Tables() []*table.Table {
-	t := table.New("KiB", "gloo, TCP", "dlnode, TCP", "speedup", "dlnode, shared memory", "speedup")
+	sides := []string{tcp, memory}
+	heads := []string{"KiB", "gloo, TCP", "dlnode, TCP", "speedup", "dlnode, shared memory", "speedup"}
+	if len(rows) > 0 && rows[0].Millis[beside] != nil {
+		sides, heads = append(sides, beside), append(heads, "the other dlnode, TCP", "speedup")
+	}
+	t := table.New(heads...)
 	for _, r := range rows {
-		t.Add(r.KiB, r.time(gloo), r.time(tcp), r.speedup(tcp), r.time(memory), r.speedup(memory))
+		cells := []any{r.KiB, r.time(gloo)}
+		for _, side := range sides {
+			cells = append(cells, r.time(side), r.speedup(side))
+		}
+		t.Add(cells...)
 	}
 	return []*table.Table{t}
 }
@@ -78,6 +89,7 @@ func (r Row) speedup(side string) string {
 type config struct {
 	*harness.Env
 	dlnode  harness.Program
+	other   string
 	python  string
 	kib     []int
 	rounds  int
@@ -95,9 +107,13 @@ func (c *config) measure(ctx context.Context, env *harness.Env) (Result, error) 
 		rows = append(rows, Row{KiB: kib, Millis: map[string][]float64{}})
 		sizes = append(sizes, strconv.Itoa(kib<<10))
 	}
+	sides := []string{tcp, gloo, memory}
+	if c.other != "" {
+		sides = append(sides, beside)
+	}
 	for round := range c.rounds {
 		harness.Progress("round %d of %d", round+1, c.rounds)
-		for _, side := range []string{tcp, gloo, memory} {
+		for _, side := range sides {
 			measured, err := c.turn(ctx, side, strings.Join(sizes, ","))
 			if err != nil {
 				return nil, err
@@ -130,8 +146,13 @@ func (c *config) turn(ctx context.Context, side, sizes string) (r report, err er
 		return r, err
 	}
 	file := c.Path(side + ".json")
-	cmd := c.dlnode.Command("bench", "allreduce", "--kinds", "train", "--nodes", "2", "--threads", "1", "--transport", side,
-		"--sizes", sizes, "--rounds", "1", "--time", fmt.Sprintf("%fs", c.seconds), "--json", file)
+	program, transport := c.dlnode, side
+	if side == beside {
+		program, transport = harness.Program(c.other), tcp
+	}
+	cmd := program.Command("bench", "allreduce", "--kinds", "train", "--nodes", "2", "--threads", "1",
+		"--transport", transport, "--sizes", sizes, "--rounds", "1", "--time", fmt.Sprintf("%fs", c.seconds),
+		"--json", file)
 	if _, err := c.Run(ctx, cmd, nil); err != nil {
 		return r, err
 	}

@@ -44314,16 +44314,13 @@ TEXT ·addNibbleRowsAVX512(SB), $0-88
 	MOVQ    rows_len+56(FP), BX
 	MOVQ    first+72(FP), SI
 	MOVQ    width+80(FP), DI
-	SHLQ    $0x03, DI
 	VMOVDQU nibblesToTop<>+0(SB), Y0
 
 row:
 	MOVL         (DX), R8
 	SUBQ         SI, R8
 	IMULQ        DI, R8
-	ADDQ         AX, R8
-	MOVQ         R8, R11
-	ADDQ         DI, R11
+	LEAQ         (AX)(R8*8), R8
 	MOVL         4(DX), R9
 	ADDQ         CX, R9
 	MOVBLZX      8(DX), R10
@@ -44331,23 +44328,40 @@ row:
 	SHLQ         $0x34, R10
 	VMOVQ        R10, X1
 	VPBROADCASTQ X1, Z1
+	MOVQ         DI, R10
 
 word:
+	CMPQ         R10, $0x00000008
+	JL           underword
 	VPBROADCASTD (R9), Y2
 	VPMULLD      Y0, Y2, Y2
 	VPSRAD       $0x1c, Y2, Y2
 	VCVTDQ2PS    Y2, Y2
+	ADDQ         $0x04, R9
 	VCVTPS2PD    Y2, Z2
 	VMULPD       Z1, Z2, Z2
 	VADDPD       (R8), Z2, Z2
 	VMOVUPD      Z2, (R8)
-	ADDQ         $0x04, R9
-	ADDQ         $0x40, R8
-	CMPQ         R8, R11
-	JNE          word
-	ADDQ         $0x0c, DX
-	DECQ         BX
-	JNZ          row
+	ADDQ         $0x00000040, R8
+	SUBQ         $0x00000008, R10
+	JMP          word
+
+underword:
+	TESTQ        R10, R10
+	JZ           done
+	VPBROADCASTD (R9), Y2
+	VPMULLD      Y0, Y2, Y2
+	VPSRAD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VCVTPS2PD    X2, Y2
+	VMULPD       Y1, Y2, Y2
+	VADDPD       (R8), Y2, Y2
+	VMOVUPD      Y2, (R8)
+
+done:
+	ADDQ $0x0c, DX
+	DECQ BX
+	JNZ  row
 	VZEROUPPER
 	RET
 

@@ -53464,7 +53464,6 @@ TEXT ·addNibbleRowsVec256(SB), $0-88
 	MOVD rows_len+56(FP), R4
 	MOVD first+72(FP), R5
 	MOVD width+80(FP), R6
-	LSL $3, R6, R6
 	FMOVQ 3456(R0), F0
 	FMOVQ 3472(R0), F1
 
@@ -53472,18 +53471,20 @@ row:
 	MOVWU 0(R3), R0
 	SUB R5, R0, R0
 	MUL R6, R0, R0
-	ADD R1, R0, R0
-	ADD R6, R0, R7
-	MOVWU 4(R3), R8
-	ADD R2, R8, R8
-	MOVBU 8(R3), R9
-	ADD $1023, R9, R9
-	LSL $52, R9, R9
-	FMOVD R9, F2
+	ADD R0<<3, R1, R0
+	MOVWU 4(R3), R7
+	ADD R2, R7, R7
+	MOVBU 8(R3), R8
+	ADD $1023, R8, R8
+	LSL $52, R8, R8
+	FMOVD R8, F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
+	MOVD R6, R8
 
 word:
-	FMOVS 0(R8), F3
+	CMP $8, R8
+	BLT underword
+	FMOVS 0(R7), F3
 	WORD $0x4e040463 // dup v3.4s, v3.s[0]
 	WORD $0x4ea09c64 // mul v4.4s, v3.4s, v0.4s
 	WORD $0x4ea19c63 // mul v3.4s, v3.4s, v1.4s
@@ -53491,6 +53492,7 @@ word:
 	WORD $0x4f240463 // sshr v3.4s, v3.4s, #28
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	ADD $4, R7, R7
 	WORD $0x0e617885 // fcvtl v5.2d, v4.2s
 	WORD $0x4e617884 // fcvtl2 v4.2d, v4.4s
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
@@ -53507,10 +53509,27 @@ word:
 	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	FSTPQ (F4, F3), 32(R0)
-	ADD $4, R8, R8
 	ADD $64, R0, R0
-	CMP R7, R0
-	BNE word
+	SUB $8, R8, R8
+	JMP word
+
+underword:
+	CBZ R8, done
+	FMOVS 0(R7), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4ea09c63 // mul v3.4s, v3.4s, v0.4s
+	WORD $0x4f240463 // sshr v3.4s, v3.4s, #28
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
+	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
+	WORD $0x6e62dc84 // fmul v4.2d, v4.2d, v2.2d
+	WORD $0x6e62dc62 // fmul v2.2d, v3.2d, v2.2d
+	FLDPQ 0(R0), (F3, F5)
+	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
+	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
+	FSTPQ (F3, F2), 0(R0)
+
+done:
 	ADD $12, R3, R3
 	SUBS $1, R4, R4
 	BNE row

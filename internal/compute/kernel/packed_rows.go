@@ -16,10 +16,10 @@ type PackedRow struct {
 // MaxPackedSize is the largest size of a PackedRow: such an integer lies within eight bytes.
 const MaxPackedSize = 57
 
-// The assembly adds rows whose integers have 4 bits, eight at a time.
+// The assembly adds rows whose integers have 4 bits, at least four at a time.
 const (
 	nibbleSize    = 4
-	nibblesAtOnce = 8
+	nibblesAtOnce = 4
 )
 
 // AddPackedRows adds packed rows to table [any, width], which holds the rows from first on. It stops at the first one
@@ -35,7 +35,7 @@ func AddPackedRows(table []float64, first uint32, packed []byte, rows []PackedRo
 	if width%nibblesAtOnce != 0 {
 		most = 0
 	}
-	lastOffset := int64(len(packed) - width/2)
+	lastOffset := int64(len(packed) - width/2 - 8)
 	for len(rows) > 0 && rows[0].Row-first < tableRows {
 		n := 0
 		for _, r := range rows[:min(most, len(rows))] {

@@ -20,7 +20,7 @@ func TestPackedRowsAreAddedUntilOneIsNotInTheTable(t *testing.T) {
 	const first, tableRows, inTable = 5, 7, 90
 	each(t, func(t *testing.T) {
 		src := source(31)
-		for _, width := range []int{1, 3, 8, 16, 17, 40, 1024} {
+		for _, width := range []int{1, 3, 4, 8, 12, 16, 17, 40, 1024} {
 			got, want := make([]float64, tableRows*width), make([]float64, tableRows*width)
 			var packed []byte
 			var rows []PackedRow

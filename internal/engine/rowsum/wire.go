@@ -84,8 +84,13 @@ func (s *Sum) encode(i int) {
 
 // toIntegers converts a row of totals, and returns its shift and size. A row that has overflowed its grid may have any
 // values, since the attempt is discarded.
+//
+// Inlined into encode, its loop would keep its variables in memory.
+//
+//go:noinline
 func toIntegers(ints []int64, row []float64) (shift, size uint) {
 	var anyBit, magnitude int64
+	ints = ints[:len(row)]
 	for j, total := range row {
 		n := int64(total)
 		ints[j], anyBit, magnitude = n, anyBit|n, magnitude|(n^n>>63)

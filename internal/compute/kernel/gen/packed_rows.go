@@ -15,12 +15,11 @@ const (
 )
 
 // addNibbleRows writes the addition of rows of 4-bit integers. There is at least one row, and its width is a multiple
-// of 8.
+// of 4.
 func addNibbleRows(s isa) {
 	s.function("addNibbleRows")
 	table, packed, rows := open("table", 8), open("packed", 1), open("rows", 1)
-	count, first, rowBytes := length("rows"), integer(Param("first")), integer(Param("width"))
-	SHLQ(U8(3), rowBytes)
+	count, first, width := length("rows"), integer(Param("first")), integer(Param("width"))
 
 	// Multiplying a word by lane j moves its nibble j to the top.
 	toTop := YMM()
@@ -28,13 +27,11 @@ func addNibbleRows(s isa) {
 	VMOVDQU(s.row("nibblesToTop", factors), toTop)
 
 	Label("row")
-	sums, words, exponent, end := GP64(), GP64(), GP64(), GP64()
+	sums, words, exponent, left := GP64(), GP64(), GP64(), GP64()
 	MOVL(rows.at(packedRowAt), sums.As32())
 	SUBQ(first, sums)
-	IMULQ(rowBytes, sums)
-	ADDQ(table.ptr, sums)
-	MOVQ(sums, end)
-	ADDQ(rowBytes, end)
+	IMULQ(width, sums)
+	LEAQ(Mem{Base: table.ptr, Index: sums, Scale: 8}, sums)
 	MOVL(rows.at(packedOffsetAt), words.As32())
 	ADDQ(packed.ptr, words)
 
@@ -46,29 +43,35 @@ func addNibbleRows(s isa) {
 	VMOVQ(exponent, low)
 	VPBROADCASTQ(low, unit)
 
-	Label("word")
-	values := YMM()
-	VPBROADCASTD(Mem{Base: words}, values)
-	VPMULLD(toTop, values, values)
-	VPSRAD(U8(28), values, values)
-	VCVTDQ2PS(values, values)
-	parts := []Register{values}
-	if !s.wide {
-		upper := XMM()
-		VEXTRACTF128(U8(1), values, upper)
-		parts = []Register{values.AsX(), upper}
+	decodeWord := func() VecVirtual {
+		values := YMM()
+		VPBROADCASTD(Mem{Base: words}, values)
+		VPMULLD(toTop, values, values)
+		VPSRAD(U8(28), values, values)
+		VCVTDQ2PS(values, values)
+		return values
 	}
-	for i, part := range parts {
-		at, x := Mem{Base: sums, Disp: 32 * i}, s.vec()
-		VCVTPS2PD(part, x)
-		VMULPD(unit, x, x)
+	add := func(values Register, offset int) {
+		at, x := Mem{Base: sums, Disp: offset}, ofSize(2*values.Size())
+		VCVTPS2PD(values, x)
+		VMULPD(lowPart(unit, x.Size()), x, x)
 		VADDPD(at, x, x)
 		VMOVUPD(x, at)
 	}
-	ADDQ(U8(4), words)
-	ADDQ(U8(64), sums)
-	CMPQ(sums, end)
-	JNE(LabelRef("word"))
+	MOVQ(width, left)
+	repeat("word", left, 8, []stream{{ptr: sums, size: 8}}, func([]*mask) {
+		values := decodeWord()
+		ADDQ(U8(4), words)
+		if s.wide {
+			add(values, 0)
+			return
+		}
+		upper := XMM()
+		VEXTRACTF128(U8(1), values, upper)
+		add(values.AsX(), 0)
+		add(upper, 32)
+	})
+	rest(left, func(GPVirtual) []*mask { return nil }, func([]*mask) { add(decodeWord().AsX(), 0) })
 
 	ADDQ(U8(packedRowBytes), rows.ptr)
 	DECQ(count)
