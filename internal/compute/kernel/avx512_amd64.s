@@ -44318,7 +44318,7 @@ TEXT ·addNibbleRowsAVX512(SB), $0-88
 
 row:
 	MOVL         (DX), R8
-	SUBQ         SI, R8
+	SUBL         SI, R8
 	IMULQ        DI, R8
 	LEAQ         (AX)(R8*8), R8
 	MOVL         4(DX), R9

@@ -54,6 +54,12 @@ func checkAddToRowsF64(t *testing.T, indices []uint32, tableRows, width int) {
 	if !slices.Equal(got, want) {
 		t.Errorf("AddToRowsF64 is wrong for %d rows of %d", len(indices), width)
 	}
+	GatherRowsF64(rows, want, indices, width)
+	for i, x := range rows {
+		if x != want[int(indices[i/width])*width+i%width] {
+			t.Fatalf("GatherRowsF64 is wrong for %d rows of %d", len(indices), width)
+		}
+	}
 }
 
 func TestAnIndexBeyondTheTablePanics(t *testing.T) {

@@ -53469,7 +53469,7 @@ TEXT ·addNibbleRowsVec256(SB), $0-88
 
 row:
 	MOVWU 0(R3), R0
-	SUB R5, R0, R0
+	SUBW R5, R0, R0
 	MUL R6, R0, R0
 	ADD R0<<3, R1, R0
 	MOVWU 4(R3), R7

@@ -48,6 +48,21 @@ func TestPackedRowsAreAddedUntilOneIsNotInTheTable(t *testing.T) {
 	})
 }
 
+func TestPackedRowsBeforeTheTableAreNotAdded(t *testing.T) {
+	each(t, func(t *testing.T) {
+		table, packed := make([]float64, 8), append([]byte{0x21, 0xf3}, make([]byte, 8)...)
+		for _, rows := range [][]PackedRow{nil, {{Row: 4, Size: nibbleSize}}} {
+			if rest := AddPackedRows(table, 5, packed, rows, 4); len(rest) != len(rows) {
+				t.Errorf("the rest of %v is %v", rows, rest)
+			}
+		}
+		AddPackedRows(table, math.MaxUint32, packed, []PackedRow{{Size: nibbleSize}}, 4) // the difference wraps around
+		if want := []float64{0, 0, 0, 0, 1, 2, 3, -1}; !slices.Equal(table, want) {
+			t.Errorf("the table is %v, want %v", table, want)
+		}
+	})
+}
+
 func TestAPackedRowBeyondItsBytesPanics(t *testing.T) {
 	defer func() {
 		if recover() == nil {

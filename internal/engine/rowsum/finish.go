@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// spoiler is added to the total of Finish if a message is corrupt. Any odd number would do.
+// spoiler is added to the total of Finish if a message or the memory is corrupt. Any odd number would do.
 const spoiler = 0x9e3779b97f4a7c15
 
 // Finish divides the totals of all ranks by a divisor, as exact.Finish does. It returns the rows of the mean that are
@@ -52,6 +52,9 @@ func (s *Sum) finishOwn(w *workspace, i int, divisor float64) (total uint64) {
 	mean.Indices, order = w.sort(mean.Indices, own.Indices, i, s.tableRows)
 	mean.Values = resize(mean.Values, len(order)*s.width)
 	kernel.GatherRows(mean.Values, w.mean, order, s.width)
+	if !isSorted(own.Indices, mean.Indices, order) {
+		total += spoiler
+	}
 	return total + own.indexSum - sumOf(mean.Indices)
 }
 
@@ -103,6 +106,9 @@ func (s *Sum) merge(w *workspace, i int, divisor float64) (total uint64) {
 		}
 		total += s.divide(values, w.totals, divisor)
 		first += uint32(rowsAtOnce)
+	}
+	for rank := range w.received {
+		w.received[rank].bytes = nil // or an idle workspace would keep the whole header alive
 	}
 	return total
 }

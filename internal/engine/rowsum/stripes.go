@@ -37,10 +37,16 @@ type ranking struct {
 	order  []uint32 // the result of sort
 }
 
+// rankedPlaces returns the number of bits in ranking.words, which is a power of two.
+func rankedPlaces(tableRows int) int {
+	last := placeOf(uint32(tableRows-1)) | (runRows - 1) // the stripes before that of the last row have its whole run
+	return max(64*64, 1<<bits.Len32(last))
+}
+
 // reset empties the ranking. It is always called with the same number of rows.
 func (r *ranking) reset(tableRows int) {
 	if r.words == nil {
-		places := max(64*64, 1<<bits.Len32(placeOf(uint32(tableRows-1))|(runRows-1)))
+		places := rankedPlaces(tableRows)
 		r.words, r.used = make([]uint64, places/64), make([]uint64, places/64/64)
 		r.before, r.mask = make([]uint32, places/64), uint32(places-1)
 	}
@@ -87,18 +93,33 @@ func (r *ranking) rank(place uint32) uint32 {
 }
 
 // sort returns some distinct indices of a stripe in ascending order, in the memory of dst. It also returns where each
-// was before, which is valid until the next call.
+// was before, which is valid until the next call. If a bit has flipped, the results are wrong but safe to use, and
+// isSorted reveals it.
 func (r *ranking) sort(dst, indices []uint32, stripe, tableRows int) (sorted, order []uint32) {
 	r.reset(tableRows)
 	for _, index := range indices {
 		r.add(placeOf(index))
 	}
 	sorted = r.number(dst, stripe)
+	if len(sorted) != len(indices) {
+		return sorted[:0], nil
+	}
 	r.order = resize(r.order, len(sorted))
+	clear(r.order)
 	for position, index := range indices {
 		r.order[r.rank(placeOf(index))] = uint32(position)
 	}
 	return sorted, r.order
+}
+
+// isSorted reports whether the results of ranking.sort still describe the indices.
+func isSorted(indices, sorted, order []uint32) bool {
+	for k, position := range order {
+		if indices[position] != sorted[k] {
+			return false
+		}
+	}
+	return len(order) == len(indices)
 }
 
 // resize returns a slice of n elements, in the memory of s if that suffices. Their values are undefined.

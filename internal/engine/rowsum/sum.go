@@ -84,8 +84,11 @@ type workspace struct {
 	mean     []float32 // of a rank that is alone, in the order of its totals
 }
 
-// rowsAtOnce returns the number of rows in workspace.totals. They fit in the L1 cache.
-func (s *Sum) rowsAtOnce() int { return max(1, 2048/s.width) }
+// totalsAtOnce is the usual length of workspace.totals, which then fits in the L1 cache.
+const totalsAtOnce = 2048
+
+// rowsAtOnce returns the number of rows in workspace.totals.
+func (s *Sum) rowsAtOnce() int { return max(1, totalsAtOnce/s.width) }
 
 // takeWorkspace returns the workspace that was last put back, or a new one if all are in use.
 func (s *Sum) takeWorkspace() *workspace {
@@ -204,6 +207,12 @@ func (s *Sum) Used() [][]uint32 {
 
 // Bytes returns an upper bound of the memory of a sum that has held some rows, with its mean.
 func Bytes(rows, width int) int64 { return rowset.Bytes(rows, (8+4)*width+4+8) }
+
+// ThreadBytes returns the memory that each thread needs for a sum, however few its rows are.
+func ThreadBytes(tableRows, width int) int64 {
+	const perWord = 8 + 4 + 1 // of a ranking: the word, its entry of before, and its bit of used
+	return int64(rankedPlaces(tableRows)/64*perWord + 8*(max(totalsAtOnce, width)+width))
+}
 
 // exponentOf converts the exponent field of a float32 to an exponent of package exact.
 func exponentOf(field uint8) int16 {

@@ -144,17 +144,44 @@ func TestAFlippedBitInAMessageChangesTheTotalOrNothing(t *testing.T) {
 	}
 }
 
+// finishOwn finishes a sum without other ranks, from its totals or from its message.
+func finishOwn(s *Sum, sends bool) (mean []Rows, total uint64) {
+	var messages [][]byte
+	if sends {
+		messages = [][]byte{s.Append(nil, sequential)}
+	}
+	return s.Finish(messages, 1, sequential)
+}
+
+// The values of each row add up to 0, and so does index 0. No sum would miss such a row.
 func TestAFlippedIndexInMemoryChangesTheTotal(t *testing.T) {
 	t.Parallel()
 	for _, sends := range []bool{false, true} {
-		s := smallSum()
-		s.stripes[0].Indices[0] ^= 16 // another row of the same stripe
-		var messages [][]byte
-		if sends {
-			messages = [][]byte{s.Append(nil, sequential)}
+		for position := range 3 {
+			for bit := range 32 {
+				s := New(100, 2, 1)
+				s.Reset(testExponent)
+				s.Add(Rows{Indices: []uint32{0, 1, 7}, Values: []float32{1, -1, 2, -2, 3, -3}}, new(Scratch))
+				s.stripes[0].Indices[position] ^= 1 << bit
+				if _, total := finishOwn(s, sends); total == s.Ints() {
+					t.Errorf("bit %d of index %d goes unnoticed; the rank sends its totals: %v", bit, position, sends)
+				}
+			}
 		}
-		if _, total := s.Finish(messages, 1, sequential); total == s.Ints() {
+	}
+}
+
+func TestAFlippedBitInAnIdleRankingChangesTheTotalOnce(t *testing.T) {
+	t.Parallel()
+	for _, sends := range []bool{false, true} {
+		s := smallSum()
+		finishOwn(s, sends)
+		s.spare[0].words[0] ^= 1 // row 0, which the sum lacks
+		if _, total := finishOwn(s, sends); total == s.Ints() {
 			t.Errorf("the flip goes unnoticed; the rank sends its totals: %v", sends)
+		}
+		if _, total := finishOwn(s, sends); total != s.Ints() {
+			t.Errorf("the flip spoils the retry too; the rank sends its totals: %v", sends)
 		}
 	}
 }
@@ -186,13 +213,22 @@ func TestAQuantizedRowTakesFourBitsForEachValue(t *testing.T) {
 
 // FuzzMerge checks that no message makes Finish panic, or yields a row beyond the table.
 func FuzzMerge(f *testing.F) {
-	f.Add(smallSum().Append(nil, sequential))
+	const tableRows, width = 100, 12
+	newSum := func() *Sum {
+		s := New(tableRows, width, 4)
+		s.Reset(testExponent)
+		values := slices.Repeat([]float32{1, -7, 0, 3}, 3*width/4)
+		values[0] = 1e-3 // the other rows are quantized
+		s.Add(Rows{Indices: []uint32{7, 39, 2}, Values: values}, new(Scratch))
+		return s
+	}
+	valid := newSum().Append(nil, sequential)
+	f.Add(valid)
 	fuzz.Run(f, func(t *testing.T, message []byte) {
-		s := smallSum()
-		mean, _ := s.Finish([][]byte{message}, 1, sequential)
-		for index := range byIndex(mean, s.width) {
-			if int(index) >= s.tableRows {
-				t.Errorf("row %d of %d", index, s.tableRows)
+		mean, _ := newSum().Finish([][]byte{valid, message}, 1, sequential)
+		for index := range byIndex(mean, width) {
+			if index >= tableRows {
+				t.Errorf("row %d of %d", index, tableRows)
 			}
 		}
 	})

@@ -79,7 +79,11 @@ func (s *Sum) encode(i int) {
 		}
 		b, lastPlace, lastSize = appendBits(b, w.row, shift, size), place, size
 	}
-	p.encoded = binary.LittleEndian.AppendUint64(b, p.indexSum+uint64(kernel.CRC32C(0, b)))
+	checksum := p.indexSum + uint64(kernel.CRC32C(0, b))
+	if !isSorted(p.Indices, w.indices, order) {
+		checksum += spoiler
+	}
+	p.encoded = binary.LittleEndian.AppendUint64(b, checksum)
 }
 
 // toIntegers converts a row of totals, and returns its shift and size. A row that has overflowed its grid may have any
@@ -184,7 +188,7 @@ func (s *Sum) decode(m *message, i int, b []byte) (ok bool) {
 }
 
 // readGap returns the varint of up to 3 bytes with which a word begins, and its length. Gaps of one and of two bytes
-// are both common, so it tells them apart without a branch.
+// are both common, so it tells them apart without a branch. For a longer varint, the gap is beyond any table.
 func readGap(word uint64) (gap, length uint64) {
 	if word&0x8080 == 0x8080 {
 		return word&0x7f | word>>1&0x3f80 | word>>2&0x3fc000, 3

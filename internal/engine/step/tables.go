@@ -235,6 +235,14 @@ func (t *Task) rowSumBytes() (n int64) {
 	return n
 }
 
+// rowThreadBytes returns the memory that each thread needs for the RowSums.
+func (t *Task) rowThreadBytes() (n int64) {
+	for _, table := range t.tables() {
+		n += rowsum.ThreadBytes(table.Shape[0], table.Shape[1])
+	}
+	return n
+}
+
 // exchangedRowBytes estimates the most memory for the encoded rows in a cluster of some nodes. A node has those of all
 // ranks as it has received them, and as frames that wait to be sent or have arrived early. It has its own twice more.
 func (t *Task) exchangedRowBytes(nodes int) (n int64) {

@@ -29,7 +29,7 @@ func addNibbleRows(s isa) {
 	Label("row")
 	sums, words, exponent, left := GP64(), GP64(), GP64(), GP64()
 	MOVL(rows.at(packedRowAt), sums.As32())
-	SUBQ(first, sums)
+	SUBL(first.As32(), sums.As32())
 	IMULQ(width, sums)
 	LEAQ(Mem{Base: table.ptr, Index: sums, Scale: 8}, sums)
 	MOVL(rows.at(packedOffsetAt), words.As32())

@@ -74,6 +74,7 @@ func quantizationUnit(most VecVirtual, notFinite string) (unit, inverse VecVirtu
 }
 
 // streamBlocks writes the drawing of the blocks of a stream by their numbers, of which there are a multiple of 4.
+// The numbers must be less than 2^32.
 func streamBlocks() {
 	s := avx2
 	s.function("streamBlocks")
