@@ -107,24 +107,22 @@ func (f *firstJobs) run(ctx context.Context, t trial, flags []string) (r WholeRu
 	if t.job, err = f.writeJob(ctx, flags); err != nil {
 		return r, err
 	}
+	caches := filepath.Join(f.dir, "caches")
 	err = withMachines(t.model, f.dir, func(s *machines) error {
 		for i := range t.machines {
 			env, err := f.bucket.serve(&s.open, func(listen func() error) error { return s.network.Do(i, listen) })
 			if err != nil {
 				return err
 			}
-			t.env = append(t.env, append(env, "DLNODE_DATA="+filepath.Join(s.dir, fmt.Sprint("cache-", i))))
+			t.env = append(t.env, append(env, "DLNODE_DATA="+filepath.Join(caches, strconv.Itoa(i))))
 		}
 		if err := s.limit(); err != nil {
 			return err
 		}
 		r, err = f.trainToTheEnd(ctx, s, t)
-		for i := range t.machines {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, fmt.Sprint("cache-", i))))
-		}
 		return err
 	})
-	return r, err
+	return r, errors.Join(err, os.RemoveAll(caches))
 }
 
 // writeJob returns the job of dlnode init.

@@ -58,6 +58,7 @@ func openTun(name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Each packet then has a header with its offloads, which the cable writes back unchanged.
 	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {

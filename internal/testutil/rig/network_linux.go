@@ -181,7 +181,8 @@ func (n *Network) Set(i int, l Link) (err error) {
 		}
 	}
 	if h.cable != nil {
-		if err := h.cable.offload(l.Loss == 0); err != nil { // a link loses single frames
+		// A real link loses single frames, so with losses the cable must not get whole packets.
+		if err := h.cable.offload(l.Loss == 0); err != nil {
 			return fmt.Errorf("setting the offloads of a device: %w", err)
 		}
 	}
