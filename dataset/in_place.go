@@ -206,7 +206,7 @@ func supplyOf(d Dataset) supply.Supply {
 	}
 	s := supply.Plain()
 	if p := packedBelow(d); p != nil && p.guard != nil {
-		s.Cache = guardedCache{s.Cache, p.guard}
+		s.Cache, s.InBucket = guardedCache{s.Cache, p.guard}, true
 	}
 	return s
 }

@@ -39,7 +39,8 @@ type store struct {
 	*desk
 	service  *fakes3.Server
 	down     atomic.Bool
-	requests map[string]*atomic.Int64 // by machine
+	rejects  func(machine string, r *http.Request) bool // may be nil
+	requests map[string]*atomic.Int64                   // by machine
 }
 
 func newStore(d *desk) *store {
@@ -79,6 +80,9 @@ func (s *store) giveKey(machine, key string) {
 		if count.Add(1); s.down.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
+		}
+		if s.rejects != nil && s.rejects(machine, r) {
+			r.Header.Del("Authorization")
 		}
 		s.service.ServeHTTP(w, r)
 	}))
@@ -247,4 +251,52 @@ func TestABucketGivesTheModelOfAFolder(t *testing.T) {
 			t.Errorf("the node %s has sent %d requests to the bucket", guest, n)
 		}
 	}
+}
+
+const packedJob = `name: job
+data: {packed: {path: "%s"}}
+validation: none
+model: [{dense: {units: 1, activation: sigmoid}}]
+loss: binary_crossentropy
+batch: {global: 64, microbatch: 8}
+steps_per_epoch: 10
+epochs: 1
+`
+
+// The job has no shards, so each node needs all blocks.
+func TestANodeWhoseKeyExpiresReadsPackedDataFromAnother(t *testing.T) {
+	inParallel(t)
+	s := newStore(newDesk(t))
+	rows, err := parquetfile.Encode(parquetfile.ClickLog(0, 60_000), 10_000)
+	check(t, err)
+	writeFile(t, s.path(laptop), "rows.parquet", string(rows))
+	writeFile(t, s.path(laptop), "rows.yaml", strings.Replace(packedJob, `packed: {path: "%s"}`,
+		"csv: {path: rows.parquet, target: y, ignore: [n], missing: median, test_split: 0}", 1))
+	s.as(laptop, "data pack rows.yaml packed").exits(0)
+	packed := os.DirFS(s.path(laptop, "packed"))
+	check(t, fs.WalkDir(packed, ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		content, err := fs.ReadFile(packed, name)
+		s.service.Add("packed/"+name, content)
+		return err
+	}))
+	writeFile(t, s.path(laptop), "folder.yaml", fmt.Sprintf(packedJob, "packed"))
+	writeFile(t, s.path(laptop), "job.yaml", fmt.Sprintf(packedJob, "s3://logs/packed"))
+
+	var blocks atomic.Int64 // that the second node has asked for
+	s.rejects = func(machine string, r *http.Request) bool {
+		return machine == "second" && r.Header.Get("Range") != "" && blocks.Add(1) > 1
+	}
+	start := func(name, args string) *deskCommand {
+		s.giveKey(name, fakes3.Key)
+		const flags = "--threads 1 --no-standby --events --expect 2"
+		return s.as(name, fmt.Sprintf("run job.yaml --name %s --dir ../%[1]s/run %s %s", name, flags, args))
+	}
+	first := start("first", "")
+	second := start("second", "--join "+first.says(`"gossip":"(.*?)"`))
+	want := `"model_sha256":"` + s.localSum()
+	second.exits(0, "other nodes send it", want)
+	first.exits(0, want)
 }

@@ -50,7 +50,9 @@ func newEvalCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
 	fl.IntVar(&cmd.worst, "worst", 0, "print this `number` of wrong answers with their source files, the worst first")
 	fl.StringVar(&cmd.against, "against", "", "compare with this `model`, in any form that CHECKPOINT can have")
-	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none (default 200 for a language model or a custom loss, or else all)")
+	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none "+
+		"(default 200 for a language model or a custom loss; as at the end of the run for two classes or "+
+		"with sample weights; or else all)")
 	fl.StringVar(&cmd.answersFile, "answers", "", "write the scored records with their expected and given answers to this new .csv or .jsonl `file`")
 	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
 	alias(fl, "split", "data")

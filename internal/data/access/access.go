@@ -29,7 +29,8 @@ const (
 	// A read asks other nodes once it has failed for this long. They would have to load data that they do not need.
 	askAfter = time.Second
 	// A node that others help tries its source again after restFactor times the duration of the failed request.
-	restFactor, shortestRest = 20, 10 * time.Second
+	// Meanwhile it cannot help others, so that rest is limited.
+	restFactor, shortestRest, longestRest = 20, 10 * time.Second, 2 * time.Minute
 	// For this long, a source that has never answered is taken to be misconfigured.
 	startTime = time.Minute
 )
@@ -49,7 +50,7 @@ type Guard struct {
 	lender   supply.Lender
 	started  time.Time // of BorrowFrom
 	hasRead  bool
-	since    time.Time           // of the first failure since any node has last sent data; zero if there is none
+	since    time.Time           // of the first failure with limited patience since any node has sent data, or zero
 	avoid    time.Time           // until which other nodes are asked first
 	waits    map[*Request]string // the failure of each read that is being repeated
 	warned   map[string]bool     // since the last success
@@ -104,10 +105,10 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 		if patience == 0 || ctx.Err() != nil {
 			return err
 		}
-		isOver := g.beginWait(r, err) >= patience
+		isOver := g.beginWait(r, err, patience) >= patience
 		lender := g.Lender()
-		if lender != nil && (isOver || time.Since(began) >= askAfter) && r.Borrow(lender) == nil {
-			g.borrowed(err, max(shortestRest, restFactor*took))
+		if lender != nil && (isOver || time.Since(began) >= askAfter) && borrowWithin(ctx, r, lender, took) {
+			g.borrowed(err, min(max(shortestRest, restFactor*took), longestRest))
 			return nil
 		}
 		if isOver {
@@ -118,6 +119,17 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 			return err
 		}
 	}
+}
+
+// borrowWithin asks other nodes, again and again for as long as a request to the source would take. They may have to
+// load the data first. It reports whether one has sent it.
+func borrowWithin(ctx context.Context, r *Request, l supply.Lender, limit time.Duration) bool {
+	for began := time.Now(); r.Borrow(l) != nil; {
+		if time.Since(began)+askAfter > limit || !notify.Wait(ctx, nil, askAfter) {
+			return false
+		}
+	}
+	return true
 }
 
 func waitingTextFor(patience time.Duration) string {
@@ -145,16 +157,19 @@ func (g *Guard) isAvoided() bool {
 	return time.Now().Before(g.avoid)
 }
 
-// beginWait records a failure, and returns for how long the source has failed.
-func (g *Guard) beginWait(r *Request, err error) time.Duration {
+// beginWait records a failure, and returns for how long the source has failed with errors whose patience is limited.
+func (g *Guard) beginWait(r *Request, err error, patience time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.since.IsZero() {
-		g.since = time.Now()
-	}
 	g.waits[r] = fmt.Sprintf("%s: %v", r.What, err)
 	g.announce()
 	g.failed, g.announce = context.WithCancel(context.Background())
+	if patience == Forever {
+		return 0
+	}
+	if g.since.IsZero() {
+		g.since = time.Now()
+	}
 	return time.Since(g.since)
 }
 

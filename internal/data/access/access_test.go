@@ -25,6 +25,7 @@ type node struct {
 	*Guard
 	failure  error
 	until    time.Time
+	hang     time.Duration // of each request that fails
 	requests atomic.Int32
 }
 
@@ -39,6 +40,7 @@ func (n *node) read(ctx context.Context) error {
 		Own: func() error {
 			n.requests.Add(1)
 			if time.Now().Before(n.until) {
+				time.Sleep(n.hang)
 				return n.failure
 			}
 			return nil
@@ -156,6 +158,50 @@ func TestThePatienceBeginsWhenTheLastNodeFails(t *testing.T) {
 		b.failure, b.until = errRejected, time.Now().Add(Minutes-time.Minute)
 		if err := a.read(t.Context()); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestAnOutageDoesNotUseUpThePatience(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		n.BorrowFrom(func(context.Context, string, int64, []byte, func(int) error) error { return fs.ErrNotExist })
+		start := time.Now()
+		err := n.Do(t.Context(), &Request{
+			Own: func() error {
+				if time.Since(start) < time.Hour {
+					return errBusy
+				}
+				return errRejected
+			},
+			Borrow: func(l supply.Lender) error { return l(t.Context(), "", 0, nil, nil) },
+		})
+		if took := time.Since(start); !errors.Is(err, errRejected) || took < time.Hour+Minutes {
+			t.Errorf("%v after %v", err, took)
+		}
+	})
+}
+
+func TestAfterAHungRequestANodeWaitsForItsPeerAndSoonHelpsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t)
+		start := time.Now()
+		a.failure, a.until, a.hang = errBusy, start.Add(time.Hour), 3*time.Minute
+		loaded := start.Add(a.hang + 10*time.Second) // by the peer
+		a.BorrowFrom(func(context.Context, string, int64, []byte, func(int) error) error {
+			if time.Now().Before(loaded) {
+				return context.DeadlineExceeded
+			}
+			return nil
+		})
+		if err := a.read(t.Context()); err != nil || time.Since(loaded) > askAfter {
+			t.Errorf("%v, %v after the peer had the rows", err, time.Since(loaded))
+		}
+
+		start = time.Now()
+		a.until, b.failure, b.until = start, errBusy, start.Add(24*time.Hour)
+		if err := b.read(t.Context()); err != nil || time.Since(start) > 3*time.Minute {
+			t.Errorf("the other node got %v after %v", err, time.Since(start))
 		}
 	})
 }

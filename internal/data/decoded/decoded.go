@@ -49,7 +49,7 @@ func RemoveUnused(dir string) error {
 		return err
 	}
 	lock, unproven := files.LockTemp(filepath.Join(dir, SourcesName))
-	if unproven == nil {
+	if unproven == nil && hasNoReaders(dir) {
 		err = files.IgnoreMissing(files.RenameLocked(lock, dir, trash))
 	}
 	return errors.Join(files.IgnoreBusy(err), lock.Close(), remove())
@@ -130,7 +130,7 @@ func MakeRoom(root, dir string, bytes int64) (free int64, known bool) {
 	}
 	unused := Unused(root, dir)
 	if free+Size(unused) < bytes {
-		return free + Size(unused), true
+		return free, true
 	}
 	Evict(unused, bytes-free)
 	return disk.Free(dir)

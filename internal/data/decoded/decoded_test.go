@@ -56,6 +56,8 @@ func TestUnusedDataGoesInTheOrderOfItsLastUse(t *testing.T) {
 		}
 	}
 	Evict(Unused(root, root), 1<<30)
+	must(t, RemoveUnused(busy))
+	must(t, RemoveUnused(otherHost))
 	for _, dir := range []string{busy, foreign, otherHost} {
 		if !files.Exists(filepath.Join(dir, "a.rows")) {
 			t.Errorf("%s was evicted", dir)

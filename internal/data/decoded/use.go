@@ -53,7 +53,12 @@ func (u use) Close() error { return errors.Join(u.release(), u.lock.Close()) }
 // isUnused reports whether an entry is proved to have no users.
 func isUnused(dir string) bool {
 	lock, unproven := files.LockTemp(filepath.Join(dir, SourcesName))
-	if errors.Join(unproven, lock.Close()) != nil || files.Sweep(filepath.Join(dir, readerName)) != nil {
+	return errors.Join(unproven, lock.Close()) == nil && hasNoReaders(dir)
+}
+
+// hasNoReaders reports whether an entry is proved to have no name of a user, on any host.
+func hasNoReaders(dir string) bool {
+	if files.Sweep(filepath.Join(dir, readerName)) != nil {
 		return false
 	}
 	names, err := os.ReadDir(dir)

@@ -445,7 +445,10 @@ func (s *Set) loadEach(ctx context.Context, wanted func(group int) bool) error {
 // Bytes returns the size of all records in a cache.
 func (s *Set) Bytes() (size int64) {
 	for i, g := range s.groups {
-		size += 2*digestSize + int64(g.rows+s.held[i]%g.rows)*int64(s.recordSize)
+		size += digestSize + int64(g.rows)*int64(s.recordSize)
+		if held := s.held[i] % g.rows; held > 0 { // they have a file of their own
+			size += digestSize + int64(held)*int64(s.recordSize)
+		}
 	}
 	return size
 }

@@ -26,6 +26,7 @@ type Supply struct {
 	Layout
 	Versions Versions
 	Cache    Cache
+	InBucket bool // the samples are packed, and this node downloads them from a bucket
 }
 
 // Of returns the supply of a dataset, which is [Plain] unless the dataset has a method Supply. It reads nothing.

@@ -22,6 +22,12 @@ func (t *Task) Sharded() bool { return t.Plan.Shards != nil }
 // ReadsRemoteShards reports whether the task has shards that are downloaded, so that each one costs time and space.
 func (t *Task) ReadsRemoteShards() bool { return t.Sharded() && dataset.Remote(t.Train) }
 
+// MayWaitForData reports whether the source of the samples can fail for a while. The node then asks other nodes for
+// them, and saves while it waits.
+func (t *Task) MayWaitForData() bool {
+	return t.ReadsRemoteShards() || t.Supply.Groups > 0 || t.Supply.InBucket
+}
+
 // ShardsOf returns the shards that some units of a full step read.
 func ShardsOf(t *Task, units shard.Range) shard.Range {
 	if t.HasPeriods() && t.Job.Sync != nil && units.Len() > 0 { // a night may have no full step
@@ -100,8 +106,8 @@ func (e *Engine) longestWait() (longest time.Duration) {
 	return longest
 }
 
-// AwaitedShard names the data that a worker is waiting for. It returns "" if none waits, or if the task has neither
-// shards nor a table that is read in place. Any goroutine may call it.
+// AwaitedShard names the data that a worker is waiting for. It returns "" if none waits, or if the task has no
+// shards and Task.MayWaitForData is false. Any goroutine may call it.
 func (e *Engine) AwaitedShard() string {
 	for _, w := range e.workers {
 		switch awaited := int(w.wait.shard.Load()); {

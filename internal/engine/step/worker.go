@@ -156,7 +156,7 @@ func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 func (w *worker) fetch(mb, then microbatch) error {
 	w.loading.Store(true)
 	defer w.loading.Store(false)
-	if w.task.Sharded() || w.task.Supply.Groups > 0 {
+	if w.task.Sharded() || w.task.MayWaitForData() {
 		defer w.endWait(w.beginWait(mb))
 	}
 	if err := w.load(mb); err != nil {

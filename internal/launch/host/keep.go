@@ -187,7 +187,7 @@ func (k *keeper) linger(ctx context.Context) {
 // saveRest writes the checkpoint, the journal, the events and the state that are only in memory.
 func (k *keeper) saveRest() error {
 	if unsaved := k.unsaved.Load(); unsaved != nil {
-		if _, _, err := unsaved.Write(checkpoint.OS()); err != nil {
+		if _, _, err := unsaved.Save(checkpoint.OS()); err != nil {
 			return fmt.Errorf("step %d is only in its node's memory: %w", unsaved.Snapshot.Step, err)
 		}
 		k.unsaved.Store(nil)

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -25,6 +27,7 @@ type Unsaved struct {
 	Result   train.Result // as if the checkpoint were written
 	Snapshot *checkpoint.Snapshot
 	Store    string // the directory of the node's checkpoints
+	Decoded  string // as in agent.Config
 	Keep     int    // as in checkpoint.Policy
 	Cause    error  // with which the node has failed, apart from its disk; or nil
 }
@@ -36,6 +39,18 @@ func (u *Unsaved) Write(fsys checkpoint.FS) (store *checkpoint.Store, path strin
 	}
 	r := checkpoint.WriteOne(store, u.Keep, u.Snapshot)
 	return store, r.Saved.Path, r.Err
+}
+
+// Save is Write for a disk. If that is full, unused decoded data gives way, which by now includes that of the node.
+func (u *Unsaved) Save(fsys checkpoint.FS) (store *checkpoint.Store, path string, err error) {
+	store, path, err = u.Write(fsys)
+	if !disk.NeedsSpace(err) {
+		return store, path, err
+	}
+	if decoded.Evict(decoded.Unused(u.Decoded, u.Store), agent.CheckpointBytes(u.Snapshot)) == 0 {
+		return store, path, err
+	}
+	return u.Write(fsys)
 }
 
 // AwaitDisk calls save until it succeeds. It returns the last error if ctx ends, or if giveUp, which it calls often,
@@ -62,7 +77,10 @@ func (n *node) awaitDisk(result *train.Result, err error) error {
 	if !ok || inDoubt || result.Transition != rejected.Version || *bridge.Of(result) == nil {
 		return err
 	}
-	unsaved := &Unsaved{*result, *bridge.Of(result), n.Checkpoints.Dir, n.Job.Checkpoint.Keep, rejected.Cause}
+	unsaved := &Unsaved{
+		Result: *result, Snapshot: *bridge.Of(result), Cause: rejected.Cause,
+		Store: n.Checkpoints.Dir, Decoded: n.cfg.DecodedDir(), Keep: n.Job.Checkpoint.Keep,
+	}
 	if isFatal { // its public type decides the exit code
 		unsaved.Cause = fatal
 	}
@@ -119,7 +137,7 @@ func (n *node) saveLast(u *Unsaved) (err error) {
 	if n.unjournaled, err = journal.AppendLines(rundir.Dir(n.Dir).Journal(), n.unjournaled); err != nil {
 		return err
 	}
-	store, path, err := u.Write(checkpoint.OS())
+	store, path, err := u.Save(checkpoint.OS())
 	if err == nil && n.cfg.Mirror != nil {
 		n.cfg.Mirror.Offer(store, u.Snapshot.Trajectory, u.Snapshot.Transition)
 	}

@@ -3,15 +3,20 @@ package runner
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -71,5 +76,54 @@ batch: {global: 1, microbatch: 1}`, table))
 	}
 	if saved, err := os.ReadDir(disk); len(saved) == 0 {
 		t.Errorf("no checkpoint: %v", err)
+	}
+}
+
+// crowdedFS is full for as long as a file exists.
+type crowdedFS struct {
+	checkpoint.FS
+	by string
+}
+
+func (f crowdedFS) Create(path string) (checkpoint.File, error) {
+	if files.Exists(f.by) {
+		return nil, &fs.PathError{Op: "create", Path: path, Err: syscall.ENOSPC}
+	}
+	return f.FS.Create(path)
+}
+
+func TestTheDataOfANodeThatHasEndedGivesWayToItsLastState(t *testing.T) {
+	t.Parallel()
+	if !disk.IsFull(syscall.ENOSPC) {
+		t.Skip("this system has other errors for a full disk")
+	}
+	dir, cache := t.TempDir(), t.TempDir()
+	if err := os.Symlink(filepath.Join(t.TempDir(), "nothing"), rundir.Dir(dir).Checkpoints()); err != nil {
+		t.Skip("needs symbolic links: ", err)
+	}
+	table := filepath.Join(t.TempDir(), "table.csv")
+	check(t, os.WriteFile(table, []byte("x,y\n"+strings.Repeat("1,a\n0,b\n", 10)), 0o600))
+	j, err := job.Parse("job.yaml", fmt.Appendf(nil, `
+data: {csv: {path: %q, target: y}}
+model: [dense: {units: 2, activation: softmax}]
+loss: sparse_categorical_crossentropy`, table))
+	check(t, err)
+	request := Request{Job: j, Options: Options{Name: "host", Dir: dir, NoCurves: true}}
+	request.Threads, request.Loader.Env.CacheDir = 1, cache
+	n := newNode(request, &recorder{log: slog.New(slog.DiscardHandler)})
+	n.guest.Unjournaled = func([]byte) {} // so that it returns its state, and does not wait
+	r, err := n.run(t.Context())
+	r.Close(t.Context())
+	if r.Unsaved == nil {
+		t.Fatalf("the node keeps no state after the error %v", err)
+	}
+
+	entries, err := filepath.Glob(filepath.Join(decoded.Dir(cache), "csv-*"))
+	if err != nil || len(entries) != 1 {
+		t.Fatalf("the decoded data is %q: %v", entries, err)
+	}
+	r.Unsaved.Store = t.TempDir()
+	if _, path, err := r.Unsaved.Save(crowdedFS{checkpoint.OS(), entries[0]}); err != nil || !files.Exists(path) {
+		t.Errorf("got the checkpoint %q and the error %v", path, err)
 	}
 }

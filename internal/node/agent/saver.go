@@ -174,15 +174,15 @@ func (s *saver) retry(r checkpoint.Result) checkpoint.Result {
 	}
 	err := s.writes.retry(s.ctx, r.Err, write)
 	const mostEvictions = 8 // other nodes may take the space, and a quota may be smaller than the disk
-	for n := 0; n < mostEvictions && disk.NeedsSpace(err) && s.giveWay(bytesOf(r.Snapshot)); n++ {
+	for n := 0; n < mostEvictions && disk.NeedsSpace(err) && s.giveWay(CheckpointBytes(r.Snapshot)); n++ {
 		err = s.writes.do(s.ctx, write)
 	}
 	r.Err = err
 	return r
 }
 
-// bytesOf returns about the size of a snapshot's checkpoint, without a base that checkpoints share.
-func bytesOf(s *checkpoint.Snapshot) int64 {
+// CheckpointBytes returns about the size of a snapshot's checkpoint, without a base that checkpoints share.
+func CheckpointBytes(s *checkpoint.Snapshot) int64 {
 	const manifestBytes = 16 << 10
 	bytes := int64(manifestBytes + len(s.Meta) + len(s.Job) + len(s.Data))
 	for _, t := range slices.Concat(s.Model, s.State) {

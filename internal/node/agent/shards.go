@@ -61,9 +61,10 @@ func localityOf(t *step.Task, own shard.Range) (l dataset.Locality) {
 	return l
 }
 
-// relayData lets other nodes read all shards through this one, if it has a source outside the cluster.
+// relayData lets other nodes read all shards, or all of a bucket, through this one, if it has a source outside the
+// cluster.
 func (a *agent) relayData() {
-	if a.isSourceOfShards() {
+	if a.isSourceOfShards() || a.task.Supply.InBucket {
 		dataset.Relay(a.task.AllData)
 		dataset.Relay(a.task.Test)
 	}

@@ -150,7 +150,7 @@ func (a *agent) start(s *step.State) error {
 	if a.task.ReadsRemoteShards() {
 		a.engine.SetBorrow(a.borrow)
 	}
-	if a.task.Supply.Groups > 0 || a.task.ReadsRemoteShards() {
+	if a.task.MayWaitForData() {
 		a.peers.restrict(a.task.Trajectory)
 		a.task.Supply.Cache.BorrowFrom(a.peers.lendRows)
 	}

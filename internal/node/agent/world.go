@@ -31,7 +31,7 @@ func (a *agent) Signs() replica.Signs {
 		Work: a.engine.WorkDone() + a.client.BulkBytes(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()),
 		Disk: a.saver.disk.Load(), DataLeft: a.dataLeft(),
 	}
-	if a.task.ReadsRemoteShards() || a.task.Supply.Groups > 0 {
+	if a.task.MayWaitForData() {
 		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.Supply.Cache.Activity().Unserved
 	}
 	if err := a.reads.failure(); err != nil {

@@ -18,6 +18,7 @@ type meter struct {
 	warm    bool       // the first update is over, which includes connecting and copying
 	window  timing     // the updates since the last choice
 	all     timing     // those before, older ones with less weight
+	waited  float64    // for data, by sample, in the last window that has ended
 	costs   [][]uint16 // the costs of the units in the last few updates, if they are unequal
 	choice  speedup.Choice
 	windows int           // that have ended
@@ -135,7 +136,7 @@ func (n *Node) assess(g *generation) {
 	whole.perStep, whole.factor = window.Alone(g.rank)/window.Steps, window.Alone(g.rank)/window.Took
 	whole.price()
 	m.all.add(m.window, windowWeight)
-	m.window = timing{}
+	m.waited, m.window = m.window.waited/max(m.window.samples, 1), timing{}
 	if g.view.World() == 1 {
 		n.measured.alone = m.all.price()
 	}
@@ -304,6 +305,13 @@ func (t *timing) hasLongWaits() bool { return t.waited > longWaits*t.took }
 func (t *timing) priceWithWaits() price {
 	p := t.price()
 	p.perSample += t.waited / max(t.samples, 1)
+	return p
+}
+
+// recentPrice returns the price of the view, with only the latest waits for data. Earlier ones may have filled caches.
+func (m *meter) recentPrice() price {
+	p := m.all.price()
+	p.perSample += m.waited
 	return p
 }
 

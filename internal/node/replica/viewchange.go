@@ -32,7 +32,7 @@ func (n *Node) describeView() {
 		c.separateWithdrawn(n.views.PeersThat(withdrew))
 	}
 	if c.resting != nil {
-		g.meter.before, g.meter.rested = old.meter.all.priceWithWaits(), c.resting
+		g.meter.before, g.meter.rested = old.meter.recentPrice(), c.resting
 	}
 	n.changes = memberChanges{n.changes.lost + uint64(len(c.lost)), n.changes.left + uint64(len(c.left)), n.changes.joined + uint64(len(c.joined))}
 	g.news.kind, g.news.about, g.news.what = old.changeTo(g.view, c)

@@ -36,9 +36,15 @@ func (m *Model) Choose() Choice {
 	}
 	now := m.cost(training)
 	fewer, withFewer := m.fastestSubset(training)
+	withWaits := func(nodes []Node) float64 { // the nodes share the loading of data
+		return m.cost(nodes).total() + m.Wait*float64(len(training))/float64(len(nodes))
+	}
 	usable := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return n.Standby && !n.Ready })
 	if len(usable) > len(training) {
 		more, withMore := m.fastestSubset(usable)
+		if m.Wait > 0 && withWaits(usable) < withWaits(more) {
+			more, withMore = usable, m.cost(usable)
+		}
 		gain := callGain
 		if namesWithout(fewer, more) != nil {
 			gain = swapGain
@@ -47,9 +53,9 @@ func (m *Model) Choose() Choice {
 		if withMore.uncached < now.uncached {
 			return Choice{Call: call, Reason: "the data does not fit in the cache of " + describe(training)}
 		}
-		if call != nil && withMore.total() < (1-gain)*withFewer.total() {
+		if call != nil && withWaits(more) < (1-gain)*withWaits(fewer) {
 			return Choice{Call: call, Reason: fmt.Sprintf("%s is estimated to take %s on %s, and currently takes %s on %s",
-				m.update(), duration(withMore.total()), describe(more), duration(now.total()), describe(training))}
+				m.update(), duration(withWaits(more)), describe(more), duration(withWaits(training)), describe(training))}
 		}
 	}
 	rest := func(but []Node, then string) Choice {
@@ -60,9 +66,6 @@ func (m *Model) Choose() Choice {
 		}
 		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and is estimated to take %s on %s; %s",
 			m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(m.cost(but).total()), describe(but), then)}
-	}
-	withWaits := func(nodes []Node) float64 {
-		return m.cost(nodes).total() + m.Wait*float64(len(training))/float64(len(nodes))
 	}
 	if withWaits(fewer) < (1-restGain)*withWaits(training) {
 		return rest(fewer, m.remedy(training, now, withFewer))

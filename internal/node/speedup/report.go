@@ -40,20 +40,23 @@ func (m *Model) bound() (bound, reason string) {
 	if m.Jitter > all.compute-m.Jitter-equal {
 		uneven = "slow nodes: their speeds vary, possibly due to background load"
 	}
-	most := minLoss * all.total()
+	total := all.total() + m.Wait
+	most := minLoss * total
 	bound, reason = "none", "compute-bound"
 	for _, loss := range []struct {
 		bound, text string
 		time        float64
 	}{
 		{"network", "the network: the all-reduce", all.exchange},
+		{"data", "the data: waiting for it", m.Wait},
 		{"slow node", uneven + ", which", all.compute - equal},
 		{"units", fmt.Sprintf("too few units of work: dividing %s among them", m.units()), equal - fastest.takes(m.Units)/float64(n)},
 		{"update", "the optimizer: its update, which every node repeats,", all.update * float64(n-1) / float64(n)},
 	} {
 		if loss.time > most {
 			most, bound = loss.time, loss.bound
-			reason = fmt.Sprintf("bound by %s costs %.0f %% of %s on %d nodes", loss.text, 100*loss.time/all.total(), m.update(), n)
+			const text = "bound by %s costs %.0f %% of %s on %d nodes"
+			reason = fmt.Sprintf(text, loss.text, 100*loss.time/total, m.update(), n)
 		}
 	}
 	return bound, reason

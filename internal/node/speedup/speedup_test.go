@@ -127,6 +127,9 @@ func TestWhichNodesTrain(t *testing.T) {
 		"a cache that has become too small": {
 			model(8, lacking(member("a", 10, 0), 1), standby("b", 10, 400)), nil, []string{"b"}, "does not fit",
 		},
+		"waits that another node would halve": {
+			waiting(model(8, member("a", 10, 0), standby("b", 10, 400)), 900), nil, []string{"b"}, "currently takes 982 ms",
+		},
 		"waits that would double": {model: waiting(model(8, member("a", 11, 400), member("b", 10, 400)), 400)},
 		"a rest that has caused waits": {
 			waiting(before(model(8, member("a", 10, 0), standby("b", 10, 400)), 246), 300), nil, []string{"b"}, "382 ms",
@@ -162,6 +165,7 @@ func TestTheReportNamesTheBound(t *testing.T) {
 		bound, reason, sync string
 	}{
 		"nothing":     {model(8, member("a", 100, 0), member("b", 100, 0)), 2, "none", "compute-bound", ""},
+		"data":        {waiting(model(8, member("a", 100, 0), member("b", 100, 0)), 402), 2, "data", "costs 50 %", ""},
 		"a slow node": {model(9, member("a", 100, 0), member("b", 200, 0)), 1.5, "slow node", "b has 0.50 of the speed of a", ""},
 		"jitter":      {change(model(8, member("a", 100, 0), member("b", 100, 0)), func(m *Model) { m.Jitter = 0.4 }), 1, "slow node", "speeds vary", ""},
 		"three units": {model(3, member("a", 100, 0), member("b", 100, 0)), 1.5, "units", "3 microbatches", ""},

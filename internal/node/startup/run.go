@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
@@ -60,6 +61,14 @@ type Private struct {
 	SharePast []func(*agent.Past)
 }
 
+// DecodedDir returns the node's directory of decoded data, or "" if it has no cache directory.
+func (c *Config) DecodedDir() string {
+	if cache := cmp.Or(c.Loader.Env.CacheDir, defaultCache()); cache != "" {
+		return decoded.Dir(cache)
+	}
+	return ""
+}
+
 // node is a call of Run.
 type node struct {
 	Config
@@ -76,9 +85,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	log, flush := repeat.Logger(cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)))
 	defer flush()
 	cfg.Log, cfg.Port = log, new(agent.ChosenPort)
-	if cache := cmp.Or(cfg.Loader.Env.CacheDir, defaultCache()); cache != "" {
-		cfg.Decoded = decoded.Dir(cache)
-	}
+	cfg.Decoded = cfg.DecodedDir()
 	if cfg.Job == nil {
 		return (&node{Config: cfg}).runOwnTask(ctx)
 	}
@@ -323,13 +330,24 @@ func (n *node) openAlone(ctx context.Context, origin run.Origin) (*step.Task, er
 	return t, err
 }
 
+// isReadDuringTraining reports whether the data of a job is a table in place, or packed data in a bucket.
+func isReadDuringTraining(j *job.Job) bool {
+	switch data := j.Data.(type) {
+	case *dataset.CSV:
+		return data.InPlace
+	case *dataset.Packed:
+		return urls.IsBucket(data.Path)
+	}
+	return false
+}
+
 // open builds and announces the task of the node. others serves the dataset if the node has none.
 func (n *node) open(ctx context.Context, others dataset.Source, origin run.Origin) (*step.Task, error) {
 	l := n.Loader
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
-	if table, ok := n.Job.Data.(*dataset.CSV); ok && table.InPlace { // its problems show only during training
+	if isReadDuringTraining(n.Job) { // its problems show only then
 		l.Env.Log = cmp.Or(l.Env.Log, n.Log)
 	}
 	origin.HasPeers = n.hasPeers()
