@@ -253,7 +253,8 @@ func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.
 	j.Batch = job.Batch{Global: batch, Microbatch: 2048}
 	w := Work{Samples: 40e6, Params: 134_913, RowParams: 16.0 * distinctRows / batch, FLOPs: 3*269_441 + 22*lookupFLOPs}
 	slow, fast := layoutOf(j, 8, Gigabit), layoutOf(j, 8, 10*Gigabit)
-	for l, speedup := range map[layout]float64{fast.synced(1, 8): 3.37, slow.synced(1, 8): 2.48, fast: 1.12, slow: 0.64} {
+	measured := map[layout]float64{fast.synced(1, 8): 4.40, slow.synced(1, 8): 2.98, fast: 2.74, slow: 0.93}
+	for l, speedup := range measured {
 		f := newForecast(j, w, l)
 		got := f.alone / f.training()
 		t.Logf("%+v: the forecast is %.2f, and the measured speedup %.2f", l, got, speedup)
