@@ -28,7 +28,7 @@ RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./exchange/transformers ./gonumblas ./infer \
 	$(addprefix ./internal/data/,access download httprange hub parallel parts source tabular) \
 	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
-	$(addprefix ./internal/engine/,diagnose inference step) \
+	$(addprefix ./internal/engine/,diagnose inference rowsum step) \
 	$(addprefix ./internal/format/,gguf pieces) \
 	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
 	$(addprefix ./internal/net/,bucket gate mutualtls) \

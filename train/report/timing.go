@@ -38,7 +38,7 @@ type Speedup struct {
 	Fastest  string  `json:"fastest_node"`        // name of the fastest node; its throughput alone is estimated from its share of the work
 	Training int     `json:"training"`            // number of nodes that train
 	Standby  int     `json:"standby"`             // number of nodes on standby
-	Bound    string  `json:"bound"`               // what limits all nodes: network, data, slow node, units, update, or none
+	Bound    string  `json:"bound"`               // the bottleneck: network, data, slow node, units, update, or none
 	Reason   string  `json:"reason"`              // human-readable description of Bound, with measurements
 	Sync     string  `json:"sync,omitempty"`      // a sync section that would speed up the job; absent if there is none
 	SyncGain float64 `json:"sync_gain,omitempty"` // expected throughput with that section divided by the current throughput

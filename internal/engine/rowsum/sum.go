@@ -208,10 +208,11 @@ func (s *Sum) Used() [][]uint32 {
 // Bytes returns an upper bound of the memory of a sum that has held some rows, with its mean.
 func Bytes(rows, width int) int64 { return rowset.Bytes(rows, (8+4)*width+4+8) }
 
-// ThreadBytes returns the memory that each thread needs for a sum, however few its rows are.
-func ThreadBytes(tableRows, width int) int64 {
+// WorkspaceBytes returns the most memory that any number of threads need for a sum, however few its rows are.
+func WorkspaceBytes(tableRows, width int) int64 {
 	const perWord = 8 + 4 + 1 // of a ranking: the word, its entry of before, and its bit of used
-	return int64(rankedPlaces(tableRows)/64*perWord + 8*(max(totalsAtOnce, width)+width))
+	each := rankedPlaces(tableRows)/64*perWord + 8*(max(totalsAtOnce, width)+width)
+	return stripes * int64(each)
 }
 
 // exponentOf converts the exponent field of a float32 to an exponent of package exact.

@@ -86,11 +86,11 @@ func (t *Task) workerBytes(f fusion) int64 {
 	return t.gradientBytes(f) + t.sampleBytes(f) + workspace
 }
 
-// gradientBytes returns the memory of the vectors in a worker's slots, and of its part in summing rows.
+// gradientBytes returns the memory of the vectors in a worker's slots.
 func (t *Task) gradientBytes(f fusion) int64 {
 	result, gradient, second := t.virtualLengths()
 	vectors := 4 * int64(t.Trained.NumDenseParams()+result+gradient+second)
-	return int64(max(1, f.microbatches))*vectors + t.virtualRowBytes() + t.rowThreadBytes()
+	return int64(max(1, f.microbatches))*vectors + t.virtualRowBytes()
 }
 
 // sampleBytes returns the memory of a worker's samples: those in its slots, those that are prefetched, and those of a fused pass.

@@ -231,14 +231,7 @@ func (q rowQuantizing) quantize(s *kernel.Scratch, first, end int) {
 func (t *Task) rowSumBytes() (n int64) {
 	for _, table := range t.tables() {
 		n += rowsum.Bytes(maxRows(table, t.Plan.Global), table.Shape[1])
-	}
-	return n
-}
-
-// rowThreadBytes returns the memory that each thread needs for the RowSums.
-func (t *Task) rowThreadBytes() (n int64) {
-	for _, table := range t.tables() {
-		n += rowsum.ThreadBytes(table.Shape[0], table.Shape[1])
+		n += rowsum.WorkspaceBytes(table.Shape[0], table.Shape[1])
 	}
 	return n
 }

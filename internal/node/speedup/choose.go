@@ -54,8 +54,10 @@ func (m *Model) Choose() Choice {
 			return Choice{Call: call, Reason: "the data does not fit in the cache of " + describe(training)}
 		}
 		if call != nil && withWaits(more) < (1-gain)*withWaits(fewer) {
-			return Choice{Call: call, Reason: fmt.Sprintf("%s is estimated to take %s on %s, and currently takes %s on %s",
-				m.update(), duration(withWaits(more)), describe(more), duration(withWaits(training)), describe(training))}
+			const text = "%s is estimated to take %s on %s, and currently takes %s on %s"
+			estimated, current := duration(withWaits(more)), duration(withWaits(training))
+			reason := fmt.Sprintf(text, m.update(), estimated, describe(more), current, describe(training))
+			return Choice{Call: call, Reason: reason}
 		}
 	}
 	rest := func(but []Node, then string) Choice {

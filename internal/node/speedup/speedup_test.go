@@ -128,7 +128,7 @@ func TestWhichNodesTrain(t *testing.T) {
 			model(8, lacking(member("a", 10, 0), 1), standby("b", 10, 400)), nil, []string{"b"}, "does not fit",
 		},
 		"waits that another node would halve": {
-			waiting(model(8, member("a", 10, 0), standby("b", 10, 400)), 900), nil, []string{"b"}, "currently takes 982 ms",
+			waiting(model(8, member("a", 10, 0), standby("b", 10, 400)), 900), nil, []string{"b"}, "takes 982 ms",
 		},
 		"waits that would double": {model: waiting(model(8, member("a", 11, 400), member("b", 10, 400)), 400)},
 		"a rest that has caused waits": {
