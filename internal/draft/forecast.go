@@ -22,7 +22,6 @@ const (
 // What a machine sends for a parameter.
 const (
 	exactBits     = 62 // without sync
-	exactRowBits  = 52 // likewise, in a row of a sparse table
 	quantizedBits = 6
 	summedBits    = 14 // for the sum of several quantized units, or an adapter in rounds with its second moment
 )
@@ -39,7 +38,8 @@ const (
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
 	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
-	rowRate = 240e6 // parameters per second
+	rowRate = 160e6         // parameters per second
+	rowLink = 2.2 * Gigabit // the most at which a machine takes them in
 
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
 )
@@ -95,16 +95,16 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 
 // exchange returns the seconds in which the machines exchange the parameters of a job once.
 func (l layout) exchange(j *job.Job, w Work) float64 {
-	bits, rowBits := quantizedBits, quantizedBits
+	bits := quantizedBits
 	switch {
 	case l.localSteps == 0:
-		bits, rowBits = exactBits, exactRowBits
+		bits = exactBits
 	case l.units() > l.workers(), l.localSteps > 1 && j.Lora != nil:
-		bits, rowBits = summedBits, summedBits
+		bits = summedBits
 	}
 	params, inRows := float64(w.Params), float64(w.RowParams*float64(l.batch.Global))
 	dense := params/packingRate + l.link.seconds(float64(bits)*params)
-	return dense + inRows/rowRate + l.link.seconds(float64(rowBits)*inRows)
+	return dense + inRows/rowRate + min(l.link, rowLink).seconds(float64(bits)*inRows)
 }
 
 // waiting returns how much longer than the average the machine with the longest samples takes for a step, as a share

@@ -245,7 +245,7 @@ func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
 	}
 }
 
-// The job is bench/cluster/nets/clicks.yaml, and the figures are those of docs/results.md.
+// The job is bench/cluster/nets/clicks.yaml. The figures are those of release 404a3d6, with -burst 4.
 func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.T) {
 	t.Parallel()
 	const batch, distinctRows = 65536, 180_000
@@ -253,8 +253,7 @@ func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.
 	j.Batch = job.Batch{Global: batch, Microbatch: 2048}
 	w := Work{Samples: 40e6, Params: 134_913, RowParams: 16.0 * distinctRows / batch, FLOPs: 3*269_441 + 22*lookupFLOPs}
 	slow, fast := layoutOf(j, 8, Gigabit), layoutOf(j, 8, 10*Gigabit)
-	measured := map[layout]float64{fast.synced(1, 8): 4.40, slow.synced(1, 8): 2.98, fast: 2.74, slow: 0.93}
-	for l, speedup := range measured {
+	for l, speedup := range map[layout]float64{fast.synced(1, 8): 3.37, slow.synced(1, 8): 2.48, fast: 1.12, slow: 0.64} {
 		f := newForecast(j, w, l)
 		got := f.alone / f.training()
 		t.Logf("%+v: the forecast is %.2f, and the measured speedup %.2f", l, got, speedup)
