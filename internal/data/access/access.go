@@ -29,8 +29,9 @@ const (
 	// A read asks other nodes once it has failed for this long. They would have to load data that they do not need.
 	askAfter = time.Second
 	// A node that others help tries its source again after restFactor times the duration of the failed request.
-	// Meanwhile it cannot help others, so that rest is limited.
-	restFactor, shortestRest, longestRest = 20, 10 * time.Second, 2 * time.Minute
+	restFactor, shortestRest = 20, 10 * time.Second
+	// Meanwhile it cannot help others. After this long, the request of another node ends its rest.
+	longestRefusal = 2 * time.Minute
 	// For this long, a source that has never answered is taken to be misconfigured.
 	startTime = time.Minute
 )
@@ -50,8 +51,9 @@ type Guard struct {
 	lender   supply.Lender
 	started  time.Time // of BorrowFrom
 	hasRead  bool
-	since    time.Time           // of the first failure with limited patience since any node has sent data, or zero
+	since    time.Time           // of the first of the latest failures in a row with limited patience, or zero
 	avoid    time.Time           // until which other nodes are asked first
+	helpedAt time.Time           // when avoid was set
 	waits    map[*Request]string // the failure of each read that is being repeated
 	warned   map[string]bool     // since the last success
 	failed   context.Context     // ends with the next failure
@@ -108,7 +110,7 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 		isOver := g.beginWait(r, err, patience) >= patience
 		lender := g.Lender()
 		if lender != nil && (isOver || time.Since(began) >= askAfter) && borrowWithin(ctx, r, lender, took) {
-			g.borrowed(err, min(max(shortestRest, restFactor*took), longestRest))
+			g.borrowed(err, max(shortestRest, restFactor*took))
 			return nil
 		}
 		if isOver {
@@ -165,6 +167,7 @@ func (g *Guard) beginWait(r *Request, err error, patience time.Duration) time.Du
 	g.announce()
 	g.failed, g.announce = context.WithCancel(context.Background())
 	if patience == Forever {
+		g.since = time.Time{}
 		return 0
 	}
 	if g.since.IsZero() {
@@ -194,7 +197,7 @@ func (g *Guard) borrowed(cause error, rest time.Duration) {
 	g.warnOnce("cannot read the data; other nodes send it until this one can", cause)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.since, g.avoid = time.Time{}, time.Now().Add(rest)
+	g.since, g.helpedAt, g.avoid = time.Time{}, time.Now(), time.Now().Add(rest)
 }
 
 func (g *Guard) warnOnce(text string, cause error) {
@@ -220,6 +223,9 @@ func (g *Guard) Waiting() (why string) {
 // other. The error is [ErrFailing] if the source fails.
 func (g *Guard) Serve(ctx context.Context, read func(context.Context) error) error {
 	g.mu.Lock()
+	if time.Since(g.helpedAt) >= longestRefusal {
+		g.avoid = time.Time{}
+	}
 	isFailing, failed := len(g.waits) > 0 || time.Now().Before(g.avoid), g.failed
 	g.mu.Unlock()
 	if isFailing {

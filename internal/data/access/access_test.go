@@ -166,10 +166,13 @@ func TestAnOutageDoesNotUseUpThePatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
 		n.BorrowFrom(func(context.Context, string, int64, []byte, func(int) error) error { return fs.ErrNotExist })
+		if err := n.read(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		start := time.Now()
 		err := n.Do(t.Context(), &Request{
 			Own: func() error {
-				if time.Since(start) < time.Hour {
+				if took := time.Since(start); took > 0 && took < time.Hour {
 					return errBusy
 				}
 				return errRejected
@@ -202,6 +205,23 @@ func TestAfterAHungRequestANodeWaitsForItsPeerAndSoonHelpsAgain(t *testing.T) {
 		a.until, b.failure, b.until = start, errBusy, start.Add(24*time.Hour)
 		if err := b.read(t.Context()); err != nil || time.Since(start) > 3*time.Minute {
 			t.Errorf("the other node got %v after %v", err, time.Since(start))
+		}
+	})
+}
+
+func TestANodeWhoseRequestsHangSeldomWaitsForThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		a, _ := pair(t)
+		a.failure, a.until, a.hang = errBusy, time.Now().Add(day), 3*time.Minute
+		for time.Now().Before(a.until) {
+			if err := a.read(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+		}
+		if waited := time.Duration(a.requests.Load()) * a.hang; waited > day/10 {
+			t.Errorf("it has waited for %v of a day", waited)
 		}
 	})
 }

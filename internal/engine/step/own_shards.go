@@ -131,7 +131,7 @@ func (t *Task) DescribeShard(k int) string {
 	return fmt.Sprintf("shard %d of %s (samples %d to %d)", k, diag.DataName(t.Train.Info().Name), lo, hi-1)
 }
 
-// A header has the rank's wait for data in the upper bits of header.Threads, in nanoseconds. They are 0 without shards.
+// A header has the rank's wait for data in the upper bits of header.Threads, in nanoseconds.
 const (
 	threadBits = 16
 	maxWait    = time.Duration(1)<<(64-threadBits) - 1

@@ -44,13 +44,18 @@ func (u *Unsaved) Write(fsys checkpoint.FS) (store *checkpoint.Store, path strin
 // Save is Write for a disk. If that is full, unused decoded data gives way, which by now includes that of the node.
 func (u *Unsaved) Save(fsys checkpoint.FS) (store *checkpoint.Store, path string, err error) {
 	store, path, err = u.Write(fsys)
+	if u.makesRoom(err) {
+		return u.Write(fsys)
+	}
+	return store, path, err
+}
+
+// makesRoom evicts unused decoded data if err says that the disk is full. It reports whether it has evicted any.
+func (u *Unsaved) makesRoom(err error) bool {
 	if !disk.NeedsSpace(err) {
-		return store, path, err
+		return false
 	}
-	if decoded.Evict(decoded.Unused(u.Decoded, u.Store), agent.CheckpointBytes(u.Snapshot)) == 0 {
-		return store, path, err
-	}
-	return u.Write(fsys)
+	return decoded.Evict(decoded.Unused(u.Decoded, u.Store), agent.CheckpointBytes(u.Snapshot)) > 0
 }
 
 // AwaitDisk calls save until it succeeds. It returns the last error if ctx ends, or if giveUp, which it calls often,
@@ -135,6 +140,7 @@ func (n *node) isAbandoned(error) bool {
 // saveLast writes the rest of the journal, and then the checkpoint.
 func (n *node) saveLast(u *Unsaved) (err error) {
 	if n.unjournaled, err = journal.AppendLines(rundir.Dir(n.Dir).Journal(), n.unjournaled); err != nil {
+		u.makesRoom(err) // for the next attempt
 		return err
 	}
 	store, path, err := u.Save(checkpoint.OS())

@@ -18,7 +18,7 @@ type meter struct {
 	warm    bool       // the first update is over, which includes connecting and copying
 	window  timing     // the updates since the last choice
 	all     timing     // those before, older ones with less weight
-	waited  float64    // for data, by sample, in the last window that has ended
+	waited  float64    // for data, by sample, in the last whole window
 	costs   [][]uint16 // the costs of the units in the last few updates, if they are unequal
 	choice  speedup.Choice
 	windows int           // that have ended
@@ -114,7 +114,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 		updates: 1, steps: float64(n.state.Step - g.attempt.Step), samples: float64(vd.Count), units: units,
 		took: took.Seconds(), waited: waited.Seconds(), update: max(g.updated.Sub(g.started), 0).Seconds(),
 	}, 1)
-	if m.window.took+m.window.waited < windowTime.Seconds() || m.window.updates < windowUpdates {
+	if !m.window.isWhole() {
 		return
 	}
 	n.measured.windows++
@@ -136,7 +136,10 @@ func (n *Node) assess(g *generation) {
 	whole.perStep, whole.factor = window.Alone(g.rank)/window.Steps, window.Alone(g.rank)/window.Took
 	whole.price()
 	m.all.add(m.window, windowWeight)
-	m.waited, m.window = m.window.waited/max(m.window.samples, 1), timing{}
+	if m.window.isWhole() { // waits come in bursts, so the last steps of a view say little
+		m.waited = m.window.waited / m.window.samples
+	}
+	m.window = timing{}
 	if g.view.World() == 1 {
 		n.measured.alone = m.all.price()
 	}
@@ -317,6 +320,11 @@ func (m *meter) recentPrice() price {
 
 // of returns the time of an update with as many samples as those of t.
 func (p price) of(t *timing) float64 { return p.fixed + p.perSample*t.samples/t.updates }
+
+// isWhole reports whether t is long enough for a window.
+func (t *timing) isWhole() bool {
+	return t.took+t.waited >= windowTime.Seconds() && t.updates >= windowUpdates
+}
 
 // unitSamples returns the mean number of samples in a unit of work.
 func (t *timing) unitSamples() float64 { return t.samples / t.updates / float64(t.units) }

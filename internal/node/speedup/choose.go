@@ -36,9 +36,7 @@ func (m *Model) Choose() Choice {
 	}
 	now := m.cost(training)
 	fewer, withFewer := m.fastestSubset(training)
-	withWaits := func(nodes []Node) float64 { // the nodes share the loading of data
-		return m.cost(nodes).total() + m.Wait*float64(len(training))/float64(len(nodes))
-	}
+	withWaits := func(nodes []Node) float64 { return m.cost(nodes).total() + m.waitOf(nodes) }
 	usable := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return n.Standby && !n.Ready })
 	if len(usable) > len(training) {
 		more, withMore := m.fastestSubset(usable)
@@ -53,7 +51,7 @@ func (m *Model) Choose() Choice {
 		if withMore.uncached < now.uncached {
 			return Choice{Call: call, Reason: "the data does not fit in the cache of " + describe(training)}
 		}
-		if call != nil && withWaits(more) < (1-gain)*withWaits(fewer) {
+		if call != nil && withWaits(more) < (1-gain)*min(withWaits(fewer), withWaits(training)) {
 			const text = "%s is estimated to take %s on %s, and currently takes %s on %s"
 			estimated, current := duration(withWaits(more)), duration(withWaits(training))
 			reason := fmt.Sprintf(text, m.update(), estimated, describe(more), current, describe(training))
@@ -78,6 +76,11 @@ func (m *Model) Choose() Choice {
 		return rest(fastest, "this is close enough to try, and all nodes resume training if it is slower")
 	}
 	return Choice{}
+}
+
+// waitOf estimates for how long some nodes would wait for data in an update. They share the loading.
+func (m *Model) waitOf(nodes []Node) float64 {
+	return m.Wait * float64(len(m.training())) / float64(len(nodes))
 }
 
 // remedy describes what would make all nodes useful again.

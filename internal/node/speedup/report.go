@@ -40,7 +40,8 @@ func (m *Model) bound() (bound, reason string) {
 	if m.Jitter > all.compute-m.Jitter-equal {
 		uneven = "slow nodes: their speeds vary, possibly due to background load"
 	}
-	total := all.total() + m.Wait
+	wait := m.waitOf(m.Nodes)
+	total := all.total() + wait
 	most := minLoss * total
 	bound, reason = "none", "compute-bound"
 	for _, loss := range []struct {
@@ -48,7 +49,7 @@ func (m *Model) bound() (bound, reason string) {
 		time        float64
 	}{
 		{"network", "the network: the all-reduce", all.exchange},
-		{"data", "the data: waiting for it", m.Wait},
+		{"data", "the data: waiting for it", wait},
 		{"slow node", uneven + ", which", all.compute - equal},
 		{"units", fmt.Sprintf("too few units of work: dividing %s among them", m.units()), equal - fastest.takes(m.Units)/float64(n)},
 		{"update", "the optimizer: its update, which every node repeats,", all.update * float64(n-1) / float64(n)},

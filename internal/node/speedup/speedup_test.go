@@ -130,6 +130,9 @@ func TestWhichNodesTrain(t *testing.T) {
 		"waits that another node would halve": {
 			waiting(model(8, member("a", 10, 0), standby("b", 10, 400)), 900), nil, []string{"b"}, "takes 982 ms",
 		},
+		"waits that a slow link would outweigh": {
+			model: waiting(model(8, member("a", 10, 400), member("b", 10, 400), standby("c", 10, 600)), 400),
+		},
 		"waits that would double": {model: waiting(model(8, member("a", 11, 400), member("b", 10, 400)), 400)},
 		"a rest that has caused waits": {
 			waiting(before(model(8, member("a", 10, 0), standby("b", 10, 400)), 246), 300), nil, []string{"b"}, "382 ms",
