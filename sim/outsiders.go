@@ -241,12 +241,16 @@ func (k *checks) pauses() {
 	if limit == 0 || c.healed {
 		return
 	}
+	// A node on standby is no outsider, and the members wait for its copy of the final state.
+	standbyLacksEnd := c.anyRunning(func(p *process) bool {
+		return p.hasTrained() && p.fact.Standby && p.state().Next != step.Done
+	})
 	for _, p := range c.runningThat((*process).hasTrained) {
 		isLate := c.now-k.progress.pausedAt > limit || c.now-k.progress.at > pausesInARow*limit
 		if p.state().Next != step.Done && p.version == k.progress.version && isLate {
 			k.fail("pause", "no step for %s: %s", c.now-k.progress.at, c.status())
 		}
-		if p.state().Next == step.Done && p.endedAt == 0 {
+		if p.state().Next == step.Done && (p.endedAt == 0 || standbyLacksEnd) {
 			p.endedAt = c.now
 		}
 		if p.endedAt > 0 && c.now-p.endedAt > limit && !c.opt.Stay {
