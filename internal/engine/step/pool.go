@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
@@ -20,6 +21,7 @@ type Pool struct {
 	engine   *Engine
 	team     *team.Team
 	started  chan func()    // computations of Compute
+	anchor   team.Anchor    // of the goroutine that receives from started
 	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
 	busy     atomic.Bool    // a computation of Compute is running
 	retired  atomic.Bool    // Retire has dropped the memory of the workers
@@ -60,6 +62,7 @@ func newPool(e *Engine, c team.Config) *Pool {
 		p.wg.Go(w.prefetch.run)
 	}
 	p.wg.Go(func() {
+		defer p.anchor.Release()
 		for compute := range p.started {
 			compute()
 		}
@@ -77,7 +80,13 @@ func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []
 	c, workers := p.begin(ctx, a, r, params, ready)
 	p.busy.Store(true)
 	p.started <- func() {
+		began := time.Now()
 		part, err := p.run(c, workers)
+		if a.Alone && p.team.HasSpareCPU() && time.Since(began) >= team.TimeSlice {
+			p.anchor.Hold()
+		} else {
+			p.anchor.Release() // the all-reduce and short steps switch goroutines often
+		}
 		p.busy.Store(false)
 		done(part, err)
 	}
