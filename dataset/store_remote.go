@@ -70,7 +70,7 @@ type guardedCache struct {
 
 func (c guardedCache) BorrowFrom(l supply.Lender) { c.guard.BorrowFrom(l) }
 
-func (c guardedCache) Activity() supply.Activity { return supply.Activity{Waiting: c.guard.Waiting()} }
+func (c guardedCache) Activity() supply.Activity { return c.guard.Activity() }
 
 // Supply is for package supply.
 func (d *packed) Supply() supply.Supply { return supplyOf(d) }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"regexp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -299,4 +300,36 @@ func TestANodeWhoseKeyExpiresReadsPackedDataFromAnother(t *testing.T) {
 	want := `"model_sha256":"` + s.localSum()
 	second.exits(0, "other nodes send it", want)
 	first.exits(0, want)
+}
+
+// The rejected node is the first by name, which otherwise assesses the model for all.
+func TestANodeWhoseKeyIsRejectedCountsAsOneWithoutData(t *testing.T) {
+	inParallel(t)
+	s := newStore(newDesk(t))
+	var expired atomic.Bool
+	s.rejects = func(machine string, _ *http.Request) bool { return machine == "first" && expired.Load() }
+	start := func(name, args string) *deskCommand {
+		s.giveKey(name, fakes3.Key)
+		const flags = "--threads 1 --no-standby --events --expect 2"
+		return s.as(name, fmt.Sprintf("run job.yaml --name %s --dir ../%[1]s/run %s %s", name, flags, args))
+	}
+	s.slow()
+	first := start("first", "")
+	second := start("second", "--join "+first.says(`"gossip":"(.*?)"`))
+	first.says(`"step":[1-9]\d`)
+
+	expired.Store(true)
+	s.forgetRows("first")
+	first.says("other nodes send it")
+	lacksData := regexp.MustCompile(`(?m)^first +no +yes`)
+	s.await("the status to show it", func() bool {
+		return lacksData.MatchString(s.as("second", "status ../second/run").exits(0).String())
+	})
+
+	s.release()
+	want := `"model_sha256":"` + s.localSum()
+	second.exits(0, "baseline", want)
+	if output := first.exits(0, want).String(); strings.Contains(output, "baseline") {
+		t.Errorf("the rejected node has assessed the model:\n%s", output)
+	}
 }

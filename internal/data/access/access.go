@@ -53,7 +53,8 @@ type Guard struct {
 	hasRead  bool
 	since    time.Time           // of the first of the latest failures in a row with limited patience, or zero
 	avoid    time.Time           // until which other nodes are asked first
-	helpedAt time.Time           // when avoid was set
+	helpedAt time.Time           // when avoid was set; zero if the source has worked since
+	failedAt time.Time           // of the last failure
 	waits    map[*Request]string // the failure of each read that is being repeated
 	warned   map[string]bool     // since the last success
 	failed   context.Context     // ends with the next failure
@@ -100,7 +101,7 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 		sent := time.Now()
 		err := r.Own()
 		if err == nil {
-			g.succeeded()
+			g.succeeded(sent)
 			return nil
 		}
 		took, patience := time.Since(sent), g.patienceFor(err)
@@ -138,7 +139,8 @@ func waitingTextFor(patience time.Duration) string {
 	if patience == Forever {
 		return WaitingText
 	}
-	const text = "waiting for data: a request has failed, and is repeated for up to %.0f minutes"
+	const text = "waiting for data: a request has failed, and is repeated for up to %.0f minutes; " +
+		"a renewed credentials file needs no restart"
 	return fmt.Sprintf(text, patience.Minutes())
 }
 
@@ -164,6 +166,7 @@ func (g *Guard) beginWait(r *Request, err error, patience time.Duration) time.Du
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.waits[r] = fmt.Sprintf("%s: %v", r.What, err)
+	g.failedAt = time.Now()
 	g.announce()
 	g.failed, g.announce = context.WithCancel(context.Background())
 	if patience == Forever {
@@ -182,14 +185,19 @@ func (g *Guard) endWait(r *Request) {
 	delete(g.waits, r)
 }
 
-func (g *Guard) succeeded() {
+// succeeded records the success of a request. If that was sent before the last failure, the source may still fail.
+func (g *Guard) succeeded(sent time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.hasRead, g.since = true, time.Time{}
+	if sent.Before(g.failedAt) {
+		return
+	}
 	if len(g.warned) > 0 {
-		g.log.Info("no longer waiting for data")
+		g.log.Info("this node can read its data again")
 		clear(g.warned)
 	}
-	g.hasRead, g.since, g.avoid = true, time.Time{}, time.Time{}
+	g.avoid, g.helpedAt = time.Time{}, time.Time{}
 }
 
 // borrowed makes reads ask other nodes first, for some time.
@@ -217,6 +225,18 @@ func (g *Guard) Waiting() (why string) {
 		why = min(cmp.Or(why, text), text)
 	}
 	return why
+}
+
+// isHelped reports whether other nodes have lately sent data in place of the source, which has not worked since.
+func (g *Guard) isHelped() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Now().Before(g.avoid) || time.Since(g.helpedAt) < Minutes
+}
+
+// Activity returns the part of a cache's activity that the guard knows.
+func (g *Guard) Activity() supply.Activity {
+	return supply.Activity{Waiting: g.Waiting(), Helped: g.isHelped()}
 }
 
 // Serve calls read for another node, but only while this node's source works. Otherwise two nodes could wait for each

@@ -108,7 +108,7 @@ func TestWrongCredentialsAtTheStartFailAtOnce(t *testing.T) {
 func TestANodeThatIsHelpedSeldomTriesItsSourceAndReturnsToIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t)
-		a.failure, a.until = errBusy, time.Now().Add(time.Minute)
+		a.failure, a.until = errBusy, time.Now().Add(time.Minute+shortestRest/2)
 		readFor := func(d time.Duration) {
 			a.requests.Store(0)
 			b.requests.Store(0)
@@ -122,7 +122,13 @@ func TestANodeThatIsHelpedSeldomTriesItsSourceAndReturnsToIt(t *testing.T) {
 		if own, lent := a.requests.Load(), b.requests.Load(); own > lent/10 {
 			t.Errorf("%d requests to the failing source, and %d to the other node", own, lent)
 		}
+		if !a.Activity().Helped || b.Activity().Helped {
+			t.Errorf("the failing node reports %+v, and the other %+v", a.Activity(), b.Activity())
+		}
 		readFor(2 * shortestRest)
+		if a.Activity().Helped {
+			t.Error("the node is still helped after the failure has ended")
+		}
 		readFor(time.Minute)
 		if lent := b.requests.Load(); lent > 0 {
 			t.Errorf("%d requests to the other node after the failure has ended", lent)

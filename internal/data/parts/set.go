@@ -208,7 +208,8 @@ func (s *Set) Changed(group int) error {
 func (s *Set) Activity() supply.Activity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := supply.Activity{Work: s.work.Load(), Loading: len(s.loads) > 0, Waiting: s.guard.Waiting()}
+	a := s.guard.Activity()
+	a.Work, a.Loading = s.work.Load(), len(s.loads) > 0
 	if broken := s.unserved.Load(); broken != nil {
 		a.Unserved = *broken
 	}
@@ -453,7 +454,7 @@ func (s *Set) Bytes() (size int64) {
 	return size
 }
 
-const cacheRemedy = "raise --data-cache, free disk space, add nodes, or set shuffle_window"
+const cacheRemedy = "raise --data-cache, free disk space, add nodes, or use a small shuffle_window"
 
 // CacheBytes implements [supply.Cache].
 func (s *Set) CacheBytes() int64 { return s.cache.capacity() }

@@ -135,6 +135,7 @@ type Activity struct {
 	Work     uint64 // grows while groups are being loaded
 	Loading  bool
 	Waiting  string // why a group cannot be loaded at the moment, or ""
+	Helped   bool   // other nodes send the groups, since this node's source fails
 	Unserved error  // of the first group that was broken when another node asked for it
 }
 

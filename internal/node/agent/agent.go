@@ -263,7 +263,7 @@ func (a *agent) loop(ctx, parent context.Context) {
 // endTurn publishes what the last events have changed.
 func (a *agent) endTurn() {
 	a.server.setPong(a.host, a.group)
-	a.cfg.Health.turn(a.host.Node())
+	a.cfg.Health.turn(a.host.Node(), a.hasSourceOrCopy())
 	a.noteScorers()
 	if now := time.Now(); now.Sub(a.progressAt) >= progressInterval && !a.endReported {
 		a.sendProgress(now)
@@ -289,6 +289,7 @@ func (a *agent) tick(now time.Time) {
 	if was := a.host.Node().Views().IsBusy(); a.cfg.Busy != nil && a.cfg.Busy() != was {
 		a.host.Busy(!was)
 	}
+	a.announceHelp()
 	a.host.Tick()
 	a.reportEnd(now)
 	if a.statusDue(now) {

@@ -28,7 +28,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 	a.assessed = make(chan *report.Assessment, 1)
 	s := a.host.Node().State()
 	a.retireEngine()
-	hasData := a.task.HasPeriods() || a.host.Node().Views().Fact().Data.Complete() && !a.leavesAssessmentToOthers()
+	hasData := a.task.HasPeriods() || a.hasSourceOrCopy() && !a.leavesAssessmentToOthers()
 	go func() {
 		defer close(a.assessed)
 		if !hasData {

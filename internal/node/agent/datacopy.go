@@ -28,6 +28,30 @@ func (a *agent) firstDataCopy() view.DataCopy {
 	return view.RemoteData
 }
 
+// announceHelp tells the others while this node reads through them, since its own source fails. They then know that the
+// run depends on them, and do not leave the final scores to it.
+func (a *agent) announceHelp() {
+	if a.firstDataCopy() != view.OwnData || a.host.Node().Ended() {
+		return
+	}
+	switch was, is := a.isHelped(), a.task.Supply.Cache.Activity().Helped; {
+	case is && !was:
+		a.host.HasData(view.RemoteData)
+	case was && !is:
+		a.host.HasData(view.OwnData)
+	}
+}
+
+// isHelped reports whether the node has announced that its own source fails.
+func (a *agent) isHelped() bool {
+	return a.firstDataCopy() == view.OwnData && a.host.Node().Views().Fact().Data == view.RemoteData
+}
+
+// hasSourceOrCopy reports whether the node has all data, or a source that may work at any time.
+func (a *agent) hasSourceOrCopy() bool {
+	return a.host.Node().Views().Fact().Data.Complete() || a.isHelped()
+}
+
 // copiesAllData reports whether the node takes part in copying the data.
 func (a *agent) copiesAllData() bool {
 	if readsItself := a.cfg.FromPeers == nil || a.cfg.FromPeers.OwnData; readsItself && a.task.Supply.Groups > 0 {

@@ -80,9 +80,9 @@ func (h *Health) Ready() bool { return h.member.Load() && h.Live() }
 func (h *Health) Independent() bool { return h.Ready() && h.whole.Load() }
 
 // turn is called by the loop after each event.
-func (h *Health) turn(n *replica.Node) {
+func (h *Health) turn(n *replica.Node, hasData bool) {
 	h.turned.Store(int64(time.Since(h.began)))
-	h.whole.Store(n.Ended() || n.Views().Fact().Data.Complete())
+	h.whole.Store(n.Ended() || hasData)
 	h.member.Store(n.IsReady())
 }
 

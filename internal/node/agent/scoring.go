@@ -30,6 +30,10 @@ type Scoring struct {
 	client  *rpc.Client
 	stop    func() // ends the server
 
+	// stepsBack is set if the node has lost its place in the order, since its source fails. The others may not know
+	// that yet, and must not wait for a node that waits for them.
+	stepsBack bool
+
 	ctx    context.Context // of calls, until Close
 	cancel func()
 	calls  sync.WaitGroup
@@ -80,6 +84,7 @@ func (a *agent) beginScoring() {
 		client:  rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil}),
 		stop:    func() {},
 	}
+	s.stepsBack = a.isHelped() && own > 0
 	s.team = newTeam(s.payload.Join(fmt.Sprintf("/%d/answers", a.host.Node().State().Transition)), a.scorers, own)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	a.server.scoring.Store(s)
@@ -117,6 +122,8 @@ func (s *Scoring) answer(r rpc.PartRequest) ([]byte, error) {
 	defer s.mu.Unlock()
 	if s.scores != nil {
 		s.served++
+	} else if s.stepsBack {
+		return nil, errors.New("the node there cannot read the data")
 	}
 	return s.scores, nil
 }

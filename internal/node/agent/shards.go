@@ -96,8 +96,9 @@ func (s *server) serveData(ctx context.Context, name string, r rpc.PartRequest) 
 func (a *agent) leavesAssessmentToOthers() bool {
 	isEarlier := func(f view.Fact) bool {
 		finishes := f.Finished || !f.Leaving
-		return f.Trajectory == a.task.Trajectory && f.Data == view.OwnData && finishes && f.ID < a.self.ID
+		goesFirst := f.Data == view.OwnData && (f.ID < a.self.ID || a.isHelped())
+		return f.Trajectory == a.task.Trajectory && finishes && goesFirst
 	}
-	downloads := a.task.ReadsRemoteShards() && a.isSourceOfShards()
+	downloads := a.task.ReadsRemoteShards() && a.isSourceOfShards() || a.isHelped()
 	return downloads && slices.ContainsFunc(a.host.Node().Views().PeersAtEnd(), isEarlier)
 }

@@ -19,7 +19,7 @@ var remedies = []struct{ wait, remedy string }{
 	{"admission: ", "let the other nodes connect to that address, or set --advertise to one that they can reach"},
 	{"a faster link", "give this machine a faster link, or stop this node: the others train without it"},
 	{"belongs to another run", "stop that node, or open its gRPC port"},
-	{" (samples ", "restore that node's access to the data, or stop it if the other nodes have access"},
+	{" (samples ", "restore the access to the data; the run then resumes by itself"},
 	{"data: ", "start a node that has the data"},
 	{" has, for at most ", "start that node again with its command. To recompute the steps instead, restart this one with --wait-for-state 0"},
 }
