@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"regexp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -328,7 +328,9 @@ func TestANodeWhoseKeyIsRejectedCountsAsOneWithoutData(t *testing.T) {
 
 	s.release()
 	want := `"model_sha256":"` + s.localSum()
-	second.exits(0, "baseline", want)
+	if output := second.exits(0, "baseline", want).String(); strings.Contains(output, "could not be compared") {
+		t.Errorf("the other node has failed to assess the model:\n%s", output)
+	}
 	if output := first.exits(0, want).String(); strings.Contains(output, "baseline") {
 		t.Errorf("the rejected node has assessed the model:\n%s", output)
 	}

@@ -227,11 +227,11 @@ func (g *Guard) Waiting() (why string) {
 	return why
 }
 
-// isHelped reports whether other nodes have lately sent data in place of the source, which has not worked since.
+// isHelped reports whether other nodes have sent data in place of the source, which has not worked since.
 func (g *Guard) isHelped() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Now().Before(g.avoid) || time.Since(g.helpedAt) < Minutes
+	return !g.helpedAt.IsZero()
 }
 
 // Activity returns the part of a cache's activity that the guard knows.

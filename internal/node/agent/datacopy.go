@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
@@ -29,15 +30,18 @@ func (a *agent) firstDataCopy() view.DataCopy {
 }
 
 // announceHelp tells the others while this node reads through them, since its own source fails. They then know that the
-// run depends on them, and do not leave the final scores to it.
+// run depends on them, and do not leave the final scores to it. The last node with a source remains one.
 func (a *agent) announceHelp() {
 	if a.firstDataCopy() != view.OwnData || a.host.Node().Ended() {
 		return
 	}
-	switch was, is := a.isHelped(), a.task.Supply.Cache.Activity().Helped; {
-	case is && !was:
+	hasData := func(f view.Fact) bool { return f.Trajectory == a.task.Trajectory && f.Data.Complete() && !f.Leaving }
+	isHelped := a.task.Supply.Cache.Activity().Helped && slices.ContainsFunc(a.host.Node().Views().Peers(), hasData)
+	switch {
+	case isHelped == a.isHelped():
+	case isHelped:
 		a.host.HasData(view.RemoteData)
-	case was && !is:
+	default:
 		a.host.HasData(view.OwnData)
 	}
 }
