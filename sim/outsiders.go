@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"github.com/dlnode/dlnode/cluster/view"
 	"math"
 	"slices"
 	"time"
@@ -81,7 +82,7 @@ func (c *Cluster) joinWithoutData() {
 	if c.opt.MaxPause == 0 || !c.trains() { // with other faults, the members may need it
 		return
 	}
-	if p := c.start(fmt.Sprintf("late-%d", len(c.processes)+1), everyNode); p.alive {
+	if p := c.startWith(view.CopyingData, fmt.Sprintf("late-%d", len(c.processes)+1), everyNode); p.alive {
 		p.dataStalls = true
 		p.copyData(c.between(time.Second, time.Minute))
 	}

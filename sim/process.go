@@ -135,7 +135,10 @@ func (p *process) logf(format string, args ...any) {
 
 // start starts a process of a node, with the state that its disk holds. Before it trains, it waits up to three seconds until
 // it has found as many nodes as expected.
-func (c *Cluster) start(id string, expect int) *process {
+func (c *Cluster) start(id string, expect int) *process { return c.startWith(view.OwnData, id, expect) }
+
+// startWith is start for a process whose first announcement says how much of the data it has.
+func (c *Cluster) startWith(data view.DataCopy, id string, expect int) *process {
 	p := &process{c: c, id: id, alive: true, slowdown: 1, beliefs: map[*process]*peerBelief{}}
 	p.incarnation = c.incarnations + uint64(len(c.processes)+1)
 	p.addr = id + ":7000"
@@ -159,7 +162,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	p.logf("starts at version %d", state.Transition)
 	p.version = state.Transition
 	p.fact = view.Fact{ID: id, Incarnation: p.incarnation, Addr: p.addr, Trajectory: p.task.Trajectory, Transition: state.Transition}
-	p.fact.Founder = id == c.founder
+	p.fact.Founder, p.fact.Data = id == c.founder, data
 	if z := c.opt.Zones; z > 0 {
 		p.fact.Zone = fmt.Sprint("zone-", len(c.processes)%z)
 	}

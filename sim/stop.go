@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -100,8 +101,7 @@ func (k *checks) stoppedAlike() {
 
 // loseDonor starts a node, and makes the first donor that serves it a state fail or leave.
 func (c *Cluster) loseDonor() {
-	c.join()
-	late := c.processes[len(c.processes)-1]
+	late := c.startWith(view.CopyingData, fmt.Sprintf("late-%d", len(c.processes)+1), 0)
 	if late.alive {
 		late.doomsDonor = true
 		late.copyData(c.between(0, 2*time.Second))
