@@ -309,9 +309,19 @@ func (f *testCluster) checkJournal(last uint64) {
 func TestEachFileOperationFailsInEachPhase(t *testing.T) {
 	t.Parallel()
 	want := fitted(t, outageTask(t))
-	first, left := runThrough(t, "", &outage{}, "leave", 3)
-	if left.err != nil || left.Step >= phases["train"] {
-		t.Fatalf("the first node has left at step %d with %v", left.Step, left.err)
+	begun := t.TempDir()
+	// In a subtest, the watchdog of the first node ends with it, and does not time the queue of all other subtests.
+	hasBegun := t.Run("the first node", func(t *testing.T) {
+		first, left := runThrough(t, "", &outage{}, "leave", 3)
+		if left.err != nil || left.Step >= phases["train"] {
+			t.Fatalf("it has left at step %d with %v", left.Step, left.err)
+		}
+		if err := os.CopyFS(begun, os.DirFS(filepath.Join(first.dir, "a"))); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if !hasBegun {
+		return
 	}
 	var failed sync.Map // the operations that have failed
 	t.Cleanup(func() {
@@ -322,7 +332,7 @@ func TestEachFileOperationFailsInEachPhase(t *testing.T) {
 		}
 	})
 	check := func(t *testing.T, o *outage, phase string) {
-		f, end := runThrough(t, filepath.Join(first.dir, "a"), o, phase, phases[phase])
+		f, end := runThrough(t, begun, o, phase, phases[phase])
 		if !o.began.IsZero() {
 			failed.Store(o.operation, true)
 		}
