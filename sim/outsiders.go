@@ -3,12 +3,12 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"github.com/dlnode/dlnode/cluster/view"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
