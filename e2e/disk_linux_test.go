@@ -22,10 +22,12 @@ func TestTrainingContinuesOnAFullDisk(t *testing.T) {
 	}
 	cleanUp(t, unmount)
 	f := newRun(t, small())
+	f.brake() // or the run may end while its first checkpoint is being written
 	p := f.start("alone", rig.Node{Flags: []string{"--checkpoints", disk}})
 	if e := p.event("checkpoint failed"); !strings.Contains(e.Text, "no space left") {
 		t.Errorf("the error is reported as %q", e.Text)
 	}
+	f.release()
 	p.event("unsaved")
 	saved, err := filepath.Glob(disk + "/*/0*")
 	check(t, err)

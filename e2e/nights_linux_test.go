@@ -79,6 +79,15 @@ func (g *growingLog) onNewMachine() *deskCommand {
 	return g.as(laptop, "run job.yaml --threads 1 --checkpoints "+uploads+" --dir "+dir)
 }
 
+// untilUpload is like onNewMachine, and returns once the node has uploaded the checkpoint of a state version.
+func (g *growingLog) untilUpload(version int) *deskCommand {
+	manifest, before := fmt.Sprintf("/%012d/manifest.json", version), g.service.Names()
+	isNew := func(name string) bool { return strings.HasSuffix(name, manifest) && !slices.Contains(before, name) }
+	c := g.onNewMachine()
+	g.await("the upload of "+manifest, func() bool { return slices.ContainsFunc(g.service.Names(), isNew) })
+	return c
+}
+
 // uploaded returns the number of checkpoints of each night in the bucket, sorted.
 func (g *growingLog) uploaded() (counts []int) {
 	byNight := map[string]map[string]bool{}
@@ -125,7 +134,11 @@ func TestNightsContinueFromABucket(t *testing.T) {
 			g.onNewMachine().exits(0, noNewParts)
 			for range 3 {
 				g.grow(2)
-				g.onNewMachine().exits(0, "continuing from the start of period")
+				// The node must wait, or its final checkpoint might replace one whose upload is pending.
+				check(g.t, g.brake.Halt(g.dir, 25, 25))
+				c := g.untilUpload(21) // step 20, after one evaluation
+				g.release()
+				c.exits(0, "continuing from the start of period")
 				// The night before has only its final checkpoint. The last night also has its initial state.
 				if got, want := g.uploaded(), []int{1, 3}; !slices.Equal(got, want) {
 					g.t.Fatalf("the nights in the bucket have %v checkpoints, want %v", got, want)
@@ -154,14 +167,11 @@ func TestNightsContinueFromABucket(t *testing.T) {
 			g.onNewMachine().exits(0)
 			before, want := g.service.Names(), g.predictions(uploads)
 			g.grow(12)
+			// The checkpoint of step 40 must be the first: it is skipped if an earlier one is still being written.
+			job := readFile(g.t, g.path(laptop, "job.yaml"))
+			writeFile(g.t, g.path(laptop), "job.yaml", strings.Replace(job, "every_steps: 20", "every_steps: 40", 1))
 			g.slow()
-			c := g.onNewMachine()
-			g.await("the checkpoint of step 40", func() bool {
-				return slices.ContainsFunc(g.service.Names(), func(name string) bool {
-					return strings.HasSuffix(name, "/000000000042/manifest.json") // after two evaluations
-				})
-			})
-			c.signal(syscall.SIGKILL).code()
+			g.untilUpload(42).signal(syscall.SIGKILL).code() // step 40, after two evaluations
 			for _, name := range before {
 				if !slices.Contains(g.service.Names(), name) {
 					g.t.Errorf("%s was removed", name)

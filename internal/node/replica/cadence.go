@@ -19,7 +19,7 @@ type cadence struct {
 	// fixedBytes is the cost of a checkpoint without its history; 0 if the number of steps is exactly that of the Policy.
 	fixedBytes int64
 
-	// The default intervals yield to a budget for pauses. Any others are obeyed.
+	// The default intervals yield to a budget for pauses. Any others have none.
 	budgeted  bool
 	began     time.Time     // when the node started
 	paused    time.Duration // for all checkpoints since then, with their audits
