@@ -115,7 +115,7 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 			return nil
 		}
 		if isOver {
-			return err
+			return fmt.Errorf("gave up after %.0f minutes: %w", patience.Minutes(), err)
 		}
 		g.warnOnce(waitingTextFor(patience), err)
 		if !notify.Wait(ctx, nil, pause) {

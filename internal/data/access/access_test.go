@@ -90,6 +90,9 @@ func TestAReadSucceedsWhileAnyNodeCanRead(t *testing.T) {
 			if took := time.Since(start); !errors.Is(err, c.want) || took < c.took || took > c.took+soon {
 				t.Errorf("%s: %v after %v, want %v after %v", name, err, took, c.want, c.took)
 			}
+			if says := err != nil && strings.Contains(err.Error(), "after 5 minutes"); says != (c.took == Minutes) {
+				t.Errorf("%s: the error is %v, but must name a wait if, and only if, there was one", name, err)
+			}
 		})
 	}
 }
