@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // tableJob has 40 steps in each of its 3 epochs, so the brake of a desk suits it.
@@ -334,4 +336,54 @@ func TestANodeWhoseKeyIsRejectedCountsAsOneWithoutData(t *testing.T) {
 	if output := first.exits(0, want).String(); strings.Contains(output, "baseline") {
 		t.Errorf("the rejected node has assessed the model:\n%s", output)
 	}
+}
+
+// The other nodes have cached only their own shards. They cannot help the first, and learn of the outage only from it.
+func TestAnOutageOfTheBucketHasNoRateAndNoETA(t *testing.T) {
+	inParallel(t)
+	s := newStore(newDesk(t))
+	const window = "shuffle_window: 200\n" // without one, no time counts in which a node loads rows
+	writeFile(t, s.path(laptop), "folder.yaml", fmt.Sprintf(tableJob, "logs")+window)
+	writeFile(t, s.path(laptop), "job.yaml", fmt.Sprintf(tableJob, "s3://logs")+window)
+	start := func(name, args string) *deskCommand {
+		s.giveKey(name, fakes3.Key)
+		const flags = "--threads 1 --no-standby --events --expect 4 --all-reduce ring"
+		return s.as(name, fmt.Sprintf("run job.yaml --name %s --dir ../%[1]s/run %s %s", name, flags, args))
+	}
+	s.slow()
+	first := start("first", "")
+	join := "--join " + first.says(`"gossip":"(.*?)"`)
+	nodes := []*deskCommand{first, start("second", join), start("third", join), start("fourth", join)}
+	awaitAll := func(what string, holds func(report.Progress) bool) {
+		for _, node := range nodes {
+			s.await(what, func() bool { return holds(node.latestProgress()) })
+		}
+	}
+	hasPace := func(p report.Progress) bool { return p.Rate > 0 || p.Left > 0 }
+	awaitAll("a rate or an ETA in the second epoch", func(p report.Progress) bool {
+		return p.Step > brakeStep && hasPace(p)
+	})
+
+	s.down.Store(true)
+	s.forgetRows("first")
+	s.await("the wait", func() bool { return strings.Contains(first.latestProgress().Waiting, "503") })
+	awaitAll("neither a rate nor an ETA", func(p report.Progress) bool { return !hasPace(p) })
+	s.down.Store(false)
+	awaitAll("a rate or an ETA after the outage", hasPace)
+	s.release()
+	want := `"model_sha256":"` + s.localSum()
+	for _, node := range nodes {
+		node.exits(0, want)
+	}
+}
+
+// latestProgress returns the last progress that a node with --events has printed.
+func (c *deskCommand) latestProgress() (p report.Progress) {
+	for text := range strings.Lines(c.String()) {
+		var line report.Line
+		if json.Unmarshal([]byte(text), &line) == nil && line.Progress != nil { // the log has other lines
+			p = *line.Progress
+		}
+	}
+	return p
 }

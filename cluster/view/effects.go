@@ -82,4 +82,8 @@ type Pong struct {
 	Doing       string   `json:",omitempty"` // what the node is doing, if that may take long
 	Sent        []uint64 // by rank: frames for it given to the transport in the running group
 	Named       bool     // it has found no other node with its name
+
+	// Delayed is the next state version if its computation waits for a read that has failed, and otherwise 0. The read
+	// may be that of another member.
+	Delayed uint64 `json:",omitempty"`
 }

@@ -78,7 +78,7 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 	p := workLeft(a.task, s, part)
 	p.At, p.Version = now, s.Transition
 	filling := a.fillsCache(s)
-	if !n.Copying() && !filling {
+	if !n.Copying() && !filling && !n.AwaitsRetry() { // these times say nothing about later steps
 		p.Nodes = world
 	}
 	p.Busy, p.Backbone = a.engine.BackboneTime()

@@ -29,6 +29,7 @@ type memberHealth struct {
 	progress     uint64    // its Pong.Beat
 	progressAt   time.Time // when that last changed
 	doing        string    // its Pong.Doing
+	delayed      uint64    // its Pong.Delayed
 }
 
 // Wire is the state of the connection to one member of the group.
@@ -140,7 +141,7 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 	} else if m.missingSince.IsZero() {
 		m.missingSince = now
 	}
-	m.answeredAt, m.doing = now, p.Doing
+	m.answeredAt, m.doing, m.delayed = now, p.Doing, p.Delayed
 	if p.Beat != m.progress || m.progressAt.IsZero() {
 		m.progress, m.progressAt = p.Beat, now
 	}
@@ -155,7 +156,8 @@ type Signs struct {
 	Shard string // the remote or unreadable data that its computation waits for, or "": see step.Engine.AwaitedShard
 	Disk  uint64 // file operations of checkpoints, and bytes that a Fetch has received
 
-	Unreadable error // why the read of Shard is being retried
+	Retrying   bool  // Shard is awaited while a read that has failed is repeated
+	Unreadable error // why the read of Shard is being retried, if that is a file of this machine
 
 	DataLeft time.Duration // estimated time until it has copied the data that its steps read; 0 if it copies none
 

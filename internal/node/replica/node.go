@@ -142,6 +142,9 @@ func (n *Node) Pong(now time.Time) view.Pong {
 	if n.gen != nil {
 		p.Running = n.gen.name
 	}
+	if n.AwaitsRetry() {
+		p.Delayed = n.state.Transition + 1
+	}
 	return p
 }
 

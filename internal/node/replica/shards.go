@@ -126,6 +126,7 @@ func (n *Node) Lenders() (all []Lender) {
 type dataWait struct {
 	shard    string // see Signs.Shard; "" if the attempt doesn't wait
 	cause    error  // see Signs.Unreadable
+	retrying bool   // see Signs.Retrying
 	lasted   time.Duration
 	reported bool
 }
@@ -147,6 +148,19 @@ func (w dataWait) isLong() bool { return w.lasted >= longDataWait }
 // AwaitsShard reports whether the running attempt has waited for a shard for some seconds.
 func (n *Node) AwaitsShard() bool { return n.gen != nil && n.gen.computing && n.gen.dataWait.isLong() }
 
+// AwaitsRetry reports whether the running attempt waits for a read that has failed, on this node or on another member.
+// A member learns of it from those that it waits for. Their answers name the state version, so none outlasts the step.
+func (n *Node) AwaitsRetry() bool {
+	g := n.gen
+	if g == nil {
+		return false
+	}
+	if g.computing {
+		return g.dataWait.retrying
+	}
+	return slices.ContainsFunc(g.members, func(m memberHealth) bool { return m.delayed == n.state.Transition+1 })
+}
+
 // watchData follows the wait of the running attempt for a shard, and reports whether there is one. passed is the time
 // since the last call.
 func (n *Node) watchData(now time.Time, s Signs, passed time.Duration) (waits bool) {
@@ -162,7 +176,7 @@ func (n *Node) watchData(now time.Time, s Signs, passed time.Duration) (waits bo
 		*w = dataWait{shard: awaited}
 		return awaited != ""
 	}
-	w.lasted, w.cause = w.lasted+passed, s.Unreadable
+	w.lasted, w.cause, w.retrying = w.lasted+passed, s.Unreadable, s.Retrying
 	if !w.isLong() {
 		return true
 	}
