@@ -126,21 +126,28 @@ func (p page) said() string {
 	return text
 }
 
-// findOnAxis walks back along the curves by the keyboard until the page says a text.
+// findOnAxis walks along the curves by the keyboard until the page says a text. At their end it starts again, since
+// the keys reach only what has been drawn, and the curves of a running job lag behind its events.
 func (p page) findOnAxis(text string) {
 	p.t.Helper()
 	p.do(chromedp.Focus(chromedp.CSS("#figure .axis")))
-	passed := ""
-	for key, last := kb.End, ""; ; key = kb.ArrowLeft {
-		p.do(chromedp.KeyEvent(key))
-		now := p.afterFrame(`document.activeElement.getAttribute('aria-valuetext')`)
-		switch {
-		case strings.Contains(now, text):
-			return
-		case now == last:
+	deadline := time.Now().Add(time.Minute)
+	for {
+		passed := ""
+		for key, last := kb.Home, ""; ; key = kb.ArrowRight {
+			p.do(chromedp.KeyEvent(key))
+			now := p.afterFrame(`document.activeElement.getAttribute('aria-valuetext')`)
+			if strings.Contains(now, text) {
+				return
+			}
+			if now == last {
+				break
+			}
+			last, passed = now, passed+"\n"+now
+		}
+		if time.Now().After(deadline) {
 			p.t.Fatalf("the axis has no %q, but:%s", text, passed)
 		}
-		last, passed = now, passed+"\n"+now
 	}
 }
 

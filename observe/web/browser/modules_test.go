@@ -42,6 +42,17 @@ func TestUpdatesOfTwoNodesAreMerged(t *testing.T) {
 	}
 }
 
+// A node may be lost in the step that ends an epoch, which gives the arrow keys the same position twice.
+func TestTheNextStopOnAnAxisIsAlwaysGreater(t *testing.T) {
+	got := evaluate(t, "reduce.js", `({ ascending, nearest }) => {
+		const stops = ascending([1, 2, 10, 2]);
+		return [1, 2].map((x) => stops[nearest(stops, x) + 1]);
+	}`)
+	if want := `[2,10]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
 	got := evaluate(t, "format.js", `({ metric }) => [metric('val_precision', NaN), metric('val_loss', NaN), metric('recall', 0.5)]`)
 	if want := `["undefined","NaN","0.5000"]`; got != want {

@@ -1,7 +1,7 @@
 // The curves that a figure shows for a set of runs, and the readout at the cursor.
 import { h, write, list } from './dom.js';
 import { multiples, roundUp, timeStep } from './scale.js';
-import { nearest } from './reduce.js';
+import { ascending, nearest } from './reduce.js';
 import { value, metric, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
 import { isLossLike, placeOf } from './data.js';
@@ -127,7 +127,7 @@ export function figureOf(runs, options, look, chosen) {
     if (runs.every((r) => r.isAlone())) panels.pop();
   }
   const marks = marksOf(chosen, options);
-  const stops = [...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)].sort((a, b) => a - b);
+  const stops = ascending([...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)]);
   const xTitle = options.by === 'time' ? 'training time' : options.by;
   const figure = { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops };
   return byPeriod(runs, options) ? { ...figure, ...periodAxis(runs, figure.hi) } : figure;

@@ -77,6 +77,11 @@ export function nearest(xs, x) {
   return x - xs[low] < xs[high] - x ? low : high;
 }
 
+// ascending returns the distinct values in order. The one after the nearest to a value is then always greater.
+export function ascending(values) {
+  return [...new Set(values)].sort((a, b) => a - b);
+}
+
 // bulk returns the range that contains a given fraction of the values, so that early outliers do not flatten a curve. It
 // samples a bounded number of the values between two indices.
 export function bulk(values, share, most, [from, to]) {
