@@ -214,6 +214,9 @@ func (p *process) flipSums(vec []float64) {
 	}
 	p.flipNextSum, p.c.flippedVersions[t] = false, true
 	i, bit := p.c.rnd.IntN(len(vec)), p.c.rnd.IntN(64)
+	if p.hasOnlyMean { // vec may hold that mean, and a flip in the memory of a lone node is known to go undetected
+		return
+	}
 	p.logf("bit %d of sum %d, %v, flips", bit, i, vec[i])
 	flipBit(vec, i, bit)
 }

@@ -65,6 +65,7 @@ type process struct {
 	hangNext       bool          // the next computation never ends, even if it is canceled
 	blockedBy      string        // what the hanging computation waits for
 	flipNextSum    bool          // a bit flips in the next sums that it contributes to an all-reduce
+	hasOnlyMean    bool          // it trains alone, and has computed the mean gradient without sums
 	pieceRequests  int           // open requests for pieces of a state or log entries
 	piecesUntil    time.Duration // when they will have been transferred over a slow link
 	unanswered     int           // pending requests from other nodes for its state
@@ -556,7 +557,9 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		}
 		p.readIDs = p.readIDs[:0]
 		clear(p.shards.refused)
+		p.hasOnlyMean = false
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
+		p.hasOnlyMean = c.Grad != nil && c.Grad.Direct()
 		c.DataWait, c.Uncached = waited, p.shards.uncached
 		if !p.rehearsing && !a.Base && err == nil {
 			p.c.checks.computed(p, a, p.trainedIDs(a, r, c))

@@ -58,6 +58,15 @@ func TestShardsSurviveRandomFaults(t *testing.T) {
 	}
 }
 
+// With this seed, the flip of a sum is due when a lone node's mean gradient is in the memory of its sums.
+func TestTheFlipOfASumSparesTheMeanOfALoneNode(t *testing.T) {
+	t.Parallel()
+	const seed = 141521
+	if r := runAll(shardedWorkloads(t), seed, 1, false)[0]; r.Failure != nil {
+		t.Errorf("seed %d: %s", seed, r.Failure)
+	}
+}
+
 // The check "shards" allows a read of another node's shard only after a refused loan.
 func TestWithoutFailuresANodeReadsOnlyItsShards(t *testing.T) {
 	t.Parallel()
