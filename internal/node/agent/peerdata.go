@@ -136,6 +136,13 @@ func (p *peerData) waiting() string {
 	return ""
 }
 
+// isStuck reports whether a read is being repeated because no node has answered it. A slow answer does not count.
+func (p *peerData) isStuck() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stuck > 0
+}
+
 // request counts a request as pending until done is called.
 func (p *peerData) request() (done func()) {
 	p.mu.Lock()

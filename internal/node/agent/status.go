@@ -148,7 +148,7 @@ func (a *agent) progress(now time.Time) report.Progress {
 		waiting = forModelHash
 	} else if waiting == view.ForOthers && a.unanswered != "" {
 		waiting += " at " + a.unanswered
-	} else if why := a.failedRequest(); why != "" && n.AwaitsShard() {
+	} else if why := cmp.Or(a.peers.waiting(), a.task.Supply.Cache.Activity().Waiting); why != "" && n.AwaitsShard() {
 		waiting += "; " + why
 	}
 	p := report.Progress{

@@ -39,17 +39,12 @@ func (a *agent) Signs() replica.Signs {
 	}
 	if s.Shard != "" {
 		s.Doing = "it is waiting for " + s.Shard
-		s.Retrying = s.Unreadable != nil || a.failedRequest() != ""
+		s.Retrying = s.Unreadable != nil || a.peers.isStuck() || a.task.Supply.Cache.Activity().Waiting != ""
 	}
 	if a.fetching.Load() {
 		s.Disk += a.client.BulkBytes()
 	}
 	return s
-}
-
-// failedRequest describes a request for data that has failed and is being repeated, or returns "".
-func (a *agent) failedRequest() string {
-	return cmp.Or(a.peers.waiting(), a.task.Supply.Cache.Activity().Waiting)
 }
 
 // Soon implements World.
