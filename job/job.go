@@ -203,6 +203,9 @@ type Maths struct {
 	// The arithmetic of the large matrix products in training: "float32", the default, or "int8", which is faster. With "int8", dense
 	// layers, attention projections and the output head multiply blocks of 8-bit integers. The weights, validation and inference stay float32.
 	Precision string `yaml:"precision,later,later=float32,omitempty"`
+	// Whose definitions of optimizers, losses, metrics, epochs and early stopping apply where frameworks differ:
+	// "dlnode", the default, or "keras".
+	Definitions string `yaml:"definitions,later,later=dlnode,omitempty"`
 	// The global batch size and the microbatch size.
 	Batch Batch `yaml:"batch"`
 	// The order of the training samples. "global", the default, shuffles all of them in each epoch, so every node reads
