@@ -19,7 +19,6 @@ import (
 // The pages that have tables, relative to the directory docs.
 const (
 	resultsPage = "results.md"
-	scalingPage = "design/scaling.md"
 	speedPage   = "../bench/speed.md"
 	nodesPage   = "../bench/experiments.md"
 )
@@ -36,10 +35,10 @@ func (r *runner) tables() []pageTable {
 		"-python", r.python, "-jax", r.python, "-beside", "fit,int8", "-rounds", "1", "-seconds", "3")
 	return []pageTable{
 		{resultsPage, "time-to-score", r.timeToScore},
-		{scalingPage, "peer-steps", r.peerSteps},
-		{scalingPage, "efficiency", r.efficiency},
-		{scalingPage, "two-nodes", r.twoNodes},
-		firstTable(r, scalingPage, "many-nodes", nodes.Command),
+		{nodesPage, "peer-steps", r.peerSteps},
+		{nodesPage, "efficiency", r.efficiency},
+		{nodesPage, "two-nodes", r.twoNodes},
+		firstTable(r, nodesPage, "many-nodes", nodes.Command),
 		firstTable(r, resultsPage, "all-reduce", allreduce.Command, "-python", r.python),
 		oneProcess,
 		abridged(oneProcess, resultsPage),
