@@ -178,6 +178,9 @@ type Maths struct {
 	// The label smoothing factor for cross-entropy losses, in [0, 1): the fraction of each label that is spread uniformly over all
 	// classes.
 	LabelSmoothing float64 `yaml:"label_smoothing,later"`
+	// Whether a cross-entropy is computed from the outputs, clipped to [1e-7, 1 - 1e-7], as in Keras without
+	// from_logits. A clipped value has no gradient, and the model may end with any activation.
+	ClipProbabilities bool `yaml:"clip_probabilities,later,omitempty"`
 	// The factor of each class, by which the loss of its training samples is multiplied; 1 by default.
 	ClassWeight []float64 `yaml:"class_weight,later"`
 	// Class weights by class name. Unlisted classes have a weight of 1. A map in class_weight does the same.

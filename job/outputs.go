@@ -26,6 +26,8 @@ type Output struct {
 	Metrics []string `yaml:"metrics"`
 	// The label smoothing factor for cross-entropy losses, in [0, 1).
 	LabelSmoothing float64 `yaml:"label_smoothing,later,omitempty"`
+	// Whether a cross-entropy clips the probabilities, as in a job with one output.
+	ClipProbabilities bool `yaml:"clip_probabilities,later,omitempty"`
 	// The class weights of this output, as in a job with one output.
 	ClassWeight []float64 `yaml:"class_weight,later,omitempty"`
 	// The same weights by class name.
@@ -58,6 +60,7 @@ func (m *Maths) Objectives() []Output {
 	return []Output{{
 		Loss: m.Loss, LossWeight: 1, Metrics: m.Metrics, LabelSmoothing: m.LabelSmoothing,
 		ClassWeight: m.ClassWeight, ClassWeightByName: m.ClassWeightByName, PositiveClass: m.PositiveClass,
+		ClipProbabilities: m.ClipProbabilities,
 	}}
 }
 
@@ -83,6 +86,7 @@ func (c *checker) outputs(j *Job) {
 	unset("loss", j.Loss == "", j.Loss)
 	unset("metrics", len(j.Metrics) == 0, j.Metrics)
 	unset("label_smoothing", j.LabelSmoothing == 0, j.LabelSmoothing)
+	unset("clip_probabilities", !j.ClipProbabilities, true)
 	unset("class_weight", len(j.ClassWeight) == 0, j.ClassWeight)
 	unset("class_weight_by_name", len(j.ClassWeightByName) == 0, j.ClassWeightByName)
 	unset("positive_class", j.PositiveClass == "", j.PositiveClass)
@@ -176,7 +180,7 @@ func FullMetricName(name string) string { return Standard().word("monitor", name
 func Increases(figure string) bool {
 	name := strings.TrimPrefix(figure, "val_")
 	return nn.Increases(name) || slices.ContainsFunc(nn.Metrics(), func(m string) bool {
-		return nn.Increases(m) && strings.HasSuffix(name, "_"+m)
+		return nn.Increases(m) && (strings.HasSuffix(name, "_"+m) || strings.Contains(name, "_"+m+"("))
 	})
 }
 

@@ -76,6 +76,7 @@ func familyOf[S Section](noun string, kinds func() []string, make func(kind stri
 // It fails if a layer does not implement nn.LayerSpec.
 func (m *Maths) Network() (nn.Spec, error) {
 	spec := nn.Spec{Loss: m.Loss, Metrics: m.Metrics, LabelSmoothing: m.LabelSmoothing, ClassWeights: m.ClassWeight, TrainableFrom: m.TrainableFrom, Lora: m.lora(), Precision: m.Precision, Numerics: m.Numerics, Layers: make([]nn.LayerSpec, len(m.Model))}
+	spec.ClipProbabilities, spec.Keras = m.ClipProbabilities, m.FollowsKeras()
 	for i, s := range m.Model {
 		layer, ok := s.(nn.LayerSpec)
 		if !ok {
@@ -84,7 +85,10 @@ func (m *Maths) Network() (nn.Spec, error) {
 		spec.Layers[i] = layer
 	}
 	for _, o := range m.Outputs {
-		spec.Outputs = append(spec.Outputs, nn.Output{Layer: o.Layer, Loss: o.Loss, LossWeight: o.LossWeight, Metrics: o.Metrics, LabelSmoothing: o.LabelSmoothing, ClassWeights: o.ClassWeight})
+		spec.Outputs = append(spec.Outputs, nn.Output{
+			Layer: o.Layer, Loss: o.Loss, LossWeight: o.LossWeight, Metrics: o.Metrics,
+			LabelSmoothing: o.LabelSmoothing, ClassWeights: o.ClassWeight, ClipProbabilities: o.ClipProbabilities,
+		})
 	}
 	return spec, nil
 }

@@ -129,6 +129,8 @@ func (c *checker) output(section string, o *Output) {
 	s := o.LabelSmoothing
 	c.check(section, field.Check(s == 0 || s > 0 && s < 1 && strings.HasSuffix(o.Loss, "crossentropy"),
 		"label_smoothing", s, "0, or a fraction below 1 with a cross-entropy loss"))
+	c.check(section, field.Check(!o.ClipProbabilities || nn.LossOf(o.Loss).Activation != "",
+		"clip_probabilities", true, "false without a cross-entropy loss"))
 	for i, w := range o.ClassWeight {
 		c.check(section, field.Check(w >= 0 && w <= math.MaxFloat32, fmt.Sprintf("class_weight[%d]", i), w, "a number of at least 0"))
 	}
@@ -139,7 +141,8 @@ func (c *checker) output(section string, o *Output) {
 	c.check(section, field.Check(len(o.ClassWeight) == 0 || len(o.ClassWeightByName) == 0, "class_weight", o.ClassWeight, "none when class_weight_by_name is set"))
 	for i, m := range o.Metrics {
 		path := fmt.Sprintf("metrics[%d]", i)
-		c.check(section, field.OneOf(path, m, c.reg.Metrics...),
+		known := field.OneOf(path, nn.MetricKind(m), c.reg.Metrics...)
+		c.check(section, cmp.Or(known, nn.CheckMetricArgument(path, m)),
 			field.Check(!slices.Contains(o.Metrics[:i], m), path, m, "each metric once"))
 	}
 }
@@ -206,7 +209,7 @@ func (c *checker) monitor(j *Job, name string) error {
 	switch {
 	case slices.Contains(training, metric):
 		needs = "validation: {split: 0.1}"
-	case slices.Contains(c.reg.Metrics, metric) && metric != nn.ConfusionMatrix && len(j.Outputs) == 0:
+	case slices.Contains(c.reg.Metrics, nn.MetricKind(metric)) && metric != nn.ConfusionMatrix && len(j.Outputs) == 0:
 		needs = "metrics: [" + metric + "]"
 	}
 	if needs != "" && !slices.Contains(allowed, name) {

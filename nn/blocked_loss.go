@@ -47,7 +47,7 @@ func blockedLossOf(m *Model) *blockedLoss {
 	plans := m.stages[h.stage].chain.plans
 	endsInLogits := h.inLogits && h.stage == len(m.stages)-1 && len(plans) >= blockedOps
 	worthwhile := h.mask >= 0 || h.units >= manyClasses
-	if !h.target.Sequence || !endsInLogits || !worthwhile {
+	if !h.target.Sequence || !endsInLogits || !worthwhile || h.weighsSteps() {
 		return nil
 	}
 	l := &blockedLoss{head: h, time: timeAxis{h.mask, h.steps}, table: -1}

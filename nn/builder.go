@@ -29,6 +29,7 @@ type builder struct {
 	holds    bool   // Spec.HoldFrozen
 	heldBy   *Model // Spec.HeldBy
 	int8     bool   // Spec.Precision is int8
+	keras    bool   // Spec.Keras
 	ragged   bool   // Spec.Padded
 	unfused  bool   // every primitive layer is added on its own, for Spec.Graph
 
@@ -113,6 +114,7 @@ func newBuilder(spec Spec) *builder {
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded, int8: spec.Precision == Int8,
 		m: &Model{recompute: spec.Recompute, sparse: spec.SparseSteps, texts: 1}, scope: newScope(nil), deterministic: true,
 	}
+	b.keras = spec.Keras
 	for _, o := range spec.Outputs {
 		b.wanted[o.Layer]++
 	}

@@ -134,7 +134,7 @@ func (w *Workspace) reserve(tokens int) *Workspace {
 	for i := 0; i < len(w.m.heads) && w.blocked == nil; i++ {
 		h := &headOp{head: w.m.heads[i]}
 		if w.siamese == nil {
-			h.of = h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)
+			h.of = w.lossOf(h.head)
 		}
 		w.heads = append(w.heads, h)
 	}

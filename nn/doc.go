@@ -99,9 +99,10 @@
 //
 // # Losses
 //
-// Cross-entropies are computed from logits, never from probabilities: softmax with a shifted log-sum-exp, sigmoid with
+// Cross-entropies are computed from logits by default: softmax with a shifted log-sum-exp, sigmoid with
 // log1p(exp(-|z|)). The gradient with respect to the logits is then p - y, with no clipping and no division by a vanishing
 // probability. A cross-entropy therefore requires the model to end with the matching activation, which Build checks.
+// [Spec.ClipProbabilities] selects the formula of Keras instead.
 //
 // Backward computes the gradient of the sum of the losses, not of their mean: the caller divides once by the size of the global
 // batch. Sample weights and class weights multiply the losses. As in Keras, the mean is not normalized by the sum of the weights.
@@ -155,6 +156,7 @@
 //	recurrent.go, lstm.go, gru.go           recurrent layers
 //	bidirectional.go, siamese*              layers that run both ways; models and losses for several texts
 //	lora*, held.go                          adapters; frozen weights in 16 bits or quantized
+//	head_steps.go                           outputs with a label for each timestep or pixel
 //	loss*, blocked_loss.go                  losses; the loss over a large vocabulary, in blocks
 //	metric*, perplexity.go, decision.go     metrics; the threshold of a classifier
 //	workspace.go, parallel.go, progress.go  a forward and backward pass; its threads; how far it is

@@ -69,10 +69,11 @@ func (e *Embedding) add(b *builder) error {
 	if p.tokens, err = b.adaptTokens(t, false); err != nil {
 		return err
 	}
+	ids := vocabulary{lo: lo, hi: lo + b.width, rows: e.InputDim, masked: e.MaskZero, padding: e.PaddingID}
 	if e.MaskZero {
-		p.slot = b.newMask(b.width)
+		p.slot = b.newMask(ids)
 	}
-	b.m.vocabularies = append(b.m.vocabularies, vocabulary{lo: lo, hi: lo + b.width, rows: e.InputDim, masked: e.MaskZero, padding: e.PaddingID})
+	b.m.vocabularies = append(b.m.vocabularies, ids)
 	var lookup plan = p
 	if e.Sparse && !b.frozen {
 		lookup = sparseEmbedding{embedding: p, number: b.makeSparse()}

@@ -15,8 +15,9 @@ type Output struct {
 	Metrics    []string // reported as LAYER_METRIC, along with LAYER_loss
 	Target     Target   // its part of the label; the parts are concatenated in the order of the outputs
 
-	LabelSmoothing float64   // as in [Spec]
-	ClassWeights   []float64 // as in [Spec]
+	LabelSmoothing    float64   // as in [Spec]
+	ClassWeights      []float64 // as in [Spec]
+	ClipProbabilities bool      // as in [Spec]
 
 	Decision Decision      // as in [Spec]
 	Scales   []TargetScale // as in [Spec]
@@ -38,7 +39,7 @@ type head struct {
 	target     Target
 	targetAt   int    // where its part of a label begins
 	sizedBy    string // what sets the number of units, if that is not the last layer; "" if it is
-	steps      int    // timesteps, if each has a label; else 1
+	steps      int    // timesteps or pixels, if each has a label; else 1
 	units      int    // values for one label: output/steps
 	mask       int    // of these steps, as in builder
 	padded     bool   // labels may be padding, as in Spec.Padded
@@ -48,6 +49,9 @@ type head struct {
 	weights   []float64 // of classes; nil: none
 	floors    []float32 // as in Spec
 
+	clips        bool // Spec.ClipProbabilities
+	followsKeras bool // Spec.Keras
+
 	scoring
 }
 
@@ -55,41 +59,16 @@ type head struct {
 func (h *head) p(out []float32) []float32   { return out[h.at : h.at+h.output : h.at+h.output] }
 func (h *head) y(label []float32) []float32 { return label[h.targetAt : h.targetAt+h.target.Len] }
 
-// step returns the part of an output, and of a label, for step t. Outputs that are no sequence have one step.
-func (h *head) step(p, y []float32, t int) (pt, yt []float32) {
-	if !h.target.Sequence {
-		return p, y
-	}
-	return row(p, t, h.units), y[t : t+1]
-}
-
-// skips reports whether a timestep with this label is ignored.
-func (h *head) skips(y []float32) bool { return h.target.Sequence && y[0] == padding }
-
-// meanOf returns the mean of a value over the timesteps that are not ignored.
-func (h *head) meanOf(number func(p, y []float32) float64, p, y []float32) float64 {
-	if !h.target.Sequence {
-		return number(p, y)
-	}
-	var sum float64
-	for t := range h.steps {
-		if pt, yt := h.step(p, y, t); !h.skips(yt) {
-			sum += number(pt, yt)
-		}
-	}
-	return quotient(sum, float64(countedSteps(y)))
-}
-
 // addHeads sets the outputs of a model whose layers are complete.
 func (b *builder) addHeads(spec Spec, target Target) error {
 	if len(spec.Outputs) == 0 {
 		h := &head{loss: spec.Loss, lossWeight: 1, target: target, smoothing: spec.LabelSmoothing, weights: slices.Clone(spec.ClassWeights)}
-		h.floors = slices.Clone(spec.Floors)
+		h.floors, h.clips = slices.Clone(spec.Floors), spec.ClipProbabilities
 		return b.addHead(h, len(b.m.stages)-1)
 	}
 	for _, o := range spec.Outputs {
 		h := &head{name: o.Layer, loss: o.Loss, lossWeight: o.LossWeight, target: o.Target, smoothing: o.LabelSmoothing, weights: slices.Clone(o.ClassWeights)}
-		h.floors = slices.Clone(o.Floors)
+		h.floors, h.clips = slices.Clone(o.Floors), o.ClipProbabilities
 		if h.lossWeight == 0 {
 			h.lossWeight = 1
 		}
@@ -111,15 +90,10 @@ func (b *builder) addHeads(spec Spec, target Target) error {
 func (b *builder) addHead(h *head, stage int) error {
 	s := b.m.stages[stage]
 	h.stage, h.end, h.shape, h.output, h.at = stage, s.end, s.shape, s.width, b.m.output
-	h.lossKind, h.steps, h.units, h.mask = losses[h.loss], 1, s.width, -1
-	if h.target.Sequence {
-		h.units = s.shape[len(s.shape)-1]
-		h.steps, h.padded = s.width/h.units, b.ragged || b.m.sparse
-		if len(s.shape) == 2 { // whose first axis is time
-			h.mask = s.mask
-		} else { // the loss has several labels for a timestep, and ignores the mask
-			b.readsAll(s.mask)
-		}
+	h.followsKeras = b.keras
+	h.lossKind = h.kindOfLoss()
+	if err := b.divideIntoSteps(h, s); err != nil {
+		return err
 	}
 	h.sizedBy = s.chain.sizedBy()
 	for _, other := range b.m.heads {
@@ -141,7 +115,13 @@ func (b *builder) addHead(h *head, stage int) error {
 	if h.floors != nil && len(h.floors) != h.output {
 		return fmt.Errorf("the output has %d values, but its targets have %d", h.output, len(h.floors))
 	}
+	if err := s.checkSoftmax(h); err != nil {
+		return err
+	}
 	s.keepLogits(h)
+	if h.weighsSteps() {
+		b.m.weighed = append(b.m.weighed, h)
+	}
 	b.m.heads = append(b.m.heads, h)
 	b.m.output += h.output
 	return nil
@@ -158,6 +138,18 @@ func (m *Model) raiseToFloors(out []float32) {
 			}
 		}
 	}
+}
+
+// checkSoftmax returns an error if a reshape has separated the classes of the softmax that a loss includes.
+func (s *stage) checkSoftmax(h *head) error {
+	if !h.lossKind.fused() {
+		return nil
+	}
+	if p, ok := s.chain.plans[len(s.chain.plans)-1].(softmax); ok && p.width != h.units {
+		return fmt.Errorf("loss %s compares %d classes, but the softmax has %d units: reshape before the softmax",
+			h.loss, h.units, p.width)
+	}
+	return nil
 }
 
 // keepLogits keeps the last activation from running in place if the loss is computed from its input.
@@ -195,7 +187,8 @@ func (h *head) fitLoss() error {
 		return fmt.Errorf("got %d labels per sample, but the data has no classes: for one label per timestep, set classes to the number of classes", t.Len)
 	}
 	end := h.end
-	if end == "softmax" && len(h.shape) > 1 && !h.target.Sequence {
+	needsOneAxis := len(h.shape) > 1 && !h.target.Sequence && h.target.Len != h.output
+	if end == "softmax" && needsOneAxis {
 		end = fmt.Sprintf("softmax over the last axis of %s (add a flatten layer before it)", shapeString(h.shape))
 	}
 	if want := h.lossKind.activation; want != "" && want != end {
@@ -212,6 +205,8 @@ func (h *head) fitLoss() error {
 		return nil
 	case kind == ClassLabels && t.Len != 1:
 		return fmt.Errorf("expects one integer class label, got labels of length %d: use %s for one-hot labels", t.Len, categoricalCE)
+	case kind == ClassLabels && h.clips && needsOneAxis:
+		return h.tooManyAxes()
 	case kind == ClassLabels && t.Classes > h.output:
 		return h.tooFewUnits(h.output)
 	case kind == ClassLabels:
@@ -220,10 +215,16 @@ func (h *head) fitLoss() error {
 		return fmt.Errorf("expects one-hot labels, got integer class labels: use %s", sparseCE)
 	case kind == BinaryLabels && t.Len == 1 && t.Classes > 2:
 		return fmt.Errorf("expects 2 classes, got %d: use %s for more than 2 classes", t.Classes, sparseCE)
-	case len(h.shape) != 1:
-		return errors.New("expects outputs with one axis, got shape " + shapeString(h.shape) + ": add a flatten layer")
+	case needsOneAxis:
+		return h.tooManyAxes()
 	}
 	return wantEqualLengths(h)
+}
+
+// tooManyAxes returns the error for an output with several axes whose labels have another size.
+func (h *head) tooManyAxes() error {
+	return fmt.Errorf("got outputs of shape %s and labels of length %d: add a flatten layer, or label each position",
+		shapeString(h.shape), h.target.Len)
 }
 
 // wantEqualLengths checks that outputs and labels can be compared one by one.
@@ -243,6 +244,10 @@ func (h *head) fitWeights() error {
 	switch kind := h.lossKind.labels; {
 	case h.target.Sequence:
 		return errors.New("does not support class_weight with one class label per timestep")
+	case h.steps > 1:
+		return fmt.Errorf("does not support class_weight with outputs of shape %s", shapeString(h.shape))
+	case h.followsKeras && !kind.ComparesTexts(): // any label has a class, and any class has a weight
+		return nil
 	case kind == BinaryLabels && h.target.Len == 1:
 		classes = 2
 	case kind == ClassLabels, kind == OneHotLabels:
@@ -255,12 +260,17 @@ func (h *head) fitWeights() error {
 	return nil
 }
 
-// weight returns the class weight of a sample. A soft binary label is rounded to the nearest class, as in Keras.
+// weight returns the class weight of a sample. As in Keras, a single number is rounded to the nearest class, and a
+// class without a weight has the weight 1.
 func (h *head) weight(y []float32) float64 {
+	class := float64(argmax(y))
 	if len(y) == 1 {
-		return h.weights[int(math.RoundToEven(float64(y[0])))]
+		class = math.RoundToEven(float64(y[0]))
 	}
-	return h.weights[argmax(y)]
+	if class >= 0 && class < float64(len(h.weights)) {
+		return h.weights[int(class)]
+	}
+	return 1
 }
 
 // classes returns the number of classes.
@@ -351,8 +361,8 @@ func (m *Model) CheckTarget(y []float32) error {
 }
 
 func (h *head) checkTarget(y []float32) error {
-	switch h.lossKind.labels {
-	case ClassLabels:
+	switch kind := h.lossKind.labels; {
+	case kind == ClassLabels:
 		for _, c := range y {
 			if h.padded && c == padding {
 				continue
@@ -362,12 +372,29 @@ func (h *head) checkTarget(y []float32) error {
 			}
 		}
 		return nil
-	case OneHotLabels:
-		return checkDistribution(y)
-	case BinaryLabels:
+	case h.followsKeras: // which applies its formulas to any numbers
+	case kind == OneHotLabels:
+		return h.checkDistributions(y)
+	case kind == BinaryLabels:
 		return checkRange(y, 0, 1, "a number from 0 to 1")
 	}
 	return checkRange(y, -math.MaxFloat32, math.MaxFloat32, "a finite number")
+}
+
+func (h *head) checkDistributions(y []float32) error {
+	if h.steps == 1 {
+		return checkDistribution(y)
+	}
+	for t := range h.steps {
+		step := row(y, t, h.units)
+		if slices.Min(step) == 0 && slices.Max(step) == 0 { // padding, or no class
+			continue
+		}
+		if err := checkDistribution(step); err != nil {
+			return fmt.Errorf("position %d: %w", t, err)
+		}
+	}
+	return nil
 }
 
 func (h *head) checkClass(c float32) error {

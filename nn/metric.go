@@ -46,7 +46,12 @@ const (
 type scoring struct {
 	decision Decision
 	scales   []TargetScale // one per unit, or nil
-	keras    bool          // numerics.KerasMetrics: 0/0 is 0, and two softmax units have no positive class
+	keras    bool          // Spec.Keras or numerics.KerasMetrics: 0/0 is 0, and two softmax units have no positive class
+
+	sampleMeans  bool // only the latter: errors and accuracies are means of the values of samples
+	binary       bool // the metrics have a positive class
+	topK         int  // the k of top-k accuracy
+	ownThreshold bool // that of the decision is the argument of a metric
 }
 
 // counter is a metric that is not a mean over samples. Output p and label y are those of one sample.
@@ -200,24 +205,27 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 		return fmt.Errorf("got %d target scales for labels of length %d", len(o.Scales), h.target.Len)
 	}
 	h.scales = slices.Clone(o.Scales)
-	h.keras = numerics.KerasMetrics.In(b.numerics)
+	h.sampleMeans = numerics.KerasMetrics.In(b.numerics) && !h.followsKeras
+	h.keras = h.sampleMeans || h.followsKeras
+	h.topK = topKSize
 	if h.twoClasses() || h.lossKind.labels == BinaryLabels {
 		h.decision = o.Decision
 	}
 	if o.Decision.FirstPositive && !h.twoClasses() {
 		return fmt.Errorf("positive_class requires 1 sigmoid unit or 2 softmax units, got %d units", h.units)
 	}
+	h.binary = h.twoClasses() && (!h.keras || h.units == 1 || h.decision != Decision{})
 	for i, name := range o.Metrics {
-		kind := metrics[name]
+		kind := h.kindOfMetric(name)
 		if kind.fits != nil {
 			if err := kind.fits(h); err != nil {
 				return &MetricError{i, name, err}
 			}
 		}
-		m := kind.make(h)
-		if poolSteps && m.Mean && h.mask >= 0 && !h.keras {
+		m := kind.make(h.withArgumentOf(name))
+		if poolSteps && m.Mean && h.mask >= 0 && !h.sampleMeans {
 			number := m.number
-			m = counted(2, stepMean(number))
+			m = counted(2, stepMean{number, h.keras})
 			m.number = number
 		}
 		m.Name, m.head = name, h
@@ -237,15 +245,16 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 }
 
 // Increases reports whether higher values of a metric are better.
-func Increases(metric string) bool { return metrics[metric].increases }
+func Increases(metric string) bool { return metrics[MetricKind(metric)].increases }
 
 // accuracy returns the metric that Keras' "accuracy" resolves to for the shapes of labels and outputs. With binary_crossentropy
-// over several units, Keras compares the argmax of both, which is meaningless for multi-label outputs: here it is binary_accuracy.
+// over several units, Keras compares the argmax of both, which is meaningless for multi-label outputs: here it is binary_accuracy,
+// unless the head follows Keras.
 func (h *head) accuracy() func(p, y []float32) float64 {
 	switch {
-	case h.units == 1 || h.lossKind.labels == BinaryLabels:
+	case h.units == 1 || h.lossKind.labels == BinaryLabels && !h.followsKeras:
 		return h.decision.binaryHits
-	case h.binary():
+	case h.binary:
 		l := h.labels()
 		return func(p, y []float32) float64 { return hit(h.decision.Class(p) == l.class(y)) }
 	case h.lossKind.labels == ClassLabels:
@@ -264,14 +273,14 @@ func wantClassIndices(h *head) error {
 
 // wantProbabilities checks that outputs are probabilities.
 func wantProbabilities(h *head) error {
-	if !h.lossKind.fused() {
+	if !h.hasProbabilities() {
 		return fmt.Errorf("requires probabilities as outputs and a cross-entropy loss, got %s", h.loss)
 	}
 	return nil
 }
 
 func wantTwoClasses(h *head) error {
-	if err := wantProbabilities(h); err != nil || h.units == 1 || h.binary() {
+	if err := wantProbabilities(h); err != nil || h.units == 1 || h.binary {
 		return err
 	}
 	return fmt.Errorf("requires 1 sigmoid unit or 2 softmax units, got %d units: for several classes use %s, %s or %s", h.units, f1Macro, f1Micro, f1Weighted)
@@ -306,21 +315,21 @@ func sparseHit(p, y []float32) float64 { return hit(argmax(p) == classOf(y)) }
 // categoricalHit is 1 if output and label have the same argmax.
 func categoricalHit(p, y []float32) float64 { return hit(argmax(p) == argmax(y)) }
 
-// topKSize is the k of top-k accuracy, Keras' default.
+// topKSize is the default k of top-k accuracy, as in Keras.
 const topKSize = 5
 
-// topHit and sparseTopHit are 1 if fewer than topKSize outputs are greater than that of the true class.
-func topHit(p, y []float32) float64       { return amongTop(p, argmax(y)) }
-func sparseTopHit(p, y []float32) float64 { return amongTop(p, classOf(y)) }
+// topHit and sparseTopHit are 1 if fewer than topK outputs are greater than that of the true class.
+func (h *head) topHit(p, y []float32) float64       { return h.amongTop(p, argmax(y)) }
+func (h *head) sparseTopHit(p, y []float32) float64 { return h.amongTop(p, classOf(y)) }
 
-func amongTop(p []float32, c int) float64 {
+func (h *head) amongTop(p []float32, c int) float64 {
 	greater := 0
 	for _, v := range p {
 		if !(v <= p[c]) { // a NaN counts as greater
 			greater++
 		}
 	}
-	return hit(greater < topKSize)
+	return hit(greater < h.topK)
 }
 
 // binaryHits is the fraction of outputs that equal their label after thresholding.
@@ -336,11 +345,14 @@ func (d Decision) binaryHits(p, y []float32) float64 {
 }
 
 // stepMean is the mean of a value over all timesteps that are not padding: sums [2], of the values and of the steps.
-type stepMean func(p, y []float32) float64
+type stepMean struct {
+	number func(p, y []float32) float64
+	keras  bool // as in scoring
+}
 
 func (stepMean) maxMarks(int) int { return 2 }
 
-func (number stepMean) count(t *tally, p, y []float32) { t.addStep(number(p, y)) }
+func (m stepMean) count(t *tally, p, y []float32) { t.addStep(m.number(p, y)) }
 
 // addStep adds the value of a timestep to the sums of a stepMean.
 func (t *tally) addStep(value float64) {
@@ -348,7 +360,12 @@ func (t *tally) addStep(value float64) {
 	t.add(1, 1)
 }
 
-func (stepMean) value(sums []float64, _ float64) float64 { return sums[0] / sums[1] }
+func (m stepMean) value(sums []float64, _ float64) float64 {
+	if m.keras {
+		return quotient(sums[0], sums[1])
+	}
+	return sums[0] / sums[1]
+}
 
 // argmax returns the index of the first maximum. NaN is never greater.
 func argmax(x []float32) int {

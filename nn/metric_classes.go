@@ -7,12 +7,19 @@ func (h *head) softmaxed() bool { return h.lossKind.labels != BinaryLabels }
 
 // twoClasses reports whether the head is one sigmoid unit or two softmax units.
 func (h *head) twoClasses() bool {
-	return h.lossKind.labels == BinaryLabels && h.units == 1 || h.lossKind.fused() && h.softmaxed() && h.units == 2
+	return h.lossKind.labels == BinaryLabels && h.units == 1 || h.hasProbabilities() && h.softmaxed() && h.units == 2
 }
 
-// binary reports whether the head's metrics have a positive class.
-func (h *head) binary() bool {
-	return h.twoClasses() && (!h.keras || h.units == 1 || h.decision != Decision{})
+// hasProbabilities reports whether the loss is a cross-entropy.
+func (h *head) hasProbabilities() bool { return h.lossKind.fused() || h.clips }
+
+// countedClasses returns the number of classes that have sums of their own. With a class index for each step, the
+// stored states have unused sums for all steps, if these are within the limit.
+func (h *head) countedClasses() int {
+	if h.target.Sequence && !h.followsKeras && 3*h.output <= maxSums {
+		return h.output
+	}
+	return h.units
 }
 
 // labels reads the outputs p and the label y of one sample as pairs of a probability and a label from 0 to 1.
@@ -24,7 +31,7 @@ type labels struct {
 func (h *head) labels() labels { return labels{head: h} }
 
 // positives returns the pairs of a metric that describes the positive class if there is one, and otherwise pools all outputs.
-func (h *head) positives() labels { return labels{h, h.binary()} }
+func (h *head) positives() labels { return labels{h, h.binary} }
 
 // pooled returns a metric that adds all pairs to the same sums.
 func (l labels) pooled(sums int, c counter) Metric {
@@ -70,7 +77,7 @@ func (l labels) class(y []float32) int {
 
 // predicted returns the class that a single-label classifier predicts.
 func (h *head) predicted(p []float32) int {
-	if h.binary() {
+	if h.binary {
 		return h.decision.Class(p)
 	}
 	return argmax(p)
@@ -103,12 +110,19 @@ func (h *head) ofPositives(score classScore, shares bool) Metric {
 
 // macro returns the unweighted mean of a score over the classes.
 func (h *head) macro(score classScore) Metric {
-	return counted(3*h.output, &classCounter{labels: h.labels(), classes: h.output, top: h.softmaxed(), score: score})
+	classes := h.countedClasses()
+	return counted(3*classes, &classCounter{labels: h.labels(), classes: classes, top: h.softmaxed(), score: score})
 }
 
+// f1 returns an F1 score over all units. Without a threshold, Keras predicts the greatest output, even of sigmoids.
 func (h *head) f1(classes int, support bool) Metric {
-	return counted(3*classes, &classCounter{labels: h.labels(), classes: classes, top: h.softmaxed(), shares: true, support: support, score: f1Of})
+	c := &classCounter{labels: h.labels(), classes: classes, shares: true, support: support, score: f1Of}
+	c.top = (h.softmaxed() || h.followsKeras) && !h.ownThreshold
+	return counted(3*classes, c)
 }
+
+// leastPredicted is the magnitude up to which Keras' F1Score does not predict the greatest output.
+const leastPredicted = 1e-9
 
 func (a *classCounter) maxMarks(outputs int) int { return 3 * min(a.classes, outputs) }
 
@@ -120,9 +134,13 @@ func (a *classCounter) count(t *tally, p, y []float32) {
 	for j := range a.pairs(p) {
 		v, label := a.pair(p, y, j)
 		predicted, actual := a.decision.Exceeds(v), float64(label)
-		if a.top && a.keras && !a.binary() { // all classes of a tie
+		switch {
+		case !a.top:
+		case a.followsKeras:
+			predicted = v >= greatest && max(v, -v) > leastPredicted
+		case a.keras && !a.binary: // all classes of a tie
 			predicted = v >= greatest
-		} else if a.top {
+		default:
 			predicted = j == class && greatest == greatest
 		}
 		if !a.shares {

@@ -2,7 +2,7 @@ package nn
 
 import "math"
 
-// Up to numerics version 3, auc has the 200 evenly spaced thresholds of Keras.
+// Up to numerics version 3, and with Spec.Keras, auc has the 200 evenly spaced thresholds of Keras.
 
 // aucBuckets is the number of intervals between the thresholds of Keras' AUC, of which
 // there are 200 by default.

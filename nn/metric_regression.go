@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"errors"
 	"math"
 	"slices"
 
@@ -41,22 +42,48 @@ type regression struct {
 	terms func(s TargetScale, p, y float64) [3]float64 // of one sample; the first width are summed
 	score func(s TargetScale, sums []float64, samples float64) float64
 
-	scales []TargetScale
+	scales []TargetScale // of the units, which are the targets
+	steps  float64       // of a sample; each counts as a sample
+}
+
+// wantTargets checks that each unit predicts one target.
+func wantTargets(h *head) error {
+	if err := wantEqualLengths(h); err != nil {
+		return err
+	}
+	for j, s := range h.scales {
+		if first := h.scales[j%h.units]; s.Center != first.Center || s.Scale != first.Scale || s.Log != first.Log {
+			return errors.New("requires outputs with one axis for targets with different scales: add a flatten layer")
+		}
+	}
+	if h.scales != nil && h.mask >= 0 {
+		return errors.New("does not support masked timesteps with normalized targets or with " + r2Score)
+	}
+	return nil
+}
+
+// wantUnmaskedTargets is wantTargets for a metric that cannot leave out timesteps.
+func wantUnmaskedTargets(h *head) error {
+	if h.mask >= 0 && !h.target.Sequence {
+		return errors.New("does not support masked timesteps: use " + meanSquared + " or " + meanAbsolute)
+	}
+	return wantTargets(h)
 }
 
 // on returns the metric of a head.
 func (r regression) on(h *head) Metric {
 	if r.scales = h.scales; r.scales == nil {
-		r.scales = slices.Repeat([]TargetScale{{Scale: 1}}, h.output)
+		r.scales = slices.Repeat([]TargetScale{{Scale: 1}}, h.units)
 	}
-	m := counted(r.width*h.output, &r)
+	r.scales, r.steps = r.scales[:h.units], float64(h.steps)
+	m := counted(r.width*h.units, &r)
 	m.Unbounded = true
 	return m
 }
 
 // orMean is like on, but returns the mean of a loss if the labels have no scales. That needs only one sum, even for an image.
 func (r regression) orMean(h *head, l loss) Metric {
-	if h.scales != nil && !h.keras {
+	if h.scales != nil && !h.sampleMeans {
 		return r.on(h)
 	}
 	return mean(func(p, y []float32) float64 { return l.value(0, p, y) })
@@ -75,7 +102,7 @@ func (r *regression) count(t *tally, p, y []float32) {
 
 func (r *regression) perUnit(sums []float64, samples float64) (scores []float64) {
 	for j, s := range r.scales {
-		scores = append(scores, r.score(s.linearScale(), sums[j*r.width:], samples))
+		scores = append(scores, r.score(s.linearScale(), sums[j*r.width:], samples*r.steps))
 	}
 	return scores
 }

@@ -18,6 +18,8 @@ type Model struct {
 	widest int // values per sample that the gradients of the losses need in Workspace.grad
 	masks  []maskPlan
 
+	weighed []*head // see WeighedOutputs
+
 	recompute      bool // as in Spec
 	sparse         bool // Spec.SparseSteps
 	rowReaders     int  // operations that need all rows of their input: see unread.go

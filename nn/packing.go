@@ -29,14 +29,15 @@ func (a interval) cover(b interval) interval {
 
 // maskPlan describes the mask of an embedding.
 type maskPlan struct {
+	source   vocabulary // where its token ids are in a sample
 	steps    int
 	read     interval // timesteps that are needed even if they are masked
 	returned bool     // an output of the model has the mask, and needs all timesteps
 }
 
-// newMask adds a mask over the given number of timesteps to the model, and returns its slot.
-func (b *builder) newMask(steps int) int {
-	b.m.masks = append(b.m.masks, maskPlan{steps: steps})
+// newMask adds a mask of some token ids to the model, and returns its slot.
+func (b *builder) newMask(source vocabulary) int {
+	b.m.masks = append(b.m.masks, maskPlan{source: source, steps: source.hi - source.lo})
 	slot := len(b.m.masks) - 1
 	if numerics.ComputedPadding.In(b.numerics) { // the layers then also see the non-finite values of the padding
 		b.readsAll(slot)

@@ -118,24 +118,25 @@ var metrics = map[string]metricKind{
 	accuracy:        {true, nil, func(h *head) Metric { return mean(h.accuracy()) }},
 	auc:             {true, wantProbabilities, (*head).auc},
 	binaryAccuracy:  {true, wantEqualLengths, func(h *head) Metric { return mean(h.decision.binaryHits) }},
+	oneHotAccuracy:  {true, wantEqualLengths, func(*head) Metric { return mean(categoricalHit) }},
 	confusion:       {false, wantClasses, confusionMatrix},
 	f1Score:         {true, wantTwoClasses, func(h *head) Metric { return h.ofPositives(f1Of, true) }},
-	f1Macro:         {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, false) }},
+	f1Macro:         {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.countedClasses(), false) }},
 	f1Micro:         {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(1, false) }},
-	f1Weighted:      {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, true) }},
-	meanAbsolute:    {false, wantEqualLengths, func(h *head) Metric { return absoluteErrors.orMean(h, absoluteError{}) }},
-	meanPercentage:  {false, wantEqualLengths, relativeErrors.on},
-	meanSquared:     {false, wantEqualLengths, func(h *head) Metric { return squaredErrors.orMean(h, squaredError{}) }},
+	f1Weighted:      {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.countedClasses(), true) }},
+	meanAbsolute:    {false, wantTargets, func(h *head) Metric { return absoluteErrors.orMean(h, absoluteError{}) }},
+	meanPercentage:  {false, wantUnmaskedTargets, relativeErrors.on},
+	meanSquared:     {false, wantTargets, func(h *head) Metric { return squaredErrors.orMean(h, squaredError{}) }},
 	perplexity:      {false, wantClassIndices, func(h *head) Metric { return counted(2, perplexityCounter{h.keras}) }},
 	prAUC:           {true, wantProbabilities, func(h *head) Metric { return h.curve(averagePrecision) }},
 	precision:       {true, wantProbabilities, func(h *head) Metric { return h.ofPositives(precisionOf, false) }},
 	precisionMacro:  {true, wantSeveralOutputs, func(h *head) Metric { return h.macro(precisionOf) }},
-	r2Score:         {true, wantEqualLengths, determination.on},
+	r2Score:         {true, wantUnmaskedTargets, determination.on},
 	recall:          {true, wantProbabilities, func(h *head) Metric { return h.ofPositives(recallOf, false) }},
 	recallMacro:     {true, wantSeveralOutputs, func(h *head) Metric { return h.macro(recallOf) }},
-	rootMeanSquared: {false, wantEqualLengths, rootOfSquared.on},
-	sparseTopK:      {true, wantClassIndices, func(*head) Metric { return mean(sparseTopHit) }},
-	topK:            {true, wantEqualLengths, func(*head) Metric { return mean(topHit) }},
+	rootMeanSquared: {false, wantUnmaskedTargets, rootOfSquared.on},
+	sparseTopK:      {true, wantClassIndices, func(h *head) Metric { return mean(h.sparseTopHit) }},
+	topK:            {true, wantEqualLengths, func(h *head) Metric { return mean(h.topHit) }},
 }
 
 // initializers are the weight initializers other than constant(VALUE).
@@ -201,6 +202,7 @@ const (
 	cosineSquared   = "cosine_squared_error"              // for pairs with a score: the squared difference between the cosine of their embeddings and the score
 	accuracy        = "accuracy"                          // fraction of correctly classified samples; equivalent to binary_accuracy if the model has one output unit or the loss is binary_crossentropy
 	binaryAccuracy  = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
+	oneHotAccuracy  = "categorical_accuracy"              // fraction of outputs with the argmax of their label
 	topK            = "top_k_categorical_accuracy"        // the top-5 accuracy for one-hot labels
 	sparseTopK      = "sparse_top_k_categorical_accuracy" // the top-5 accuracy for integer class labels
 	auc             = "auc"                               // area under the ROC curve: roc_auc_score in scikit-learn

@@ -34,6 +34,12 @@ type Spec struct {
 
 	// LabelSmoothing, in [0, 1), is the fraction of a cross-entropy's label that is spread uniformly over all classes.
 	LabelSmoothing float64
+	// ClipProbabilities computes a cross-entropy from the outputs, clipped to [1e-7, 1-1e-7], instead of the logits.
+	// The model may then end with any layer.
+	ClipProbabilities bool
+	// Keras selects the losses, class weights, metrics and masks of Keras 3.15 with JAX, where they differ. See also
+	// [Batch.MeanSteps].
+	Keras bool
 	// ClassWeights weights the loss of each sample by its class, in training only. nil means equal weights. As in Keras, the mean loss
 	// is divided by the number of samples, not by the sum of their weights, and metrics are unweighted.
 	ClassWeights []float64
@@ -189,6 +195,9 @@ func (s *Spec) Validate() error {
 	if _, err := s.named(); err != nil {
 		return err
 	}
+	if err := validClipping(s.Loss, s.ClipProbabilities); err != nil {
+		return err
+	}
 	if len(s.Outputs) > 0 {
 		return s.validOutputs()
 	}
@@ -205,7 +214,10 @@ func (s *Spec) validOutputs() error {
 	}
 	for _, o := range s.Outputs {
 		positive := field.Check(o.LossWeight >= 0 && float32(o.LossWeight) <= math.MaxFloat32, "loss_weight", o.LossWeight, "a number above 0")
-		if err := cmp.Or(field.OneOf("loss", o.Loss, Losses()...), validMetrics(o.Metrics), positive, validSmoothing(o.Loss, o.LabelSmoothing), validWeights(o.ClassWeights)); err != nil {
+		err := cmp.Or(field.OneOf("loss", o.Loss, Losses()...), validMetrics(o.Metrics), positive,
+			validSmoothing(o.Loss, o.LabelSmoothing), validClipping(o.Loss, o.ClipProbabilities),
+			validWeights(o.ClassWeights))
+		if err != nil {
 			return fmt.Errorf("output %s: %w", o.Layer, err)
 		}
 	}
@@ -214,7 +226,8 @@ func (s *Spec) validOutputs() error {
 
 func validMetrics(metrics []string) error {
 	for i, name := range metrics {
-		if err := field.OneOf("metric", name, Metrics()...); err != nil {
+		err := cmp.Or(field.OneOf("metric", MetricKind(name), Metrics()...), CheckMetricArgument("metric", name))
+		if err != nil {
 			return err
 		}
 		if slices.Contains(metrics[:i], name) {
@@ -227,6 +240,10 @@ func validMetrics(metrics []string) error {
 func validSmoothing(loss string, share float64) error {
 	ok := share == 0 || losses[loss].fused() && share > 0 && share < 1
 	return field.Check(ok, "label_smoothing", share, "0, or a fraction below 1 with a cross-entropy loss; the loss is %s", loss)
+}
+
+func validClipping(loss string, clips bool) error {
+	return field.Check(!clips || losses[loss].fused(), "clip_probabilities", clips, "false without a cross-entropy")
 }
 
 func validWeights(classes []float64) error {

@@ -19,6 +19,10 @@ type Batch struct {
 	W   []float32 // [N], sample weights; nil means 1 each
 	IDs []uint64  // [N], sample IDs; required only in training
 
+	// MeanSteps, [N, WeighedOutputs], has for each sample the mean number of unmasked timesteps in the batch of Keras
+	// that it belongs to: see [Model.AddUnmaskedSteps]. If it is nil, each sample counts as a batch of its own.
+	MeanSteps []float64
+
 	// Microbatch, if not 0, divides the batch into microbatches of this many samples; the last microbatch may be short.
 	// Each microbatch has the same results as in a pass of its own. In training, that requires [Model.Fuses] and
 	// [Workspace.BackwardFused].
@@ -104,6 +108,7 @@ type Workspace struct {
 	low           int // grads[low:] is final
 	x, out, y     []float32
 	weights       []float32 // of the samples; nil: none
+	meanSteps     []float64 // as in Batch
 	scored        bool      // losses and metrics are those of this batch
 	consumed      bool      // Backward has run, and overwritten what operations had kept
 	aborted       bool
@@ -244,7 +249,7 @@ func (w *Workspace) bind(mem *arena) {
 		last := w.m.shared[n-1]
 		w.others = mem.take(last.at + last.Len)
 	}
-	if slices.ContainsFunc(w.m.heads, func(h *head) bool { return h.mask >= 0 }) {
+	if slices.ContainsFunc(w.m.heads, (*head).masksLabels) {
 		w.counted = mem.take(w.maxBatch * w.m.TargetLen())
 	}
 	if len(w.m.heads) > 1 || w.packsOutputs() {
@@ -295,6 +300,8 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 		panic("nn: Forward: an inference workspace does not accept labels")
 	case b.W != nil && len(b.W) != b.N:
 		panic("nn: Forward: wrong number of sample weights")
+	case b.MeanSteps != nil && len(b.MeanSteps) != b.N*len(m.weighed):
+		panic("nn: Forward: wrong length of MeanSteps")
 	case train && len(b.IDs) != b.N:
 		panic("nn: Forward: training requires sample IDs")
 	case b.Microbatch < 0 || train && !m.fuses && 0 < b.Microbatch && b.Microbatch < b.N:
@@ -310,6 +317,7 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 	w.fitCapacity(tokens, train)
 	w.divideStore(tokens, train)
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
+	w.meanSteps = b.MeanSteps
 	w.scored, w.consumed, w.aborted, w.last = false, false, false, 0
 	w.resetProgress()
 }
@@ -321,7 +329,7 @@ func (w *Workspace) skipPadding() {
 	}
 	w.y = w.counted[:copy(w.counted, w.y)]
 	for _, h := range w.m.heads {
-		if h.mask < 0 {
+		if !h.masksLabels() {
 			continue
 		}
 		for i := range w.n {
@@ -383,7 +391,7 @@ func (w *Workspace) scoreSample(i int) {
 			case m.number == nil:
 				w.values[j*w.maxBatch+i] = loss
 			default:
-				w.values[j*w.maxBatch+i] = h.meanOf(m.number, p, y)
+				w.values[j*w.maxBatch+i] = h.meanOf(m.number, p, y, w.metricMask(m, i))
 			}
 		}
 	}
@@ -394,8 +402,9 @@ func (w *Workspace) count(m *Metric, tally *tally) {
 	tally.reset(w.train)
 	for i := range w.n {
 		p, y := m.head.p(row(w.out, i, w.m.output)), m.head.y(row(w.y, i, w.labels))
+		mask := w.metricMask(m, i)
 		for t := range m.head.steps {
-			if pt, yt := m.head.step(p, y, t); !m.head.skips(yt) {
+			if pt, yt := m.head.step(p, y, t); !m.head.skips(y, mask, t) {
 				m.counter.count(tally, pt, yt)
 			}
 		}
@@ -404,7 +413,9 @@ func (w *Workspace) count(m *Metric, tally *tally) {
 }
 
 // weighted reports whether a head's losses are weighted in this batch.
-func (w *Workspace) weighted(h *head) bool { return w.weights != nil || w.train && len(h.weights) > 0 }
+func (w *Workspace) weighted(h *head) bool {
+	return w.weights != nil || w.meanSteps != nil || w.train && len(h.weights) > 0
+}
 
 // weight returns the weight of a head's loss for sample i: the sample weight, times the class weight in training.
 func (w *Workspace) weight(h *head, i int, label []float32) float64 {
@@ -414,6 +425,9 @@ func (w *Workspace) weight(h *head, i int, label []float32) float64 {
 	}
 	if w.train && len(h.weights) > 0 {
 		weight = float64(weight * h.weight(h.y(label)))
+	}
+	if w.meanSteps != nil {
+		weight = float64(weight * w.stepWeight(h, i, h.y(label)))
 	}
 	return weight
 }

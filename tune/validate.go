@@ -110,7 +110,7 @@ func (s *Search) imply() error {
 		return s.objectiveOfOutputs(metric)
 	}
 	numbers := slices.DeleteFunc(append([]string{"loss"}, nn.Metrics()...), func(m string) bool { return m == nn.ConfusionMatrix })
-	if !slices.Contains(numbers, metric) {
+	if !slices.Contains(numbers, nn.MetricKind(metric)) {
 		return s.unknownObjective(metric, numbers)
 	}
 	if metric == "loss" {

@@ -110,12 +110,8 @@ func build(spec nn.Spec, input []int) (*nn.Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	alone, last := nn.Spec{Layers: spec.Layers, Inputs: spec.Inputs, Lora: spec.Lora, Loss: recipe.Loss(recipe.Regression)}, len(shape)-1
-	if last > 0 { // one class per step
-		alone.Loss = spec.Loss
-		return nn.Build(alone, input, nn.Target{Len: volume(shape[:last]), Classes: shape[last], Sequence: true})
-	}
-	return nn.Build(alone, input, nn.Target{Len: shape[0]})
+	alone := nn.Spec{Layers: spec.Layers, Inputs: spec.Inputs, Lora: spec.Lora, Loss: recipe.Loss(recipe.Regression)}
+	return nn.Build(alone, input, nn.Target{Len: volume(shape)})
 }
 
 // inputShape infers the shape of a sample from the first layer.

@@ -20,6 +20,7 @@ type Output struct {
 	Units    int           // the number of these values; 0 if the model is not built
 	Decision nn.Decision   // names the positive class and the threshold
 
+	steps     int // timesteps or pixels with a label each; 0 if the model is not built
 	numerics  int
 	texts     int     // as in dataset.Info.Texts
 	smoothing float64 // of the labels
@@ -47,6 +48,7 @@ func Outputs(m *job.Maths, info dataset.Info, model *nn.Model) (all []Output) {
 		}
 		if model != nil {
 			o.At, o.Units = valuesOf(model, o.Name)
+			o.steps = model.OutputSteps(i)
 		}
 		o.Kind = kindOf(o)
 		all = append(all, o)

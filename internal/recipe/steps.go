@@ -19,15 +19,25 @@ func (steps) Usage() Usage { return predictUsage }
 
 func (steps) ShowsScores() bool { return false }
 
-func (steps) is(o Output) bool { return o.Label.Sequence && o.loss.Labels == nn.ClassLabels }
+func (steps) is(o Output) bool {
+	return o.Label.Sequence && o.loss.Labels == nn.ClassLabels || o.steps > 1 && o.loss.Labels == nn.OneHotLabels
+}
+
+// count returns the number of steps.
+func (steps) count(o Output) int {
+	if o.Label.Sequence {
+		return o.Label.Len
+	}
+	return o.steps
+}
 
 func (steps) Check(Output) error { return nil }
 
-func (steps) Baseline(o Output) *Baseline { return mostFrequentClass(o, o.Label.Len) }
+func (k steps) Baseline(o Output) *Baseline { return mostFrequentClass(o, k.count(o)) }
 
 // Decode gives ties to the lower ID.
-func (steps) Decode(o Output, values []float32, _ int) (a Answer) {
-	for p := range slices.Chunk(values, o.Units/o.Label.Len) {
+func (k steps) Decode(o Output, values []float32, _ int) (a Answer) {
+	for p := range slices.Chunk(values, o.Units/k.count(o)) {
 		best := argmax(p)
 		a.Steps = append(a.Steps, Choice{best, p[best]})
 	}

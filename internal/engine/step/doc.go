@@ -35,6 +35,7 @@
 //	fuse.go, allotment.go                   several microbatches in one pass; what a node does with its memory
 //	lengths.go, guess.go, progress.go       the longest microbatch; the first grid of a sum; the progress within a step
 //	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large dense embeddings
+//	masked_mean.go                          the masked losses of Keras
 //	tables.go, table_*.go                   embeddings with sparse: true: their sums, updates and checksums
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round

@@ -147,11 +147,13 @@ func (w *worker) flush(params []float32) (done int, err error) {
 func (w *worker) join(slots []*slot) {
 	p := &w.fused
 	b := nn.Batch{X: p.batch.X[:0], Y: p.batch.Y[:0], W: p.batch.W[:0], IDs: p.batch.IDs[:0]}
+	b.MeanSteps = p.batch.MeanSteps[:0]
 	p.grads = p.grads[:0]
 	for _, s := range slots {
 		own := &s.current.batch
 		b.N += own.N
 		b.X, b.Y, b.W, b.IDs = append(b.X, own.X...), append(b.Y, own.Y...), append(b.W, own.W...), append(b.IDs, own.IDs...)
+		b.MeanSteps = append(b.MeanSteps, own.MeanSteps...)
 		p.grads = append(p.grads, s.grads)
 	}
 	if len(b.W) == 0 {

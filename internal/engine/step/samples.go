@@ -47,6 +47,7 @@ type samples struct {
 	x, y    []float32  // buffers for Plan.Micro samples
 	weights []float32  // likewise; used if the dataset has sample weights
 	mean    weightMean
+	masked  maskedMean
 	ids     []uint64
 	raw     []float32        // a sample before augmentation; nil without augmentation
 	frozen  *backbone.Reader // nil without a frozen backbone
@@ -143,6 +144,9 @@ func (s *samples) load(mb microbatch) error {
 	}
 	if s.batch.W != nil && info.SkipsSteps() {
 		s.mean.normalize(s.task, mb, s.batch.W)
+	}
+	if err := s.setMeanSteps(mb); err != nil {
+		return err
 	}
 	s.idSum = 0
 	for _, id := range s.batch.IDs {

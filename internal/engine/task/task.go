@@ -215,6 +215,9 @@ func (t *Task) buildModel() error {
 	if err := t.planPeriods(); err != nil {
 		return err
 	}
+	if err := t.checkMaskedLoss(); err != nil {
+		return err
+	}
 	if err := t.splitModel(spec); err != nil {
 		return fmt.Errorf("model: %w", err)
 	}
