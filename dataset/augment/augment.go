@@ -30,8 +30,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec configures the augmentation of training images. Except for RandomCrop and Cutout, the fields match the arguments of Keras'
-// ImageDataGenerator. In every epoch, a new random transformation is sampled from the configured ranges and applied to each image.
+// Spec configures the augmentation of training images. Most fields match the arguments of Keras' ImageDataGenerator.
+// In every epoch, a new random transformation is sampled from the configured ranges and applied to each image.
 type Spec struct {
 	// The maximum rotation in either direction, in degrees.
 	RotationRange float64 `yaml:"rotation_range"`
@@ -43,6 +43,8 @@ type Spec struct {
 	ShearRange float64 `yaml:"shear_range"`
 	// The range of the zoom factors, drawn separately for width and height. Factors above 1 zoom out.
 	ZoomRange Range `yaml:"zoom_range"`
+	// Whether width and height share one zoom factor, as in Keras' RandomZoom without a width_factor.
+	ZoomKeepsAspectRatio bool `yaml:"zoom_keeps_aspect_ratio,later,omitempty"`
 	// Whether images are flipped horizontally with probability 0.5.
 	HorizontalFlip bool `yaml:"horizontal_flip"`
 	// Whether images are flipped vertically with probability 0.5.

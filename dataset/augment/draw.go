@@ -47,6 +47,9 @@ func (a *Augmenter) Draw(k Key) Transform {
 		copy(words[i:], block[:])
 	}
 	s := &a.spec
+	if s.ZoomKeepsAspectRatio {
+		words[drawZy] = words[drawZx]
+	}
 	dx, dy := pixels(s.WidthShiftRange, a.w), pixels(s.HeightShiftRange, a.h)
 	return Transform{
 		Theta:      between(words[drawTheta], -s.RotationRange, s.RotationRange),
