@@ -213,7 +213,7 @@ type Maths struct {
 	Batch Batch `yaml:"batch"`
 	// The order of the training samples. "global", the default, shuffles all of them in each epoch, so every node reads
 	// all data. "shards" cuts them into one contiguous shard for each microbatch of a step, and shuffles each shard.
-	// A node then reads only the shards of its microbatches.
+	// A node then reads only the shards of its microbatches. "none" keeps the order of the dataset in every epoch.
 	Shuffle string `yaml:"shuffle,later,later=global,omitempty"`
 	// With shards, the number of samples of a shard that are shuffled together, so that a node needs only these in its
 	// cache. 0 shuffles each shard as a whole. A window can ruin a model whose data is sorted by its target.
@@ -225,6 +225,7 @@ type Maths struct {
 	Epochs int `yaml:"epochs"`
 	// The number of steps per epoch. Setting this field makes validation, schedules and early stopping independent of the dataset
 	// size. Each epoch continues where the previous one ended. 0 means one pass over the training set.
+	// With Keras' definitions, an epoch also ends where a pass ends.
 	StepsPerEpoch int `yaml:"steps_per_epoch,later,omitempty"`
 	// Training samples to hold out for validation.
 	Validation *Validation `yaml:"validation"`
@@ -254,6 +255,7 @@ type Batch struct {
 const (
 	ShuffleGlobal = "global"
 	ShuffleShards = "shards"
+	ShuffleNone   = "none"
 )
 
 // MaxGlobalBatch is the largest Batch.Global. It bounds the number of terms of a sum:

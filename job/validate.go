@@ -160,7 +160,7 @@ func (c *checker) batch(b Batch) {
 func (c *checker) shuffle(j *Job) {
 	hasShards := j.Shuffle == ShuffleShards
 	c.check("",
-		field.OneOf("shuffle", cmp.Or(j.Shuffle, ShuffleGlobal), ShuffleGlobal, ShuffleShards),
+		field.OneOf("shuffle", cmp.Or(j.Shuffle, ShuffleGlobal), ShuffleGlobal, ShuffleShards, ShuffleNone),
 		field.AtLeast("shuffle_window", j.ShuffleWindow, 0),
 		field.Check(j.ShuffleWindow <= 0 || hasShards, "shuffle_window", j.ShuffleWindow, "0 unless shuffle is shards"))
 }

@@ -21,6 +21,8 @@ type Permutation struct {
 	n      uint64
 	lo, hi uint // widths of the two halves in bits, equal or one apart
 	keys   [rounds]uint64
+
+	isIdentity bool // the network is not used
 }
 
 // NewPermutation returns the order of n samples in an epoch.
@@ -50,6 +52,9 @@ func (p *Permutation) At(i int) int {
 	if x >= p.n {
 		panic(fmt.Sprintf("shard: position %d out of range for %d samples", i, p.n))
 	}
+	if p.isIdentity {
+		return i
+	}
 	for {
 		if x = p.pass(x); x < p.n {
 			return int(x)
@@ -60,7 +65,7 @@ func (p *Permutation) At(i int) int {
 // fill sets dst to the samples at the positions from first on. It interleaves four positions to hide the latency of the rounds.
 func (p *Permutation) fill(dst []int, first int) {
 	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1
-	for ; len(dst) >= 4; dst, first = dst[4:], first+4 {
+	for ; len(dst) >= 4 && !p.isIdentity; dst, first = dst[4:], first+4 {
 		x := uint64(first)
 		l0, l1, l2, l3 := x&maskLo, (x+1)&maskLo, (x+2)&maskLo, (x+3)&maskLo
 		h0, h1, h2, h3 := x>>p.lo, (x+1)>>p.lo, (x+2)>>p.lo, (x+3)>>p.lo

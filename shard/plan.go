@@ -32,6 +32,7 @@
 package shard
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -43,7 +44,8 @@ type Plan struct {
 	Micro  int // microbatch size; a microbatch is the unit of work
 	Seed   uint64
 
-	Shards *Shards // nil shuffles all samples together
+	Shards     *Shards // nil shuffles all samples together
+	Unshuffled bool    // every epoch has the samples in their stored order; Shards must be nil
 
 	periods *periods // see InPeriods
 }
@@ -57,6 +59,8 @@ func (p Plan) Validate() error {
 		return fmt.Errorf("shard: the global batch has %d samples, want at least 1", p.Global)
 	case p.Micro < 1:
 		return fmt.Errorf("shard: a microbatch has %d samples, want at least 1", p.Micro)
+	case p.Unshuffled && p.Shards != nil:
+		return errors.New("shard: a plan with shards cannot be unshuffled")
 	}
 	return p.Shards.validate()
 }
@@ -120,10 +124,18 @@ func (p Plan) Samples(step uint64, mb int, dst []int) []int {
 	}
 	lo, hi := p.StepRange(step)
 	a, b := slice(lo, hi, p.Micro, mb)
-	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
+	order := p.order(step)
 	dst = slices.Grow(dst[:0], b-a)[:b-a]
 	order.fill(dst, a)
 	return dst
+}
+
+// order returns the order of the samples in the epoch of a step. The plan has no Shards.
+func (p Plan) order(step uint64) Permutation {
+	if p.Unshuffled {
+		return Permutation{n: uint64(p.N), isIdentity: true}
+	}
+	return NewPermutation(p.Seed, p.Epoch(step), p.N)
 }
 
 // IDSum returns the sum mod 2^64 of the hashed IDs (see [Mix]) of a step's samples. Every rank compares it with the sum over the
@@ -133,7 +145,7 @@ func (p Plan) IDSum(step uint64, id func(sample int) uint64) uint64 {
 		return p.shardIDSum(step, id)
 	}
 	lo, hi := p.StepRange(step)
-	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
+	order := p.order(step)
 	sum := uint64(0)
 	var some [64]int
 	for ; lo < hi; lo += len(some) {

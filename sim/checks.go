@@ -401,7 +401,7 @@ func (k *checks) epochSamples() {
 		k.periodSamples()
 		return
 	}
-	perEpoch := task.StepsPerEpoch()
+	perEpoch := uint64(task.Plan.StepsPerEpoch()) // one pass, whatever steps_per_epoch says
 	var used []uint64
 	var steps, checked uint64
 	for _, t := range slices.Sorted(maps.Keys(k.usedIDs)) {

@@ -56,12 +56,13 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel
 
 // endEpochs adds the epoch that has ended to the history, and any that ended within the same round.
 func (t *Task) endEpochs(s *State) {
-	means, steps := EpochMeans(t, s), t.StepsPerEpoch()
+	means := EpochMeans(t, s)
 	for epoch := len(s.History) + 1; epoch <= t.Epochs() && t.EpochEnd(epoch) <= s.Step; epoch++ {
 		end := t.EpochEnd(epoch)
 		e := report.Epoch{Epoch: len(s.History) + 1, Step: end, Samples: s.Samples, LR: report.Number(t.rate(s, end-1)), Train: means, WithinRound: end < s.Step}
 		if e.WithinRound {
-			e.Samples = t.plannedCount(end-steps, steps)
+			first := t.EpochEnd(epoch - 1)
+			e.Samples = t.plannedCount(first, end-first)
 		}
 		if len(s.Periods) > 0 {
 			e.Validation = s.Periods[len(s.Periods)-1].Scores

@@ -69,10 +69,11 @@ func newRounds(t *Task) (*rounds, error) {
 // nearly equal parts of an epoch, or one or more whole epochs.
 func (*rounds) uncutSteps(t *Task, first uint64) uint64 {
 	most := min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps))
-	epoch := t.StepsPerEpoch()
-	left := epoch - first%epoch
-	if left == epoch && most >= epoch {
-		return most / epoch * epoch
+	begin, end := t.EpochOf(first)
+	left := end - first
+	if first == begin && most >= left {
+		next, _ := t.EpochOf(first + most)
+		return next - first
 	}
 	parts := (left + most - 1) / most
 	return (left + parts - 1) / parts

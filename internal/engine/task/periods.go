@@ -78,25 +78,6 @@ func checkPeriods(j *job.Job) error {
 	return errors.Join(errs...)
 }
 
-// Epochs returns the number of epochs, if the run doesn't stop early.
-func (t *Task) Epochs() int { return cmp.Or(len(t.Plan.Periods()), t.Job.Epochs) }
-
-// EpochEnd returns the number of steps that are done after an epoch, which counts from 1.
-func (t *Task) EpochEnd(epoch int) uint64 {
-	if periods := t.Plan.Periods(); periods != nil {
-		return periods[min(epoch, len(periods))-1].End
-	}
-	return uint64(epoch) * t.StepsPerEpoch()
-}
-
-// EndsEpoch reports whether an epoch ends when so many steps are done.
-func (t *Task) EndsEpoch(steps uint64) bool {
-	if t.HasPeriods() {
-		return steps == t.Plan.PeriodOf(max(steps, 1)-1).End
-	}
-	return steps%t.StepsPerEpoch() == 0
-}
-
 // RateOf returns the learning rate that the schedule of one of the task's optimizers gives a step. A schedule starts
 // again in each period, as if that were the whole run.
 func (t *Task) RateOf(o optim.Optimizer, step uint64) float64 {

@@ -209,6 +209,7 @@ func (t *Task) buildModel() error {
 	t.Plan = shard.Plan{N: t.Train.Len(), Global: min(j.Batch.Global, t.Train.Len()), Micro: j.Batch.Microbatch, Seed: j.Seed}
 	t.Plan.Micro = min(t.Plan.Micro, t.Plan.Global)
 	t.Plan.Shards = t.shards()
+	t.Plan.Unshuffled = j.Shuffle == job.ShuffleNone
 	if t.Validation != nil {
 		t.EvalPlan = shard.EvalPlan{N: t.Validation.Len(), Micro: t.Plan.Micro}
 	}
@@ -316,15 +317,6 @@ func checkPadding(model *nn.Model, p *dataset.Preprocess) error {
 	}
 	return nil
 }
-
-// StepsPerEpoch returns the number of optimizer steps in an epoch: the job's steps_per_epoch, or by default one pass over the training
-// set. An epoch of the Plan is always one pass. With periods, it returns the steps of all of them.
-func (t *Task) StepsPerEpoch() uint64 {
-	return uint64(cmp.Or(t.Job.StepsPerEpoch, t.Plan.StepsPerEpoch()))
-}
-
-// TotalSteps returns the number of optimizer steps of the job, if it doesn't stop early.
-func (t *Task) TotalSteps() uint64 { return t.StepsPerEpoch() * uint64(t.Job.Epochs) }
 
 // SampleError reports a sample or a label that is invalid for the model. Unlike a failed read, it occurs again in every attempt.
 type SampleError struct{ error }
