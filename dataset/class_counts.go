@@ -49,6 +49,19 @@ func (s *slice) countRest() ([]int, error) {
 	return rest, nil
 }
 
+// readTarget fills y from sample i, which has one target. It uses x only if the dataset cannot skip the input.
+func readTarget(d Dataset, i int, x, y []float32) (err error) {
+	switch own := d.(type) {
+	case interface{ readLabel(i int, y []float32) }:
+		own.readLabel(i, y)
+	case *arraySamples:
+		err = own.readTarget(i, y)
+	default:
+		_, err = d.Read(i, x, y)
+	}
+	return err
+}
+
 // countClasses counts the classes of samples [lo, hi).
 func countClasses(d Dataset, lo, hi int) ([]int, error) {
 	info := d.Info()
@@ -72,11 +85,8 @@ func countClasses(d Dataset, lo, hi int) ([]int, error) {
 		})
 		return counts, err
 	}
-	labels, known := d.(interface{ readLabel(i int, y []float32) })
 	for i := lo; i < hi; i++ {
-		if known {
-			labels.readLabel(i, y)
-		} else if _, err := d.Read(i, x, y); err != nil {
+		if err := readTarget(d, i, x, y); err != nil {
 			return nil, fmt.Errorf("sample %d: %w", i, err)
 		}
 		if err := count(i, y); err != nil {

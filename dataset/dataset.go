@@ -116,6 +116,8 @@ func Close(all ...Dataset) (err error) {
 			err = errors.Join(err, p.Close())
 		} else if t := inPlaceBelow(d); t != nil {
 			err = errors.Join(err, t.release())
+		} else if a, ok := wholeOf(d).(*arraySamples); ok {
+			err = errors.Join(err, a.close())
 		}
 	}
 	return err

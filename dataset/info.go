@@ -140,10 +140,13 @@ func (i Info) ClassName(class int) string {
 }
 
 // Images returns the shape and number of the images at the start of x. For a table with image columns, there is one per column.
-// For any other dataset it returns Input and 1, whether or not x is an image.
+// For [Arrays] it returns the first input, and for any other dataset all of x, whether or not that is an image.
 func (i Info) Images() (shape []int, n int) {
 	if p := i.Preprocess; p != nil && p.Table != nil && len(p.Table.Pictures) > 0 && len(i.Inputs) > 0 {
 		return i.Inputs[0].Shape, len(p.Table.Pictures)
+	}
+	if i.Preprocess == nil && len(i.Inputs) > 0 {
+		return i.Inputs[0].Shape, 1
 	}
 	return i.Input, 1
 }

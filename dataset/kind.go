@@ -30,6 +30,7 @@ var kinds = []func() Spec{
 	func() Spec { return newChats() },
 	func() Spec { return newCSV() },
 	func() Spec { return &NPZ{X: "x_train", Y: "y_train", Classes: 10, Scale: 1} },
+	func() Spec { return &Arrays{} },
 	func() Spec { return &Packed{} },
 	func() Spec { return &Synthetic{Samples: 1024, TestSamples: 256, Features: 16, Classes: 4, Seed: 1} },
 }

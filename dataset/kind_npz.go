@@ -43,7 +43,7 @@ type NPZ struct {
 func (*NPZ) Kind() string { return "npz" }
 
 func (z *NPZ) descriptor() descriptor {
-	format := trait.Format{Name: source.NPY, Noun: "NumPy arrays", Extensions: source.Extensions[source.NPY], Read: z.Inputs}
+	format := numpyFormat(z.Inputs)
 	if z.Scale != 1 {
 		format.Scaling = fmt.Sprintf("the job's scale divides the values of NumPy files by %v, but no others", z.Scale)
 	}
@@ -57,6 +57,13 @@ func (z *NPZ) descriptor() descriptor {
 		detect:      detectNPZ,
 		rank:        ownFormat,
 	}
+}
+
+// An inputUser receives the samples of a file for inference, as in [trait.Format].
+type inputUser = func(i int, shape []int, x []float32, invalid error) error
+
+func numpyFormat(read func(path string, use inputUser) error) trait.Format {
+	return trait.Format{Name: source.NPY, Noun: "NumPy arrays", Extensions: source.Extensions[source.NPY], Read: read}
 }
 
 func detectNPZ(ctx context.Context, p *probe) (*Guess, error) {
@@ -390,24 +397,7 @@ func (z *NPZ) each(ctx context.Context, s arraySplit, info Info, use func(i int,
 // completes their preprocessing. path is an .npy file, or an .npz
 // file that has an array named z.X or only one array. bad is non-nil if the sample has an invalid value. use may keep x.
 func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad error) error) error {
-	dir, name := filepath.Split(path)
-	name, single := strings.CutSuffix(name, ".npy")
-	if single {
-		dir = cmp.Or(dir, ".")
-	} else {
-		names, err := arrays.List(path)
-		if err != nil {
-			return err
-		}
-		dir, name = path, z.X
-		switch {
-		case len(names) == 1:
-			name = names[0]
-		case !slices.Contains(names, name):
-			return fmt.Errorf("%s: the array %q, which the model was trained on, is missing (found %s)", path, name, diag.List(names))
-		}
-	}
-	a, err := arrays.Open(dir, name)
+	a, err := openInput(path, z.X, true)
 	if err != nil {
 		return err
 	}
@@ -423,4 +413,24 @@ func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad 
 		}
 	}
 	return a.End()
+}
+
+// openInput opens an .npy file, or the named array of an .npz file. If it is the model's only input, the only array of
+// a file may have any name.
+func openInput(path, name string, isOnly bool) (*arrays.Reader, error) {
+	dir, file := filepath.Split(path)
+	if own, single := strings.CutSuffix(file, ".npy"); single {
+		return arrays.Open(cmp.Or(dir, "."), own)
+	}
+	names, err := arrays.List(path)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(names) == 1 && isOnly:
+		name = names[0]
+	case !slices.Contains(names, name):
+		const text = "%s: the array %q, which the model was trained on, is missing (found %s)"
+		return nil, fmt.Errorf(text, path, name, diag.List(names))
+	}
+	return arrays.Open(path, name)
 }

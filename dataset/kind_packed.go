@@ -197,6 +197,9 @@ func packedForm(d Dataset) (meta packMeta, r pack.Records) {
 			copy(dst, payload)
 			return err
 		}
+	case *arraySamples:
+		meta, r.Payloads = d.meta, d.payloads
+		r.Payload = func(i int, dst []byte) error { return d.payloads(i, [][]byte{dst}) }
 	case *byteImages:
 		meta.Encoding, r.Payload = inBytes, func(i int, dst []byte) error {
 			copy(appendFloats(dst[:0], float32(d.labels[i]))[4:len(dst)], d.image(i))
@@ -217,6 +220,7 @@ func packedForm(d Dataset) (meta packMeta, r pack.Records) {
 		}
 	}
 	w := Weights(d)
+	r.IDs = make([]uint64, 0, n)
 	for i := range n {
 		r.IDs = append(r.IDs, id(i))
 		if w != nil {

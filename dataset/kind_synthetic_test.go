@@ -132,7 +132,7 @@ func TestEveryKindHasADefaultSpec(t *testing.T) {
 			continue
 		}
 		// Paths are the only fields that can have no default.
-		if err := spec.Validate(); (err != nil) != slices.Contains([]string{"idx", "image_folder", "text_folder", "text_csv", "pairs", "tagged", "corpus", "chats", "csv", "npz", "packed"}, kind) {
+		if err := spec.Validate(); (err != nil) != slices.Contains([]string{"idx", "image_folder", "text_folder", "text_csv", "pairs", "tagged", "corpus", "chats", "csv", "npz", "arrays", "packed"}, kind) {
 			t.Errorf("the default %s: %v", kind, err)
 		}
 		other, _ := NewSpec(kind)

@@ -59,6 +59,8 @@ func HeldOut(train Dataset) int {
 		return manifestOf(d).Validation
 	case *inPlace:
 		return d.rows.HeldOut
+	case *arraySamples:
+		return d.samples - d.training
 	case *relabeled:
 		return HeldOut(d.base)
 	}

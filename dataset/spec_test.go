@@ -20,6 +20,7 @@ func TestTheReleasedKindsDescribeThemselves(t *testing.T) {
 		"idx":              {},
 		"synthetic":        {},
 		"npz":              {Description{Path: path}, false},
+		"arrays":           {Description{Path: path}, true},
 		"packed":           {Description{Path: path}, true},
 		"image_folder":     {Description{Path: path, TestSplit: split}, true},
 		"cats_vs_dogs":     {Description{Path: path, TestSplit: split, PathOptional: true}, false},

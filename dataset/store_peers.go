@@ -35,8 +35,8 @@ type Share struct {
 	table    *parts.Set             // in place of parts, for a table that is read in place
 }
 
-// NewShare returns a Share for an open dataset. test may be nil. Unless the dataset is packed, it reads all samples to compute the
-// checksums.
+// NewShare returns a Share for an open dataset. test may be nil. Unless the dataset is packed or from [Arrays], it
+// reads all samples to compute the checksums.
 func NewShare(ctx context.Context, spec Spec, train, test Dataset) (*Share, error) {
 	if t := inPlaceBelow(train); t != nil {
 		text, err := json.Marshal(t.manifest)
@@ -64,6 +64,10 @@ func (s *Share) add(ctx context.Context, d Dataset) (manifestPart, error) {
 	if p, ok := d.(*packed); ok {
 		s.parts[p.r.Sum().String()] = p.r
 		return manifestPart{p.r.Sum(), p.digest, p.counts}, nil
+	}
+	if a, ok := d.(*arraySamples); ok {
+		s.parts[a.pack.Sum().String()] = a.pack
+		return manifestPart{Index: a.pack.Sum(), Fingerprint: a.digest}, nil
 	}
 	meta, records := packedForm(d)
 	size, err := meta.payload()

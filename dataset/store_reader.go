@@ -138,7 +138,7 @@ func (d *packed) checkSample(x, y []float32) error {
 		return err
 	}
 	switch d.Encoding {
-	case inFloats, inParts:
+	case inFloats, inParts, inArrays:
 		return checkFinite("input", x)
 	case inTokens:
 		for j, v := range x {
@@ -159,6 +159,8 @@ func (d *packed) values(b []byte, x []float32) {
 		n := d.pixels()
 		kernel.Unit(x[:n], b[:n])
 		getFloats(x[n:], b[n:])
+	case inArrays:
+		d.getInputs(x, b)
 	case inTokens:
 		for j := range x {
 			x[j] = float32(int32(binary.LittleEndian.Uint32(b[4*j:])))
@@ -178,6 +180,9 @@ func (d *packed) Close() error {
 
 // fingerprint hashes every record. The same content has the same fingerprint in memory and in IDX files.
 func (d *packed) fingerprint() ([sha256.Size]byte, error) {
+	if d.Encoding == inArrays {
+		return d.fingerprintOfBlocks(d.r.Index()), nil
+	}
 	info := d.packMeta.Info
 	classed := info.Target == 1 && !info.Sequence && info.Classes >= 1 && info.Classes <= 256
 	name := string(d.Encoding)

@@ -23,7 +23,7 @@ func (e encoding) size() (int, error) {
 		return 1, nil
 	case inTokens16:
 		return 2, nil
-	case inFloats, inTokens, inParts, inChats:
+	case inFloats, inTokens, inParts, inChats, inArrays:
 		return 4, nil
 	}
 	return 0, fmt.Errorf("encoding is %q, want %s, %s or %s", e, inBytes, inFloats, inTokens)
@@ -35,6 +35,7 @@ const (
 	inTokens encoding = "int32"              // integers below 2^24
 	inParts  encoding = "uint8/255, float32" // a table's images as inBytes, then its other features as inFloats
 	inChats  encoding = "varint"             // x and y together, in a record of varying length; see chatRecord
+	inArrays encoding = "arrays"             // each input as bytes or as float32; see packMeta.ByteScales
 
 	// Token IDs of a corpus; see stream. Larger vocabularies use inTokens.
 	inTokens8  encoding = "uint8"
@@ -65,6 +66,9 @@ type packMeta struct {
 
 	// Compact says that a record of a table has the index of each category instead of its one-hot vector.
 	Compact bool `json:"compact,omitempty"`
+
+	// ByteScales has an entry for each input in the encoding inArrays: the divisor of its bytes, or 0 for float32.
+	ByteScales []float64 `json:"byte_scales,omitempty"`
 }
 
 // tableMeta describes the records of a table under a numerics version.
@@ -86,7 +90,7 @@ func (m packMeta) payload() (int, error) {
 		}
 		return size * m.Info.Target, nil
 	}
-	if m.Text != nil {
+	if m.Text != nil && m.Encoding != inArrays {
 		return recordTokens * size, nil
 	}
 	n := 1
@@ -95,6 +99,9 @@ func (m packMeta) payload() (int, error) {
 			return 0, fmt.Errorf("input shape %v has more than %d values", m.Info.Input, math.MaxInt32)
 		}
 		n *= d
+	}
+	if m.Encoding == inArrays {
+		return m.arraysPayload()
 	}
 	if m.Compact {
 		p := m.Info.Preprocess

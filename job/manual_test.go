@@ -23,6 +23,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -109,11 +110,15 @@ func (m *manual) fields(section string) string {
 		"job": j, "batch": &j.Batch, "checkpoint": &j.Checkpoint, "augment": &a, "weights": &Weights{}, "lora": &nn.Lora{}, "validation": v, "early_stopping": e,
 		"reduce_on_plateau": r, "kernel_regularizer": &nn.Regularizer{}, "learning_rate": &s, "outputs": o, "sync": y,
 		"pretrained": &Pretrained{}, "rotary_scaling": &nn.RotaryScaling{},
+		"inputs": &dataset.InputArray{}, "targets": &dataset.TargetArray{},
 	}[section])
 	if section == "job" {
 		return table(m.rows(fields, required("", j.Validate())))
 	}
-	return m.typeDoc(fields.Type(), section) + "\n\n" + table(m.rows(fields, map[string]bool{"initial": true, "from": true, "layer": true, "loss": true, "rank": true, "virtual_workers": true}))
+	needed := map[string]bool{
+		"initial": true, "from": true, "layer": true, "loss": true, "rank": true, "virtual_workers": true, "name": true,
+	}
+	return m.typeDoc(fields.Type(), section) + "\n\n" + table(m.rows(fields, needed))
 }
 
 func indirectAny(p any) reflect.Value { return reflect.ValueOf(p).Elem() }

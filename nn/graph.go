@@ -42,6 +42,9 @@ func (b *builder) start(shape []int, parts []Input) (err error) {
 		return fmt.Errorf("the inputs have %d values in total, but a sample has %d", lo, b.m.input)
 	}
 	b.several = len(parts) > 1
+	if !b.several {
+		b.stageOf[wholeSample] = 0
+	}
 	b.begin(nil, 0)
 	return nil
 }

@@ -3,7 +3,6 @@ package arrays
 import (
 	"archive/zip"
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -21,20 +20,13 @@ import (
 
 // Reader reads a NumPy array sample by sample. An array in Fortran order is held in memory, since its samples are interleaved.
 type Reader struct {
-	Name   string // for messages
-	Type   string // such as "f4"
-	Shape  []int
+	Header
 	Sample []byte // the sample read last
 	offset int64  // offset in bytes
 
-	// Rounds lets Floats round large integers. It is for measurements, as opposed to IDs.
-	Rounds bool
-
-	element   ndarray.DType
-	bigEndian bool
-	pending   int    // the bytes of a sample, until an array in Fortran order has been loaded
-	fortran   []byte // the data of an array in Fortran order, from the first element of the next sample
-	places    []int  // offsets in fortran of the elements of that sample; nil for C order
+	pending int    // the bytes of a sample, until an array in Fortran order has been loaded
+	fortran []byte // the data of an array in Fortran order, from the first element of the next sample
+	places  []int  // offsets in fortran of the elements of that sample; nil for C order
 
 	in      *bufio.Reader
 	closers []io.Closer
@@ -88,7 +80,7 @@ func (a *Reader) loadFortran(sampleBytes int) (err error) {
 		return fmt.Errorf("shape %v exceeds the address space", a.Shape)
 	}
 	size := int64(a.Shape[0] * sampleBytes)
-	if err := checkMemory(size, "an array in Fortran order", "save numpy.ascontiguousarray of it"); err != nil {
+	if err := checkFortranMemory(size); err != nil {
 		return err
 	}
 	a.fortran, err = readExactly(a.in, size)
@@ -110,8 +102,9 @@ func (a *Reader) loadFortran(sampleBytes int) (err error) {
 	return nil
 }
 
-// Width returns the number of values per sample.
-func (a *Reader) Width() int { return ndarray.Size(a.Shape[1:]) }
+func checkFortranMemory(size int64) error {
+	return checkMemory(size, "an array in Fortran order", "save numpy.ascontiguousarray of it")
+}
 
 // Next reads the next sample.
 func (a *Reader) Next() (err error) {
@@ -152,49 +145,8 @@ func (a *Reader) End() error {
 	return nil
 }
 
-// Floats converts the current sample to float32 and divides it by scale. It fails for values that are out of range and, if scale
-// is 1 and Rounds is not set, for integers that would be rounded.
-func (a *Reader) Floats(dst []float32, scale float64) error {
-	if a.Type == "f4" && !a.bigEndian && scale == 1 && a.copied(dst) {
-		return nil
-	}
-	if a.Type == "u1" && scale == 255 { // pixels
-		for i, b := range a.Sample[:len(dst)] {
-			dst[i] = float32(float64(b) / 255)
-		}
-		return nil
-	}
-	for i := range dst {
-		v, whole := a.Value(a.Sample[i*a.element.Size:])
-		dst[i] = float32(v / scale)
-		switch {
-		case math.IsNaN(v) || math.Abs(v/scale) > math.MaxFloat32:
-			return fmt.Errorf("value %d is %v, expected a finite number in the range of float32", i, v)
-		case whole && scale == 1 && !a.Rounds && float64(dst[i]) != v:
-			return fmt.Errorf("value %d is %v, which float32 cannot represent exactly", i, v)
-		}
-	}
-	return nil
-}
-
-// copied is the fast path for float32 values. It returns false if a value is infinite or NaN.
-func (a *Reader) copied(dst []float32) bool {
-	const exponent = 0xff << 23
-	rec, finite := a.Sample[:4*len(dst)], true
-	for i := range dst {
-		element := binary.LittleEndian.Uint32(rec[4*i:])
-		dst[i] = math.Float32frombits(element)
-		if element&exponent == exponent {
-			finite = false
-		}
-	}
-	return finite
-}
-
-// Value decodes one element, and reports whether the dtype is an integer type.
-func (a *Reader) Value(b []byte) (v float64, whole bool) {
-	return a.element.Decode(b, a.bigEndian), a.Type[0] != 'f'
-}
+// Floats converts the current sample, as [Header.Convert] does.
+func (a *Reader) Floats(dst []float32, scale float64) error { return a.Convert(dst, a.Sample, scale) }
 
 // List lists the arrays in an .npz file or a directory of .npy files.
 func List(path string) (names []string, err error) {
@@ -233,7 +185,7 @@ func List(path string) (names []string, err error) {
 
 // Open opens an array in an .npz file or a directory of .npy files.
 func Open(path, name string) (*Reader, error) {
-	a := &Reader{Name: filepath.Join(path, name+".npy")}
+	a := &Reader{Header: Header{Name: filepath.Join(path, name+".npy")}}
 	f, err := a.open(path, name)
 	if err != nil {
 		return nil, errors.Join(err, a.Close())

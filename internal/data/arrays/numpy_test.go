@@ -16,7 +16,7 @@ func FuzzNPY(f *testing.F) {
 	f.Add([]byte("\x93NUMPY\x01\x00\x3e\x00{'descr': '>f2', 'fortran_order': True, 'shape': (2, 2), }    \n12345678"))
 	f.Add([]byte("\x93NUMPY\x03\x00\xff\xff\xff\xff"))
 	fuzz.Run(f, func(t *testing.T, b []byte) {
-		a := &Reader{Name: "x", in: bufio.NewReader(bytes.NewReader(b))}
+		a := &Reader{Header: Header{Name: "x"}, in: bufio.NewReader(bytes.NewReader(b))}
 		if a.header() != nil {
 			return
 		}
