@@ -50,6 +50,7 @@ type launchCommand struct {
 
 func newLaunchCommand(m *Main) *cobra.Command {
 	cmd := &launchCommand{Main: m}
+	var program programFlags
 	c := &cobra.Command{
 		Use:   "launch job.yaml",
 		Short: "Train with several processes on this machine",
@@ -62,7 +63,14 @@ func newLaunchCommand(m *Main) *cobra.Command {
 				cmd.http = loopbackPage()
 			}
 			cmd.others = givenFlags(c, "nodes", "dir", "checkpoints", "fork")
-			return cmd.run(c.Context(), args[0])
+			return program.serve(c.Context(), m, func(ctx context.Context, m *Main) error {
+				cmd.Main = m
+				err := cmd.run(ctx, args[0])
+				if m.lifeline.hasRequest() && isStop(err) { // a program cannot know whether the nodes have started
+					return nil
+				}
+				return err
+			})
 		},
 	}
 	fl := c.Flags()
@@ -82,6 +90,7 @@ func newLaunchCommand(m *Main) *cobra.Command {
 	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
 	fl.StringVar(&cmd.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
 	fl.DurationVar(&cmd.leaveGrace, "leave-grace", 0, "grace period for a node to shut down before it is killed (default 10m after Ctrl-C, 30s after the end of the run)")
+	program.add(fl)
 	return c
 }
 
@@ -142,7 +151,14 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		cmd.drawOwnCurves(cmd.dir)
 	}
 	bucket, resume := cmd.checkpoints.Bucket, cmd.resumeCommand(path)
-	outcome{Outcome: o, job: j, data: data.info, model: cmd.dir, dir: cmd.dir, bucket: bucket, resume: resume, assessment: o.Result.Assessment}.print(cmd.stdout)
+	if cmd.stream != nil {
+		cmd.stream.Result(runner.Result{Result: o.Result, Checkpoints: dir})
+	} else {
+		outcome{
+			Outcome: o, job: j, data: data.info, model: cmd.dir, dir: cmd.dir,
+			bucket: bucket, resume: resume, assessment: o.Result.Assessment,
+		}.print(cmd.stdout)
+	}
 	if o.Finished && bucket != "" && o.Unconfirmed != nil {
 		return fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", bucket, o.Unconfirmed, resume)
 	}
@@ -218,6 +234,9 @@ func (cmd *launchCommand) train(ctx context.Context, j *job.Job, path string, d 
 		return fleet.Outcome{}, err
 	}
 	cfg.Watch = watch
+	if cmd.stream != nil {
+		cfg.Stream, cfg.Args = cmd.stream, append(cfg.Args, "--no-scores")
+	}
 	if ready := cfg.Ready; cmd.loaded != nil {
 		cfg.Ready = func(r train.Ready) { cmd.loaded(); ready(r) }
 	}

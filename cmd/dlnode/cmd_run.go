@@ -89,6 +89,8 @@ func newRunCommand(m *Main) *cobra.Command {
 	}
 	const originUsage = "`file` that lists the parts of the table which all trials of a search read"
 	c.Flags().VarPF(funcFlag{"file", readOrigin}, "search-origin", "", originUsage).Hidden = true
+	c.Flags().BoolVar(&cmd.node.NoScores, "no-scores", false, "skip the assessment, for 'dlnode launch --events'")
+	c.Flags().Lookup("no-scores").Hidden = true
 	return c
 }
 
@@ -290,7 +292,7 @@ func (f *endFlags) check() error {
 // none.
 func (f *endFlags) exit(err error) error {
 	switch {
-	case f.leftCode != codeDone && (errors.Is(err, runner.ErrLeft) || errors.Is(err, errInterrupted)):
+	case f.leftCode != codeDone && isStop(err):
 		return exit(f.leftCode, err)
 	case errors.Is(err, runner.ErrLeft):
 		return nil

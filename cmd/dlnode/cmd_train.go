@@ -25,6 +25,7 @@ type trainCommand struct {
 	nodeFlags
 	init      initCommand
 	machines  machineFlags
+	program   programFlags
 	elsewhere *dispatch.Options // the hosts or pods that train; nil if this machine trains
 	runFlags  []string          // the given flags that init lacks, before readFlags has changed their values
 }
@@ -52,7 +53,12 @@ func newTrainCommand(m *Main) *cobra.Command {
 			"Flags such as --epochs are written into the job, so the run resumes without them. Another value changes\n" +
 			"the job, unless you have edited that field. If the job, the data or the base model have changed, train\n" +
 			"lists the changes and the commands that continue.",
-		RunE: func(c *cobra.Command, args []string) error { return cmd.exit(cmd.run(c, args[0])) },
+		RunE: func(c *cobra.Command, args []string) error {
+			return cmd.program.serve(c.Context(), m, func(ctx context.Context, m *Main) error {
+				cmd.Main = m
+				return cmd.exit(cmd.run(ctx, c, args[0]))
+			})
+		},
 	}
 	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
 	cmd.init.add(all)
@@ -61,6 +67,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 		fl.AddFlag(all.Flags().Lookup(name))
 	}
 	cmd.machines.add(fl)
+	cmd.program.add(fl)
 	output := fl.Lookup("output")
 	cmd.init.output, output.DefValue = "", ""
 	output.Usage = "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
@@ -71,8 +78,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 }
 
 // run opens the job, trains it, and prints the scores of its model. arg is data or a job file.
-func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
-	ctx := c.Context()
+func (cmd *trainCommand) run(ctx context.Context, c *cobra.Command, arg string) (err error) {
 	if err := cmd.readFlags(c, arg); err != nil {
 		return err
 	}
@@ -117,7 +123,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	}
 
 	// The scores compare the saved model with its base, on held-out records.
-	if err == nil && result.Finished && cmd.group.Leads() {
+	if err == nil && result.Finished && cmd.group.Leads() && !cmd.node.NoScores {
 		cmd.printFinalScores(ctx, result)
 	}
 	return err
@@ -128,6 +134,10 @@ func (cmd *trainCommand) readFlags(c *cobra.Command, arg string) (err error) {
 	if arg == "" {
 		return usage("train: the argument is empty (want DATA or job.yaml)")
 	}
+	if cmd.program.events && cmd.machines.printManifests {
+		return usage("--events cannot be combined with --print-manifests, which does not train")
+	}
+	cmd.node.NoScores = cmd.program.events
 	cmd.runFlags = givenFlags(c, trainInitFlags...)
 	cmd.resolve(c.Flags())
 	if cmd.elsewhere, err = cmd.machines.options(c.Flags()); err != nil {

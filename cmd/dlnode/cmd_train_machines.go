@@ -151,27 +151,33 @@ func (m *Main) prepareHosts(ctx context.Context, o *dispatch.Options, dir string
 // attached calls a function that is attached to work on other machines, and reports whether a signal has arrived. Ctrl-C
 // closes o.Stop, which stops the work. A second Ctrl-C, or any other signal, ends only the function's context.
 func (m *Main) attached(ctx context.Context, o *dispatch.Options, do func(context.Context) error) (bool, error) {
+	untilStop := context.Background()
+	if m.lifeline != nil {
+		ctx, untilStop = m.lifeline.untilCut, m.lifeline.untilStop
+	}
 	attached, detach := context.WithCancel(ctx)
 	defer detach()
-	stop := make(chan struct{})
+	untilStop, stop := context.WithCancel(untilStop)
 	var signaled atomic.Bool
 	m.neverWaitForOutput(ctx, detach, signaled.Load)
 	unwatch := interrupt.Watch(func(s os.Signal) {
-		signaled.Store(true)
-		if s == os.Interrupt && !notify.Closed(stop) {
-			close(stop)
+		if isFirst := !signaled.Swap(true); isFirst && s == os.Interrupt {
+			stop()
 		} else {
 			detach()
 		}
 	})
 	defer unwatch()
-	o.Stop = stop
+	o.Stop = untilStop.Done()
 	err := do(attached)
-	return signaled.Load(), err
+	return signaled.Load() || m.lifeline.hasRequest(), err
 }
 
 // quietReporter returns the reporter for a command that only queries the machines of a run.
 func (m *Main) quietReporter() runner.Reporter {
+	if m.stream != nil {
+		return m.stream
+	}
 	r := &personReporter{stderr: m.stderr, display: m.stderr.display(), loaded: func() {}}
 	r.log = slog.New(ui.Handler{Func: r.show})
 	return r

@@ -97,6 +97,9 @@ func invalid(checks ...error) error { return exit(codeUsage, cmp.Or(checks...)) 
 
 var errInterrupted = errors.New("interrupted") // by the user
 
+// isStop reports whether an error only says that the command was asked to stop.
+func isStop(err error) bool { return errors.Is(err, runner.ErrLeft) || errors.Is(err, errInterrupted) }
+
 // dataError gives an error in reading data its exit code, unless the user has interrupted it.
 func dataError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {

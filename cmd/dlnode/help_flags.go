@@ -42,7 +42,7 @@ var flagGroups = []struct{ title, flags string }{
 	{"Cluster", "listen join shared name label expect expect-for min-nodes no-standby wait-for-state"},
 	{"Network", "bind grpc advertise advertise-grpc zone all-reduce"},
 	{"Security", "secret-file insecure tls-cert tls-key tls-ca"},
-	{"Process", "background pin max-restarts leave-grace after-end left-code supervised"},
+	{"Process", "background pin max-restarts leave-grace after-end left-code supervised lifeline"},
 }
 
 // A flagSection is a heading of the help with its flags.

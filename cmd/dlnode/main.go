@@ -72,7 +72,10 @@ type Main struct {
 	background      bool       // see withBackground
 	restorePriority func()     // nil unless it was lowered; may be called again
 	brake           brake.File // of the node that this process runs; only tests have one
-	noCurves        bool       // set by tests, whose runs take less time than drawing their curves
+	noCurves        bool       // set by --events, and by tests, whose runs take less time than drawing their curves
+
+	lifeline *lifeline    // nil without programFlags
+	stream   *eventStream // receives stdout and stderr; nil unless train or launch has --events
 }
 
 // NewMain returns the program with the given streams and environment.

@@ -32,6 +32,9 @@ func (f *nodeFlags) checkLogging() error {
 
 // newReporter returns the reporter that the flags choose: for a person, for a log, or with JSON lines on standard output.
 func (f *nodeFlags) newReporter() runner.Reporter {
+	if f.stream != nil {
+		return f.stream
+	}
 	solo := f.node.Mode == runner.Solo
 	if f.isWatched() {
 		r := &personReporter{stderr: f.stderr, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo || f.joins, resume: f.resumeCommand()}
@@ -95,6 +98,9 @@ func (r *personReporter) Pause() (resume func()) {
 	return r.display.Pause()
 }
 
+// nonfiniteShown limits the events about results that are not finite. A run that has diverged has two in every step.
+const nonfiniteShown = 6
+
 // show prints a log record as launch prints an event: without time and level, but marked if it is a warning or an error.
 func (r *personReporter) show(record slog.Record) {
 	text, kind := ui.RecordText(record)
@@ -103,10 +109,9 @@ func (r *personReporter) show(record slog.Record) {
 	case kind == diag.Detail: // dlnode data show prints the details
 	case kind == report.EventEarlyStop: // the outcome reports it
 	case kind == report.EventNonfinite, kind == report.EventSkipped:
-		const shown = 6 // a run that has diverged has both events in every step
-		if n := r.nonfinite.Add(1); n <= shown {
+		if n := r.nonfinite.Add(1); n <= nonfiniteShown {
 			r.display.Event(text)
-		} else if n == shown+1 {
+		} else if n == nonfiniteShown+1 {
 			r.display.Event("further results that are not finite are not shown")
 		}
 	default:

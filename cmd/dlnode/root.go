@@ -186,6 +186,9 @@ func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Conte
 // neverWaitForOutput queues the output from now on, and calls cancel if its pipe breaks. Once ctx has ended, write
 // errors are ignored. hurried reports whether the user has asked the process to stop.
 func (m *Main) neverWaitForOutput(ctx context.Context, cancel func(), hurried func() bool) {
+	if m.stream != nil { // it has its own queue
+		return
+	}
 	onError := func(err error) error {
 		if ctx.Err() != nil {
 			return nil

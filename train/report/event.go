@@ -13,7 +13,16 @@ type Event struct {
 	Millis     float64   `json:"ms,omitempty"`   // duration in milliseconds, if it has one
 	View       string    `json:"view,omitempty"` // first 8 bytes of the current view's name, in hex; "" between views
 	Run        string    `json:"run,omitempty"`  // fingerprint of the earlier run that this one continues or replaces, in hex
+
+	// Level is LevelInfo or LevelWarn. Only "dlnode train --events" and "dlnode launch --events" set it.
+	Level string `json:"level,omitempty"`
 }
+
+// The values of [Event.Level].
+const (
+	LevelInfo = "info"
+	LevelWarn = "warn"
+)
 
 // EventKind returns e.Kind as a typed value, for comparison with the constants.
 func (e Event) EventKind() EventKind { return EventKind(e.Kind) }
@@ -72,6 +81,9 @@ const (
 
 // EventDropped takes the place of lines of "dlnode run --events" that were dropped, since nobody read them.
 const EventDropped EventKind = "dropped"
+
+// EventMessage is any other text that "dlnode train" or "dlnode launch" would show to a person without --events.
+const EventMessage EventKind = "message"
 
 // Checkpoint events.
 const (

@@ -70,6 +70,8 @@ type EpochEnd struct {
 	Steps  uint64  `json:"steps"`  // total number of steps
 	Values []Value `json:"values"` // mean training loss and metrics, followed by the validation results
 
+	LR Number `json:"learning_rate"` // learning rate of its last step
+
 	Tokens bool `json:"tokens,omitempty"` // as in Progress
 	Period int  `json:"period,omitempty"` // likewise
 }

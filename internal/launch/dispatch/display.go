@@ -113,12 +113,15 @@ func (d *display) awaiting(what string) (done func() bool) {
 func (d *display) flush() {
 	d.merged.Tick(time.Now())
 	for _, s := range d.merged.Take() {
-		if s.Text != "" {
+		switch stream, isStream := d.out.(fleet.Stream); {
+		case s.Text == "":
+			d.setTraining(true)
+			d.out.Line(report.Line{Progress: s.Progress, Epoch: s.Epoch})
+		case isStream:
+			s.SendTo(stream)
+		default:
 			d.log.Info(s.Text)
-			continue
 		}
-		d.setTraining(true)
-		d.out.Line(report.Line{Progress: s.Progress, Epoch: s.Epoch})
 	}
 }
 

@@ -115,6 +115,7 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 	result = *cmp.Or(c.ended, &result)
 	result.Transition, result.Step, result.Checkpoint = fetched.Version, fetched.Step, fetched.path
 	result.Finished, result.Standby = fetched.Final, false
+	result.Scalars = l.task.Scalars() // also if no node has reported its end
 	if p.page != nil {
 		p.page.end(result)
 	}

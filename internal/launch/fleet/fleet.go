@@ -46,6 +46,7 @@ type Config struct {
 	ArgsOf  func(id string) []string // more flags for one node
 	Policy  supervise.Policy
 	Display Display
+	Stream  Stream // if not nil, it receives the output of the nodes in place of Display
 	// Host is the IP address of the nodes; "" means loopback. On another address, nodes of other machines can join them with the addresses
 	// in Join and with Label, which both have defaults.
 	Host  string
@@ -75,6 +76,12 @@ type Display interface {
 	Progress(ui.Progress)
 	EndEpoch(train.EpochEnd)
 	Event(text string)
+}
+
+// A Stream receives the merged output of several nodes as data, for another program.
+type Stream interface {
+	Line(train.Line)   // a node that is ready, progress, or the end of an epoch
+	Event(train.Event) // it may have only a text
 }
 
 // Outcome is the result of a fleet that did not fail.
@@ -115,10 +122,11 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	if !cfg.Attended {
-		defer f.sup.ForwardInterrupts()()
+	if cfg.Attended {
+		defer context.AfterFunc(ctx, f.sup.Interrupt)()
+	} else {
+		defer f.sup.ForwardInterrupts(ctx)()
 	}
-	defer context.AfterFunc(ctx, f.sup.Interrupt)()
 	f.loop()
 	if f.endWait != nil {
 		f.endWait()
@@ -259,6 +267,9 @@ func (f *Fleet) line(id string, line []byte) {
 			ready := *l.Ready
 			ready.Node = id
 			f.roster.put(ready)
+			if f.cfg.Stream != nil {
+				f.cfg.Stream.Line(l)
+			}
 			if f.cfg.Ready != nil {
 				f.cfg.Ready(ready)
 			}
@@ -366,6 +377,8 @@ func (f *Fleet) show() {
 	for all := f.out.Take(); len(all) > 0; all = f.out.Take() {
 		for _, t := range all {
 			switch {
+			case f.cfg.Stream != nil:
+				t.SendTo(f.cfg.Stream)
 			case t.Epoch != nil:
 				f.cfg.Display.EndEpoch(*t.Epoch)
 			case t.Progress == nil:

@@ -49,6 +49,18 @@ type Shown struct {
 	Text     string
 	Progress *train.Progress
 	Epoch    *train.EpochEnd
+
+	event train.Event // from which Text comes, if any
+}
+
+// SendTo passes the item to a stream.
+func (s Shown) SendTo(stream Stream) {
+	if s.Text == "" {
+		stream.Line(train.Line{Progress: s.Progress, Epoch: s.Epoch})
+		return
+	}
+	s.event.Text = s.Text
+	stream.Event(s.event)
 }
 
 // nodeOutput is what the newest process of a node has reported.
@@ -95,6 +107,8 @@ func (o *Output) Take() []Shown {
 func (o *Output) Print(format string, args ...any) {
 	o.out = append(o.out, Shown{Text: fmt.Sprintf(format, args...)})
 }
+
+func (o *Output) printEvent(e train.Event) { o.out = append(o.out, Shown{Text: e.Text, event: e}) }
 
 // Result returns the result that a node's newest process has reported, or nil.
 func (o *Output) Result(id string) *train.Result {
@@ -195,7 +209,7 @@ func (o *Output) event(now time.Time, id string, e train.Event) {
 	opening, vague := journal.Opening(e.EventKind(), e.Node)
 	switch {
 	case !opening:
-		o.Print("%s", e.Text)
+		o.printEvent(e)
 	case vague && len(o.opened) > 0:
 		o.hold(now, e)
 	default:
@@ -222,7 +236,7 @@ func (o *Output) open(e train.Event) {
 	if o.held != nil && o.held.Generation == e.Generation {
 		o.held = nil
 	}
-	o.Print("%s", e.Text)
+	o.printEvent(e)
 }
 
 // hold holds a vague opening back, unless the generation already has one.

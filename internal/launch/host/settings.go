@@ -15,6 +15,7 @@ type Settings struct {
 	WaitForState time.Duration `json:"WaitForState"`
 	TensorBoard  bool          `json:"TensorBoard,omitempty"`
 	NoStandby    bool          `json:"NoStandby,omitempty"`
+	NoScores     bool          `json:"NoScores,omitempty"`
 	Workers      int           `json:"Workers,omitempty"` // of a search
 
 	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
@@ -29,6 +30,7 @@ func SettingsOf(o runner.Options) Settings {
 		WaitForState: o.WaitForState,
 		TensorBoard:  o.TensorBoard,
 		NoStandby:    o.NoStandby,
+		NoScores:     o.NoScores,
 		AllReduce:    o.AllReduce,
 	}
 }
@@ -41,6 +43,7 @@ func (s Settings) applyTo(o runner.Options) runner.Options {
 	o.WaitForState = s.WaitForState
 	o.TensorBoard = s.TensorBoard
 	o.NoStandby = s.NoStandby
+	o.NoScores = s.NoScores
 	o.AllReduce = s.AllReduce
 	return o
 }

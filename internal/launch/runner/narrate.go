@@ -141,11 +141,11 @@ func (a *narrator) logTime(ctx context.Context, p *train.Progress) {
 		return
 	}
 	a.estimated = true
-	scoring, err := evaluate.ScoringWork(ctx, a.built)
-	if err != nil {
-		a.log.Debug("cannot estimate the time of the scores", "error", err)
-	}
-	if p.Rate > 0 {
+	if p.Rate > 0 && a.endsWithScores() {
+		scoring, err := evaluate.ScoringWork(ctx, a.built)
+		if err != nil {
+			a.log.Debug("cannot estimate the time of the scores", "error", err)
+		}
 		seconds += scoring / p.Rate
 	}
 	text := fmt.Sprintf("estimated time: about %s on this machine", draft.RoundedUp(time.Duration(seconds*float64(time.Second))))

@@ -37,7 +37,7 @@ type livePage struct {
 func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	cfg := &n.cfg
 	if n.Page.Off() {
-		chats := n.Job.Data.Kind() == "chats"
+		chats := n.Job.Data.Kind() == "chats" && !n.NoScores
 		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers && !n.guest.Examples {
 			return nil, nil
 		}

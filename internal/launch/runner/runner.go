@@ -66,7 +66,7 @@ type Options struct {
 	Slurm  slurm.Task
 
 	Version  string // of the program
-	NoCurves bool   // for tests, whose runs take less time than drawing their curves
+	NoCurves bool   // the learning curves are not drawn
 	Faults   agent.Faults
 }
 

@@ -18,11 +18,11 @@ import (
 )
 
 // endsWithScores reports whether the node belongs to dlnode train or join, which score the final model.
-func (n *node) endsWithScores() bool { return n.cfg.Joined != nil || n.Mode == Solo }
+func (n *node) endsWithScores() bool { return (n.cfg.Joined != nil || n.Mode == Solo) && !n.NoScores }
 
 // takePartInScoring makes a node share the final scores with the others.
 func (n *node) takePartInScoring() {
-	if n.cfg.Joined != nil {
+	if n.cfg.Joined != nil && n.endsWithScores() {
 		n.cfg.Built = func(t *step.Task) { n.result.Saved = run.SavedBy(t, rundir.Dir(n.Dir), n.Checkpoints.Dir) }
 	}
 	if n.endsWithScores() && (n.Group == nil || n.Job.Data.Kind() == "chats") { // in a shared directory, only generation is shared

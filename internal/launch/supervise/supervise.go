@@ -22,6 +22,7 @@
 package supervise
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -147,9 +148,19 @@ func (s *Supervisor) Forget(id string) { s.post(func(time.Time) { s.machine.node
 // Interrupt asks all nodes to leave. The second call kills them.
 func (s *Supervisor) Interrupt() { s.post(s.machine.interrupt) }
 
-// ForwardInterrupts calls Interrupt at each request to stop this process, until stop is called.
-func (s *Supervisor) ForwardInterrupts() (stop func()) {
-	return interrupt.Watch(func(os.Signal) { s.Interrupt() })
+// ForwardInterrupts calls Interrupt at each request to stop this process, until stop is called. The end of ctx and the
+// first signal count as one request, since one Ctrl-C may cause both.
+func (s *Supervisor) ForwardInterrupts(ctx context.Context) (stop func()) {
+	next := sync.OnceFunc(s.Interrupt)
+	forget := context.AfterFunc(ctx, next)
+	unwatch := interrupt.Watch(func(os.Signal) {
+		next()
+		next = s.Interrupt
+	})
+	return func() {
+		forget()
+		unwatch()
+	}
 }
 
 // Wait waits until all nodes have ended, and returns how they ended,

@@ -189,7 +189,7 @@ func TestAKilledNodeIsRestartedAndCtrlCLetsAllLeave(t *testing.T) {
 	}
 	r.await(t, 1, "a ended by signal: killed; restarting it in 250ms")
 	r.await(t, 2, "a: ready")
-	stop := s.ForwardInterrupts()
+	stop := s.ForwardInterrupts(t.Context())
 	defer stop()
 	if err := syscall.Kill(os.Getpid(), syscall.SIGINT); err != nil {
 		t.Fatal(err)

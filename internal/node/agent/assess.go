@@ -26,6 +26,10 @@ func (a *agent) startAssessment(ctx context.Context) {
 		return
 	}
 	a.assessed = make(chan *report.Assessment, 1)
+	if a.cfg.NoScores {
+		close(a.assessed)
+		return
+	}
 	s := a.host.Node().State()
 	a.retireEngine()
 	hasData := a.task.HasPeriods() || a.hasSourceOrCopy() && !a.leavesAssessmentToOthers()

@@ -40,6 +40,7 @@ type Settings struct {
 	WaitForState time.Duration // how long to wait for an absent node that has a later state than all others
 	NoStandby    bool          // stragglers keep training
 	Stay         bool          // the node stays up after the end of the run
+	NoScores     bool          // the final model is neither assessed nor scored
 }
 
 // Hooks are the functions through which a node informs and consults its caller. All are optional.

@@ -41,11 +41,10 @@ const maxEvents = 200
 // event sends an event to log, journal, status and parent. Frequent kinds are logged at debug level.
 func (r *reporter) event(e report.Event) {
 	level := slog.LevelInfo
-	switch e.EventKind() {
-	case report.EventPace, report.EventStandbySync:
+	switch kind := e.EventKind(); {
+	case kind == report.EventPace, kind == report.EventStandbySync:
 		level = slog.LevelDebug
-	case report.EventCorrupt, report.EventUnreachable, report.EventRecompute, report.EventNeeded,
-		report.EventCheckpointFailed, report.EventLeftOut:
+	case journal.Warns(kind):
 		level = slog.LevelWarn
 	}
 	r.write(e, level)

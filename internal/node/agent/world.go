@@ -250,7 +250,7 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
 		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Epochs(), Step: e.Step, Steps: steps,
-		Values: values, Tokens: a.task.PredictsTokens(),
+		Values: values, LR: e.LR, Tokens: a.task.PredictsTokens(),
 		Period: periodOf(a.task, e.Epoch),
 	}})
 	text := epochName(a.task, e.Epoch) + ":" + valuesText(values)

@@ -12,7 +12,11 @@ var (
 		report.EventPace, report.EventNonfinite, report.EventSumMismatch, report.EventSkipped, report.EventEarlyStop, report.EventWaiting,
 		report.EventFault, report.EventRollback, report.EventData, report.EventViewRejected, report.EventStandby, report.EventBase,
 	}, openings...)
-	routine = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync, report.EventCheckpointPause}
+	routine  = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync, report.EventCheckpointPause}
+	warnings = []report.EventKind{
+		report.EventCorrupt, report.EventUnreachable, report.EventRecompute, report.EventNeeded,
+		report.EventCheckpointFailed, report.EventLeftOut,
+	}
 )
 
 // Opening reports whether an event of this kind, about this node, starts a generation. It is vague if it doesn't name the cause.
@@ -29,6 +33,9 @@ func Shared(kind report.EventKind) bool { return slices.Contains(shared, kind) }
 
 // Routine reports whether events of this kind are too frequent for a summary of a run.
 func Routine(kind report.EventKind) bool { return slices.Contains(routine, kind) }
+
+// Warns reports whether a node logs events of this kind as warnings.
+func Warns(kind report.EventKind) bool { return slices.Contains(warnings, kind) }
 
 // EventKind returns the kind of an event record, and "" for any other record.
 func (r *Record) EventKind() report.EventKind {
