@@ -351,6 +351,10 @@ type Checkpoint struct {
 	// Whether the frozen weights are stored once for all checkpoints, in 16 bits if they were published so. No checkpoint then has a
 	// model.safetensors; dlnode assembles that file when it is needed.
 	SharedBase bool `yaml:"shared_base,omitempty"`
+	// Whether the state after each epoch is handed to the program that reads `dlnode train --events` or
+	// `dlnode launch --events`. A line `epoch_state` names a checkpoint, which that program renames and then deletes.
+	// Training waits at the end of an epoch while two earlier states remain.
+	EpochStates bool `yaml:"epoch_states,omitempty"`
 }
 
 const (

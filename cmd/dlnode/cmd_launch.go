@@ -143,8 +143,9 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	for _, n := range data.notes {
 		d.Event(run.NoteText(n))
 	}
+	endStates := cmd.printEpochStates(j, dir, nil)
 	o, err := cmd.train(ctx, j, path, d, nil)
-	if err = errors.Join(err, d.Close()); err != nil {
+	if err = errors.Join(err, endStates(), d.Close()); err != nil {
 		return err
 	}
 	if o.Finished {
@@ -175,6 +176,7 @@ func (cmd *launchCommand) check(j *job.Job) error {
 		field.Check(isPage(cmd.http), "--http", cmd.http, "host:port, or off"),
 		field.Check(cmd.checkpoints.Dir == "", "--checkpoints", cmd.checkpoints.Dir, "s3://BUCKET/PREFIX; the local checkpoints are in the directory of --dir"),
 		field.Check(cmd.nodes >= need, "--nodes", cmd.nodes, "at least min_nodes, which is %d: training waits for that many nodes", need),
+		cmd.checkEpochReader(j),
 	)
 }
 

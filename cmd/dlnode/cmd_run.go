@@ -220,10 +220,12 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 
 // train runs a node on this machine. The caller closes the result.
 func (f *nodeFlags) train(ctx context.Context, request runner.Request) (runner.Result, error) {
+	checkpoints := request.Checkpoints.Of(request.Job, request.Dir).Dir
+	endStates := f.printEpochStates(request.Job, checkpoints, f.group)
 	result, err := runUnlessStarting(ctx, f.newReporter(), func(r runner.Reporter) (runner.Result, error) {
 		return runner.Run(ctx, request, r)
 	})
-	return result, loadError(ctx, err)
+	return result, cmp.Or(loadError(ctx, err), endStates())
 }
 
 // followAllocation limits the process to its share of a Slurm allocation, which not every site enforces.

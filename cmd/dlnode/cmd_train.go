@@ -225,6 +225,9 @@ func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (runner
 	if file.BaseReplaced(ctx) {
 		return runner.Result{}, errBaseReplaced
 	}
+	if err := cmd.checkEpochReader(file.Job); err != nil && !cmd.machines.printManifests {
+		return runner.Result{}, err
+	}
 	o, err := cmd.options()
 	if err != nil {
 		return runner.Result{}, err

@@ -35,16 +35,22 @@ func (s *eventStream) Log() *slog.Logger { return slog.New(ui.Handler{Func: s.re
 func (s *eventStream) Interactive() bool { return true }
 func (s *eventStream) Close() error      { return nil }
 
-// Line prints progress and the ends of epochs. The events of a node arrive through its log.
+// Line prints progress, and the ends and states of epochs. The events of a node arrive through its log.
 func (s *eventStream) Line(l report.Line) {
 	switch {
-	case l.Progress != nil, l.Epoch != nil:
+	case l.Progress != nil, l.Epoch != nil, l.EpochState != nil:
 		s.queue.add(l)
 	case l.Ready != nil:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.fingerprint = l.Ready.Trajectory
 	}
+}
+
+func (s *eventStream) hasReadyNode() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fingerprint != ""
 }
 
 func (s *eventStream) Result(r runner.Result) {

@@ -74,7 +74,9 @@ func (s Search) checkTrials() error {
 var storeEntry = regexp.MustCompile(`^([0-9a-f]{16}|base-(pieces-)?[0-9a-f]{64})$`)
 
 // IsInStore reports whether a name in the directory of the checkpoints is one that dlnode writes there.
-func IsInStore(name string) bool { return name == LedgerName || storeEntry.MatchString(name) }
+func IsInStore(name string) bool {
+	return name == LedgerName || name == epochStatesName || storeEntry.MatchString(name)
+}
 
 // CheckCheckpoints is the part of CheckLinks for the checkpoints. Their directory may be a link, since users move it to
 // another disk. Its target must be empty or hold checkpoints, and must not be a part of another run.
@@ -87,10 +89,13 @@ func (d Dir) CheckCheckpoints() error {
 		}
 	}
 	for _, e := range entries {
-		if !storeEntry.MatchString(e.Name()) {
+		depth := 1
+		if e.Name() == epochStatesName { // a store within the store
+			depth = 2
+		} else if !storeEntry.MatchString(e.Name()) {
 			continue
 		}
-		if err := checkLinksBelow(files.Root(store), e.Name(), 1); err != nil {
+		if err := checkLinksBelow(files.Root(store), e.Name(), depth); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@
 //	    machines.json           the hosts or pods of a run that is not yet fetched from them, and its secret
 //	    .fetch-lock             held while files are copied from those machines
 //	    checkpoints/            FINGERPRINT/VERSION/, and the ledger
+//	        epoch-states/       the states after epochs, until another program has read them
 //	    curves.svg, curves.png  of a finished run
 //	    scores.json             of its final model
 //	    logs/node-1.log         standard error of each node of dlnode launch
@@ -74,6 +75,7 @@ const (
 	cacheName        = "cached-blocks" // unlike "data", it is unlikely to be a file of the user, as with "--dir ."
 	formerEventsName = "tensorboard"
 	searchName       = "search.yaml"
+	epochStatesName  = "epoch-states"
 	inputsName       = "inputs"
 )
 
@@ -190,6 +192,9 @@ func (s Search) Trial(number int) Dir { return Dir(s.Trials()).Node(fmt.Sprintf(
 
 // StoreOf returns the directory of checkpoints that holds a checkpoint.
 func StoreOf(checkpoint string) string { return filepath.Join(checkpoint, "..", "..") }
+
+// EpochStates returns the directory of package outbox in a directory of checkpoints.
+func EpochStates(checkpoints string) string { return filepath.Join(checkpoints, epochStatesName) }
 
 // Around returns a path and its three parents, which reach from RUN/checkpoints/FINGERPRINT/VERSION to RUN.
 func Around(path string) []Dir { return withParents(Dir(path), 3) }

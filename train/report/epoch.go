@@ -1,5 +1,5 @@
 // Package report defines what a training run reports: the results of its epochs, its progress, its events and its status. The types are
-// plain data with a stable JSON encoding. Package train has an alias for each struct, so most programs need this package only for the
+// plain data with a stable JSON encoding. Package train has an alias for most structs, so most programs need this package only for the
 // event kinds.
 package report
 

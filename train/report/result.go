@@ -12,6 +12,15 @@ type Line struct {
 	Epoch    *EpochEnd `json:"epoch,omitempty"`    // after each epoch
 	Event    *Event    `json:"event,omitempty"`    // when something happens, such as a node failure
 	Result   *Result   `json:"result,omitempty"`   // when the node has stopped
+
+	// EpochState is printed by "dlnode train --events" and "dlnode launch --events", with checkpoint.epoch_states.
+	EpochState *EpochState `json:"epoch_state,omitempty"`
+}
+
+// EpochState locates the state after an epoch and its validation, before any best weights are restored.
+type EpochState struct {
+	Epoch int    `json:"epoch"` // number of the epoch, starting at 1
+	Dir   string `json:"dir"`   // absolute path of a checkpoint, which the reader renames and then deletes
 }
 
 // Result describes how a node's run ended. A node that is stopped does not wait for the digests of a model that has more than 1 GiB in

@@ -140,6 +140,12 @@ func EpochComplete(t *Task, s *State, k Kind) *report.Epoch {
 	return EpochEnded(s, k)
 }
 
+// IsAtEpochEnd reports whether s has the weights with which its last epoch ended, and all results of that epoch.
+func IsAtEpochEnd(s *State) bool {
+	complete := CompleteEpochs(s)
+	return len(complete) > 0 && complete[len(complete)-1].Step == s.Step && !s.restored()
+}
+
 // CompleteEpochs returns the epochs that have ended and, if the task has validation samples, were evaluated.
 func CompleteEpochs(s *State) []report.Epoch {
 	if s.Next == Evaluate && s.Step > 0 && s.PeriodStart == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/outbox"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train/report"
@@ -102,6 +103,12 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 		node.WarnOfMisfit(ctx, &l.task.Task, c.log)
 	}
 	p := plan{source: l, steps: l.task.TotalSteps(), settings: c.Settings}
+	if node.Job.Checkpoint.EpochStates {
+		p.settings.EpochStates = true
+		if p.outbox, err = outbox.Open(l.checkpoints, c.out.Line); err != nil {
+			return result, fmt.Errorf("the states of the epochs: %w", err)
+		}
+	}
 	if p.page, err = openPage(node.Options, c.log); err != nil {
 		return result, err
 	}

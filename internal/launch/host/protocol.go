@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/launch/steer"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/outbox"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -165,6 +166,8 @@ type Report struct {
 	Addrs    []string // addresses at which other nodes may reach its gossip
 	Transfer Transfer // progress of the copy from the client
 	Lines    []byte   // events and ends of epochs: a report.Line on each line
+
+	Offers []outbox.Offer `json:",omitempty"` // the states of epochs with which its node waits for the client
 }
 
 // Saved describes the results that can be fetched from a machine.

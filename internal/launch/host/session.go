@@ -130,6 +130,9 @@ func (s *session) report(ctx context.Context, p Poll, o *Orders) (r Report, ling
 	if r.Saved, err = s.Dir.results(o, r.State); err != nil {
 		return r, "", err
 	}
+	if r.Offers, err = listOffers(s.Dir.run(), o); err != nil {
+		return r, "", err
+	}
 	r.Former, err = files.ReadOptionalJSON[[]string](s.Dir.formerFile())
 	return r, seen.Lingers, err
 }

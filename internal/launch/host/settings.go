@@ -19,6 +19,9 @@ type Settings struct {
 	Workers      int           `json:"Workers,omitempty"` // of a search
 
 	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
+
+	// EpochStates is that of job.Checkpoint. An invitation lacks it, since a machine that joins by itself has no reader.
+	EpochStates bool `json:"EpochStates,omitempty"`
 }
 
 // SettingsOf returns the options that a client sends to its machines.

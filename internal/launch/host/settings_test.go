@@ -10,9 +10,9 @@ import (
 
 func TestEverySettingReachesTheNode(t *testing.T) {
 	apply := func(s Settings) runner.Options { return s.applyTo(runner.Options{}) }
-	const ofSearch = "Workers"
-	fields.CheckCopied(t, apply, ofSearch)
-	fields.CheckCopied(t, func(s Settings) Settings { return SettingsOf(apply(s)) }, ofSearch)
+	const ofSearch, ofJob = "Workers", "EpochStates"
+	fields.CheckCopied(t, apply, ofSearch, ofJob)
+	fields.CheckCopied(t, func(s Settings) Settings { return SettingsOf(apply(s)) }, ofSearch, ofJob)
 }
 
 // A new setting of nodes must either be sent to hosts, or be listed here.

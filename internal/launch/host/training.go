@@ -10,7 +10,6 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/launch/access"
-	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -27,10 +26,6 @@ type training struct{}
 func (training) independent(k *keeper) bool { return k.probes.Independent() }
 
 func (training) keepsUnsaved() bool { return true }
-
-func (training) answer(_ context.Context, _ rundir.Dir, r pipe.Request) ([]byte, error) {
-	return nil, fmt.Errorf("unknown call %q", r.Name)
-}
 
 func (training) saved(dir rundir.Dir, o *Orders) (Saved, error) {
 	store, err := checkpoint.Open(checkpoint.OS(), dir.Checkpoints())
@@ -68,6 +63,7 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 	if err != nil {
 		return Failed, err
 	}
+	job.Checkpoint.EpochStates = o.EpochStates
 	n := o.applyTo(k.Node)
 	n.Mode = runner.Supervised
 	n.Name, n.Named = o.Node, true

@@ -140,6 +140,7 @@ type agent struct {
 	runIsOver atomic.Bool             // a node has left the joined run with its final state
 	stopCopy  *checkpoint.Snapshot    // see describeCopy
 
+	offers   atomic.Int32                // the number of running offers: see epochOfferer
 	fetching atomic.Bool                 // Fetch is copying a checkpoint
 	memory   atomic.Pointer[view.Memory] // for Config.Met
 	dataCopy atomic.Pointer[dataCopy]    // nil unless the node is copying the data

@@ -44,13 +44,18 @@ type saver struct {
 	saved  time.Time               // when it was complete
 }
 
-func newSaver(a *agent) (*saver, error) {
+// checkpointFS returns the file system of the node's stores. Its writes fail once abandoned is set.
+func (a *agent) checkpointFS(abandoned *atomic.Bool) checkpoint.FS {
 	fsys := a.retrying(cmp.Or(a.cfg.fs, checkpoint.OS()))
 	if a.cfg.Sweeps != nil {
 		fsys = locklessFS{fsys, a.cfg.Sweeps}
 	}
+	return abandonableFS{fsys, abandoned}
+}
+
+func newSaver(a *agent) (*saver, error) {
 	abandoned := new(atomic.Bool)
-	fsys, progress := checkpoint.Watch(abandonableFS{fsys, abandoned})
+	fsys, progress := checkpoint.Watch(a.checkpointFS(abandoned))
 	store, err := checkpoint.Open(fsys, a.cfg.Checkpoints)
 	if err != nil {
 		return nil, err

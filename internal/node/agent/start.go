@@ -172,6 +172,7 @@ func (a *agent) start(s *step.State) error {
 		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
+		OfferEpoch: a.epochOfferer(),
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host, a.group) // from now on, the server handles calls

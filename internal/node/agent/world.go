@@ -28,8 +28,9 @@ func (a *agent) Now() time.Time { return time.Now() }
 // Signs implements World. After start, any goroutine may call it.
 func (a *agent) Signs() replica.Signs {
 	s := replica.Signs{
-		Work: a.engine.WorkDone() + a.client.BulkBytes(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()),
-		Disk: a.saver.disk.Load(), DataLeft: a.dataLeft(),
+		Work:  a.engine.WorkDone() + a.client.BulkBytes(),
+		Doing: cmp.Or(a.offering(), a.peers.waiting(), a.engine.WaitingFor()),
+		Disk:  a.saver.disk.Load(), DataLeft: a.dataLeft(),
 	}
 	if a.task.MayWaitForData() {
 		s.Shard, s.BrokenData = a.engine.AwaitedShard(), a.task.Supply.Cache.Activity().Unserved

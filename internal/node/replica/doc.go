@@ -42,6 +42,7 @@
 //	How is a corrupt state or gradient found? proof.go, with step.Judge
 //	What happens to a faulty node?            expel.go, which also has the rollback
 //	When is a checkpoint written?             cadence.go and snapshots.go; load.go reads it at the start
+//	How does a reader get each epoch's state? epoch_offer.go
 //	What is saved before an exit?             exit.go
 //	What happens on Ctrl-C?                   leave.go and handover.go; stop.go if all nodes stop
 //	May this machine be turned off?           holdings.go

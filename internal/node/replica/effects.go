@@ -96,6 +96,13 @@ type (
 	BaseValidated struct{ Scalars []float64 }
 	// EpochEnded reports the state after an epoch, if HostConfig.EpochEnded is set. Its vectors are valid until the next event.
 	EpochEnded struct{ State step.EpochState }
+	// OfferEpoch calls HostConfig.OfferEpoch. EpochWritten and EpochTaken answer it.
+	OfferEpoch struct {
+		View     view.Name
+		Snapshot *checkpoint.Snapshot
+	}
+	// CancelOffer cancels the last OfferEpoch.
+	CancelOffer struct{}
 	// Report reports an event.
 	Report struct{ Event report.Event }
 	// Exit ends the node. It is the last effect.

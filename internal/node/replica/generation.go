@@ -45,6 +45,7 @@ type generation struct {
 	digests  []uint64      // of its spot checks
 	dataWait dataWait      // of this rank
 	paused   *pausedCommit // set while it waits for a checkpoint
+	offer    *epochOffer   // set while it waits for the reader of an epoch's state
 
 	// The generation has ended when neither is set.
 	open      bool // the group
@@ -235,7 +236,7 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 	if g.attempt.Base && n.base == BaseKnown {
 		flags |= step.FlagBaseKnown
 	}
-	if n.willSave() || n.auditDue() {
+	if n.willSave() || n.willOfferEpoch() || n.auditDue() {
 		flags |= step.FlagAudit
 	}
 	if err := n.checkRows(c); err != nil {
@@ -369,6 +370,15 @@ func (n *Node) retry(now time.Time, vd *step.Verdict) {
 func (n *Node) commit(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	n.learnAuditTime(vd)
 	n.compareDone()
+	if n.offersEpochs && step.IsAtEpochEnd(n.state) {
+		n.offerEpoch(pausedCommit{now, vd, reduced})
+		return
+	}
+	n.applyUnlessWriting(now, vd, reduced)
+}
+
+// applyUnlessWriting calls apply, or leaves that to resumeCommit.
+func (n *Node) applyUnlessWriting(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	if n.stateIsBeingWritten() {
 		n.gen.paused = &pausedCommit{now, vd, reduced}
 		return
@@ -546,6 +556,7 @@ func (n *Node) settle(now time.Time) {
 	}
 	n.donor.partial.end()
 	n.stopLearning()
+	n.withdrawOffer()
 	n.reportShortView(now)
 	n.assess(g)
 	g.lastStep = n.state.Step

@@ -33,6 +33,9 @@ type Host struct {
 	linkView view.Name
 	stopWork func() // cancels the last Compute
 
+	offer       EpochOfferer // HostConfig.OfferEpoch
+	cancelOffer func()       // cancels its last call
+
 	cancelPieces map[uint64]func() // by the number of the Follow
 	waiting      []*waitingLearner
 	unanswered   []unanswered // see compareRuns
@@ -71,6 +74,9 @@ type HostConfig struct {
 	// EpochEnded, if not nil, receives the state after each epoch that ends on this node.
 	EpochEnded      func(step.EpochState)
 	WithoutGradient bool // EpochEnded gets no gradients, which need memory
+
+	// OfferEpoch, if not nil, makes training wait until a reader has the state of each epoch.
+	OfferEpoch EpochOfferer
 }
 
 // Costs is the time that the owning goroutine spends without training progress.
@@ -97,6 +103,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	n := NewNode(cfg.Task, s, large, vc, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
 	n.base, n.entrance.inView = cfg.Base, cfg.CopyInView || large
+	n.offersEpochs = cfg.OfferEpoch != nil
 	if cfg.Each != nil {
 		n.parallel = cfg.Each
 	}
@@ -109,7 +116,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 		return w.Now().Sub(started)
 	}
 	h := &Host{
-		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded,
+		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded, offer: cfg.OfferEpoch,
 		stopWork: func() {}, cancelPieces: map[uint64]func(){},
 	}
 	n.snapshots.reload = func(upTo uint64) *checkpoint.Snapshot { return h.reload(cfg.Store, upTo) }
@@ -298,6 +305,10 @@ func (h *Host) do(e Effect) {
 		h.world.BaseValidated(e.Scalars)
 	case EpochEnded:
 		h.epoch(e.State)
+	case OfferEpoch:
+		h.offerEpoch(e)
+	case CancelOffer:
+		h.cancelOffer()
 	case Report:
 		h.world.Report(e.Event)
 	case Exit:

@@ -50,11 +50,16 @@ func (n *Node) stopWaitingForDisk(now time.Time) {
 	if !n.stateIsBeingWritten() {
 		return
 	}
+	n.continueWithCopy()
+	n.resumeCommit(now)
+	n.drain(now)
+}
+
+// continueWithCopy replaces the state by a copy, so that a writer can keep reading the original.
+func (n *Node) continueWithCopy() {
 	s := step.NewState(n.task)
 	n.copyState(s)
 	n.state, n.donor.current = s, nil
-	n.resumeCommit(now)
-	n.drain(now)
 }
 
 // reloadSound replaces a large state by the newest checkpoint up to the last sound version, and reports whether there is one.

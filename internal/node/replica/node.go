@@ -44,6 +44,7 @@ type Node struct {
 	shards shard.Range // that it owns in the running or the last view; empty if the task has none
 
 	epochGradient *step.EpochGradient // for EpochEnded; nil if that is not used
+	offersEpochs  bool                // see epoch_offer.go
 
 	parallel step.ParallelFor
 	clock    func(f func()) time.Duration // calls f and measures it

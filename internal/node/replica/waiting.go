@@ -30,6 +30,8 @@ func (n *Node) Waiting(now time.Time) string {
 		return "the end of the running step, since nodes join between two steps"
 	case g == nil:
 		return forView
+	case g.offer != nil:
+		return g.offer.waiting(len(n.state.History))
 	case n.AwaitsShard():
 		return g.dataWait.String()
 	case g.computing || g.attempt == nil:

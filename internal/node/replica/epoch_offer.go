@@ -1,0 +1,107 @@
+package replica
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// With HostConfig.OfferEpoch, no member changes the state at the end of an epoch before a reader has it. The attempt
+// that follows the epoch audits that state, unless it is the first of a view, and its commit waits. All members wait at
+// the same point, and none is computing, so none looks hung or slow. If the view ends meanwhile, the attempt is lost,
+// and the next view offers the state again.
+
+// An EpochOfferer hands the state at the end of an epoch to a reader. It calls written when it no longer reads the
+// snapshot, and later taken when the reader has it. It follows the rules of a World. After cancel, it need call neither.
+type EpochOfferer func(s *checkpoint.Snapshot, written, taken func()) (cancel func())
+
+// epochOffer is a commit that waits for the reader.
+type epochOffer struct {
+	pausedCommit
+	written bool
+}
+
+// willOfferEpoch reports whether the running attempt leads to a state that is offered, and that others can audit.
+func (n *Node) willOfferEpoch() bool {
+	a := n.gen.attempt
+	switch {
+	case !n.offersEpochs, n.gen.view.World() == 1:
+		return false
+	case n.task.Validation != nil:
+		return a.Kind == step.Evaluate && a.Step > 0
+	}
+	return a.Kind == step.Update && n.task.EndsEpoch(a.Step+step.UpdateSteps(n.task, a.Step))
+}
+
+// offerEpoch offers the state, and pauses the commit that would change it.
+func (n *Node) offerEpoch(c pausedCommit) {
+	n.gen.offer = &epochOffer{pausedCommit: c}
+	n.emit(OfferEpoch{n.gen.name, step.Snapshot(n.task, n.state)})
+}
+
+// offers reports whether this generation, which may be nil, is that of a view and has a pending offer.
+func (g *generation) offers(v view.Name) bool { return g != nil && g.name == v && g.offer != nil }
+
+// EpochWritten reports that the offer of a view no longer reads the state.
+func (n *Node) EpochWritten(now time.Time, v view.Name) {
+	if n.gen.offers(v) {
+		n.gen.offer.written = true
+		n.drain(now)
+	}
+}
+
+// EpochTaken reports that the reader has the state that was offered in a view.
+func (n *Node) EpochTaken(now time.Time, v view.Name) {
+	g := n.gen
+	if !g.offers(v) || g.closing || n.over {
+		return
+	}
+	c := g.offer.pausedCommit
+	g.offer = nil
+
+	// The wait is no part of this attempt's time. The members resume at different times, which distorts the next one.
+	waited := now.Sub(c.since)
+	g.started, g.updated, g.computed = g.started.Add(waited), g.updated.Add(waited), g.computed.Add(waited)
+	n.applyUnlessWriting(now, c.verdict, c.reduced)
+	g.meter.warm = false
+	n.drain(now)
+}
+
+// withdrawOffer ends the offer of a generation that has ended, if it has one.
+func (n *Node) withdrawOffer() {
+	g := n.gen
+	if g.offer == nil {
+		return
+	}
+	if mayChange := n.exiting == nil || g.rollback; mayChange && !g.offer.written {
+		n.continueWithCopy()
+	}
+	g.offer = nil
+	n.emit(CancelOffer{})
+}
+
+// onlyAwaitsReader reports whether the node waits for the reader with a state that it may save. It can leave at once.
+func (n *Node) onlyAwaitsReader() bool {
+	g := n.gen
+	if g == nil || g.offer == nil || !g.offer.written {
+		return false
+	}
+	return g.view.World() == 1 || n.proof.sound == n.state.Transition
+}
+
+// waiting is Node.Waiting during the offer of an epoch.
+func (o *epochOffer) waiting(epoch int) string {
+	if !o.written {
+		return fmt.Sprintf("the state of epoch %d to be written", epoch)
+	}
+	return fmt.Sprintf("a reader to take the state of epoch %d (checkpoint.epoch_states)", epoch)
+}
+
+func (h *Host) offerEpoch(e OfferEpoch) {
+	written := func() { h.event(func(now time.Time) { h.node.EpochWritten(now, e.View) }) }
+	taken := func() { h.event(func(now time.Time) { h.node.EpochTaken(now, e.View) }) }
+	h.cancelOffer = h.offer(e.Snapshot, written, taken)
+}
