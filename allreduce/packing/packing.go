@@ -19,7 +19,7 @@
 //
 // All values are restored bit for bit, also NaN, Inf, -0 and fractions, which an attempt
 // that overflows may contain. They only take more space: 515 bytes for a block of 64
-// arbitrary float64. docs/design/packing.md has the sizes of real gradients.
+// arbitrary float64. bench/experiments.md has the sizes of real gradients.
 //
 // # Format
 //

@@ -28,7 +28,7 @@ const header = `# A training run on Kubernetes: equal pods that find each other 
 #	kubectl delete -f deploy/k8s/dlnode.yaml      # checkpoints stay in the volume claims
 #
 # This file is made by 'make generate-k8s' from the directory statefulset, where the comments are. To train a job of your own, change
-# the kustomization there: docs/guides/kubernetes-manifests.md.
+# the kustomization there: docs/guides/kubernetes.md.
 `
 
 func main() {

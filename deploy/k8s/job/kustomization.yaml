@@ -4,7 +4,7 @@
 #	kubectl apply -k deploy/k8s/job
 #	kubectl wait --for=condition=complete job/dlnode --timeout=1h
 #
-# Copy this directory, or use it as a resource of a kustomization of your own. docs/guides/kubernetes-manifests.md has more.
+# Copy this directory, or use it as a resource of a kustomization of your own. docs/guides/kubernetes.md has more.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../base, indexedjob.yaml]

@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-var packingTable = flag.Bool("packing", false, "pack the gradients of all examples and print the table of docs/design/packing.md; takes minutes, so add -timeout 0")
+var packingTable = flag.Bool("packing", false, "pack the gradients of all examples and print the table of bench/experiments.md; takes minutes, so add -timeout 0")
 
 // packed is the size of the packed frames of one step, in bytes per element.
 type packed struct{ reduce, gather float64 }

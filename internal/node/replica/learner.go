@@ -76,7 +76,7 @@ type request struct {
 
 const (
 	maxTries         = 3 // attempts to join as a learner
-	maxDonors        = 8 // docs/design/scaling.md has the reason
+	maxDonors        = 8 // to keep up, a learner needs the spare bandwidth of nearly half of the members
 	requestsPerDonor = 2 // one is answered while the next one is on its way
 	maxTransfers     = 2 // log entries at a time
 	maxFailures      = 3 // of a donor, in a row
