@@ -40,7 +40,7 @@ func TestAnAbridgedTableHasTheFirstRowOfEachName(t *testing.T) {
 }
 
 func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
-	r := &runner{dir: t.TempDir()}
+	r := &runner{dir: filepath.Join(t.TempDir(), "docs")}
 	write := func(name string, text []byte, err error) {
 		path := filepath.Join(r.dir, name)
 		if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o644)); err != nil {
@@ -55,11 +55,11 @@ func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
 		write(e.name+"-1gbit.json", stored, err)
 		write(e.name+"-100mbit.json", stored, err)
 	}
-	write(scalingPage, []byte("above\n<!-- table efficiency -->\nold\n<!-- end -->\nbelow\n"), nil)
+	write(nodesPage, []byte("above\n<!-- table efficiency -->\nold\n<!-- end -->\nbelow\n"), nil)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // so no benchmark starts
-	page := filepath.Join(r.dir, scalingPage)
+	page := filepath.Join(r.dir, nodesPage)
 	if err := r.write(ctx, r.dir, regexp.MustCompile("efficiency|recovery")); err == nil || !strings.Contains(err.Error(), "table recovery") {
 		t.Errorf("got %v, want the error of the table that is not stored", err)
 	}
