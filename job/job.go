@@ -286,11 +286,13 @@ type EarlyStopping struct {
 	// recall, F1 scores, AUCs and r2_score, and minimizes everything else.
 	Mode string `yaml:"mode"`
 	// Whether the final model uses the weights from the best epoch instead of the last epoch. Trained initial weights count as epoch 0,
-	// if a validation metric is monitored.
+	// if a validation metric is monitored and the job does not have definitions: keras.
 	RestoreBest bool `yaml:"restore_best"`
 	// The number of initial epochs that are not monitored. These epochs do not count toward Patience and cannot be selected as the
 	// best epoch.
 	StartFromEpoch int `yaml:"start_from_epoch,later,omitempty"`
+	// A value that the monitored quantity must beat. Until it does, epochs count toward Patience even if they improve.
+	Baseline *float64 `yaml:"baseline,later,omitempty"`
 }
 
 // Maximizes reports whether higher values of the monitored metric are better.

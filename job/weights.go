@@ -31,6 +31,9 @@ type Weights struct {
 	// Whether the preprocessing (vocabulary, categories, scales and classes) is fitted to the job's data. By default the run keeps
 	// the preprocessing that the weights were trained with. This field also applies to --fork, and "from" may then be omitted.
 	Refit bool `yaml:"refit,later,omitempty"`
+	// The number of steps that the optimizer has already taken. If it is above 0, the file must also have the optimizer
+	// state of each trainable tensor, named as in a checkpoint: optimizer/m/dense/kernel. Schedules still start at step 0.
+	OptimizerStep int `yaml:"optimizer_step,later,omitempty"`
 }
 
 // Renames is a list of renamings, sorted by From.
@@ -46,6 +49,8 @@ func (w *Weights) validate() error {
 		field.Check(w.SHA256 == "" || err == nil && len(digest) == 32, "sha256", w.SHA256, "64 hexadecimal digits, as sha256sum prints them"),
 		field.Check(!slices.Contains(w.Layers, ""), "layers", w.Layers, "layer names"),
 		w.Rename.validate(),
+		field.AtLeast("optimizer_step", w.OptimizerStep, 0),
+		field.Check(w.OptimizerStep <= 0 || w.From != "", "optimizer_step", w.OptimizerStep, "0 without from"),
 	)
 }
 

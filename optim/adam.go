@@ -14,7 +14,9 @@ type Adam struct {
 	Beta2        float64  `yaml:"beta_2" json:"beta_2"`               // exponential decay rate of the second moment estimates, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // small constant for numerical stability, added to the denominator; above 0
 
-	EMA `yaml:",inline"`
+	Decay    `yaml:",inline"`
+	Clipping `yaml:",inline"`
+	EMA      `yaml:",inline"`
 }
 
 // AdamW implements [Adam] with decoupled weight decay (Loshchilov and Hutter 2019). Weight decay is applied to all parameters
@@ -25,9 +27,10 @@ type AdamW struct {
 	Beta1        float64  `yaml:"beta_1" json:"beta_1"`                                                                 // exponential decay rate of the first moment estimates, in [0, 1)
 	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // exponential decay rate of the second moment estimates, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // small constant for numerical stability, added to the denominator; above 0
-	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // substrings of the names of tensors to exclude from weight decay; "vectors" matches all biases and other tensors with fewer than two axes
+	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // substrings of the names of tensors to exclude from weight decay; "vectors" matches all biases and other tensors with fewer than two axes, and "=dense/bias" only the tensor of that name
 
-	EMA `yaml:",inline"`
+	Clipping `yaml:",inline"`
+	EMA      `yaml:",inline"`
 }
 
 // Kind returns "adam".
@@ -38,7 +41,13 @@ func (*AdamW) Kind() string { return "adamw" }
 
 // Validate implements [Spec].
 func (s *Adam) Validate() error {
-	return errors.Join(s.LearningRate.validate(), checkMoments(s.Beta1, s.Beta2, s.Epsilon), s.EMA.validate())
+	return errors.Join(
+		s.LearningRate.validate(),
+		checkMoments(s.Beta1, s.Beta2, s.Epsilon),
+		s.Decay.validate(),
+		s.Clipping.validate(),
+		s.EMA.validate(),
+	)
 }
 
 // Validate implements [Spec].
@@ -48,6 +57,7 @@ func (s *AdamW) Validate() error {
 		checkNotNegative("weight_decay", s.WeightDecay),
 		checkMoments(s.Beta1, s.Beta2, s.Epsilon),
 		excluded(s.Exclude).validate(),
+		s.Clipping.validate(),
 		s.EMA.validate(),
 	)
 }
@@ -56,12 +66,12 @@ func checkMoments(beta1, beta2, epsilon float64) error {
 	return errors.Join(checkFraction("beta_1", beta1), checkFraction("beta_2", beta2), checkPositive("epsilon", epsilon))
 }
 
-func (s *Adam) make([]Window, int) (Schedule, rule) {
-	return s.LearningRate, newAdam(s.Beta1, s.Beta2, s.Epsilon, 0)
+func (s *Adam) make(_ []Window, d definitions) (Schedule, rule) {
+	return s.LearningRate, newAdam(s.Beta1, s.Beta2, s.Epsilon, s.WeightDecay, d.keras)
 }
 
-func (s *AdamW) make([]Window, int) (Schedule, rule) {
-	return s.LearningRate, newAdam(s.Beta1, s.Beta2, s.Epsilon, s.WeightDecay)
+func (s *AdamW) make(_ []Window, d definitions) (Schedule, rule) {
+	return s.LearningRate, newAdam(s.Beta1, s.Beta2, s.Epsilon, s.WeightDecay, d.keras)
 }
 
 // adam is Adam with decoupled weight decay (Kingma and Ba, ICLR 2015, algorithm
@@ -72,10 +82,11 @@ func (s *AdamW) make([]Window, int) (Schedule, rule) {
 // itself, the second moment would be 5e-5 off at first.
 type adam struct {
 	beta1, beta2, epsilon, decay float32
+	keras                        bool // epsilon is added before the bias correction
 }
 
-func newAdam(beta1, beta2, epsilon, decay float64) *adam {
-	return &adam{float32(beta1), float32(beta2), float32(epsilon), float32(decay)}
+func newAdam(beta1, beta2, epsilon, decay float64, keras bool) *adam {
+	return &adam{float32(beta1), float32(beta2), float32(epsilon), float32(decay), keras}
 }
 
 var adamSlots = []string{"m", "v"}
@@ -84,6 +95,9 @@ func (r *adam) slots() []string { return adamSlots }
 
 func (r *adam) update(s span, params, grads []float32, slots [][]float32, rate float64, step uint64) {
 	c1, c2 := correction(r.beta1, step), correction(r.beta2, step)
+	if r.keras {
+		c1, c2 = c1/sqrt(c2), 1
+	}
 	decay := r.decay
 	if s.noDecay {
 		decay = 0

@@ -9,7 +9,7 @@ import (
 
 // excluded lists substrings of the names of tensors that are excluded from weight decay, like Keras'
 // exclude_from_weight_decay(var_names=...). The word "vectors" matches all biases and all other tensors with fewer than two axes,
-// such as normalization scales.
+// such as normalization scales. An entry such as "=dense/bias" matches only the tensor of that name.
 type excluded []string
 
 // vectors is the keyword of excluded that matches by shape, not by name.
@@ -22,6 +22,8 @@ func excludedBy(spec Spec) excluded {
 		return s.Exclude
 	case *Lamb:
 		return s.Exclude
+	case decaying:
+		return s.excluded()
 	}
 	return nil
 }
@@ -40,6 +42,9 @@ func (e excluded) has(w Window) bool {
 	return slices.ContainsFunc(e, func(word string) bool {
 		if word == vectors {
 			return w.Axes < 2 || strings.HasSuffix(w.Name, "/bias")
+		}
+		if name, whole := strings.CutPrefix(word, "="); whole {
+			return w.Name == name
 		}
 		return strings.Contains(w.Name, word)
 	})

@@ -6,13 +6,14 @@ import "errors"
 // parameter tensor by the norm of that tensor.
 type Lamb struct {
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // learning rate: a number or a [Schedule]
-	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // weight decay coefficient, at least 0: this multiple of the weights is added to the update
+	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // weight decay coefficient, at least 0: this multiple of the weights is added to the update; with definitions: keras, as in [AdamW]
 	Beta1        float64  `yaml:"beta_1" json:"beta_1"`                                                                 // exponential decay rate of the first moment estimates, in [0, 1)
 	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // exponential decay rate of the second moment estimates, in [0, 1)
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // small constant for numerical stability, added to the denominator; above 0
 	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // tensors to exclude from weight decay, as in [AdamW]
 
-	EMA `yaml:",inline"`
+	Clipping `yaml:",inline"`
+	EMA      `yaml:",inline"`
 }
 
 // Kind returns "lamb".
@@ -25,12 +26,13 @@ func (s *Lamb) Validate() error {
 		checkNotNegative("weight_decay", s.WeightDecay),
 		checkMoments(s.Beta1, s.Beta2, s.Epsilon),
 		excluded(s.Exclude).validate(),
+		s.Clipping.validate(),
 		s.EMA.validate(),
 	)
 }
 
-func (s *Lamb) make(windows []Window, _ int) (Schedule, rule) {
-	return s.LearningRate, &lamb{*newAdam(s.Beta1, s.Beta2, s.Epsilon, s.WeightDecay), windows, s.Exclude}
+func (s *Lamb) make(windows []Window, d definitions) (Schedule, rule) {
+	return s.LearningRate, &lamb{*newAdam(s.Beta1, s.Beta2, s.Epsilon, s.WeightDecay, d.keras), windows, s.Exclude}
 }
 
 // lamb scales Adam's update of each tensor by the norm of the tensor (You et al., ICLR 2020,
@@ -38,6 +40,8 @@ func (s *Lamb) make(windows []Window, _ int) (Schedule, rule) {
 //
 //	u = c1·m/(sqrt(c2·v) + epsilon) + decay·p
 //	p = p − lr·‖p‖/‖u‖·u           without ‖p‖/‖u‖ if either norm is 0
+//
+// Keras' form shrinks p first, and has no decay in u.
 type lamb struct {
 	adam
 	windows []Window
@@ -50,6 +54,10 @@ func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate f
 		if w.Lo >= s.lo && w.Hi <= s.hi {
 			t, decay := span{lo: w.Lo, hi: w.Hi}, r.decay
 			if r.noDecay.has(w) {
+				decay = 0
+			}
+			if r.keras {
+				shrink(t, params, rate, decay)
 				decay = 0
 			}
 			r.tensor(t.of(params), t.of(grads), t.of(slots[0]), t.of(slots[1]), rate, c1, c2, decay)

@@ -12,7 +12,7 @@ func (o Optimizer) UpdateRows(rate float64, params, grads []float32, slots [][]f
 	default:
 		panic("optim: UpdateRows called on an optimizer that cannot update single rows")
 	}
-	if len(o.windows) != 1 || len(o.learned) != 1 || o.clip != 0 {
+	if len(o.windows) != 1 || len(o.learned) != 1 || !o.ByPieces() {
 		panic("optim: UpdateRows needs one learned window, and no clipping")
 	}
 	o.rule.update(span{hi: len(params), noDecay: o.learned[0].noDecay}, params, grads, slots, rate, step)

@@ -25,7 +25,7 @@ import (
 // In the formulas, s is the number of steps since the end of the warm-up.
 type Schedule struct {
 	Name         string  `yaml:"schedule" json:"schedule"`                                   // type of the schedule, one of [Schedules]
-	Initial      float64 `yaml:"initial" json:"initial"`                                     // learning rate at the end of the warm-up, above 0
+	Initial      float64 `yaml:"initial" json:"initial"`                                     // learning rate at the end of the warm-up, above 0; the rates of "piecewise_linear" may be 0
 	WarmupSteps  uint64  `yaml:"warmup_steps,omitempty" json:"warmup_steps,omitempty"`       // length W of the warm-up, in steps
 	WarmupEpochs uint64  `yaml:"warmup_epochs,omitempty" json:"warmup_epochs,omitempty"`     // length of the warm-up in epochs, instead of warmup_steps
 	WarmupRatio  float64 `yaml:"warmup_ratio,later,omitempty" json:"warmup_ratio,omitempty"` // length of the warm-up as a fraction of the run's steps, in [0, 1)
@@ -34,19 +34,20 @@ type Schedule struct {
 	DecayRate    float64 `yaml:"decay_rate,omitempty" json:"decay_rate,omitempty"`           // for "step" and "exponential": the decay factor, in (0, 1]
 	Alpha        float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`                     // for "cosine" and "linear": the final rate as a fraction of Initial, in [0, 1]
 
-	Boundaries []uint64  `yaml:"boundaries,later,omitempty" json:"boundaries,omitempty"` // for "piecewise": the steps at which the rate changes, in ascending order
-	Values     []float64 `yaml:"values,later,omitempty" json:"values,omitempty"`         // for "piecewise": the rate after each boundary
+	Boundaries []uint64  `yaml:"boundaries,later,omitempty" json:"boundaries,omitempty"` // for the piecewise schedules: the steps at which the rate changes, in ascending order
+	Values     []float64 `yaml:"values,later,omitempty" json:"values,omitempty"`         // for "piecewise": the rate after each boundary; for "piecewise_linear": the rate at it
 }
 
 // Schedules returns the valid names of a Schedule.
 func Schedules() []string {
 	return []string{
-		"constant",    // Initial
-		"step",        // Initial · DecayRate^floor(s/D): drops every D steps
-		"exponential", // Initial · DecayRate^(s/D)
-		"cosine",      // cosine decay from Initial to Initial · Alpha over D steps
-		"linear",      // linear decay from Initial to Initial · Alpha over D steps
-		"piecewise",   // Initial up to s = Boundaries[0], then Values[0] up to Boundaries[1], and so on
+		"constant",         // Initial
+		"step",             // Initial · DecayRate^floor(s/D): drops every D steps
+		"exponential",      // Initial · DecayRate^(s/D)
+		"cosine",           // cosine decay from Initial to Initial · Alpha over D steps
+		"linear",           // linear decay from Initial to Initial · Alpha over D steps
+		"piecewise",        // Initial up to s = Boundaries[0], then Values[0] up to Boundaries[1], and so on
+		"piecewise_linear", // Initial at s = 0, Values[i] at s = Boundaries[i], linear between them, and constant after
 	}
 }
 
@@ -106,6 +107,8 @@ func (s Schedule) At(step, stepsPerEpoch uint64) float64 {
 		return float64(s.Initial * fmath.Pow(s.DecayRate, float64(step-warmup)/float64(decay)))
 	case "piecewise":
 		return s.piece(step - warmup)
+	case "piecewise_linear":
+		return s.interpolate(step - warmup)
 	case "cosine":
 		return float64(s.Initial * cosine(s.Alpha, min(float64(step-warmup)/float64(decay), 1)))
 	case "linear":
@@ -126,6 +129,22 @@ func (s Schedule) piece(step uint64) float64 {
 	return rate
 }
 
+// interpolate is piece for a piecewise linear schedule.
+func (s Schedule) interpolate(step uint64) float64 {
+	next, _ := slices.BinarySearch(s.Boundaries, step+1)
+	from, rate := uint64(0), s.Initial
+	if next > 0 {
+		from, rate = s.Boundaries[next-1], s.Values[next-1]
+	}
+	if next == len(s.Boundaries) {
+		return rate
+	}
+	progress := float64(step-from) / float64(s.Boundaries[next]-from)
+	return rate + float64(progress*(s.Values[next]-rate))
+}
+
+func (s Schedule) isPiecewise() bool { return s.Name == "piecewise" || s.Name == "piecewise_linear" }
+
 // cosine falls from 1 at 0 to alpha at 1 (Loshchilov and Hutter, "SGDR", ICLR
 // 2017, equation 5, without restarts).
 func cosine(alpha, progress float64) float64 {
@@ -140,9 +159,16 @@ func (s Schedule) validate() error {
 	}
 	err := field.OneOf("schedule", s.Name, Schedules()...)
 	if err == nil {
-		err = errors.Join(checkPositive("initial", s.Initial), s.checkWarmup(), s.checkDecay(), s.checkPieces())
+		err = errors.Join(s.checkRate("initial", s.Initial), s.checkWarmup(), s.checkDecay(), s.checkPieces())
 	}
 	return field.Within("learning_rate", err)
+}
+
+func (s Schedule) checkRate(name string, rate float64) error {
+	if s.Name == "piecewise_linear" {
+		return checkNotNegative(name, rate)
+	}
+	return checkPositive(name, rate)
 }
 
 func (s Schedule) checkWarmup() error {
@@ -153,7 +179,7 @@ func (s Schedule) checkWarmup() error {
 
 // checkDecay checks the fields of schedules that decay, and that others don't have them.
 func (s Schedule) checkDecay() error {
-	if s.Name == "constant" || s.Name == "piecewise" {
+	if s.Name == "constant" || s.isPiecewise() {
 		return errors.Join(
 			s.unused("decay_steps", s.DecaySteps, s.DecaySteps == 0), s.unused("decay_epochs", s.DecayEpochs, s.DecayEpochs == 0),
 			s.unused("decay_rate", s.DecayRate, s.DecayRate == 0), s.unused("alpha", s.Alpha, s.Alpha == 0))
@@ -171,7 +197,7 @@ func (s Schedule) checkDecay() error {
 }
 
 func (s Schedule) checkPieces() error {
-	if s.Name != "piecewise" {
+	if !s.isPiecewise() {
 		return errors.Join(s.unused("boundaries", s.Boundaries, len(s.Boundaries) == 0), s.unused("values", s.Values, len(s.Values) == 0))
 	}
 	if len(s.Boundaries) == 0 {
@@ -180,9 +206,10 @@ func (s Schedule) checkPieces() error {
 	ascending := slices.IsSorted(s.Boundaries) && len(slices.Compact(slices.Clone(s.Boundaries))) == len(s.Boundaries)
 	err := errors.Join(
 		field.Check(ascending, "boundaries", s.Boundaries, "steps in ascending order"),
+		field.Check(s.Name == "piecewise" || s.Boundaries[0] > 0, "boundaries[0]", 0, "a step above 0"),
 		field.Check(len(s.Values) == len(s.Boundaries), "values", s.Values, "one for each of the %d boundaries", len(s.Boundaries)))
 	for i, v := range s.Values {
-		err = errors.Join(err, checkPositive(fmt.Sprintf("values[%d]", i), v))
+		err = errors.Join(err, s.checkRate(fmt.Sprintf("values[%d]", i), v))
 	}
 	return err
 }

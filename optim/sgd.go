@@ -13,7 +13,9 @@ type SGD struct {
 	Momentum     float64  `yaml:"momentum" json:"momentum"`           // momentum factor, in [0, 1); 0 is plain gradient descent
 	Nesterov     bool     `yaml:"nesterov" json:"nesterov"`           // whether to apply Nesterov's momentum
 
-	EMA `yaml:",inline"`
+	Decay    `yaml:",inline"`
+	Clipping `yaml:",inline"`
+	EMA      `yaml:",inline"`
 }
 
 // Kind returns "sgd".
@@ -25,12 +27,14 @@ func (s *SGD) Validate() error {
 		s.LearningRate.validate(),
 		checkFraction("momentum", s.Momentum),
 		field.Check(!s.Nesterov || s.Momentum != 0, "nesterov", s.Nesterov, "false, or a momentum above 0"),
+		s.Decay.validate(),
+		s.Clipping.validate(),
 		s.EMA.validate(),
 	)
 }
 
-func (s *SGD) make([]Window, int) (Schedule, rule) {
-	r := &sgd{momentum: float32(s.Momentum), nesterov: s.Nesterov}
+func (s *SGD) make(_ []Window, d definitions) (Schedule, rule) {
+	r := &sgd{momentum: float32(s.Momentum), decay: float32(s.WeightDecay), nesterov: s.Nesterov, keras: d.keras}
 	if r.momentum != 0 {
 		r.names = []string{"velocity"}
 	}
@@ -44,28 +48,41 @@ func (s *SGD) make([]Window, int) (Schedule, rule) {
 //	p = p − lr·(g + momentum·v)
 //
 // (Sutskever et al., "On the importance of initialization and momentum in deep
-// learning", ICML 2013, in PyTorch's form.)
+// learning", ICML 2013, in PyTorch's form.) Keras' velocity holds updates instead:
+//
+//	v = momentum·v − lr·g
+//	p = p + v                      or, with Nesterov's momentum,
+//	p = p + (momentum·v − lr·g)
 type sgd struct {
 	momentum float32
+	decay    float32
 	nesterov bool
+	keras    bool
 	names    []string
 }
 
 func (r *sgd) slots() []string { return r.names }
 
+func (r *sgd) overwritesGrad() bool { return r.keras && r.nesterov }
+
 func (r *sgd) update(s span, params, grads []float32, slots [][]float32, rate float64, _ uint64) {
+	shrink(s, params, rate, r.decay)
 	lr, p, g := float32(rate), s.of(params), s.of(grads)
 	if r.momentum == 0 {
 		descend(p, g, lr)
 		return
 	}
-	kernel.Momentum(p, g, s.of(slots[0]), lr, r.momentum, r.nesterov)
+	switch v := s.of(slots[0]); {
+	case !r.keras:
+		kernel.Momentum(p, g, v, lr, r.momentum, r.nesterov)
+	case r.nesterov:
+		kernel.Scale(g, g, -lr)
+		kernel.Momentum(p, g, v, -1, r.momentum, true)
+	default:
+		kernel.Blend(v, v, g, r.momentum, -lr)
+		kernel.Blend(p, p, v, 1, 1)
+	}
 }
 
 // descend is p = p − lr·d.
-func descend(p, d []float32, lr float32) {
-	d = d[:len(p)]
-	for i := range p {
-		p[i] = quiet(p[i] - float32(lr*d[i]))
-	}
-}
+func descend(p, d []float32, lr float32) { kernel.Blend(p, p, d[:len(p)], 1, -lr) }

@@ -32,29 +32,37 @@ var kinds = map[string]func() Spec{
 
 // NewAdagrad returns [Adagrad] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewAdagrad(rate float64) *Adagrad { return &Adagrad{Constant(rate), 0.1, 1e-7, defaultEMA} }
+func NewAdagrad(rate float64) *Adagrad {
+	return &Adagrad{LearningRate: Constant(rate), InitialAccumulatorValue: 0.1, Epsilon: 1e-7, EMA: defaultEMA}
+}
 
 // NewAdam returns [Adam] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewAdam(rate float64) *Adam { return &Adam{Constant(rate), 0.9, 0.999, 1e-7, defaultEMA} }
+func NewAdam(rate float64) *Adam {
+	return &Adam{LearningRate: Constant(rate), Beta1: 0.9, Beta2: 0.999, Epsilon: 1e-7, EMA: defaultEMA}
+}
 
 // NewAdamW returns [AdamW] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
 func NewAdamW(rate float64) *AdamW {
-	return &AdamW{Constant(rate), 0.004, 0.9, 0.999, 1e-7, nil, defaultEMA}
+	return &AdamW{Constant(rate), 0.004, 0.9, 0.999, 1e-7, nil, Clipping{}, defaultEMA}
 }
 
 // NewLamb returns [Lamb] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewLamb(rate float64) *Lamb { return &Lamb{Constant(rate), 0, 0.9, 0.999, 1e-7, nil, defaultEMA} }
+func NewLamb(rate float64) *Lamb {
+	return &Lamb{LearningRate: Constant(rate), Beta1: 0.9, Beta2: 0.999, Epsilon: 1e-7, EMA: defaultEMA}
+}
 
 // NewRMSprop returns [RMSprop] with a constant learning rate and the other defaults.
 // The usual rate is 0.001.
-func NewRMSprop(rate float64) *RMSprop { return &RMSprop{Constant(rate), 0.9, 0, 1e-7, defaultEMA} }
+func NewRMSprop(rate float64) *RMSprop {
+	return &RMSprop{LearningRate: Constant(rate), Rho: 0.9, Epsilon: 1e-7, EMA: defaultEMA}
+}
 
 // NewSGD returns [SGD] with a constant learning rate and the other defaults.
 // The usual rate is 0.01.
-func NewSGD(rate float64) *SGD { return &SGD{Constant(rate), 0, false, defaultEMA} }
+func NewSGD(rate float64) *SGD { return &SGD{LearningRate: Constant(rate), EMA: defaultEMA} }
 
 // NewWhitenedMuon returns [WhitenedMuon] with a constant learning rate and the other defaults.
 // The usual rate is 0.0015.
@@ -64,8 +72,8 @@ func NewWhitenedMuon(rate float64) *WhitenedMuon {
 
 // maker is the Spec of a built-in optimizer.
 type maker interface {
-	// make returns the learning rate, and the rule of a numerics version for vectors with such windows.
-	make(windows []Window, version int) (Schedule, rule)
+	// make returns the learning rate, and the rule for vectors with such windows.
+	make(windows []Window, d definitions) (Schedule, rule)
 }
 
 // Kinds returns the optimizer kinds that NewSpec accepts.

@@ -41,14 +41,14 @@ func (s *WhitenedMuon) Validate() error {
 	return errors.Join(s.LearningRate.validate(), checkMoments(s.Beta1, s.Beta2, s.Epsilon), s.EMA.validate())
 }
 
-func (s *WhitenedMuon) make(windows []Window, _ int) (Schedule, rule) {
+func (s *WhitenedMuon) make(windows []Window, _ definitions) (Schedule, rule) {
 	factors := map[int]factorShape{}
 	for _, w := range windows {
 		if shape, ok := factorShapeOf(w); ok {
 			factors[w.Lo] = shape
 		}
 	}
-	return s.LearningRate, &whitenedMuon{*newAdam(s.Beta1, s.Beta2, s.Epsilon, 0), factors}
+	return s.LearningRate, &whitenedMuon{*newAdam(s.Beta1, s.Beta2, s.Epsilon, 0, false), factors}
 }
 
 // whitenedMuon sees each factor as a matrix with one row for each unit of the rank. With its gradient G, a step is

@@ -28,6 +28,9 @@ type Options struct {
 	SkipMismatch bool
 	// Inputs are the model's inputs, if it has several.
 	Inputs []nn.Input
+	// StatePrefix begins the names of an optimizer state, which continue with a slot and a tensor of the model:
+	// "optimizer/" for optimizer/m/dense/kernel. The plan ignores these tensors.
+	StatePrefix string
 }
 
 // Plan describes what each layer loads.
@@ -61,7 +64,8 @@ type part struct {
 // if a frozen layer would keep random weights, if an option matches nothing, or if no tensor is loaded at all. The plan is complete
 // even then, for diagnostics.
 func New(m *nn.Model, input []int, f *weights.File, o Options) (*Plan, error) {
-	file, layers := f.Tensors(), layersOf(m, input, o.Inputs)
+	layers := layersOf(m, input, o.Inputs)
+	file := withoutState(f.Tensors(), o.StatePrefix, layers)
 	parts, err := rename(file, o.Rename, layers)
 	if err == nil {
 		err = checkTargets(file, o.Rename, layers)
@@ -137,6 +141,12 @@ func (p *Plan) loaded() (all []Tensor) {
 // Load reads the weights from the file into the model's parameters. Tensors without a source are left unchanged.
 func (p *Plan) Load(f *weights.File, params []float32) error {
 	for _, t := range p.loaded() {
+		if t.recipe.copies {
+			if err := f.ReadInto(params[t.Off:t.Off+t.Len], t.From[0]); err != nil {
+				return err
+			}
+			continue
+		}
 		var read [][]float32
 		for _, from := range t.From {
 			x, err := f.Read(from)

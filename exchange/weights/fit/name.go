@@ -85,6 +85,31 @@ func split(tensor string) (path, part string) {
 	return tensor[:max(at, 0)], tensor[at+1:]
 }
 
+// ownNames returns the parsed names of the model's tensors. In a file, they follow no other framework's convention.
+func ownNames(layers []layer) map[string]name {
+	names := map[string]name{}
+	for _, l := range layers {
+		for _, t := range l.tensors {
+			names[t.Name] = name{l.name, insideOf(t.Name), t.Name[strings.LastIndexByte(t.Name, '/')+1:]}
+		}
+	}
+	return names
+}
+
+// withoutState returns the tensors of a file, except those that [Options.StatePrefix] describes.
+func withoutState(file []weights.Tensor, prefix string, layers []layer) []weights.Tensor {
+	if prefix == "" {
+		return file
+	}
+	own := ownNames(layers)
+	return slices.DeleteFunc(slices.Clone(file), func(t weights.Tensor) bool {
+		rest, hasPrefix := strings.CutPrefix(t.Name, prefix)
+		_, tensor, _ := strings.Cut(rest, "/")
+		_, isOwn := own[tensor]
+		return hasPrefix && isOwn
+	})
+}
+
 // rename returns the tensors of a file by layer, under their new names. If several rules match a name, the longest pattern wins. A
 // rule that matches nothing is an error.
 func rename(file []weights.Tensor, rules []Rule, layers []layer) (map[string][]part, error) {
@@ -92,8 +117,13 @@ func rename(file []weights.Tensor, rules []Rule, layers []layer) (map[string][]p
 	slices.SortStableFunc(rules, func(a, b Rule) int { return cmp.Compare(len(b.From), len(a.From)) })
 	used := make([]bool, len(rules))
 	parts := map[string][]part{}
+	own := ownNames(layers)
 	for _, t := range file {
 		n, full := renamed(t.Name, rules, used)
+		if n, ok := own[full]; ok {
+			parts[n.layer] = append(parts[n.layer], part{t, n})
+			continue
+		}
 		for _, n := range targetsOf(n, full, layers) {
 			parts[n.layer] = append(parts[n.layer], part{t, n})
 		}

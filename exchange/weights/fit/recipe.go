@@ -15,6 +15,7 @@ type recipe struct {
 	parts   []string // last components of their names
 	shapes  [][]int  // their expected shapes
 	longer  bool     // the first dimension may be larger; extra rows are dropped
+	copies  bool     // convert returns its only source
 	convert func(x [][]float32) []float32
 }
 
@@ -42,6 +43,7 @@ func (l layer) recipes(t nn.Tensor) []recipe {
 	all := l.recipesOf(t)
 	if len(t.Shape) == 1 && t.Len == len(l.out) {
 		for i, r := range all {
+			all[i].copies = false
 			all[i].convert = func(x [][]float32) []float32 { return l.out.apply(r.convert(x)) }
 		}
 	}
@@ -99,7 +101,9 @@ func (l layer) recipesOf(t nn.Tensor) []recipe {
 // unchanged returns recipes that copy a tensor of the same shape under one of several names.
 func unchanged(t nn.Tensor, names ...string) (all []recipe) {
 	for _, name := range names {
-		all = append(all, one(name, t.Shape, func(x []float32) []float32 { return x }))
+		r := one(name, t.Shape, func(x []float32) []float32 { return x })
+		r.copies = true
+		all = append(all, r)
 	}
 	return all
 }

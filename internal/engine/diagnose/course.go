@@ -86,7 +86,7 @@ const (
 // the initial weights does not prove divergence, since dropout and augmentation raise it too.
 func (c Course) causeOfSetback(t *task.Task) string {
 	base, first, last := c.Base[0], c.History[0], c.History[len(c.History)-1]
-	rate, lossRose := scheduleOf(t).Initial, clearlyWorse("loss", base, last.Validation[0])
+	rate, lossRose := peakOf(scheduleOf(t)), clearlyWorse("loss", base, last.Validation[0])
 	stable := first.Validation[0] <= 2*base && last.Train[0] <= first.Train[0]
 	switch {
 	case addedDropout(t) != "":
@@ -168,7 +168,7 @@ func (c Course) orDecay(t *task.Task) string {
 
 func (c Course) rateTooHigh(t *task.Task, evidence string) string {
 	const text = "the learning rate of %g is too high: %s (try a tenth of the rate, or less)"
-	return fmt.Sprintf(text, scheduleOf(t).Initial, evidence) + c.orDecay(t)
+	return fmt.Sprintf(text, peakOf(scheduleOf(t)), evidence) + c.orDecay(t)
 }
 
 func overfits(first, last report.Epoch) string {

@@ -37,6 +37,9 @@ func scheduleOf(t *task.Task) optim.Schedule {
 	return s.ForRun(t.TotalSteps(), t.StepsPerEpoch())
 }
 
+// peakOf returns the highest learning rate of a schedule.
+func peakOf(s optim.Schedule) float64 { return slices.Max(append([]float64{s.Initial}, s.Values...)) }
+
 // negligibleRate is the share of the initial learning rate below which steps hardly change the weights.
 const negligibleRate = 1e-4
 
@@ -69,6 +72,7 @@ func misfitOf(t *task.Task, o optim.Optimizer, s optim.Schedule) string {
 			"(use warmup_ratio: 0.1 instead)", warmup, steps, s.At(steps-1, perEpoch), s.Initial)
 	case s.Name == "step" && warmup+decay >= steps:
 		return fmt.Sprintf("the learning rate would first drop after %d steps, but the run has only %d (lower decay_steps or decay_epochs)", warmup+decay, steps)
+	case s.Name == "piecewise_linear": // a later boundary sets the slope, and the rate may rise again from 0
 	case len(s.Boundaries) > 0 && warmup+slices.Max(s.Boundaries)+1 >= steps:
 		return fmt.Sprintf("the learning rate never changes at the boundary %d, since the run has only %d steps (lower boundaries)", slices.Max(s.Boundaries), steps)
 	case learning < t.Job.Epochs:
@@ -83,7 +87,12 @@ func misfitOf(t *task.Task, o optim.Optimizer, s optim.Schedule) string {
 }
 
 // firstStop returns the first epoch after which early stopping can end a run. The first monitored epoch always counts as an improvement.
-func firstStop(es *job.EarlyStopping) int { return es.StartFromEpoch + 1 + max(1, es.Patience) }
+func firstStop(es *job.EarlyStopping) int {
+	if es.Baseline != nil { // an improvement that misses the baseline counts against the patience
+		return es.StartFromEpoch + max(2, es.Patience)
+	}
+	return es.StartFromEpoch + 1 + max(1, es.Patience)
+}
 
 // idleStopping finds early stopping that can neither end the run nor choose its weights. With restore_best, a long patience is the way to
 // train all epochs and keep the best.
@@ -108,7 +117,7 @@ func idlePlateau(t *task.Task) string {
 	r, es, s := t.Job.ReduceOnPlateau, t.Job.EarlyStopping, scheduleOf(t)
 	switch {
 	case r == nil:
-	case r.MinLR >= slices.Max(append([]float64{s.Initial}, s.Values...)):
+	case r.MinLR >= peakOf(s):
 		return fmt.Sprintf(idle+"the learning rate is never above min_lr, %g (lower min_lr)", r.MinLR)
 	case 1+r.Patience >= t.Job.Epochs:
 		return fmt.Sprintf(idle+"it cannot reduce the rate before the end of epoch %d, and the run has %d (lower its patience)", 1+r.Patience, t.Job.Epochs)

@@ -11,8 +11,10 @@ import (
 // nodes know the results, and the base is a candidate for the best weights. Under numerics.UnrankedStart, the same attempt changes no state,
 // and its results are only reported.
 
-// HasBase reports whether a run begins by validating its initial weights.
-func (t *Task) HasBase() bool { return t.Validation != nil && t.StartsTrained() }
+// HasBase reports whether a run begins by validating its initial weights. Keras never does.
+func (t *Task) HasBase() bool {
+	return t.Validation != nil && !t.Job.FollowsKeras() && t.StartsTrained()
+}
 
 // recordsBase reports whether that validation is a state change.
 func (t *Task) recordsBase() bool { return !numerics.UnrankedStart.In(t.Job.Numerics) && t.HasBase() }

@@ -30,7 +30,9 @@ type plateau struct {
 // decideNext sets the next state change after an epoch.
 func (t *Task) decideNext(s *State) {
 	if r := t.Job.ReduceOnPlateau; r != nil {
-		t.observeLast(s.History, r.Monitor, func(value report.Number, epoch int) bool { return s.Plateau.observe(r, value, epoch) })
+		t.observeLast(s.History, r.Monitor, func(value report.Number, epoch int) bool {
+			return s.Plateau.observe(r, t.comparison(), value, epoch)
+		})
 	}
 	if es := t.Job.EarlyStopping; es != nil {
 		improved := t.observeStopping(&s.Stopping, s.History)
@@ -55,6 +57,9 @@ func (t *Task) keepBest(s *State) {
 // these count against the patience, until observe acts on the value. It reports whether observe acted.
 func (t *Task) observeLast(history []report.Epoch, monitor string, observe func(value report.Number, epoch int) (acted bool)) bool {
 	value := t.Monitored(history[len(history)-1], monitor)
+	if value != value { // it may enter the state, and the bits of a computed NaN depend on the processor
+		value = report.Number(math.NaN())
+	}
 	for range 1 + len(EpochsWithin(history)) {
 		if observe(value, len(history)) {
 			return true
@@ -66,13 +71,15 @@ func (t *Task) observeLast(history []report.Epoch, monitor string, observe func(
 // observeStopping is observeLast for early stopping, which the job must have.
 func (t *Task) observeStopping(p *stopping, history []report.Epoch) (best bool) {
 	es := t.Job.EarlyStopping
-	return t.observeLast(history, es.Monitor, func(value report.Number, epoch int) bool { return p.observe(es, value, epoch) })
+	return t.observeLast(history, es.Monitor, func(value report.Number, epoch int) bool {
+		return p.observe(es, t.comparison(), value, epoch)
+	})
 }
 
 // endOrContinue decides whether the run ends with the last epoch of the history.
 func (t *Task) endOrContinue(s *State) {
 	last := len(s.History) >= t.Epochs()
-	if !last && s.Stopping.exhausted(t.Job.EarlyStopping) {
+	if !last && s.Stopping.exhausted(t.Job.EarlyStopping, len(s.History)) {
 		s.Stopping.Stopped = len(s.History)
 		last = true
 	}
@@ -89,31 +96,35 @@ func (t *Task) endOrContinue(s *State) {
 }
 
 // observe records the metric of an epoch, and reports whether the epoch is the best so far.
-func (p *stopping) observe(es *job.EarlyStopping, value report.Number, epoch int) bool {
+func (p *stopping) observe(es *job.EarlyStopping, better comparison, value report.Number, epoch int) bool {
 	if epoch <= es.StartFromEpoch {
 		return false
 	}
-	if !improves(value, p.Best, p.BestEpoch == 0, es.MinDelta, es.Maximizes()) {
-		p.Wait++
+	p.Wait++
+	if !better(value, p.Best, p.BestEpoch == 0, es.MinDelta, es.Maximizes()) {
 		return false
 	}
-	p.Best, p.BestEpoch, p.Wait = value, epoch, 0
+	p.Best, p.BestEpoch = value, epoch
+	if es.Baseline == nil || better(value, report.Number(*es.Baseline), false, es.MinDelta, es.Maximizes()) {
+		p.Wait = 0
+	}
 	return true
 }
 
-// exhausted reports whether the patience has run out. es is nil for a job without early stopping.
-func (p *stopping) exhausted(es *job.EarlyStopping) bool {
-	return es != nil && p.Wait >= max(1, es.Patience)
+// exhausted reports whether the patience has run out after an epoch, which it never has after the best one.
+// es is nil for a job without early stopping.
+func (p *stopping) exhausted(es *job.EarlyStopping, epoch int) bool {
+	return es != nil && p.Wait >= max(1, es.Patience) && epoch != p.BestEpoch
 }
 
 // observe records the metric of an epoch, and reports whether the epoch is the best so far or reduces the learning rate.
-func (p *plateau) observe(r *job.ReduceOnPlateau, value report.Number, epoch int) bool {
+func (p *plateau) observe(r *job.ReduceOnPlateau, better comparison, value report.Number, epoch int) bool {
 	if p.Cooldown > 0 {
 		p.Cooldown--
 		p.Wait = 0
 	}
 	switch {
-	case improves(value, p.Best, p.Epoch == 0, r.MinDelta, r.Maximizes()):
+	case better(value, p.Best, p.Epoch == 0, r.MinDelta, r.Maximizes()):
 		p.Best, p.Epoch, p.Wait = value, epoch, 0
 		return true
 	case p.Cooldown > 0:
@@ -126,8 +137,25 @@ func (p *plateau) observe(r *job.ReduceOnPlateau, value report.Number, epoch int
 	return false
 }
 
-// improves reports whether value is better than best by more than minDelta. The first value
-// always is, unless it is NaN.
+// comparison reports whether value is better than best by more than minDelta. first says that there is no best yet.
+type comparison func(value, best report.Number, first bool, minDelta float64, maximize bool) bool
+
+func (t *Task) comparison() comparison {
+	if t.Job.FollowsKeras() {
+		return improvesInKeras
+	}
+	return improves
+}
+
+// improvesInKeras compares in float32. Even NaN improves as the first value, and no later value is then better.
+func improvesInKeras(value, best report.Number, first bool, minDelta float64, maximize bool) bool {
+	if !maximize {
+		value, best = -value, -best
+	}
+	return first || float32(float64(float32(value))-minDelta) > float32(best)
+}
+
+// improves is the default comparison. The first value always improves, unless it is NaN.
 func improves(value, best report.Number, first bool, minDelta float64, maximize bool) bool {
 	switch {
 	case first:

@@ -15,7 +15,7 @@ func TestReduceOnPlateauMatchesKeras(t *testing.T) {
 	var p plateau
 	var counts []int
 	for epoch, loss := range []float64{1, 0.8, 0.75, 0.72, 0.72, 0.72, 0.72, 0.72, 0.2, math.NaN(), math.NaN()} {
-		p.observe(r, report.Number(loss), epoch+1)
+		p.observe(r, improves, report.Number(loss), epoch+1)
 		counts = append(counts, p.Count)
 	}
 	// Epochs 3 and 4 don't improve by 0.1. The cooldown of 2 then covers epoch 5 only, because Keras

@@ -114,7 +114,7 @@ func (t *Task) checkReaches(s *State) error {
 		if t.Job.EarlyStopping != nil && !e.WithinRound {
 			t.observeStopping(&p, decided[:epoch])
 		}
-		early := epoch < t.Job.Epochs && p.exhausted(t.Job.EarlyStopping)
+		early := epoch < t.Job.Epochs && !e.WithinRound && p.exhausted(t.Job.EarlyStopping, epoch)
 		ends := early || epoch >= t.Job.Epochs
 		if ends && (epoch < done || !s.betweenEpochs()) {
 			return &PastEndError{done, epoch, early}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -61,7 +60,7 @@ func newRounds(t *Task) (*rounds, error) {
 	default:
 		return nil, fmt.Errorf("values above 1 require the optimizer adam or adamw, got %s", o.Kind())
 	}
-	inner := optim.OfVersion(numerics.Of(t.Job.Numerics), o, task.OptimizerWindows(t.Trained), t.Job.ClipNorm)
+	inner := t.NewOptimizer(o, task.OptimizerWindows(t.Trained))
 	return &rounds{inner: inner, moments: momentsOf(t.Trained)}, nil
 }
 

@@ -255,12 +255,12 @@ func TestEarlyStoppingIgnoresTheFirstEpochsAndUndefinedValues(t *testing.T) {
 	es := &job.EarlyStopping{Monitor: "val_loss", Mode: "min", Patience: 2, StartFromEpoch: 3}
 	var p stopping
 	for i, value := range []float64{1, 5, 5, math.NaN(), 4, 3, math.NaN(), 3.5} {
-		if p.exhausted(es) {
+		if p.exhausted(es, i) {
 			t.Fatalf("stopped after epoch %d", i)
 		}
-		p.observe(es, report.Number(value), i+1)
+		p.observe(es, improves, report.Number(value), i+1)
 	}
-	if p.BestEpoch != 6 || !p.exhausted(es) {
+	if p.BestEpoch != 6 || !p.exhausted(es, 8) {
 		t.Errorf("got %+v, want the best epoch 6 and no patience left", p)
 	}
 }

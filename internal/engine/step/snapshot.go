@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -83,7 +84,7 @@ func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {
 
 // slotTensor returns a tensor's part of a vector of the optimizer state, which values begins with.
 func slotTensor(slot string, of nn.Tensor, values []float32) checkpoint.Tensor {
-	return checkpoint.Tensor{Name: "optimizer/" + slot + "/" + of.Name, Shape: of.Shape, Data: values[:of.Len:of.Len]}
+	return checkpoint.Tensor{Name: task.SlotName(slot, of.Name), Shape: of.Shape, Data: values[:of.Len:of.Len]}
 }
 
 func (t *Task) stateTensors(s *State) []checkpoint.Tensor {

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/job"
 )
 
 // transfer fills a task with the tensors of a checkpoint: SetTensors, or TakeTensors if nothing else uses the checkpoint.
@@ -32,8 +33,8 @@ func (t *Task) initStart(fill transfer) error {
 	from := *t.from // keeps no vector of the checkpoint alive that the task has a copy of
 	from.Model = t.ModelTensors(s.params)
 	t.indexBase(&from)
-	err := tensors.CopyToZeros(t.slotTensors(s), from.State)
-	if err != nil { // a different optimizer starts from zero
+	inherits := t.sharesDefinitions(&from) && tensors.CopyToZeros(t.slotTensors(s), from.State) == nil
+	if !inherits { // a different optimizer starts from zero
 		s.clearSlots(t)
 		from.State = nil
 	}
@@ -46,15 +47,24 @@ func (t *Task) initStart(fill transfer) error {
 		return fmt.Errorf("fork: %w", err)
 	}
 	from.Model = t.modelTensors(s)
-	if err == nil && t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
+	if inherits && t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
 		from.State = append(t.slotTensors(s), s.rawTensors()...)
 	}
-	if err == nil && len(s.slots) > 0 && t.inheritsSteps() {
+	if inherits && len(s.slots) > 0 && t.inheritsSteps() {
+		var err error
 		if s.Inherited, err = optimizerSteps(t.from); err != nil {
 			return fmt.Errorf("fork: %w", err)
 		}
 	}
 	return nil
+}
+
+// sharesDefinitions reports whether a checkpoint's job has the same definitions, which give an optimizer state its
+// meaning. A checkpoint without a readable job has the default ones.
+func (t *Task) sharesDefinitions(snap *checkpoint.Snapshot) bool {
+	var other struct{ Definitions string }
+	followsKeras := json.Unmarshal(snap.Job, &other) == nil && other.Definitions == job.KerasDefinitions
+	return followsKeras == t.Job.FollowsKeras()
 }
 
 // indexBase hashes the frozen tensors of the initial state, unless that has their hashes from its checkpoint or from another node.

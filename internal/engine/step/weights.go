@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // A run with pretrained weights is like a fork: its initial state is part of the run fingerprint and is stored with its checkpoints. So
@@ -26,6 +27,13 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 		return nil, err
 	}
 	initial := t.initial()
+	if w := t.Job.Weights; w != nil && w.OptimizerStep > 0 {
+		initial = NewState(t)
+		initial.Inherited = uint64(w.OptimizerStep)
+		if err := task.ReadOptimizerState(path, t.inheritedSlots(initial)); err != nil {
+			return nil, t.Job.Blame("weights.optimizer_step", err)
+		}
+	}
 	start := Snapshot(t, initial)
 	start.Model, start.State = all, t.slotTensors(initial) // without the raw weights of use_ema
 	loaded, err := newTask(t.Job, t.AllData, t.Test, start, (*task.Task).TakeTensors)
@@ -34,6 +42,18 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 	}
 	loaded.startNotes = notes
 	return loaded, nil
+}
+
+// inheritedSlots lists the part of a state that weights.optimizer_step loads: that of the job's optimizers, for the
+// trainable tensors. The outer step of rounds starts without momentum.
+func (t *Task) inheritedSlots(s *State) []checkpoint.Tensor {
+	wanted := map[string]bool{}
+	for _, slot := range slices.Concat(t.Optimizer.Slots(), t.tableSlots()) {
+		for _, x := range t.Trained.Tensors() {
+			wanted[task.SlotName(slot, x.Name)] = x.Use == nn.Weight
+		}
+	}
+	return slices.DeleteFunc(t.slotTensors(s), func(x checkpoint.Tensor) bool { return !wanted[x.Name] })
 }
 
 // StartsTrained reports whether the initial weights can already do the task, as those of a fork, a language model or a classifier that

@@ -20,6 +20,9 @@ func (t *Task) checkOptimizers(model *nn.Model) error {
 	if !ok {
 		return errors.New("optimizer: missing")
 	}
+	if err := checkOptions(j); err != nil {
+		return ConflictError{err}
+	}
 	if !t.evaluates { // its model may be frozen
 		if err := checkSparse(j, model); err != nil {
 			return ConflictError{err}
@@ -31,6 +34,18 @@ func (t *Task) checkOptimizers(model *nn.Model) error {
 	}
 	if sparse, ok := j.SparseOptimizer.(optim.Spec); ok {
 		return j.Blame("sparse_optimizer."+sparse.Kind()+".exclude_from_weight_decay", optim.CheckExcluded(sparse, all))
+	}
+	return nil
+}
+
+// checkOptions returns an error if a field of the job's optimizer conflicts with another field.
+func checkOptions(j *job.Job) error {
+	switch section := "optimizer." + j.Optimizer.Kind(); {
+	case j.ClipNorm != 0 && clipsTensors(j.Optimizer):
+		return j.Blame(section+".clipnorm", errors.New("cannot be combined with clip_norm (remove one of them)"))
+	case j.FollowsKeras() && usesEMA(j.Optimizer):
+		const text = "is not supported with definitions: keras, since Keras averages differently (remove use_ema)"
+		return j.Blame(section+".use_ema", errors.New(text))
 	}
 	return nil
 }
@@ -62,6 +77,11 @@ func checkSparse(j *job.Job, model *nn.Model) error {
 		return j.Blame("sparse_optimizer."+kind+".use_ema", errors.New(text))
 	case j.ClipNorm != 0:
 		return j.Blame("clip_norm", fmt.Errorf("is not supported with %s (remove clip_norm)", layer))
+	case j.SparseOptimizer != nil && clipsTensors(j.SparseOptimizer):
+		return j.Blame("sparse_optimizer."+kind+".clipnorm", errors.New("sparse tables are not clipped (remove clipnorm)"))
+	case j.SparseOptimizer == nil && clipsTensors(j.Optimizer):
+		const text = "is not supported with %s (remove clipnorm, or add a sparse_optimizer)"
+		return j.Blame("optimizer."+kind+".clipnorm", fmt.Errorf(text, layer))
 	case j.Sync != nil && j.Sync.LocalSteps > 1:
 		return j.Blame("sync.local_steps", fmt.Errorf("must be 1 with %s", layer))
 	}
@@ -70,11 +90,23 @@ func checkSparse(j *job.Job, model *nn.Model) error {
 
 func usesEMA(optimizer job.Section) bool { return optim.New(optimizer.(optim.Spec), 0, 0).UsesEMA() }
 
+func clipsTensors(optimizer job.Section) bool {
+	return optim.New(optimizer.(optim.Spec), 0, 0).ClipsTensors()
+}
+
+// NewOptimizer returns an optimizer with the job's definitions, numerics version and clip_norm.
+func (t *Task) NewOptimizer(spec optim.Spec, windows []optim.Window) optim.Optimizer {
+	if t.Job.FollowsKeras() {
+		return optim.OfKeras(spec, windows, t.Job.ClipNorm)
+	}
+	return optim.OfVersion(numerics.Of(t.Job.Numerics), spec, windows, t.Job.ClipNorm)
+}
+
 // setOptimizers sets Optimizer and TableOptimizers.
 func (t *Task) setOptimizers() {
 	j := t.Job
 	build := func(spec optim.Spec, windows []optim.Window) optim.Optimizer {
-		o := optim.OfVersion(numerics.Of(j.Numerics), spec, windows, j.ClipNorm)
+		o := t.NewOptimizer(spec, windows)
 		if t.HasPeriods() { // see RateOf
 			return o
 		}

@@ -32,7 +32,7 @@ func (t *Task) PlanWeights(path string) (*weights.File, *fit.Plan, error) {
 		return nil, nil, err
 	}
 	w := t.weightRules()
-	o := fit.Options{Layers: w.Layers, SkipMismatch: w.SkipMismatch}
+	o := fit.Options{Layers: w.Layers, SkipMismatch: w.SkipMismatch, StatePrefix: slotPrefix}
 	for _, r := range w.Rename {
 		o.Rename = append(o.Rename, fit.Rule(r))
 	}

@@ -1,0 +1,28 @@
+package optim
+
+import "errors"
+
+// Decay holds the fields of [SGD], [RMSprop], [Adagrad] and [Adam] for decoupled weight decay, as in Keras. PyTorch's
+// weight_decay of these optimizers is an L2 regularizer instead.
+type Decay struct {
+	// The coefficient of decoupled weight decay, as in [AdamW].
+	WeightDecay float64 `yaml:"weight_decay,later,omitempty" json:"weight_decay,omitempty"`
+	// The tensors to exclude from weight decay, as in [AdamW].
+	Exclude []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"`
+}
+
+// decaying is a spec that embeds Decay.
+type decaying interface{ excluded() excluded }
+
+func (d Decay) excluded() excluded { return d.Exclude }
+
+func (d Decay) validate() error {
+	return errors.Join(checkNotNegative("weight_decay", d.WeightDecay), d.excluded().validate())
+}
+
+// shrink applies decoupled weight decay to a span, unless it is excluded: p = p − rate·decay·p.
+func shrink(s span, params []float32, rate float64, decay float32) {
+	if decay != 0 && !s.noDecay {
+		descend(s.of(params), s.of(params), float32(float32(rate)*decay))
+	}
+}
