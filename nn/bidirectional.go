@@ -10,7 +10,7 @@ import (
 // Bidirectional wraps a recurrent layer and processes each sequence in both directions. The forward and backward directions have
 // separate weights. If the wrapped layer sets return_sequences, the outputs at padded timesteps are 0.
 type Bidirectional struct {
-	Layer     LayerSpec `yaml:"layer" json:"layer"`           // the recurrent layer to wrap: an [LSTM] or a [GRU]
+	Layer     LayerSpec `yaml:"layer" json:"layer"`           // the recurrent layer to wrap: an [LSTM], a [GRU] or a [SimpleRNN]
 	MergeMode string    `yaml:"merge_mode" json:"merge_mode"` // how the forward and backward outputs are merged: "concat" or "sum"
 	Place     `yaml:",inline"`
 }
@@ -25,11 +25,11 @@ func (*Bidirectional) Kind() string { return "bidirectional" }
 // Validate implements [LayerSpec].
 func (d *Bidirectional) Validate() error {
 	if d.Layer == nil {
-		return field.Missing("layer", "lstm or gru")
+		return field.Missing("layer", "lstm, gru or simple_rnn")
 	}
 	_, ok := d.Layer.(recurrentSpec)
 	return errors.Join(
-		field.Check(ok, "layer", d.Layer.Kind(), "lstm or gru"),
+		field.Check(ok, "layer", d.Layer.Kind(), "lstm, gru or simple_rnn"),
 		field.OneOf("merge_mode", d.MergeMode, "concat", "sum"),
 	)
 }

@@ -153,7 +153,8 @@
 //	rotary.go, relative_bias.go             positions within attention
 //	attention*, multi_head_attention.go     attention, also fused, with a KV cache and with shared prefixes
 //	transformer.go, delta_rule.go           transformer blocks; linear attention
-//	recurrent.go, lstm.go, gru.go           recurrent layers
+//	lstm.go, gru.go, simple_rnn.go          recurrent layers
+//	recurrent*                              what they share; their activations and dropout
 //	bidirectional.go, siamese*              layers that run both ways; models and losses for several texts
 //	lora*, held.go                          adapters; frozen weights in 16 bits or quantized
 //	head_steps.go                           outputs with a label for each timestep or pixel

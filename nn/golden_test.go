@@ -41,8 +41,8 @@ type goldenCase struct {
 func readGolden(t *testing.T) golden {
 	t.Helper()
 	g := readRecord(t, "testdata/golden.json")
-	for _, file := range []string{"testdata/layers.json", "testdata/transformers.json", "testdata/vision.json", "testdata/delta.json"} {
-		g.Cases = append(g.Cases, readRecord(t, file).Cases...)
+	for _, file := range []string{"layers", "transformers", "vision", "delta", "recurrent"} {
+		g.Cases = append(g.Cases, readRecord(t, "testdata/"+file+".json").Cases...)
 	}
 	return g
 }

@@ -26,6 +26,9 @@ type GRU struct {
 	RecurrentInitializer string  `yaml:"recurrent_initializer" json:"recurrent_initializer"` // initializer of the recurrent kernel, one of [Initializers]
 	BiasInitializer      string  `yaml:"bias_initializer" json:"bias_initializer"`           // initializer of the bias, one of [Initializers]
 
+	// The activation function in place of tanh: any of [Activations] but softmax.
+	Activation string `yaml:"activation,later,later=tanh,omitempty,omitempty=tanh" json:"activation,omitempty"`
+
 	KernelRegularizer    Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"`       // regularizer of the kernel, see [Regularizer]
 	RecurrentRegularizer Regularizer `yaml:"recurrent_regularizer,later,omitempty" json:"recurrent_regularizer,omitzero"` // regularizer of the recurrent kernel, see [Regularizer]
 	Common               `yaml:",inline"`
@@ -34,7 +37,7 @@ type GRU struct {
 // NewGRU returns a GRU with Keras' defaults.
 func NewGRU(units int) *GRU {
 	return &GRU{
-		Units: units, UseBias: true,
+		Units: units, Activation: "tanh", UseBias: true,
 		KernelInitializer: "glorot_uniform", RecurrentInitializer: "orthogonal", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
@@ -50,6 +53,7 @@ func (l *GRU) cell() cell {
 	c := cell{
 		gates: 3, units: l.Units, sequences: l.ReturnSequences, dropout: l.Dropout, carry: l.RecurrentDropout,
 		kernel: l.KernelInitializer, recurrent: l.RecurrentInitializer, bias: l.BiasInitializer,
+		activation:    l.Activation,
 		kernelPenalty: l.KernelRegularizer, recurrentPenalty: l.RecurrentRegularizer,
 	}
 	if l.UseBias {
@@ -71,6 +75,8 @@ type gru struct {
 	recurrent
 
 	a, b, both []float32
+
+	unfused
 }
 
 func (g gru) bind(mem *arena, maxBatch int) op {
@@ -79,6 +85,7 @@ func (g gru) bind(mem *arena, maxBatch int) op {
 	if g.bias.Len > 0 {
 		g.both = mem.take(3 * g.u)
 	}
+	g.unfused = g.bindUnfused(mem, maxBatch)
 	return &g
 }
 
@@ -96,24 +103,27 @@ func (g *gru) forward(w *Workspace, x []float32) []float32 {
 // steps computes all steps of some samples.
 func (g *gru) steps(p part) {
 	w := p.w
-	u, recur, bias := g.u, g.recur.of(w.params), g.bias.orNil(w.params)
+	u, bias := g.u, g.bias.orNil(w.params)
 	for s := 0; s < g.t && !p.cancelled(); s++ {
 		if s%g.span == 0 {
 			g.inputs(p, g.both, g.a, s, min(s+g.span, g.t))
 		}
 		a, b, h := g.unpadded(p, g.a, s, 3*u), g.unpadded(p, g.b, s, u), g.previous(p, s)
-		n := len(h) / u
-		kernel.Gemm(p.s, false, false, n, 2*u, u, h, u, recur, 3*u, a, 3*u, true)
+		n := len(b) / u
+		g.carryForward(p, h, a, 3*u, 0, 2*u, true)
 		for i := 0; bias != nil && i < n; i++ {
 			copy(row(b, i, u), bias[5*u:])
 		}
-		kernel.Gemm(p.s, false, false, n, u, u, h, u, recur[2*u:], 3*u, b, u, bias != nil)
+		g.carryForward(p, h, b, u, 2*u, u, bias != nil)
 		h0, h1 := g.h[s*w.n*u:], g.h[(s+1)*w.n*u:]
 		for some := (run{}); g.next(p, s, &some); {
-			if some.real {
-				kernel.GRUForward(u, some.rows(a, 3*u), some.rows(b, u), some.samples(h0, u), some.samples(h1, u))
-			} else {
+			switch {
+			case !some.real:
 				copy(some.samples(h1, u), some.samples(h0, u))
+			case g.fused:
+				kernel.GRUForward(u, some.rows(a, 3*u), some.rows(b, u), some.samples(h0, u), some.samples(h1, u))
+			default:
+				g.unfusedCells(w, s, some, a, b)
 			}
 		}
 		g.emit(p, s)
@@ -133,8 +143,12 @@ func (g *gru) back(p part, s int) {
 	u := g.u
 	a, b, h := g.unpadded(p, g.a, s, 3*u), g.unpadded(p, g.b, s, u), g.h[s*p.w.n*u:]
 	for some := (run{}); g.next(p, s, &some); {
-		if some.real {
+		switch {
+		case !some.real:
+		case g.fused:
 			kernel.GRUBackward(u, some.rows(a, 3*u), some.rows(b, u), some.samples(h, u), some.samples(g.dh, u))
+		default:
+			g.unfusedCellsBack(p.w, s, some, a, b)
 		}
 	}
 	g.inputBack(p, a, s)

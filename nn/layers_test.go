@@ -181,7 +181,7 @@ func TestLayersRejectInputsThatDoNotFit(t *testing.T) {
 		{[]LayerSpec{NewConcat([]LayerSpec{NewFlatten()}, nil)}, []int{4, 2}, "layer 1 (concat): cannot merge inputs of shapes 8 and 4x2: expected shapes that differ only in the last axis"},
 		{[]LayerSpec{NewResidual(NewDense(0, "relu"))}, []int{4}, "layer 1 (residual): layer 1 (dense): units: 0 is not allowed (want 1 to 16777216)"},
 		{[]LayerSpec{NewResidual(NewDense(4, "relu"), NewConv2D(2, Pair{1, 1}, "linear"))}, []int{4}, "layer 1 (residual): layer 2 (conv2d): expected an input of shape height x width x channels, got 4: add a reshape layer before it, for example to [28, 28, 1]"},
-		{[]LayerSpec{NewBidirectional(NewDense(1, "relu"))}, []int{4}, "layer 1 (bidirectional): layer: \"dense\" is not allowed (want lstm or gru)"},
+		{[]LayerSpec{NewBidirectional(NewDense(1, "relu"))}, []int{4}, "layer 1 (bidirectional): layer: \"dense\" is not allowed (want lstm, gru or simple_rnn)"},
 		{[]LayerSpec{NewLayerNormalization()}, []int{4, 1}, "layer 1 (layer_normalization): the last axis must have at least 2 values to normalize, got input shape 4x1"},
 	} {
 		_, err := Build(Spec{Layers: append(c.layers, last), Loss: meanSquared}, c.input, Target{Len: 1})

@@ -20,6 +20,8 @@ type batchTwin struct {
 	params []float64 // those that no layer has taken yet
 	kink   float64   // least distance from a place without a derivative
 
+	dropoutPerGate bool
+
 	index, depth int
 	draws        uint64
 	mask         [][]bool // [n][t]; nil: all is there
@@ -262,22 +264,15 @@ func (tw *batchTwin) layer(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		return rotated(l, x, shape), shape
 	case composite:
 		return tw.compose(l, []twinOutput{{y: x, shape: shape, mask: tw.mask}})
-	case *LSTM:
-		return tw.recur(4, l.Units, l.UseBias, l.ReturnSequences, false, l.Dropout, l.RecurrentDropout, x, shape)
-	case *GRU:
-		return tw.recur(3, l.Units, l.UseBias, l.ReturnSequences, false, l.Dropout, l.RecurrentDropout, x, shape)
+	case recurrentSpec:
+		return tw.recur(l.cell(), false, x, shape)
 	case *Bidirectional:
 		var parts [2][][]float64
 		var out []int
 		mask := tw.mask
 		for i := range parts {
 			tw.mask = mask
-			switch l := l.Layer.(type) {
-			case *LSTM:
-				parts[i], out = tw.recur(4, l.Units, l.UseBias, l.ReturnSequences, i == 1, l.Dropout, l.RecurrentDropout, x, shape)
-			case *GRU:
-				parts[i], out = tw.recur(3, l.Units, l.UseBias, l.ReturnSequences, i == 1, l.Dropout, l.RecurrentDropout, x, shape)
-			}
+			parts[i], out = tw.recur(l.Layer.(recurrentSpec).cell(), i == 1, x, shape)
 		}
 		for i, steps := range mask {
 			for t, there := range steps {
@@ -454,16 +449,22 @@ func (tw *batchTwin) embed(l *Embedding, x [][]float64, shape []int) ([][]float6
 	return y, []int{shape[0], l.OutputDim}
 }
 
-func (tw *batchTwin) recur(gates, u int, useBias, sequences, reverse bool, drop, recDrop float64, x [][]float64, shape []int) ([][]float64, []int) {
+func (tw *batchTwin) recur(l cell, reverse bool, x [][]float64, shape []int) ([][]float64, []int) {
+	gates, u, useBias, sequences := l.gates, l.units, l.biasShape != nil, l.sequences
 	steps, d := shape[0], shape[1]
 	kernel, recurrent := tw.cut(d*gates*u), tw.cut(u*gates*u)
 	bias := make([]float64, 6*u)
-	if useBias && gates == 4 {
-		bias = tw.cut(4 * u)
+	if useBias && gates != 3 {
+		bias = tw.cut(gates * u)
 	} else if useBias {
 		bias = tw.cut(6 * u)
 	}
-	in, carry := tw.masks(drop, d), tw.masks(recDrop, u)
+	masks := 1
+	if tw.dropoutPerGate && l.carry > 0 {
+		masks = gates
+	}
+	in, carry := tw.masks(l.dropout, masks*d), tw.masks(l.carry, masks*u)
+	f := func(v float64) float64 { return tw.activate(l.activation, []float64{v})[0] }
 	sigma := func(v float64) float64 { return 1 / (1 + math.Exp(-v)) }
 	y := make([][]float64, len(x))
 	for i := range x {
@@ -482,20 +483,24 @@ func (tw *batchTwin) recur(gates, u int, useBias, sequences, reverse bool, drop,
 						b[g] = bias[3*u+g]
 					}
 					for j := range d {
-						a[g] += x[i][t*d+j] * in[i][j] * kernel[j*gates*u+g]
+						a[g] += x[i][t*d+j] * in[i][g/u%masks*d+j] * kernel[j*gates*u+g]
 					}
 					for j := range u {
-						b[g] += h[j] * carry[i][j] * recurrent[j*gates*u+g]
+						b[g] += h[j] * carry[i][g/u%masks*u+j] * recurrent[j*gates*u+g]
 					}
 				}
 				for j := range u {
+					if gates == 1 {
+						h[j] = f(a[j] + b[j])
+						continue
+					}
 					if gates == 4 {
-						c[j] = sigma(a[u+j]+b[u+j])*c[j] + sigma(a[j]+b[j])*math.Tanh(a[2*u+j]+b[2*u+j])
-						h[j] = sigma(a[3*u+j]+b[3*u+j]) * math.Tanh(c[j])
+						c[j] = sigma(a[u+j]+b[u+j])*c[j] + sigma(a[j]+b[j])*f(a[2*u+j]+b[2*u+j])
+						h[j] = sigma(a[3*u+j]+b[3*u+j]) * f(c[j])
 						continue
 					}
 					z, r := sigma(a[j]+b[j]), sigma(a[u+j]+b[u+j])
-					h[j] = z*h[j] + (1-z)*math.Tanh(a[2*u+j]+r*b[2*u+j])
+					h[j] = z*h[j] + (1-z)*f(a[2*u+j]+r*b[2*u+j])
 				}
 			}
 			copy(all[t*u:], h)
@@ -539,12 +544,21 @@ func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 	}
 	cell := func(sequences bool) LayerSpec {
 		var l LayerSpec
-		if yes.Draw(t, "lstm") {
+		activation := rapid.SampledFrom([]string{"tanh", "tanh", "sigmoid", "soft_clip"}).Draw(t, "activation")
+		switch rapid.SampledFrom([]string{"lstm", "simple_rnn", "gru"}).Draw(t, "cell") {
+		case "simple_rnn":
+			c := NewSimpleRNN(small.Draw(t, "units"))
+			c.Activation, c.UseBias, c.ReturnSequences = activation, yes.Draw(t, "bias"), sequences
+			c.Dropout, c.RecurrentDropout = rate.Draw(t, "dropout"), rate.Draw(t, "recurrent")
+			l = c
+		case "lstm":
 			c := NewLSTM(small.Draw(t, "units"))
+			c.Activation = activation
 			c.UseBias, c.ReturnSequences, c.Dropout, c.RecurrentDropout = yes.Draw(t, "bias"), sequences, rate.Draw(t, "dropout"), rate.Draw(t, "recurrent")
 			l = c
-		} else {
+		default:
 			c := NewGRU(small.Draw(t, "units"))
+			c.Activation = activation
 			c.UseBias, c.ReturnSequences, c.Dropout, c.RecurrentDropout = yes.Draw(t, "bias"), sequences, rate.Draw(t, "dropout"), rate.Draw(t, "recurrent")
 			l = c
 		}
@@ -690,7 +704,8 @@ func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		layers, input, vocabulary := drawnLayers(t)
 		layers = append(layers, NewFlatten(), NewDense(2, "linear"))
-		m, err := Build(Spec{Layers: layers, Loss: meanSquared}, input, Target{Len: 2})
+		perGate := rapid.Bool().Draw(t, "dropout per gate")
+		m, err := Build(Spec{Layers: layers, Loss: meanSquared, Keras: perGate}, input, Target{Len: 2})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -729,7 +744,7 @@ func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 
 		kink := math.Inf(1)
 		run := func(p []float64) (y [][]float64, loss float64) {
-			tw := &batchTwin{key: key, ids: b.IDs, train: train, params: p, kink: kink}
+			tw := &batchTwin{key: key, ids: b.IDs, train: train, params: p, kink: kink, dropoutPerGate: perGate}
 			var x [][]float64
 			for i := range n {
 				x = append(x, widen(row(b.X, i, m.InputLen())))

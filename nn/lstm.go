@@ -16,7 +16,7 @@ import (
 //
 // By default, it returns the last hidden state h. Masked timesteps leave h and the cell state c unchanged. The same
 // dropout mask is used at every timestep of a sample. During backpropagation through time, gradients smaller than
-// 2^-100 are flushed to 0.
+// 2^-100 are flushed to 0. With definitions: keras and a recurrent_dropout, each gate has its own dropout masks.
 //
 // Its tensors are "kernel" [features, 4 · units], "recurrent_kernel" [units, 4 · units] and "bias" [4 · units].
 type LSTM struct {
@@ -30,6 +30,9 @@ type LSTM struct {
 	RecurrentInitializer string  `yaml:"recurrent_initializer" json:"recurrent_initializer"` // initializer of the recurrent kernel, one of [Initializers]
 	BiasInitializer      string  `yaml:"bias_initializer" json:"bias_initializer"`           // initializer of the bias, one of [Initializers]
 
+	// The activation function in place of tanh: any of [Activations] but softmax.
+	Activation string `yaml:"activation,later,later=tanh,omitempty,omitempty=tanh" json:"activation,omitempty"`
+
 	KernelRegularizer    Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"`       // regularizer of the kernel, see [Regularizer]
 	RecurrentRegularizer Regularizer `yaml:"recurrent_regularizer,later,omitempty" json:"recurrent_regularizer,omitzero"` // regularizer of the recurrent kernel, see [Regularizer]
 	Common               `yaml:",inline"`
@@ -38,7 +41,7 @@ type LSTM struct {
 // NewLSTM returns an LSTM with Keras' defaults.
 func NewLSTM(units int) *LSTM {
 	return &LSTM{
-		Units: units, UseBias: true, UnitForgetBias: true,
+		Units: units, Activation: "tanh", UseBias: true, UnitForgetBias: true,
 		KernelInitializer: "glorot_uniform", RecurrentInitializer: "orthogonal", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
@@ -58,6 +61,7 @@ func (l *LSTM) cell() cell {
 	c := cell{
 		gates: 4, units: l.Units, sequences: l.ReturnSequences, dropout: l.Dropout, carry: l.RecurrentDropout,
 		kernel: l.KernelInitializer, recurrent: l.RecurrentInitializer, bias: l.BiasInitializer,
+		activation:    l.Activation,
 		kernelPenalty: l.KernelRegularizer, recurrentPenalty: l.RecurrentRegularizer, forgets: l.UnitForgetBias,
 	}
 	if l.UseBias {
@@ -77,6 +81,8 @@ type lstm struct {
 
 	z, c, tc []float32
 	dc       []float32 // [n, u], the gradient of c in the current step
+
+	unfused
 }
 
 func (l lstm) bind(mem *arena, maxBatch int) op {
@@ -84,6 +90,7 @@ func (l lstm) bind(mem *arena, maxBatch int) op {
 	l.z = mem.take(maxBatch * l.t * 4 * l.u)
 	l.c, l.tc = mem.take(maxBatch*(l.t+1)*l.u), mem.take(maxBatch*l.t*l.u)
 	l.dc = mem.take(maxBatch * l.u)
+	l.unfused = l.bindUnfused(mem, maxBatch)
 	return &l
 }
 
@@ -105,7 +112,7 @@ func (l *lstm) steps(p part) {
 			p.prefetch(l.unpadded(p, l.z, s+l.span, 4*l.u))
 		}
 		z, h := l.unpadded(p, l.z, s, 4*l.u), l.previous(p, s)
-		kernel.GemmNN(p.s, len(h)/l.u, 4*l.u, l.u, h, l.recur.of(w.params), z, true)
+		l.carryForward(p, h, z, 4*l.u, 0, 4*l.u, true)
 		for u := (run{}); l.next(p, s, &u); {
 			l.cells(w, s, u, z)
 		}
@@ -120,6 +127,10 @@ func (l *lstm) cells(w *Workspace, s int, some run, z []float32) {
 	if !some.real {
 		copy(c1, c0)
 		copy(h1, rows(l.h, lo, hi, u))
+		return
+	}
+	if !l.fused {
+		l.unfusedCells(w, s, some, z)
 		return
 	}
 	kernel.LSTMForward(u, some.rows(z, 4*u), c0, c1, rows(l.tc, lo, hi, u), h1)
@@ -160,6 +171,10 @@ func (l *lstm) weights(w *Workspace, lo, hi int) {
 func (l *lstm) cellsBack(w *Workspace, s int, some run, z []float32) {
 	lo, hi, u := s*w.n+some.lo, s*w.n+some.hi, l.u
 	dh := some.samples(l.dh, u)
-	kernel.LSTMBackward(u, some.rows(z, 4*u), rows(l.c, lo, hi, u), rows(l.tc, lo, hi, u), dh, some.samples(l.dc, u))
+	if l.fused {
+		kernel.LSTMBackward(u, some.rows(z, 4*u), rows(l.c, lo, hi, u), rows(l.tc, lo, hi, u), dh, some.samples(l.dc, u))
+	} else {
+		l.unfusedCellsBack(w, s, some, z)
+	}
 	clear(dh)
 }

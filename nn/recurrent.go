@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -17,6 +18,7 @@ type recurrentSpec interface {
 // cell has the options of a recurrent layer.
 type cell struct {
 	gates, units   int
+	activation     string // "" means tanh
 	sequences      bool
 	dropout, carry float64 // rates, of inputs and of h
 
@@ -29,6 +31,7 @@ type cell struct {
 func (c cell) validate() error {
 	return errors.Join(
 		checkUnits("units", c.units),
+		checkCellActivation(cmp.Or(c.activation, "tanh")),
 		checkFraction("dropout", c.dropout),
 		checkFraction("recurrent_dropout", c.carry),
 		checkInitializer("kernel_initializer", c.kernel),
@@ -47,15 +50,20 @@ func (b *builder) recurrent(l recurrentSpec, reverse, zeroMasked bool) error {
 	c := l.cell()
 	r := recurrent{
 		t: b.shape[0], d: b.shape[1], u: c.units, gates: c.gates, sequences: c.sequences, reverse: reverse, zeroMasked: zeroMasked,
-		slot: b.mask, inner: b.inner(), frozen: b.frozen,
+		slot: b.mask, inner: b.inner(), frozen: b.frozen, masks: 1,
+	}
+	function := cmp.Or(c.activation, "tanh")
+	r.activation, r.fused = cellActivation(activations[function]), function == "tanh"
+	if b.keras && c.carry > 0 {
+		r.masks = r.gates
 	}
 	in, carry := b.draw(), b.draw()
 	b.deterministic = b.deterministic && c.dropout == 0 && c.carry == 0
 	if c.dropout > 0 {
-		r.in = newDropout(c.dropout, r.d, in)
+		r.in = newDropout(c.dropout, r.masks*r.d, in)
 	}
 	if c.carry > 0 {
-		r.carry = newDropout(c.carry, r.u, carry)
+		r.carry = newDropout(c.carry, r.masks*r.u, carry)
 	}
 	var err error
 	if r.kernel, err = b.tensor("kernel", c.kernel, r.d, r.gates*r.u); err != nil {
@@ -87,7 +95,7 @@ func (b *builder) recurrent(l recurrentSpec, reverse, zeroMasked bool) error {
 	})
 }
 
-// recurrent is what lstm and gru have in common. In its vectors time is the first axis: the
+// recurrent is what all recurrent layers have in common. In its vectors time is the first axis: the
 // rows of step s of all samples lie together.
 //
 //	x [n, t·d]   xs [t, n, d]   h [1+t, n, u], h[0] = 0   y [n, t·u] or [n, u]
@@ -116,13 +124,16 @@ type recurrent struct {
 	slot           int    // of the mask, in Workspace.masks; -1: none
 	inner, frozen  bool
 	in, carry      dropout // of x and of h; width 0: none
+	masks          int     // of each dropout: 1, or one for each gate; see recurrent_gate_dropout.go
+	activation     cellActivation
+	fused          bool // the activation is tanh, for which lstm and gru have kernels
 
 	xs, h, y []float32
 	dropped  []float32 // the rows of h for the products, after dropout; unused without dropout and mask
 	mask     []float32 // [n, t], 0 for padding; nil if there is none
 	dh       []float32 // [n, u], the gradient of h in the current step
 	product  []float32 // [n, u], dz·Uᵀ, with dropout or a mask
-	dxs      []float32 // [n, d], dx of the current step, with a mask
+	dxs      []float32 // [n, d], dx of the current step, with a mask or dropout per gate
 	before   []int     // [t·n + 1], with a mask: the number of unmasked rows before row s·n + i
 	wT, uT   []float32 // W and U transposed, during a backward
 	span     int       // steps in a block
@@ -132,9 +143,9 @@ type recurrent struct {
 // units.
 const blockRows = 256
 
-// bindTo takes the memory that lstm and gru both need.
+// bindTo takes the memory that all recurrent layers need.
 func (r *recurrent) bindTo(mem *arena, maxBatch int) {
-	r.xs = mem.take(maxBatch * r.t * r.d)
+	r.xs = mem.take(maxBatch * r.t * max(r.d, r.in.width))
 	r.h = mem.take(maxBatch * (r.t + 1) * r.u)
 	steps := 1
 	if r.sequences {
@@ -143,16 +154,19 @@ func (r *recurrent) bindTo(mem *arena, maxBatch int) {
 	r.y = mem.take(maxBatch * steps * r.u)
 	r.dh = mem.take(maxBatch * r.u)
 	if r.in.width > 0 {
-		r.in.mask = mem.take(maxBatch * r.d)
+		r.in.mask = mem.take(maxBatch * r.in.width)
 	}
 	if r.carry.width > 0 {
-		r.carry.mask = mem.take(maxBatch * r.u)
+		r.carry.mask = mem.take(maxBatch * r.carry.width)
 	}
 	if r.slot >= 0 {
-		r.dxs, r.before = mem.take(maxBatch*r.d), mem.ints(maxBatch*r.t+1)
+		r.before = mem.ints(maxBatch*r.t + 1)
+	}
+	if r.slot >= 0 || r.masks > 1 {
+		r.dxs = mem.take(maxBatch * r.d)
 	}
 	if r.carry.width > 0 || r.slot >= 0 {
-		r.dropped = mem.take(maxBatch * r.t * r.u)
+		r.dropped = mem.take(maxBatch * r.t * r.masks * r.u)
 		r.product = mem.take(maxBatch * r.u)
 	}
 	mem.share(r.kernel.Len + r.recur.Len)
@@ -262,6 +276,10 @@ func step(p part, x []float32, s, width int) []float32 { return p.rows(x[s*p.w.n
 
 // inputs computes y = x·W + bias for the steps from lo to hi, and their part of xs. x is the part's src.
 func (r *recurrent) inputs(p part, bias, y []float32, lo, hi int) {
+	if r.perGate(&r.in) {
+		r.gateInputs(p, bias, y, lo, hi)
+		return
+	}
 	w, width := p.w, r.gates*r.u
 	for s := lo; s < hi; s++ {
 		for i := p.lo; i < p.hi; i++ {
@@ -290,6 +308,9 @@ func (r *recurrent) previous(p part, s int) []float32 {
 	if !r.copiesState() {
 		return step(p, r.h, s, r.u)
 	}
+	if r.perGate(&r.carry) {
+		return r.gateCopies(p, s, &r.carry, r.dropped, func(i int) []float32 { return row(r.h, s*p.w.n+i, r.u) })
+	}
 	h, dst := r.h[s*p.w.n*r.u:], r.unpadded(p, r.dropped, s, r.u)
 	for u := (run{}); r.next(p, s, &u); {
 		switch {
@@ -301,6 +322,17 @@ func (r *recurrent) previous(p part, s int) []float32 {
 		}
 	}
 	return dst
+}
+
+// carryForward computes h·U, for the result h of previous and cols columns of U from the column from on. It writes or
+// adds them to z, whose rows lie stride apart.
+func (r *recurrent) carryForward(p part, h, z []float32, stride, from, cols int, add bool) {
+	if r.perGate(&r.carry) {
+		r.gateProducts(p, h, r.recur, gateColumns{z, stride, from, cols}, add)
+		return
+	}
+	recur := r.recur.of(p.w.params)[from:]
+	kernel.Gemm(p.s, false, false, len(h)/r.u, cols, r.u, h, r.u, recur, r.gates*r.u, z, stride, add)
 }
 
 // copiesState reports whether the products read dropped instead of h.
@@ -349,7 +381,7 @@ func (r *recurrent) beginBack(w *Workspace, dy []float32) {
 	}
 }
 
-// cells is what differs between lstm and gru in a backward pass.
+// cells is what differs between recurrent layers in a backward pass.
 type cells interface {
 	// back computes the gradients of some samples in step s. The part has dx as dst and dy as src.
 	back(p part, s int)
@@ -397,6 +429,11 @@ func (r *recurrent) stepBack(p part, s int) {
 // carryBack adds dz·Uᵀ to dh in step s, for cols columns of U from the column from on. dz holds these columns, in rows that lie stride
 // apart.
 func (r *recurrent) carryBack(p part, s int, dz []float32, stride, from, cols int) {
+	if r.perGate(&r.carry) {
+		dh := func(i int) []float32 { return row(r.dh, i, r.u) }
+		r.gatesBack(p, s, &r.carry, gateColumns{dz, stride, from, cols}, r.uT, r.product, dh)
+		return
+	}
 	n := len(dz) / stride
 	if !r.carry.active && n == p.hi-p.lo {
 		kernel.Gemm(p.s, false, false, n, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, p.rows(r.dh, r.u), r.u, true)
@@ -425,6 +462,10 @@ func (r *recurrent) carryBack(p part, s int, dz []float32, stride, from, cols in
 // this one needs it.
 func (r *recurrent) inputBack(p part, dz []float32, s int) {
 	if !r.inner {
+		return
+	}
+	if r.perGate(&r.in) {
+		r.gateInputsBack(p, dz, s)
 		return
 	}
 	width := r.gates * r.u
@@ -462,6 +503,11 @@ func (r *recurrent) inputGrad(w *Workspace) []float32 {
 // sums adds the steps from lo to hi to the gradient of U, for cols columns from the column
 // from on. dz holds these columns, in rows that lie stride apart.
 func (r *recurrent) sums(w *Workspace, dz []float32, stride, from, cols, lo, hi int) {
+	if r.perGate(&r.carry) {
+		some := gateColumns{r.block(w, dz, lo, hi, stride), stride, from, cols}
+		r.gateSums(w, r.block(w, r.dropped, lo, hi, r.carry.width), r.recur, some, hi < r.t)
+		return
+	}
 	h := r.h
 	if r.copiesState() {
 		h = r.dropped
@@ -475,7 +521,11 @@ func (r *recurrent) sums(w *Workspace, dz []float32, stride, from, cols, lo, hi 
 func (r *recurrent) inputSums(w *Workspace, dz []float32, lo, hi int) {
 	width := r.gates * r.u
 	dz = r.block(w, dz, lo, hi, width)
-	kernel.GemmTN(&w.scratch, r.d, width, len(dz)/width, r.block(w, r.xs, lo, hi, r.d), dz, r.kernel.of(w.grads), hi < r.t)
+	if r.perGate(&r.in) {
+		r.gateSums(w, r.block(w, r.xs, lo, hi, r.in.width), r.kernel, r.allGates(dz), hi < r.t)
+	} else {
+		kernel.GemmTN(&w.scratch, r.d, width, len(dz)/width, r.block(w, r.xs, lo, hi, r.d), dz, r.kernel.of(w.grads), hi < r.t)
+	}
 	if r.bias.Len > 0 {
 		w.scratch.SumRows(r.bias.of(w.grads)[:width], dz, hi < r.t)
 	}

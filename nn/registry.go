@@ -67,6 +67,7 @@ var layerKinds = map[string]func() LayerSpec{
 	"separable_conv1d":             func() LayerSpec { return NewSeparableConv1D(0, 0, "linear") },
 	"separable_conv2d":             func() LayerSpec { return NewSeparableConv2D(0, Pair{}, "linear") },
 	"shared":                       func() LayerSpec { return &Shared{} },
+	"simple_rnn":                   func() LayerSpec { return NewSimpleRNN(0) },
 	"sine_position_encoding":       func() LayerSpec { return &SinePositionEncoding{MaxWavelength: 10000} },
 	"slice":                        func() LayerSpec { return &Slice{} },
 	"spatial_dropout2d":            func() LayerSpec { return &SpatialDropout2D{Rate: 0.5} },

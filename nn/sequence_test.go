@@ -26,6 +26,8 @@ func sequenceModels(t testing.TB) map[string]*Model {
 	}
 	plain := NewGRU(33)
 	plain.UseBias = false
+	simple, relu, swish := NewSimpleRNN(19), lstm(true).(*LSTM), gru(true).(*GRU)
+	simple.Dropout, simple.RecurrentDropout, relu.Activation, swish.Activation = 0.2, 0.3, "relu", "swish"
 	all := map[string]*Model{}
 	for name, layers := range map[string][]LayerSpec{
 		"lstm":          {lstm(false)},
@@ -33,12 +35,15 @@ func sequenceModels(t testing.TB) map[string]*Model {
 		"lstm, gru":     {lstm(true), gru(false)},
 		"gru, lstm":     {gru(true), lstm(false)},
 		"bidirectional": {NewBidirectional(lstm(true)), NewBidirectional(gru(false))},
+		"activations":   {relu, swish, simple},
+		"per gate":      {NewBidirectional(lstm(true)), gru(false)},
 		"plain":         {NewLSTM(33), NewReshape(3, 11), plain},
 		"to the end":    {gru(true), lstm(true), NewFlatten()},
 	} {
 		e := NewEmbedding(50, 17)
 		e.MaskZero = true
 		spec := Spec{Layers: slices.Concat([]LayerSpec{e}, layers, []LayerSpec{NewDense(2, "linear")}), Loss: meanSquared}
+		spec.Keras = name == "per gate"
 		all[name] = mustBuild(t, spec, []int{words}, Target{Len: 2})
 	}
 	return all
@@ -165,6 +170,29 @@ func TestAFrozenRecurrentLayerPassesGradientsOn(t *testing.T) {
 			if !sameBits(of, table) {
 				t.Errorf("%s: frozen it hands on another gradient", c.cell.Kind())
 			}
+		}
+	}
+}
+
+// The cells overwrite the input of an activation, or the output of a sigmoid, with its gradient.
+func TestTheGradientOfAnActivationMayOverwriteItsArgument(t *testing.T) {
+	for name, a := range activations {
+		for n := 1; a.gradient != nil && n < 140; n++ {
+			want, dy, v := make([]float32, n), someFloats(1, n), someFloats(2, n)
+			a.gradient(want, dy, v)
+			if a.gradient(v, dy, v); !sameBits(v, want) {
+				t.Fatalf("%s of %d values", name, n)
+			}
+		}
+	}
+}
+
+func TestRecurrentLayersTakeOnlyElementWiseActivations(t *testing.T) {
+	for name, valid := range map[string]bool{"": true, "gelu": true, "linear": true, "softmax": false, "sine": false} {
+		l := NewLSTM(2)
+		l.Activation = name
+		if err := l.Validate(); valid != (err == nil) {
+			t.Errorf("%q: got the error %v", name, err)
 		}
 	}
 }

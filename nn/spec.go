@@ -38,7 +38,7 @@ type Spec struct {
 	// The model may then end with any layer.
 	ClipProbabilities bool
 	// Keras selects the losses, class weights, metrics and masks of Keras 3.15 with JAX, where they differ. See also
-	// [Batch.MeanSteps].
+	// [Batch.MeanSteps], and the dropout of [LSTM].
 	Keras bool
 	// ClassWeights weights the loss of each sample by its class, in training only. nil means equal weights. As in Keras, the mean loss
 	// is divided by the number of samples, not by the sum of their weights, and metrics are unweighted.

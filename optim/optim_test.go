@@ -123,8 +123,10 @@ func TestSchedulesAreThoseOfPyTorch(t *testing.T) {
 	warm := func(s Schedule) Schedule { s.WarmupSteps = 5; return s }
 	ours := map[string]Schedule{
 		"cosine": cosine, "step": step, "warm cosine": warm(cosine), "warm step": warm(step), "linear": linear, "warm linear": warm(linear),
-		"exponential": {Name: "exponential", Initial: 0.1, DecaySteps: 4, DecayRate: 0.5},
-		"piecewise":   {Name: "piecewise", Initial: 0.1, Boundaries: []uint64{5, 12}, Values: []float64{0.25, 0.03125}},
+		"exponential":      {Name: "exponential", Initial: 0.1, DecaySteps: 4, DecayRate: 0.5},
+		"piecewise_linear": {Name: "piecewise_linear", Initial: 0.125, Boundaries: []uint64{16}, Values: []float64{0.25}},
+
+		"piecewise": {Name: "piecewise", Initial: 0.1, Boundaries: []uint64{5, 12}, Values: []float64{0.25, 0.03125}},
 	}
 	for _, g := range readGolden(t).Schedules {
 		s := ours[g.Name]
@@ -447,7 +449,7 @@ func TestValidateNamesWrongFields(t *testing.T) {
 		{&SGD{LearningRate: Constant(0)}, "learning_rate: 0 is not allowed (want a number above 0)"},
 		{&SGD{LearningRate: Constant(math.NaN())}, "NaN is not allowed (want a number above 0)"},
 		{&SGD{LearningRate: Constant(1e300)}, "learning_rate: 1e+300 is not allowed"},
-		{&SGD{}, `learning_rate.schedule: "" is not allowed (want constant, step, exponential, cosine, linear or piecewise)`},
+		{&SGD{}, `learning_rate.schedule: "" is not allowed (want constant, step, exponential, cosine, linear, piecewise or piecewise_linear)`},
 		{&SGD{LearningRate: Constant(1), Momentum: 1}, "momentum: 1 is not allowed (want at least 0 and less than 1)"},
 		{&SGD{LearningRate: Constant(1), Nesterov: true}, "nesterov: true is not allowed (want false, or a momentum above 0)"},
 		{adam(func(s *Adam) { s.Beta1 = -0.1 }), "beta_1: -0.1 is not allowed"},

@@ -1,9 +1,14 @@
 package onnx
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -62,24 +67,87 @@ type cell struct {
 	attributes    []*attribute
 }
 
-// cellOf converts an LSTM or a GRU.
-func (e *exporter) cellOf(l nn.LayerSpec, at site) cell {
-	if lstm, ok := l.(*nn.LSTM); ok {
-		return e.lstmCell(lstm, at)
+func (e *exporter) recurrent(l nn.LayerSpec, at site) (*value, error) {
+	c, err := e.cellOf(l, at)
+	if err != nil {
+		return nil, err
 	}
-	return e.gruCell(l.(*nn.GRU), at)
+	return e.run(c, at.in[0], false), nil
+}
+
+// cellOf converts a recurrent layer.
+func (e *exporter) cellOf(l nn.LayerSpec, at site) (cell, error) {
+	switch l := l.(type) {
+	case *nn.LSTM:
+		return e.lstmCell(l, at).activated("sigmoid", l.Activation, l.Activation)
+	case *nn.GRU:
+		return e.gruCell(l, at).activated("sigmoid", l.Activation)
+	}
+	simple := l.(*nn.SimpleRNN)
+	return e.simpleCell(simple, at).activated(simple.Activation)
+}
+
+// cellActivations are the activations that ONNX's recurrent operators have, with the parameters that each consumes.
+var cellActivations = map[string]struct {
+	name        string
+	alpha, beta []float32
+}{
+	"elu":          {name: "Elu", alpha: []float32{1}},
+	"hard_sigmoid": {name: "HardSigmoid", alpha: []float32{1.0 / 6}, beta: []float32{0.5}},
+	"leaky_relu":   {name: "LeakyRelu", alpha: []float32{0.2}},
+	"linear":       {name: "Affine", alpha: []float32{1}, beta: []float32{0}},
+	"relu":         {name: "Relu"},
+	"sigmoid":      {name: "Sigmoid"},
+	"softplus":     {name: "Softplus"},
+	"tanh":         {name: "Tanh"},
+}
+
+// activated returns the cell with the activations that its operator lists. The last one is that of the layer.
+func (c cell) activated(functions ...string) (cell, error) {
+	if cmp.Or(functions[len(functions)-1], "tanh") == "tanh" { // the default of the operators
+		return c, nil
+	}
+	names := &attribute{Name: "activations", Type: onnxpb.AttributeStrings}
+	alpha := &attribute{Name: "activation_alpha", Type: onnxpb.AttributeFloats}
+	beta := &attribute{Name: "activation_beta", Type: onnxpb.AttributeFloats}
+	for _, function := range functions {
+		a, ok := cellActivations[function]
+		if !ok {
+			const text = "a recurrent layer with activation: %s can't be exported (use %s)"
+			return c, fmt.Errorf(text, function, field.Either(slices.Sorted(maps.Keys(cellActivations))))
+		}
+		names.Strings = append(names.Strings, []byte(a.name))
+		alpha.Floats = append(alpha.Floats, a.alpha...)
+		beta.Floats = append(beta.Floats, a.beta...)
+	}
+	c.attributes = append(c.attributes, names)
+	for _, parameter := range []*attribute{alpha, beta} {
+		if len(parameter.Floats) > 0 {
+			c.attributes = append(c.attributes, parameter)
+		}
+	}
+	return c, nil
+}
+
+// simpleCell converts a SimpleRNN.
+func (e *exporter) simpleCell(l *nn.SimpleRNN, at site) cell {
+	return cell{op: "RNN", units: l.Units, sequences: l.ReturnSequences, inputs: e.withOneBias(at, l.Units, []int{0})}
 }
 
 // lstmCell converts an LSTM. The gate order is i, f, g, o in dlnode and i, o, f, g in ONNX.
 func (e *exporter) lstmCell(l *nn.LSTM, at site) cell {
 	order := []int{0, 3, 1, 2}
-	c := cell{op: "LSTM", units: l.Units, sequences: l.ReturnSequences}
-	c.inputs = []string{e.gates(at, "kernel", order), e.gates(at, "recurrent_kernel", order), ""}
+	return cell{op: "LSTM", units: l.Units, sequences: l.ReturnSequences, inputs: e.withOneBias(at, l.Units, order)}
+}
+
+// withOneBias adds the weights of a layer that has one bias where ONNX adds two, and returns their names.
+func (e *exporter) withOneBias(at site, units int, order []int) []string {
+	inputs := []string{e.gates(at, "kernel", order), e.gates(at, "recurrent_kernel", order), ""}
 	if b, ok := e.tensor(at, "bias"); ok {
-		both := append(reorderGates(b.Data, 1, l.Units, order), make([]float32, 4*l.Units)...) // ONNX adds two biases
-		c.inputs[2] = e.floats(b.Name, []int{1, len(both)}, both)
+		both := append(reorderGates(b.Data, 1, units, order), make([]float32, len(b.Data))...)
+		inputs[2] = e.floats(b.Name, []int{1, len(both)}, both)
 	}
-	return c
+	return inputs
 }
 
 // gruCell converts a GRU. The gate order is z, r, g in both.
@@ -162,19 +230,22 @@ func (g *graph) scatter(y string, m *mask, reverse bool) string {
 	return g.where(g.at(y, g.on("Unsqueeze", index, last)), g.on("Unsqueeze", some, last))
 }
 
-func (e *exporter) bidirectional(l *nn.Bidirectional, at site) *value {
+func (e *exporter) bidirectional(l *nn.Bidirectional, at site) (*value, error) {
 	var branches []*value
 	for i, way := range []string{"/forward_", "/backward_"} {
 		one := at
 		one.tensors = e.layerPath(at.tensors + way)
-		c := e.cellOf(l.Layer, one)
+		c, err := e.cellOf(l.Layer, one)
+		if err != nil {
+			return nil, err
+		}
 		c.zeroAtPadding = e.zeroAtPadding
 		branches = append(branches, e.run(c, at.in[0], i == 1))
 	}
 	if l.MergeMode == "sum" {
-		return e.join("Sum", branches, at.output)
+		return e.join("Sum", branches, at.output), nil
 	}
-	return e.concatenate(branches, at.output)
+	return e.concatenate(branches, at.output), nil
 }
 
 // layerPath returns the layer path of the first tensor whose name starts with prefix.

@@ -38,6 +38,7 @@ var everyLayer = []struct {
 	{[]int{12}, `embedding: {input_dim: 9, output_dim: 4}, position_embedding: {sequence_length: 12}, sine_position_encoding, zero_padding1d: {padding: 1},
 		cropping1d: {cropping: 1}, conv1d: {filters: 4, kernel_size: 2, dilation_rate: 2}, separable_conv1d: {filters: 4, kernel_size: 2},
 		max_pooling1d, up_sampling1d, average_pooling1d, lstm: {units: 2, return_sequences: true}, gru: {units: 2, return_sequences: true},
+		simple_rnn: {units: 2, return_sequences: true},
 		bidirectional: {layer: {lstm: {units: 2, return_sequences: true}}}, dropout: {rate: 0.1}, gelu, global_average_pooling1d`},
 	{[]int{5}, `token_and_position_embedding: {vocabulary_size: 9, sequence_length: 8, embedding_dim: 4, position_offset: 2, mask_zero: true, name: a},
 		transformer_decoder: {intermediate_dim: 8, num_heads: 2, rotary: 10000, normalization: rms_normalization}, shared: {layer: a, reverse: true},
@@ -158,6 +159,10 @@ func TestGraphs(t *testing.T) {
   - global_average_pooling1d
   - dense: {units: 1, activation: sigmoid}
 lora: {rank: 2}`, "binary_crossentropy", []int{5}, nil},
+		{"recurrent activations", `
+  - lstm: {units: 3, activation: elu, return_sequences: true}
+  - gru: {units: 3, activation: linear, return_sequences: true}
+  - simple_rnn: {units: 2, activation: relu}`, "mean_squared_error", []int{5, 2}, nil},
 		{"a table", `
   - dense: {units: 1}`, "mean_squared_error", []int{3}, table},
 	} {
@@ -207,6 +212,10 @@ func textOf(m *Model) string {
 				fmt.Fprintf(&b, " %s=%v", a.Name, a.Ints)
 			case onnxpb.AttributeFloat:
 				fmt.Fprintf(&b, " %s=%v", a.Name, a.GetF())
+			case onnxpb.AttributeFloats:
+				fmt.Fprintf(&b, " %s=%v", a.Name, a.Floats)
+			case onnxpb.AttributeStrings:
+				fmt.Fprintf(&b, " %s=%s", a.Name, a.Strings)
 			case onnxpb.AttributeString:
 				fmt.Fprintf(&b, " %s=%s", a.Name, a.S)
 			}
@@ -377,5 +386,13 @@ func TestRotaryTablesWithDifferentAttentionFactorsAreNotShared(t *testing.T) {
 	}
 	if graph("2") == graph("3") {
 		t.Error("the graph does not depend on the attention factor of the second layer")
+	}
+}
+
+func TestRecurrentActivationsThatONNXLacksAreRejected(t *testing.T) {
+	const text = "data: synthetic\nmodel: [bidirectional: {layer: {gru: {units: 2, activation: gelu}}}]\nloss: mse"
+	_, err := Export(snapshotOf(t, text, []int{3, 2}, nil), Options{Input: []int{3, 2}})
+	if err == nil || !strings.Contains(err.Error(), "activation: gelu can't be exported (use elu, ") {
+		t.Errorf("got the error %v", err)
 	}
 }

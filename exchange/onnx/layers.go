@@ -110,10 +110,10 @@ func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
 	// Sequences.
 	case *nn.Embedding:
 		v = e.embedding(l, at)
-	case *nn.LSTM, *nn.GRU:
-		v = e.run(e.cellOf(l, at), in, false)
+	case *nn.LSTM, *nn.GRU, *nn.SimpleRNN:
+		v, err = e.recurrent(l, at)
 	case *nn.Bidirectional:
-		v = e.bidirectional(l, at)
+		v, err = e.bidirectional(l, at)
 	case *nn.PositionEmbedding:
 		v = e.positionEmbedding(at, 0)
 	case *nn.SinePositionEncoding:

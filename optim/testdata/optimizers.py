@@ -194,10 +194,12 @@ def exponential(opt):
 
 
 piecewise = keras.optimizers.schedules.PiecewiseConstantDecay([5, 12], [0.1, 0.25, 0.03125])
+ramp = keras.optimizers.schedules.PolynomialDecay(0.125, 16, 0.25)
 schedules = [
     rates("cosine", cosine), rates("step", step), rates("warm cosine", warm(cosine)), rates("warm step", warm(step)),
     rates("exponential", exponential), dict(name="piecewise", rates=[float(piecewise(t)) for t in range(30)]),
     rates("linear", linear), rates("warm linear", warm(linear)),
+    dict(name="piecewise_linear", rates=[float(ramp(t)) for t in range(30)]),
 ]
 print('{"torch":"%s","keras":"%s","steps":[' % (torch.__version__, keras.__version__))
 steps = [run(*c) for c in CASES + [(*c, 3) for c in SINCE_3]] + [tuned("cosine", warmup_steps=3), tuned("linear", warmup_ratio=0.25)]

@@ -37,8 +37,10 @@ func (t DataType) String() string {
 
 // The values of AttributeProto.Type that dlnode writes.
 const (
-	AttributeFloat  = 1
-	AttributeInt    = 2
-	AttributeString = 3
-	AttributeInts   = 7
+	AttributeFloat   = 1
+	AttributeInt     = 2
+	AttributeString  = 3
+	AttributeFloats  = 6
+	AttributeInts    = 7
+	AttributeStrings = 8
 )

@@ -335,6 +335,7 @@ type AttributeProto struct {
 	I             *int64                 `protobuf:"varint,3,opt,name=i,proto3,oneof" json:"i,omitempty"`
 	S             []byte                 `protobuf:"bytes,4,opt,name=s,proto3,oneof" json:"s,omitempty"`
 	T             *TensorProto           `protobuf:"bytes,5,opt,name=t,proto3,oneof" json:"t,omitempty"`
+	Floats        []float32              `protobuf:"fixed32,7,rep,packed,name=floats,proto3" json:"floats,omitempty"`
 	Ints          []int64                `protobuf:"varint,8,rep,packed,name=ints,proto3" json:"ints,omitempty"`
 	Strings       [][]byte               `protobuf:"bytes,9,rep,name=strings,proto3" json:"strings,omitempty"`
 	Type          int32                  `protobuf:"varint,20,opt,name=type,proto3" json:"type,omitempty"` // written, but not read: the name of an attribute implies it
@@ -403,6 +404,13 @@ func (x *AttributeProto) GetS() []byte {
 func (x *AttributeProto) GetT() *TensorProto {
 	if x != nil {
 		return x.T
+	}
+	return nil
+}
+
+func (x *AttributeProto) GetFloats() []float32 {
+	if x != nil {
+		return x.Floats
 	}
 	return nil
 }
@@ -826,13 +834,14 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\aop_type\x18\x04 \x01(\tR\x06opType\x129\n" +
 	"\tattribute\x18\x05 \x03(\v2\x1b.dlnode.onnx.AttributeProtoR\tattribute\x12\x16\n" +
-	"\x06domain\x18\a \x01(\tR\x06domain\"\xe4\x01\n" +
+	"\x06domain\x18\a \x01(\tR\x06domain\"\xfc\x01\n" +
 	"\x0eAttributeProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x11\n" +
 	"\x01f\x18\x02 \x01(\x02H\x00R\x01f\x88\x01\x01\x12\x11\n" +
 	"\x01i\x18\x03 \x01(\x03H\x01R\x01i\x88\x01\x01\x12\x11\n" +
 	"\x01s\x18\x04 \x01(\fH\x02R\x01s\x88\x01\x01\x12+\n" +
-	"\x01t\x18\x05 \x01(\v2\x18.dlnode.onnx.TensorProtoH\x03R\x01t\x88\x01\x01\x12\x12\n" +
+	"\x01t\x18\x05 \x01(\v2\x18.dlnode.onnx.TensorProtoH\x03R\x01t\x88\x01\x01\x12\x16\n" +
+	"\x06floats\x18\a \x03(\x02R\x06floats\x12\x12\n" +
 	"\x04ints\x18\b \x03(\x03R\x04ints\x12\x18\n" +
 	"\astrings\x18\t \x03(\fR\astrings\x12\x12\n" +
 	"\x04type\x18\x14 \x01(\x05R\x04typeB\x04\n" +

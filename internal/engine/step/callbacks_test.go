@@ -1,7 +1,9 @@
 package step
 
 import (
+	"encoding/json"
 	"math"
+	"os"
 	"slices"
 	"testing"
 
@@ -76,6 +78,45 @@ func TestProgressAfterEarlyStopping(t *testing.T) {
 		if epoch, steps := Progress(task, s); epoch != tc.epoch || steps != tc.steps {
 			t.Errorf("%d epochs done, %s next: epoch %d of a job of %d steps, want %d of %d",
 				tc.epochs, tc.next, epoch, steps, tc.epoch, tc.steps)
+		}
+	}
+}
+
+// testdata/keras_callbacks.py has recorded the decisions.
+func TestCallbacksDecideAsInKeras(t *testing.T) {
+	const text = `
+definitions: keras
+data: {synthetic: {samples: 4, features: 2, classes: 2}}
+model: [dense: {units: 2, activation: softmax}]
+loss: sparse_categorical_crossentropy
+optimizer: {sgd: {learning_rate: 1}}
+epochs: %d
+early_stopping: %s
+reduce_on_plateau: %s
+`
+	var cases []struct {
+		Stopping, Plateau json.RawMessage
+		Values            []report.Number
+		Rates             []float64 // of the epochs until the stop
+		Saved             int
+	}
+	if err := json.Unmarshal(must(os.ReadFile("testdata/keras_callbacks.json"))(t), &cases); err != nil {
+		t.Fatal(err)
+	}
+	for i, c := range cases {
+		j := parseJob(t, text, len(c.Values), c.Stopping, c.Plateau)
+		j.EarlyStopping.RestoreBest = true
+		task := must(openTask(t, j))(t)
+		s := task.Start()
+		var rates []float64
+		for epoch := 0; s.Next == Update; epoch++ {
+			rates = append(rates, LearningRate(task, s))
+			s.History = append(s.History, report.Epoch{Train: c.Values[epoch:][:1]})
+			task.decideNext(s)
+			s = must(FromSnapshot(task, Snapshot(task, s)))(t)
+		}
+		if !slices.Equal(rates, c.Rates) || s.SavedEpoch() != c.Saved {
+			t.Errorf("case %d: got the rates %v and epoch %d, want %v and %d", i, rates, s.SavedEpoch(), c.Rates, c.Saved)
 		}
 	}
 }

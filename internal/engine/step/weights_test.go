@@ -29,10 +29,15 @@ func saveWeights(t *testing.T, name string, shape ...int) (path string) {
 	for i := range w.Data {
 		w.Data[i] = 2
 	}
+	return saveTensors(t, w)
+}
+
+func saveTensors(t *testing.T, all ...checkpoint.Tensor) (path string) {
+	t.Helper()
 	path = filepath.Join(t.TempDir(), "w")
 	f, err := os.Create(path)
 	if err == nil {
-		_, err = safetensors.NewEncoder([]checkpoint.Tensor{w}).WriteTo(f)
+		_, err = safetensors.NewEncoder(all).WriteTo(f)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
