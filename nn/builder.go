@@ -46,6 +46,8 @@ type builder struct {
 	node  int    // index in nodes of the layer that produces the current sample
 	nodes []Node // the graph so far
 
+	nodeMasks map[int]int // the mask of each node that is a layer
+
 	end      string // name of the last operation
 	reusable bool   // the next operation may overwrite the output of the last one
 
@@ -114,7 +116,7 @@ func newBuilder(spec Spec) *builder {
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded, int8: spec.Precision == Int8,
 		m: &Model{recompute: spec.Recompute, sparse: spec.SparseSteps, texts: 1}, scope: newScope(nil), deterministic: true,
 	}
-	b.keras = spec.Keras
+	b.keras, b.nodeMasks = spec.Keras, map[int]int{}
 	for _, o := range spec.Outputs {
 		b.wanted[o.Layer]++
 	}

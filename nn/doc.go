@@ -158,6 +158,7 @@
 //	bidirectional.go, siamese*              layers that run both ways; models and losses for several texts
 //	lora*, held.go                          adapters; frozen weights in 16 bits or quantized
 //	head_steps.go                           outputs with a label for each timestep or pixel
+//	mask_keras.go                           the uses of masks that differ from Keras
 //	loss*, blocked_loss.go                  losses; the loss over a large vocabulary, in blocks
 //	metric*, perplexity.go, decision.go     metrics; the threshold of a classifier
 //	workspace.go, parallel.go, progress.go  a forward and backward pass; its threads; how far it is

@@ -44,6 +44,11 @@ func readGolden(t *testing.T) golden {
 	for _, file := range []string{"layers", "transformers", "vision", "delta", "recurrent"} {
 		g.Cases = append(g.Cases, readRecord(t, "testdata/"+file+".json").Cases...)
 	}
+	for _, c := range g.Cases {
+		if values, ok := c.Metrics[accuracy]; ok && c.Loss == categoricalCE {
+			c.Metrics[oneHotAccuracy] = values
+		}
+	}
 	return g
 }
 

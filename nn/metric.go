@@ -26,6 +26,7 @@ type Metric struct {
 
 	TrainWidth int       // number of sums in training, at most Width
 	Unbounded  bool      // whether the terms of its sums can have any magnitude, unlike counts
+	Quotient   bool      // whether it has one such sum, and then a count, which must not be rounded to the same grid
 	Averaging  Averaging // which classes it describes, if its name does not say so
 
 	head    *head                        // whose outputs and labels it compares
@@ -227,6 +228,7 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 			number := m.number
 			m = counted(2, stepMean{number, h.keras})
 			m.number = number
+			m.Quotient = !h.target.Sequence // class indices have no unbounded errors
 		}
 		m.Name, m.head = name, h
 		if h.name != "" {

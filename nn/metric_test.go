@@ -120,7 +120,8 @@ func TestMetricsOfNumerics3AreThoseOfKeras(t *testing.T) {
 
 // counts reports whether a metric is not a mean.
 func counts(name string) bool {
-	return !slices.Contains([]string{accuracy, binaryAccuracy, meanAbsolute, meanSquared, sparseTopK, topK}, name)
+	means := []string{accuracy, binaryAccuracy, meanAbsolute, meanSquared, oneHotAccuracy, sparseTopK, topK}
+	return !slices.Contains(means, name)
 }
 
 // A sample adds to a sum once, and only integers if its label is an integer: so the sums don't

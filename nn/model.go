@@ -120,6 +120,9 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 	if err := b.reached(); err != nil {
 		return nil, err
 	}
+	if err := b.checkKerasMasks(); err != nil {
+		return nil, err
+	}
 	b.measure()
 	b.account()
 	b.m.sharesPrefixes, b.m.fuses = b.canSharePrefixes(), b.canFuse()

@@ -33,6 +33,8 @@ type maskPlan struct {
 	steps    int
 	read     interval // timesteps that are needed even if they are masked
 	returned bool     // an output of the model has the mask, and needs all timesteps
+
+	needsToken string // a layer that needs an unmasked timestep, or "": see mask_keras.go
 }
 
 // newMask adds a mask of some token ids to the model, and returns its slot.

@@ -51,6 +51,7 @@ func isPrimitive(l LayerSpec) bool {
 // record appends the node of the current sample.
 func (b *builder) record(l LayerSpec, inputs []int) {
 	b.node = len(b.nodes)
+	b.nodeMasks[b.node] = b.mask
 	b.nodes = append(b.nodes, Node{Layer: l, Name: b.name, Inputs: inputs, Shape: b.shape})
 }
 

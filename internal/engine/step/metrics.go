@@ -11,13 +11,17 @@ import (
 )
 
 // summedMetric is the loss or a metric, which is computed from one or more sums over samples.
-// These sums share a grid.
+// These sums share a grid. A metric that is a quotient has two grids, and so two entries in a row.
 type summedMetric struct {
 	metric nn.Metric
 	index  int       // in nn.Model.Metrics; -1 for the loss
 	lo, hi int       // its sums among those of all metrics
 	units  []float64 // see Task.unitsOf
+	before int       // sums of the same metric in the previous entry
 }
+
+// continues reports whether the next entry has the rest of the metric.
+func (m summedMetric) continues() bool { return m.metric.Quotient && m.before == 0 }
 
 // setMetrics lists the loss, the scalar metrics in the job's order, and then the confusion matrices, which only evaluations compute.
 //
@@ -29,7 +33,12 @@ func (t *Task) setMetrics() {
 		if n := len(*list); n > 0 {
 			lo = (*list)[n-1].hi
 		}
-		*list = append(*list, summedMetric{metric, index, lo, lo + width, t.unitsOf(metric)})
+		before := 0
+		if metric.Quotient {
+			before = 1
+			*list = append(*list, summedMetric{metric: metric, index: index, lo: lo, hi: lo + before})
+		}
+		*list = append(*list, summedMetric{metric, index, lo + before, lo + width, t.unitsOf(metric), before})
 	}
 	loss := nn.Metric{Name: "loss", Width: 1, TrainWidth: 2, Mean: true}
 	if t.countsSkipped() {
@@ -95,12 +104,17 @@ func (t *Task) countExponent() int16 {
 	return exact.CountExponent + int16(bits.Len(uint(t.Trained.TargetLen()/2)))
 }
 
-// sums returns the metric's sums. totals holds those of all metrics in fixed point; e is the exponent of this metric's grid.
-func (m summedMetric) sums(totals []float64, e int16, bits int) []float64 {
-	sums := make([]float64, m.hi-m.lo)
-	for i, total := range totals[m.lo:m.hi] {
-		if total != 0 { // most bins of an AUC are empty
-			sums[i] = exact.Value(total, e, bits)
+// sums returns all sums of the metric. totals holds those of all metrics in fixed point. exps holds the exponents of
+// the entries up to this one.
+func (m summedMetric) sums(totals []float64, exps []int16, bits int) []float64 {
+	sums := make([]float64, m.before+m.hi-m.lo)
+	for i, total := range totals[m.lo-m.before : m.hi] {
+		switch {
+		case total == 0: // most bins of an AUC are empty
+		case i < m.before:
+			sums[i] = exact.Value(total, exps[len(exps)-2], bits)
+		default:
+			sums[i] = exact.Value(total, exps[len(exps)-1], bits)
 		}
 	}
 	return sums
@@ -123,7 +137,10 @@ func (t *Task) ClassNames() []string {
 func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 	bits := exact.Bits(t.maxUpdateSamples())
 	for i, m := range t.metricsOf(Update) {
-		sums := m.sums(vd.scalars, a.ScalarExps[i], bits)
+		if m.continues() {
+			continue
+		}
+		sums := m.sums(vd.scalars, a.ScalarExps[:i+1], bits)
 		value := m.metric.Value(sums, vd.Count)
 		if i == 0 {
 			value += t.Trained.Penalty(s.params)
@@ -132,7 +149,7 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 			sums[0] = float64(value * float64(vd.Count))
 		}
 		for j, x := range sums {
-			s.Running[m.lo+j] += report.Number(x)
+			s.Running[m.lo-m.before+j] += report.Number(x)
 		}
 		vd.Metrics = append(vd.Metrics, m.inUnits(value))
 	}
@@ -149,9 +166,12 @@ func EpochMeans(t *Task, s *State) (values []report.Number) {
 		samples = uint64(s.Running[appliedSamples])
 	}
 	for _, m := range t.metricsOf(Update) {
-		sums := make([]float64, m.hi-m.lo)
+		if m.continues() {
+			continue
+		}
+		sums := make([]float64, m.before+m.hi-m.lo)
 		for j := range sums {
-			sums[j] = float64(s.Running[m.lo+j])
+			sums[j] = float64(s.Running[m.lo-m.before+j])
 		}
 		values = append(values, report.Number(m.inUnits(m.metric.Value(sums, samples))))
 	}
@@ -169,12 +189,13 @@ func (t *Task) evaluationOf(a *Attempt, totals []float64, bits int, count uint64
 		switch {
 		case m.metric.Classes > 0:
 			if !bad[i] {
-				e.Confusion = m.metric.Table(m.sums(totals, a.ScalarExps[i], bits))
+				e.Confusion = m.metric.Table(m.sums(totals, a.ScalarExps[:i+1], bits))
 			}
-		case bad[i]:
+		case m.continues():
+		case bad[i], m.before > 0 && bad[i-1]:
 			e.Scalars = append(e.Scalars, math.NaN())
 		default:
-			sums := m.sums(totals, a.ScalarExps[i], bits)
+			sums := m.sums(totals, a.ScalarExps[:i+1], bits)
 			e.Scalars = append(e.Scalars, m.inUnits(m.metric.Value(sums, count)))
 			if values := m.metric.PerUnit(sums, count); values != nil {
 				e.PerUnit[m.metric.Name] = values

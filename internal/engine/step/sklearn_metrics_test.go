@@ -42,6 +42,9 @@ func readSklearnCases(t *testing.T) (all []sklearnCase) {
 				c.Y[i] /= 1024
 			}
 		}
+		if c.Loss == "categorical_crossentropy" {
+			c.Values["categorical_accuracy"] = c.Values["accuracy"]
+		}
 		all = append(all, c)
 		if c.Positive != "" {
 			two := c

@@ -285,7 +285,9 @@ func (w *worker) addScalars(a *Attempt) {
 	for i, m := range w.task.metricsOf(a.Kind)[1:] {
 		w.excess = max(w.excess, s.Add(i+1, w.ws.MetricValues(m.index)))
 		for _, mark := range w.ws.Marks(m.index) {
-			w.excess = max(w.excess, s.Put(i+1, mark.Sum, mark.Value))
+			if own := mark.Sum - m.before; own >= 0 && own < m.hi-m.lo {
+				w.excess = max(w.excess, s.Put(i+1, own, mark.Value))
+			}
 		}
 	}
 }

@@ -326,7 +326,7 @@ func (e SampleError) Unwrap() error { return e.error }
 
 // CheckSample returns a SampleError if a sample or its label is invalid for the model.
 func (t *Task) CheckSample(x, y []float32) error {
-	if err := cmp.Or(t.Model.CheckInput(x), t.Model.CheckTarget(y)); err != nil {
+	if err := cmp.Or(t.Model.CheckInput(x), t.Model.CheckTokens(x), t.Model.CheckTarget(y)); err != nil {
 		return SampleError{err}
 	}
 	return nil
