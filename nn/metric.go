@@ -47,7 +47,7 @@ const (
 type scoring struct {
 	decision Decision
 	scales   []TargetScale // one per unit, or nil
-	keras    bool          // Spec.Keras or numerics.KerasMetrics: 0/0 is 0, and two softmax units have no positive class
+	keras    bool          // Spec.Keras or numerics.KerasMetrics: 0/0 is 0, and two softmax units are pooled
 
 	sampleMeans  bool // only the latter: errors and accuracies are means of the values of samples
 	binary       bool // the metrics have a positive class
@@ -250,8 +250,8 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 func Increases(metric string) bool { return metrics[MetricKind(metric)].increases }
 
 // accuracy returns the metric that Keras' "accuracy" resolves to for the shapes of labels and outputs. With binary_crossentropy
-// over several units, Keras compares the argmax of both, which is meaningless for multi-label outputs: here it is binary_accuracy,
-// unless the head follows Keras.
+// over several units, Keras compares the argmax of both, which is meaningless for multi-label outputs: here it is
+// binary_accuracy, unless the head follows Keras.
 func (h *head) accuracy() func(p, y []float32) float64 {
 	switch {
 	case h.units == 1 || h.lossKind.labels == BinaryLabels && !h.followsKeras:

@@ -517,8 +517,9 @@ func TestBuildErrorsNameTheLayer(t *testing.T) {
 		{[]LayerSpec{NewActivation("")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (activation): kind: missing (want " + field.Either(Activations()) + ")"},
 		{[]LayerSpec{named(NewDense(3, "relu"), "a/b")}, meanSquared, nil, []int{4}, Target{Len: 1}, `layer 1 (a/b): name: "a/b" is not allowed (want at most 64 of A-Z, a-z, 0-9, '_', '-' and '.')`},
 		{[]LayerSpec{named(NewDense(3, "relu"), "dense_1"), NewDense(3, "relu"), NewDense(3, "relu")}, meanSquared, nil, []int{4}, Target{Len: 3}, "layer 3 (dense_1): the name is already used by layer 1"},
-		{[]LayerSpec{NewDense(3, "relu")}, meanSquared, nil, []int{28, 28}, Target{Len: 3}, "layer 1 (dense): loss mean_squared_error " +
-			"got outputs of shape 28x3 and labels of length 3: add a flatten layer, or label each position"},
+		{[]LayerSpec{NewDense(3, "relu")}, meanSquared, nil, []int{28, 28}, Target{Len: 3},
+			"layer 1 (dense): loss mean_squared_error " +
+				"got outputs of shape 28x3 and labels of length 3: add a flatten layer, or label each position"},
 		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, nil, []int{28, 28}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with softmax over the last axis of 28x10 (add a flatten layer before it)"},
 		{[]LayerSpec{NewDense(4, "relu"), NewDense(1, "softmax")}, sparseCE, nil, []int{4}, Target{Len: 1, Classes: 1}, "layer 2 (dense_1): softmax needs at least 2 units, got 1: its output would always be 1 (use sigmoid for a single unit)"},
 		{[]LayerSpec{NewDense(7, "softmax")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy needs at least one unit per class, got 10 classes and 7 units"},

@@ -40,10 +40,11 @@ func (m model) Samples(ctx context.Context, visit func(x, label []float32)) erro
 		if err := m.task.CheckSample(x, y); err != nil {
 			return fmt.Errorf("sample %d: %w", i, err)
 		}
-		if m.output.Label.Sequence && len(label) == len(x) {
-			for t, token := range x {
-				if slices.Contains(masked, int(token)) {
-					label[t] = dataset.Padding
+		if m.output.ClassSteps() == len(x) {
+			width := len(label) / len(x)
+			for j := range label {
+				if slices.Contains(masked, int(x[j/width])) {
+					label[j] = dataset.Padding
 				}
 			}
 		}

@@ -63,11 +63,19 @@ func mostFrequentClass(o Output, n int) *Baseline {
 	case nn.BinaryLabels:
 		b.Alias, b.Truth = "binary_accuracy", classesOf(width, nn.Decision{}.Class)
 	case nn.OneHotLabels:
-		b.Alias, b.Truth = "categorical_accuracy", classesOf(width, nn.Decision{}.Class)
+		b.Alias, b.Truth = "categorical_accuracy", classesOf(width, o.oneHotClass)
 	default:
 		b.Alias, b.Truth = "sparse_categorical_accuracy", slices.Clone
 	}
 	return b
+}
+
+// oneHotClass returns the class of a one-hot label. That of a masked step stays dataset.Padding.
+func (o Output) oneHotClass(label []float32) int {
+	if o.ClassSteps() > 0 && slices.Max(label) == dataset.Padding {
+		return dataset.Padding
+	}
+	return nn.Decision{}.Class(label)
 }
 
 // classesOf returns a function that converts each width values to a class ID.
@@ -100,7 +108,7 @@ func (b *Baseline) constants(ctx context.Context, o Output, s Model) (plain, wei
 	sample := 0
 	err = s.Training(ctx, func(_, label []float32) {
 		for position, value := range b.Truth(label) {
-			if !o.Label.Sequence || value != dataset.Padding {
+			if o.ClassSteps() == 0 || value != dataset.Padding {
 				targets = append(targets, Target{position, value, weights.At(sample)})
 			}
 		}

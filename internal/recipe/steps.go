@@ -23,21 +23,24 @@ func (steps) is(o Output) bool {
 	return o.Label.Sequence && o.loss.Labels == nn.ClassLabels || o.steps > 1 && o.loss.Labels == nn.OneHotLabels
 }
 
-// count returns the number of steps.
-func (steps) count(o Output) int {
-	if o.Label.Sequence {
+// ClassSteps returns the number of time steps or pixels for which the output predicts a class each, or 0.
+func (o Output) ClassSteps() int {
+	switch {
+	case o.Label.Sequence:
 		return o.Label.Len
+	case steps{}.is(o):
+		return o.steps
 	}
-	return o.steps
+	return 0
 }
 
 func (steps) Check(Output) error { return nil }
 
-func (k steps) Baseline(o Output) *Baseline { return mostFrequentClass(o, k.count(o)) }
+func (steps) Baseline(o Output) *Baseline { return mostFrequentClass(o, o.ClassSteps()) }
 
 // Decode gives ties to the lower ID.
-func (k steps) Decode(o Output, values []float32, _ int) (a Answer) {
-	for p := range slices.Chunk(values, o.Units/k.count(o)) {
+func (steps) Decode(o Output, values []float32, _ int) (a Answer) {
+	for p := range slices.Chunk(values, o.Units/o.ClassSteps()) {
 		best := argmax(p)
 		a.Steps = append(a.Steps, Choice{best, p[best]})
 	}

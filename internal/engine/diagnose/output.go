@@ -41,7 +41,7 @@ func outputsOf(t *task.Task) (all []output) {
 			o.scales = spec.Scales(t.Train.Info())
 		case len(spec.ClassWeight)+len(spec.ClassWeightByName) > 0 || t.Job.BalanceClasses: // such a model gives up accuracy on purpose
 			o.Metric, o.Alias = balancedAccuracy, ""
-		case o.Label.Sequence && o.Label.Len == t.Model.InputLen():
+		case o.ClassSteps() == t.Model.InputLen():
 			o.padding = t.Model.Paddings()
 		}
 		if dataset.Weights(t.Train) != nil { // unlike the job's metrics, which are therefore never reused
@@ -59,7 +59,7 @@ func (o output) answerIn(y []float32) []float32 { return o.Truth(y[o.labelAt : o
 func (o output) truth(s *sample, i int) iter.Seq2[int, float32] {
 	return func(yield func(int, float32) bool) {
 		for j, v := range o.answerIn(s.y(i)) {
-			unlabeled := o.Label.Sequence && v == dataset.Padding
+			unlabeled := o.ClassSteps() > 0 && v == dataset.Padding
 			masked := o.padding != nil && slices.Contains(o.padding, int(s.x(i)[j]))
 			if !unlabeled && !masked && !yield(j, v) {
 				return
