@@ -32745,6 +32745,57 @@ dying1:
 	VBROADCASTSS  c_rest2+124(FP), Z7
 	VMULPS        Z7, Z11, Z11
 	VADDPS        Z11, Z9, Z9
+	VBROADCASTSS  c7fffffff7fffffff<>+0(SB), Z7
+	VBROADCASTSS  c1780000017800000<>+0(SB), Z11
+	VPANDD        Z7, Z8, Z12
+	VPTESTMD      Z12, Z12, K2
+	VPCMPUD       $0x01, Z11, Z12, K2, K2
+	VMOVAPS       Z8, Z13
+	VPXORD        Z12, Z8, Z12
+	VPORD         Z11, Z12, K2, Z13
+	VBROADCASTSS  c_c2+116(FP), Z11
+	VMULPS        Z11, Z9, Z11
+	VSQRTPS       Z11, Z11
+	VBROADCASTSS  c_eps+108(FP), Z12
+	VADDPS        Z12, Z11, Z11
+	VBROADCASTSS  c_c1+112(FP), Z12
+	VMULPS        Z12, Z13, Z12
+	VDIVPS        Z11, Z12, Z12
+	VBROADCASTSS  c_lr+96(FP), Z11
+	VMULPS        Z11, Z12, Z12
+	VBROADCASTSS  c_shrink+128(FP), Z11
+	VMULPS        Z11, Z10, Z11
+	VSUBPS        Z11, Z10, Z10
+	VMOVAPS       Z10, Z11
+	VSUBPS        Z12, Z10, Z10
+	VSUBPS        Z10, Z11, Z11
+	VPTESTMD      Z7, Z11, K2, K2
+	KTESTW        K2, K2
+	JE            end1
+	VMOVUPS       (CX), Z7
+	VMOVUPS       (DX), Z8
+	VMOVUPS       (BX), Z9
+	VMOVUPS       (AX), Z10
+	VMULPS        Z7, Z7, Z11
+	VBROADCASTSS  c_beta1+100(FP), Y5
+	VCVTPS2PD     Y5, Z12
+	VEXTRACTF64X4 $0x00, Z8, Y5
+	VCVTPS2PD     Y5, Z13
+	VMULPD        Z12, Z13, Z13
+	VCVTPD2PS     Z13, Y5
+	VEXTRACTF64X4 $0x01, Z8, Y8
+	VCVTPS2PD     Y8, Z8
+	VMULPD        Z12, Z8, Z8
+	VCVTPD2PS     Z8, Y8
+	VINSERTF64X4  $0x01, Y8, Z5, Z8
+	VBROADCASTSS  c_rest1+120(FP), Z12
+	VMULPS        Z12, Z7, Z7
+	VADDPS        Z7, Z8, Z8
+	VBROADCASTSS  c_beta2+104(FP), Z7
+	VMULPS        Z7, Z9, Z9
+	VBROADCASTSS  c_rest2+124(FP), Z7
+	VMULPS        Z7, Z11, Z11
+	VADDPS        Z11, Z9, Z9
 	VBROADCASTSS  c_c2+116(FP), Z7
 	VMULPS        Z7, Z9, Z11
 	VSQRTPS       Z11, Z11
@@ -32993,6 +33044,57 @@ undervector:
 	JMP          end2
 
 dying2:
+	VMULPS        Z7, Z7, Z1
+	VBROADCASTSS  c_beta1+100(FP), Y2
+	VCVTPS2PD     Y2, Z2
+	VEXTRACTF64X4 $0x00, Z8, Y3
+	VCVTPS2PD     Y3, Z3
+	VMULPD        Z2, Z3, Z3
+	VCVTPD2PS     Z3, Y5
+	VEXTRACTF64X4 $0x01, Z8, Y3
+	VCVTPS2PD     Y3, Z3
+	VMULPD        Z2, Z3, Z3
+	VCVTPD2PS     Z3, Y2
+	VINSERTF64X4  $0x01, Y2, Z5, Z8
+	VBROADCASTSS  c_rest1+120(FP), Z2
+	VMULPS        Z2, Z7, Z7
+	VADDPS        Z7, Z8, Z8
+	VBROADCASTSS  c_beta2+104(FP), Z2
+	VMULPS        Z2, Z9, Z9
+	VBROADCASTSS  c_rest2+124(FP), Z2
+	VMULPS        Z2, Z1, Z1
+	VADDPS        Z1, Z9, Z9
+	VBROADCASTSS  c7fffffff7fffffff<>+0(SB), Z1
+	VBROADCASTSS  c1780000017800000<>+0(SB), Z2
+	VPANDD        Z1, Z8, Z3
+	VPTESTMD      Z3, Z3, K2
+	VPCMPUD       $0x01, Z2, Z3, K2, K2
+	VMOVAPS       Z8, Z4
+	VPXORD        Z3, Z8, Z3
+	VPORD         Z2, Z3, K2, Z4
+	VBROADCASTSS  c_c2+116(FP), Z2
+	VMULPS        Z2, Z9, Z2
+	VSQRTPS       Z2, Z2
+	VBROADCASTSS  c_eps+108(FP), Z3
+	VADDPS        Z3, Z2, Z2
+	VBROADCASTSS  c_c1+112(FP), Z3
+	VMULPS        Z3, Z4, Z3
+	VDIVPS        Z2, Z3, Z3
+	VBROADCASTSS  c_lr+96(FP), Z2
+	VMULPS        Z2, Z3, Z3
+	VBROADCASTSS  c_shrink+128(FP), Z2
+	VMULPS        Z2, Z10, Z2
+	VSUBPS        Z2, Z10, Z10
+	VMOVAPS       Z10, Z2
+	VSUBPS        Z3, Z10, Z10
+	VSUBPS        Z10, Z2, Z2
+	VPTESTMD      Z1, Z2, K2, K2
+	KTESTW        K2, K2
+	JE            end2
+	VMOVUPS.Z     (CX), K1, Z7
+	VMOVUPS.Z     (DX), K1, Z8
+	VMOVUPS.Z     (BX), K1, Z9
+	VMOVUPS.Z     (AX), K1, Z10
 	VMULPS        Z7, Z7, Z1
 	VBROADCASTSS  c_beta1+100(FP), Y2
 	VCVTPS2PD     Y2, Z2
@@ -33336,6 +33438,9 @@ GLOBL c1afffffe1afffffe<>(SB), RODATA|NOPTR, $8
 
 DATA c0d7ffffe0d7ffffe<>+0(SB)/8, $0x0d7ffffe0d7ffffe
 GLOBL c0d7ffffe0d7ffffe<>(SB), RODATA|NOPTR, $8
+
+DATA c1780000017800000<>+0(SB)/8, $0x1780000017800000
+GLOBL c1780000017800000<>(SB), RODATA|NOPTR, $8
 
 // func lstmForwardAVX512(i []float32, f []float32, g []float32, o []float32, c []float32, next []float32, squashed []float32, h []float32)
 // Requires: AVX, AVX512DQ, AVX512F, BMI2

@@ -209,6 +209,16 @@ func TestAdamIsItsLoop(t *testing.T) {
 			}
 			compare(src.tiny(n), g, src.tiny(n), v, src.tiny(1)[0], float32(1+src.below(100)), float32(1+src.below(10000)))
 		}
+		for range 2000 { // only first moments are tiny, and their steps move few of the parameters
+			n := 1 + src.below(40)
+			p, v := src.normal(n), src.normal(n)
+			for i := range v {
+				v[i] *= v[i]
+			}
+			p[src.below(n)], p[src.below(n)] = src.tiny(1)[0], src.nasty(1, true)[0]
+			v[src.below(n)] = src.nasty(1, true)[0]
+			compare(p, make([]float32, n), src.tiny(n), v, src.normal(1)[0], float32(1+src.below(100)), 1)
+		}
 	})
 }
 

@@ -204,15 +204,22 @@ func (s isa) adamSlow(p, g, m, v stream) func(k []*mask) {
 		turns++
 		tiny, dying, end := fmt.Sprintf("tiny%d", turns), fmt.Sprintf("dying%d", turns), fmt.Sprintf("end%d", turns)
 		gi, mi, vi, w := s.vec(), s.vec(), s.vec(), s.vec()
-		s.load(g.mem(), gi, pick(k, 0), 4)
-		s.load(m.mem(), mi, pick(k, 0), 4)
-		s.load(v.mem(), vi, pick(k, 0), 4)
-		s.load(p.mem(), w, pick(k, 0), 4)
+		load := func() {
+			s.load(g.mem(), gi, pick(k, 0), 4)
+			s.load(m.mem(), mi, pick(k, 0), 4)
+			s.load(v.mem(), vi, pick(k, 0), 4)
+			s.load(p.mem(), w, pick(k, 0), 4)
+		}
+		load()
 		squares(tiny, gi, vi)
 		moments(dying, mi)
 		adamTurn(plain, plain, gi, mi, vi, w, all)
 		JMP(LabelRef(end))
 		Label(dying) // as the first moment is where there is no gradient any more
+		if s.wide {
+			s.adamBounded(end, gi, mi, vi, w, all)
+			load()
+		}
 		adamTurn(careful, plain, gi, mi, vi, w, all)
 		JMP(LabelRef(end))
 		Label(tiny)
@@ -226,6 +233,33 @@ func (s isa) adamSlow(p, g, m, v stream) func(k []*mask) {
 			s.store(x.v, x.at.mem(), pick(k, 0), 4)
 		}
 	}
+}
+
+// boundOfMoments is too small to move a usual parameter, and large enough that its step is not subnormal.
+const boundOfMoments = 0x1p-80
+
+// adamBounded writes a turn that takes the step of a tiny first moment in plain arithmetic, from a larger moment of the
+// same sign. Rounding is monotonic, so if that step leaves the parameter as it is, the true step does too. It jumps to
+// done if that holds in all lanes, and otherwise leaves wrong values in the registers. It needs AVX-512.
+func (s isa) adamBounded(done string, g, m, v, p VecVirtual, all constant) {
+	adamMoments(s.careful(all), plain(all), g, m, v, s.vec())
+	magnitudeBits, bound := all32bits(s.vec(), math.MaxInt32), all32bits(s.vec(), math.Float32bits(boundOfMoments))
+	size, larger, raised, moved := s.vec(), s.vec(), K(), K()
+	VPANDD(magnitudeBits, m, size)
+	VPTESTMD(size, size, raised)
+	VPCMPUD(U8(1), bound, size, raised, raised) // 0 < size < bound
+	VMOVAPS(m, larger)
+	VPXORD(size, m, size) // the sign
+	VPORD(bound, size, raised, larger)
+
+	step, change := s.vec(), s.vec()
+	adamStep(plain(all), plain(all), larger, v, p, s.vec(), step, all)
+	VMOVAPS(p, change)
+	VSUBPS(step, p, p)
+	VSUBPS(p, change, change) // NaN unless the parameter is finite
+	VPTESTMD(magnitudeBits, change, raised, moved)
+	KTESTW(moved, moved)
+	JE(LabelRef(done))
 }
 
 // arithmetic is how Adam multiplies, divides and takes roots.
@@ -275,6 +309,13 @@ func (s isa) careful(all constant) arithmetic {
 // arithmetic first for the first moment and the step, and second for the rest.
 func adamTurn(first, second arithmetic, g, m, v, p VecVirtual, all constant) {
 	square, step := like(g), like(g)
+	adamMoments(first, second, g, m, v, square)
+	adamStep(first, second, m, v, p, square, step, all)
+	VSUBPS(step, p, p)
+}
+
+// adamMoments is the part of adamTurn that updates the moments. It overwrites g and square.
+func adamMoments(first, second arithmetic, g, m, v, square VecVirtual) {
 	second.mul(g, g, square)
 	first.times("beta1", m, m)
 	second.times("rest1", g, g)
@@ -282,14 +323,16 @@ func adamTurn(first, second arithmetic, g, m, v, p VecVirtual, all constant) {
 	second.times("beta2", v, v)
 	second.times("rest2", square, square)
 	VADDPS(square, v, v)
+}
 
+// adamStep applies the weight decay to p, and sets step to what remains to be subtracted. It overwrites square.
+func adamStep(first, second arithmetic, m, v, p, square, step VecVirtual, all constant) {
 	second.times("c2", v, square)
 	second.sqrt(square, square)
-	VADDPS(all("eps", like(g)), square, square)
+	VADDPS(all("eps", like(m)), square, square)
 	first.times("c1", m, step)
 	first.div(step, square, step)
 	first.times("lr", step, step)
 	second.times("shrink", p, square)
 	VSUBPS(square, p, p)
-	VSUBPS(step, p, p)
 }
