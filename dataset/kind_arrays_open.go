@@ -13,8 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/arrays"
 )
 
-// heldArrayBytes limits the small arrays that are kept in memory, which saves a system call for each of their rows.
-const heldArrayBytes = 64 << 20
+// mappedArrayBytes limits the files that are mapped. They are faster to read, but count as memory of the process.
+const mappedArrayBytes = 256 << 20
 
 func (a *Arrays) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	d := &arraySamples{}
@@ -56,12 +56,12 @@ func (d *arraySamples) addSplit(dir, weights string) error {
 	split := len(d.columns[0].files)
 	for k := range d.columns {
 		c := &d.columns[k]
-		f, err := arrays.OpenFile(filepath.Join(dir, c.name+".npy"), heldArrayBytes-d.heldBytes)
+		f, err := arrays.OpenFile(filepath.Join(dir, c.name+".npy"))
 		if err != nil {
 			return err
 		}
 		c.files = append(c.files, f)
-		d.heldBytes += f.Held()
+		d.mappedBytes += f.Map(mappedArrayBytes - d.mappedBytes)
 		if err := sameRows(&f.Header, &d.columns[0].files[split].Header); err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (d *arraySamples) addSplit(dir, weights string) error {
 
 // addWeights appends the weights of the rows of another array.
 func (d *arraySamples) addWeights(path string, other *arrays.Header) error {
-	f, err := arrays.OpenFile(path, 0)
+	f, err := arrays.OpenFile(path)
 	if err != nil {
 		return err
 	}

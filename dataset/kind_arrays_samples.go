@@ -23,14 +23,13 @@ type arraySamples struct {
 	training    int // samples before the validation set
 	width       int // length of x
 	recordBytes int
-	heldBytes   int64 // of the arrays that are in memory
+	mappedBytes int64 // of all files
 
 	pack      *pack.Virtual // nil during the first pass
 	checksums []uint32      // of the records in that pass, since the user may overwrite the files later
 	digest    [sha256.Size]byte
 
 	buffers sync.Pool // *arrayBuffers
-	closing sync.Once
 }
 
 // An arrayColumn is an input or a target.
@@ -106,6 +105,8 @@ func (d *arraySamples) payloads(first int, records [][]byte) error {
 	return d.join(first, records, b)
 }
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 // join fills the records of consecutive samples of one split.
 func (d *arraySamples) join(first int, records [][]byte, b *arrayBuffers) error {
 	split, row := d.locate(first)
@@ -117,7 +118,6 @@ func (d *arraySamples) join(first int, records [][]byte, b *arrayBuffers) error 
 		}
 		at += c.storedBytes()
 	}
-	castagnoli := crc32.MakeTable(crc32.Castagnoli) // made only once
 	for i, record := range records {
 		switch sum := crc32.Checksum(record, castagnoli); {
 		case d.pack == nil:
@@ -130,15 +130,12 @@ func (d *arraySamples) join(first int, records [][]byte, b *arrayBuffers) error 
 	return nil
 }
 
-// close closes the files, once for all views.
 func (d *arraySamples) close() (err error) {
-	d.closing.Do(func() {
-		for _, c := range d.columns {
-			for _, f := range c.files {
-				err = errors.Join(err, f.Close())
-			}
+	for _, c := range d.columns {
+		for _, f := range c.files {
+			err = errors.Join(err, f.Close())
 		}
-	})
+	}
 	return err
 }
 

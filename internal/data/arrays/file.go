@@ -5,35 +5,43 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
-// A File reads the rows of an .npy file in any order. It does not map the file, whose pages therefore do not count as
-// memory of the process. Rows and Prefetch are safe for concurrent use.
+// A File reads the rows of an .npy file in any order. Unless it is mapped, its pages do not count as memory of the
+// process. Rows and Prefetch are safe for concurrent use.
 type File struct {
 	Header
 
 	file  *os.File
 	start int64  // offset of the first row
-	held  []byte // all rows, if they are in memory
+	held  []byte // all rows of an array in Fortran order
+
+	mapped   []byte // the whole file, or nil
+	unmap    func() error
+	isClosed atomic.Bool // the mapped addresses may have another use
 }
 
-// OpenFile opens an .npy file. It loads the array if that has at most hold bytes, or is in Fortran order.
-func OpenFile(path string, hold int64) (*File, error) {
+// OpenFile opens an .npy file. It loads the array if that is in Fortran order.
+func OpenFile(path string) (*File, error) {
 	file, err := files.OpenRegular(path)
 	if err != nil {
 		return nil, err
 	}
 	f := &File{file: file}
-	if err := f.open(hold); err != nil {
+	if err := f.open(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
 
-func (f *File) open(hold int64) (err error) {
+func (f *File) open() error {
 	r := &Reader{Header: Header{Name: f.file.Name(), Rounds: true}, in: bufio.NewReader(f.file)}
 	if err := r.header(); err != nil {
 		return fmt.Errorf("%s: offset %d: %w", r.Name, r.offset, err)
@@ -42,13 +50,25 @@ func (f *File) open(hold int64) (err error) {
 	if err := f.checkSize(); err != nil {
 		return err
 	}
-	switch {
-	case r.pending > 0:
+	if r.pending > 0 {
 		return f.transpose(r)
-	case f.bytes() <= hold:
-		f.held, err = f.Rows(0, f.Shape[0], new([]byte))
 	}
-	return err
+	return nil
+}
+
+// Map maps the file if it has at most limit bytes, which saves a system call for each read. It returns the number of
+// bytes that it has mapped. A file that cannot be mapped is only slower.
+func (f *File) Map(limit int64) int64 {
+	const anySize = 1 << 40
+	size := f.start + f.bytes()
+	limited := memlimit.Check(0, anySize) != nil // then the model needs the address space
+	if !paging.Maps || limited || f.held != nil || size > limit {
+		return 0
+	}
+	if mapped, unmap, err := paging.Map(f.file, int(size)); err == nil {
+		f.mapped, f.unmap = mapped, unmap
+	}
+	return int64(len(f.mapped))
 }
 
 // checkSize returns an error unless the file has exactly the rows that its header declares.
@@ -87,10 +107,8 @@ func (f *File) RowBytes() int { return f.Width() * f.element.Size }
 
 func (f *File) bytes() int64 { return int64(f.Shape[0]) * int64(f.RowBytes()) }
 
-// Held returns the number of bytes that are in memory.
-func (f *File) Held() int64 { return int64(len(f.held)) }
-
 // Rows returns the bytes of n rows, which the caller must not modify. They may be in *buf, which grows as needed.
+// If a mapped file is truncated, the rest of its last page reads as zeros.
 func (f *File) Rows(first, n int, buf *[]byte) ([]byte, error) {
 	size := f.RowBytes()
 	if f.held != nil {
@@ -99,22 +117,50 @@ func (f *File) Rows(first, n int, buf *[]byte) ([]byte, error) {
 	if len(*buf) < n*size {
 		*buf = make([]byte, n*size)
 	}
-	rows := (*buf)[:n*size]
-	if read, err := f.file.ReadAt(rows, f.start+int64(first)*int64(size)); err != nil {
+	rows, at := (*buf)[:n*size], f.offsetOf(first)
+	if f.copyMapped(rows, at) {
+		return rows, nil
+	}
+	if read, err := f.file.ReadAt(rows, at); err != nil {
 		return nil, fmt.Errorf("%s: row %d: %w", f.Name, first+read/size, truncated(err))
 	}
 	return rows, nil
 }
 
+func (f *File) offsetOf(row int) int64 { return f.start + int64(row)*int64(f.RowBytes()) }
+
+// copyMapped reports whether it has filled dst from the mapping. After a fault, reading the file gives the cause.
+func (f *File) copyMapped(dst []byte, at int64) bool {
+	if f.mapped == nil || f.isClosed.Load() {
+		return false
+	}
+	fault := parallel.Guard(func() error {
+		copy(dst, f.mapped[at:])
+		return nil
+	})
+	return fault == nil
+}
+
 // cachedBytes is the size up to which a file that was read once is assumed to stay in the page cache.
 const cachedBytes = 256 << 20
 
-// Prefetch asks the operating system to start loading a row.
+// Prefetch starts loading a row, from the disk or into the processor's cache.
 func (f *File) Prefetch(row int) {
-	if size := int64(f.RowBytes()); f.held == nil && f.bytes() > cachedBytes {
-		paging.WillNeed(f.file, f.start+int64(row)*size, size)
+	switch at, size := f.offsetOf(row), f.RowBytes(); {
+	case f.mapped != nil:
+		kernel.PrefetchNow(f.mapped[at:][:size])
+	case f.held == nil && f.bytes() > cachedBytes:
+		paging.WillNeed(f.file, at, int64(size))
 	}
 }
 
-// Close closes the file.
-func (f *File) Close() error { return f.file.Close() }
+// Close closes the file. Further calls do nothing.
+func (f *File) Close() error {
+	switch {
+	case f.isClosed.Swap(true):
+		return nil
+	case f.mapped != nil:
+		return errors.Join(f.unmap(), f.file.Close())
+	}
+	return f.file.Close()
+}
