@@ -118,8 +118,16 @@ func printLabels(out *printer, all []dataset.Label) {
 	head := "target"
 	for _, l := range all {
 		what := "a number"
-		if l.Classes > 0 {
-			what = fmt.Sprintf("one of %d classes: %s", l.Classes, strings.Join(l.ClassNames[:min(len(l.ClassNames), 12)], ", "))
+		switch {
+		case l.Sequence:
+			what = fmt.Sprintf("at each of %d positions, one of %d classes", l.Len, l.Classes)
+		case l.Classes > 0:
+			what = fmt.Sprintf("one of %d classes", l.Classes)
+		case l.Len > 1:
+			what = fmt.Sprintf("%d numbers", l.Len)
+		}
+		if len(l.ClassNames) > 0 {
+			what += ": " + strings.Join(l.ClassNames[:min(len(l.ClassNames), 12)], ", ")
 		}
 		out.printf("%-8s%s: %s\n", head, l.Name, what)
 		head = ""
