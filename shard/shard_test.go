@@ -391,3 +391,24 @@ func TestPositionsTakenTogetherHaveTheSameSamples(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnshuffledPlanKeepsTheStoredOrder(t *testing.T) {
+	t.Parallel()
+	p := Plan{N: 23, Global: 10, Micro: 6, Seed: 1, Unshuffled: true}
+	seen := 0
+	for step := range uint64(6) {
+		sum := uint64(0)
+		for mb := range p.Microbatches(step) {
+			for _, sample := range p.Samples(step, mb, nil) {
+				if sample != seen%p.N {
+					t.Fatalf("step %d: got sample %d, want %d", step, sample, seen%p.N)
+				}
+				sum += Mix(uint64(sample))
+				seen++
+			}
+		}
+		if got := p.IDSum(step, func(i int) uint64 { return uint64(i) }); got != sum {
+			t.Errorf("step %d: the sum of the IDs is %d, want %d", step, got, sum)
+		}
+	}
+}

@@ -316,3 +316,20 @@ func FuzzSpec(f *testing.F) {
 		}
 	})
 }
+
+func TestOneZoomFactorKeepsTheAspectRatioAndTheRange(t *testing.T) {
+	spec := Default()
+	spec.ZoomRange, spec.ZoomKeepsAspectRatio = Around(0.2), true
+	a, err := New(spec, []int{4, 6})
+	if err != nil {
+		t.Fatal(err)
+	}
+	white, zoomed := slices.Repeat([]float32{255}, a.Len()), make([]float32, a.Len())
+	for id := range uint64(20) {
+		drawn := a.Draw(Key{ID: id})
+		a.Apply(zoomed, white, drawn)
+		if drawn.Zx != drawn.Zy || drawn.Zx == 1 || slices.Min(zoomed) < 254.99 {
+			t.Errorf("sample %d: the factors %v and %v give %v", id, drawn.Zx, drawn.Zy, zoomed)
+		}
+	}
+}
