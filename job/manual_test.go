@@ -381,7 +381,7 @@ func typeText(t reflect.Type, name string) string {
 		return "list of " + link("layers")
 	case layerType:
 		return "layer"
-	case reflect.TypeFor[*[]string]():
+	case reflect.TypeFor[*[]string](), reflect.TypeFor[*float64]():
 		return typeText(t.Elem(), name)
 	}
 	switch t.Kind() {

@@ -12,7 +12,7 @@ type SimpleRNN struct {
 	// The size of the hidden state, and of the output.
 	Units int `yaml:"units" json:"units"`
 	// The activation function: any of [Activations] but softmax.
-	Activation string `yaml:"activation,later,later=tanh,omitempty" json:"activation,omitempty"`
+	Activation string `yaml:"activation,later,later=tanh,omitempty,omitempty=tanh" json:"activation,omitempty"`
 	// Whether the layer uses a bias vector.
 	UseBias bool `yaml:"use_bias" json:"use_bias"`
 	// Whether to return the output of every timestep instead of only the last.

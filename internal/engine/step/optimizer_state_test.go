@@ -63,7 +63,8 @@ func TestOptimizerStepContinuesARun(t *testing.T) {
 func TestOptimizerStepWithSync(t *testing.T) {
 	file := threeSteps(t, "adam")
 	want, _ := checkpoint.Find(file, "optimizer/v/optimizer/kernel")
-	for _, sync := range []string{"sync: {virtual_workers: 2, local_steps: 1}", "sync: {virtual_workers: 2, local_steps: 2}"} {
+	for _, steps := range []string{"1", "2"} {
+		sync := "sync: {virtual_workers: 2, local_steps: " + steps + "}"
 		task := textTask(t, continuedJob, "{adam: {clipnorm: 1}}", 4, afterThreeSteps+sync)
 		task = must(task.LoadWeights(saveTensors(t, file...)))(t)
 		got, _ := checkpoint.Find(Snapshot(task, task.Start()).State, want.Name)

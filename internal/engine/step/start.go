@@ -79,6 +79,9 @@ func (t *Task) indexBase(start *checkpoint.Snapshot) {
 // digestStart returns the digest of the initial state, in which the index of the base stands for its tensors.
 func (t *Task) digestStart() [32]byte {
 	start := Snapshot(t, t.initial())
+	if t.LacksWeights() && t.Job.FollowsKeras() { // other jobs keep even this provisional fingerprint
+		start.State = nil // zeros, which take seconds per gigabyte to hash
+	}
 	if t.baseIndex == nil {
 		return checkpoint.Digest(start)
 	}

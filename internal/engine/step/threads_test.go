@@ -51,6 +51,17 @@ model:
   - dense: {units: 3, activation: softmax}
 batch: {global: 20, microbatch: 20}
 `,
+	"cells": `data: {synthetic: {samples: 20, test_samples: 1, features: 15, classes: 3, vocabulary: 11}}
+definitions: keras
+numerics: 11
+model:
+  - embedding: {input_dim: 11, output_dim: 18, mask_zero: true}
+  - gru: {units: 20, activation: swish, return_sequences: true, dropout: 0.2, recurrent_dropout: 0.1}
+  - lstm: {units: 20, activation: relu, return_sequences: true, dropout: 0.2, recurrent_dropout: 0.1}
+  - simple_rnn: {units: 20, dropout: 0.2, recurrent_dropout: 0.1}
+  - dense: {units: 3, activation: softmax}
+batch: {global: 20, microbatch: 20}
+`,
 	"sync": `data: {synthetic: {samples: 24, test_samples: 1, features: 500, classes: 3}}
 model: [{dense: {units: 150, activation: relu}}, {dense: {units: 3, activation: softmax}}]
 batch: {global: 12, microbatch: 6}
