@@ -107,12 +107,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl.StringVar(&cmd.periods, "periods", "", "`column` or partitions with the time of a Parquet table, which is then "+
 		"learned in that order, and continued when it grows; or off (default detected for a large table)")
 	addWhereFlag(c, &cmd.where)
-	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
-	setLink := func(text string) (err error) {
-		cmd.link, err = draft.ParseLink(text)
-		return err
-	}
-	fl.Var(funcFlag{"string", setLink}, "link", "`speed` of the network between the --machines, such as 100Mbit or 10Gbit (default 1Gbit)")
+	addPlanningFlags(c, &cmd.machines, &cmd.link)
 	addEncodingFlag(c, &cmd.encoding)
 	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
@@ -209,11 +204,8 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 
 // job returns the text of the job for some data. It fails before the data is read if the output file exists.
 func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
-	if cmd.machines < 1 || cmd.machines > draft.MaxMachines {
-		return "", usage("--machines: %d is not allowed (want 1 to %d)", cmd.machines, draft.MaxMachines)
-	}
-	if cmd.link != 0 && cmd.machines == 1 {
-		return "", usage("--link needs --machines with a number above 1")
+	if err := checkPlanningFlags(cmd.machines, cmd.link); err != nil {
+		return "", err
 	}
 	if err := cmp.Or(cmd.checkTask(), cmd.checkOptimizer()); err != nil {
 		return "", err

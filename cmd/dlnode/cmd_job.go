@@ -18,7 +18,8 @@ import (
 )
 
 func newJobCommand(m *Main) *cobra.Command {
-	return group("job", "Show a job file with all defaults, or its model", newJobShowCommand(m))
+	return group("job", "Show, plan or evaluate a job without training it",
+		newJobShowCommand(m), newJobPlanCommand(m), newJobEvalCommand(m))
 }
 
 func newJobShowCommand(m *Main) *cobra.Command {

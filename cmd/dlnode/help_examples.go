@@ -32,6 +32,8 @@ var exampleArguments = map[string][]string{
 	"data show":       {"job.yaml", "mnist --sheet digits.png"},
 	"data pack":       {"job.yaml packed"},
 	"data verify":     {"packed"},
+	"job eval":        {"job.yaml --outputs outputs.npy"},
+	"job plan":        {"job.yaml", "job.yaml --machines 8 --link 10Gbit"},
 	"job show":        {"job.yaml", "job.yaml --summary"},
 	"tokenizer train": {"texts --vocab-size 8000"},
 	"tokenizer show":  {"tokenizer.json 'Where is my parcel?'"},

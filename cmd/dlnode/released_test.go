@@ -96,6 +96,8 @@ func TestReleasedJSONFieldsStay(t *testing.T) {
 		"bench step --json":      bench.StepReport{},
 		"checkpoint ls --json":   []checkpointRow{},
 		"eval --json":            evaluate.Result{},
+		"job eval --json":        jobEvaluation{},
+		"job plan --json":        jobPlan{},
 		"journal.jsonl":          journal.Record{},
 		"nodes.json":             fleet.Roster{},
 		"predict --format json":  prediction{},

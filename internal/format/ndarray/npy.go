@@ -96,3 +96,12 @@ func (h *NPYHeader) parse(text string) error {
 	}
 	return nil
 }
+
+// Float32NPYHeader returns the header of an .npy file with a little-endian, row-major matrix of float32.
+func Float32NPYHeader(rows, columns int) []byte {
+	const size, prefix = 128, "\x93NUMPY\x01\x00"
+	const length = size - len(prefix) - 2
+	dictionary := fmt.Sprintf("{'descr': '<f4', 'fortran_order': False, 'shape': (%d, %d), }", rows, columns)
+	header := binary.LittleEndian.AppendUint16([]byte(prefix), uint16(length))
+	return fmt.Appendf(header, "%-*s\n", length-1, dictionary)
+}

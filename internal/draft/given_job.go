@@ -1,0 +1,96 @@
+package draft
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Each microbatch costs a pass over the whole gradient, and its products are less efficient with fewer rows.
+const (
+	leastMicrobatchFLOPs = 30e6 // below which a second node gains nothing
+	leastFLOPsPerParam   = 90   // of a microbatch; a dense layer has 6 for each sample
+	usualMicrobatch      = 32
+	efficientMicrobatch  = 8
+	severalUnits         = 4 // for which a microbatch may be smaller than efficientMicrobatch
+	manyUnits            = 8 // for which it may be smaller than usualMicrobatch
+)
+
+// A BatchPlan has the batch and sync sections for a job that someone else has written.
+type BatchPlan struct {
+	Batch job.Batch
+	Sync  *job.Sync // nil for exact steps
+	Nodes int       // the number of nodes for which a step has work
+	Limit string    // why it has work for no more; only in a plan for one machine
+	Notes []string  // what the plan changes, and its forecast
+}
+
+// PlanBatch plans the job of a task. For one machine, it only chooses the microbatch, unless the job file has one, so
+// that the result changes by no more than rounding. For several, it plans as for a first job. link may be 0.
+func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (BatchPlan, error) {
+	j := withoutValidation(t)
+	w, err := measureWork(ctx, t, j.Batch.Microbatch)
+	if err != nil {
+		return BatchPlan{}, err
+	}
+	normalizes := slices.ContainsFunc(t.Model.Tensors(), func(x nn.Tensor) bool { return x.Use == nn.Statistic })
+	if machines > 1 {
+		return planForMachines(Request{Machines: machines, Link: link}, j, w, normalizes), nil
+	}
+	var limit string
+	switch {
+	case slices.Contains(j.Given(), "batch.microbatch") || j.Sync != nil || keepsMicrobatch(j):
+		limit = fmt.Sprintf("the job has microbatches of %d", j.Batch.Microbatch)
+	case normalizes:
+		j.Batch.Microbatch, limit = j.Batch.Global, "batch normalization needs the whole batch on one node"
+	default:
+		j.Batch.Microbatch, limit = splitBatch(j.Batch.Global, w)
+	}
+	return BatchPlan{Batch: j.Batch, Sync: j.Sync, Nodes: layoutOf(j, 1, link).units(), Limit: limit}, nil
+}
+
+// splitBatch halves a batch while that costs one machine little. It returns the microbatch, and why it is no smaller.
+func splitBatch(global int, w Work) (microbatch int, limit string) {
+	least := max(leastMicrobatchFLOPs, leastFLOPsPerParam*float64(w.Params))
+	for b := (job.Batch{Global: global, Microbatch: global}); ; {
+		half, units := (b.Microbatch+1)/2, b.Microbatches()
+		wantsMore := units < severalUnits || units < manyUnits && half >= efficientMicrobatch
+		switch {
+		case float64(half)*(w.FLOPs+w.BackboneFLOPs) < least:
+			return b.Microbatch, "the model computes too little to gain from smaller parts of a batch"
+		case b.Microbatch == 1, b.Microbatch <= usualMicrobatch && !wantsMore:
+			return b.Microbatch, fmt.Sprintf("the batch has only %d samples", global)
+		}
+		b.Microbatch = half
+	}
+}
+
+func planForMachines(r Request, j *job.Job, w Work, normalizes bool) BatchPlan {
+	l := r.plan(j, w)
+	p := BatchPlan{Batch: l.batch, Nodes: l.units()}
+	changes := fmt.Sprintf("For %d machines, the batch has %d samples", r.Machines, l.batch.Global)
+	if l.batch.Global != j.Batch.Global {
+		changes += fmt.Sprintf(" instead of %d", j.Batch.Global)
+	}
+	changes += fmt.Sprintf(", in microbatches of %d", l.batch.Microbatch)
+	if normalizes {
+		changes += ". Batch normalization uses the statistics of each microbatch"
+	}
+	if l.localSteps > 0 {
+		p.Sync = &job.Sync{LocalSteps: l.localSteps, VirtualWorkers: l.virtualWorkers}
+	}
+	if l.localSteps == 1 {
+		changes += ". Gradients are quantized to 4 bits (sync)"
+	} else if l.localSteps > 1 {
+		changes += fmt.Sprintf(". Each takes up to %d local steps before their updates are averaged (sync)", l.localSteps)
+	}
+	p.Notes = []string{changes + ".", newForecast(j, w, l).String() + "."}
+	if text := l.fleets(); text != "" {
+		p.Notes = append(p.Notes, text)
+	}
+	return p
+}
