@@ -21,8 +21,15 @@ func main() {
 	root := flag.String("root", "..", "`directory` of the checkout")
 	out := flag.String("out", "../dist", "output `directory`; the files of an earlier release in it are deleted")
 	only := flag.String("platforms", platforms, "`list` of GOOS/GOARCH")
+	wheel := flag.Bool("wheel", false, "write only the wheel for this machine, into an existing directory")
 	flag.Parse()
-	if err := run(*root, *out, strings.Split(*only, ",")); err != nil {
+	var err error
+	if *wheel {
+		err = writeOwnWheel(*root, *out)
+	} else {
+		err = run(*root, *out, strings.Split(*only, ","))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "packaging:", err)
 		os.Exit(1)
 	}

@@ -35,7 +35,8 @@ func TestPackages(t *testing.T) {
 		tryDeb(t, src, filepath.Join(out, "dlnode_"+src.version+"_"+runtime.GOARCH+".deb"))
 	})
 	t.Run("image", func(t *testing.T) { tryImage(t, filepath.Join(out, "dlnode_"+src.version+"_image.tar")) })
-	t.Run("wheel", func(t *testing.T) { tryWheel(t, src, out) })
+	t.Run("wheel", func(t *testing.T) { tryWheel(t, src, "--find-links", out, "dlnode") })
+	t.Run("source", func(t *testing.T) { tryWheel(t, src, src.root) })
 	t.Run("sums", func(t *testing.T) { command(t, out, "sha256sum", "-c", "--quiet", "SHA256SUMS") })
 	t.Run("again", func(t *testing.T) {
 		if strings.HasSuffix(src.version, "dirty") {
@@ -89,12 +90,14 @@ func tryDeb(t *testing.T, src *source, path string) {
 }
 
 // tryWheel installs the wheel in dist into a new virtual environment.
-func tryWheel(t *testing.T, src *source, dist string) {
+func tryWheel(t *testing.T, src *source, what ...string) {
 	env := t.TempDir()
 	if out, err := exec.Command("python3", "-m", "venv", env).CombinedOutput(); err != nil {
 		t.Skipf("needs python3 with venv: %v\n%s", err, out)
 	}
-	command(t, env, "bin/pip", "install", "--no-index", "--find-links", dist, "dlnode")
+	command(t, env, "bin/pip", append([]string{"install", "--no-index"}, what...)...)
+	installed := strings.TrimSpace(command(t, env, "bin/python", "-c", "import dlnode; print(*dlnode.__path__)"))
+	command(t, src.root, "diff", "-r", "-x", "__pycache__", "python/dlnode", installed)
 	for _, line := range [][]string{{"bin/dlnode", "version"}, {"bin/python", "-m", "dlnode", "version"}} {
 		if got := command(t, env, line[0], line[1:]...); !strings.HasPrefix(got, "dlnode "+src.version+",") {
 			t.Errorf("%s prints %q, want version %s", line, got, src.version)

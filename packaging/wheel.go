@@ -4,8 +4,10 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -37,13 +39,9 @@ func writeWheel(dir string, s *source, p program, g generated) error {
 	}
 	version := strings.ReplaceAll(s.version, "-", "") // PEP 440 writes 1.2.0-rc1 as 1.2.0rc1
 	name, info := "dlnode-"+version, "dlnode-"+version+".dist-info/"
-	var files []file
-	for _, module := range []string{"__init__.py", "__main__.py"} {
-		text, err := os.ReadFile(filepath.Join(s.root, "packaging/python", module))
-		if err != nil {
-			return err
-		}
-		files = append(files, file{"dlnode/" + module, 0o644, text})
+	files, err := pythonFiles(s)
+	if err != nil {
+		return err
 	}
 	metadata := fmt.Appendf(nil, wheelMetadata, version)
 	for _, f := range slices.Concat(p.files, g.texts) {
@@ -65,6 +63,46 @@ func writeWheel(dir string, s *source, p program, g generated) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, name+"-py3-none-"+tags+".whl"), data, 0o644)
+}
+
+// writeOwnWheel builds the program for this machine, and writes its wheel.
+func writeOwnWheel(root, out string) error {
+	const platform = runtime.GOOS + "/" + runtime.GOARCH
+	if _, ok := wheelTags[platform]; !ok {
+		return fmt.Errorf("there is no wheel for %s", platform)
+	}
+	s, err := openSource(root)
+	if err != nil {
+		return err
+	}
+	tmp, err := os.MkdirTemp("", "dlnode-wheel-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(tmp)
+	p, err := s.build(platform, tmp)
+	if err != nil {
+		return err
+	}
+	g, err := s.generate(tmp)
+	if err != nil {
+		return err
+	}
+	return writeWheel(out, s, p, g)
+}
+
+// pythonFiles returns the files of the Python package, in the order of their names.
+func pythonFiles(s *source) (files []file, err error) {
+	dir := os.DirFS(filepath.Join(s.root, "python"))
+	err = fs.WalkDir(dir, "dlnode", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, ".py") && entry.Name() != "py.typed" {
+			return err
+		}
+		text, err := fs.ReadFile(dir, name)
+		files = append(files, file{name, 0o644, text})
+		return err
+	})
+	return files, err
 }
 
 // record returns the file of a wheel that lists its files with their hashes and sizes.

@@ -1,0 +1,69 @@
+"""Writes job files, and moves tensors between Keras variables and safetensors files."""
+
+from __future__ import annotations
+
+import json
+import math
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+
+from dlnode._program import Json
+from dlnode.keras._network import Tensor
+
+WEIGHTS = "start.safetensors"
+
+
+def encode(value: Any) -> str:
+    """Return JSON, which is also YAML. The value may contain NumPy's numbers and Keras' own sequences."""
+    return json.dumps(value, default=lambda other: np.asarray(other).tolist())
+
+
+def write_job(path: Path, job: Json, origins: dict[str, str]) -> None:
+    lines = ["# Written by dlnode.keras.fit. Its paths are relative to this directory."]
+    lines += [f"{name}: {encode(value)}" for name, value in job.items() if name != "model"]
+    lines.append("model:")
+    for layer in job["model"]:
+        ((kind, fields),) = layer.items()
+        lines.append(f"  - {kind}: {encode(fields)} # {origins[fields['name']]}")
+    path.write_text("\n".join(lines) + "\n", encoding="utf-8")
+
+
+def set_field(path: Path, name: str, value: Any) -> None:
+    """Replace a field in a file that `write_job` has written."""
+    lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
+    lines = [f"{name}: {encode(value)}\n" if line.startswith(f"{name}:") else line for line in lines]
+    partial = path.with_suffix(".partial")
+    partial.write_text("".join(lines), encoding="utf-8")
+    partial.replace(path)
+
+
+def values(variable: Any) -> Any:
+    return np.asarray(keras.ops.convert_to_numpy(variable), "<f4", order="C")
+
+
+def save(path: Path, tensors: dict[str, Tensor]) -> None:
+    header, end = {}, 0
+    for name, tensor in tensors.items():
+        start, end = end, end + 4 * math.prod(tensor.shape)
+        header[name] = {"dtype": "F32", "shape": tensor.shape, "data_offsets": [start, end]}
+    text = encode(header).encode()
+    text += b" " * (-len(text) % 8)
+    with path.open("wb") as file:
+        file.write(len(text).to_bytes(8, "little") + text)
+        for tensor in tensors.values():
+            file.write(values(tensor.variable).data)
+
+
+def load(path: Path, tensors: dict[str, Tensor]) -> list[str]:
+    """Assign the tensors of a checkpoint's file to their variables. Return the names that the file lacks."""
+    with path.open("rb") as file:
+        length = int.from_bytes(file.read(8), "little")
+        header = json.loads(file.read(length))
+        for name in tensors.keys() & header.keys():
+            variable = tensors[name].variable
+            file.seek(8 + length + header[name]["data_offsets"][0])
+            variable.assign(np.fromfile(file, "<f4", math.prod(variable.shape)).reshape(variable.shape))
+    return [name for name in tensors if name not in header]

@@ -1,0 +1,125 @@
+"""Splits the calls of a model: Keras preprocesses the data once, the job augments it, and the rest are its layers."""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+import keras
+import numpy as np
+from keras import layers
+from keras.src.ops import core
+
+from dlnode._program import Json
+from dlnode.keras import _augment, _layers
+from dlnode.keras._network import Network, Node
+from dlnode.keras._refusals import Refusals, require
+from dlnode.keras._trace import MASKS, Call, Trace, is_custom, symbols
+
+PREPROCESSING = (
+    layers.CategoryEncoding,
+    layers.CenterCrop,
+    layers.Discretization,
+    layers.HashedCrossing,
+    layers.Hashing,
+    layers.IntegerLookup,
+    layers.Resizing,
+    layers.StringLookup,
+    layers.TextVectorization,
+)
+_ONLY_IN_KERAS = (*PREPROCESSING, core.Cast, core.ConvertToTensor)
+
+_LARGEST_INDEX = 2**24  # samples are float32 in the engine
+
+
+class Inputs:
+    """The inputs of the job. Creating them adds the model's layers to a network."""
+
+    def __init__(self, trace: Trace, net: Network, refusals: Refusals) -> None:
+        self.trace = trace
+        self.augment: Json = {}
+        calls = trace.leading_to(trace.outputs)
+        random = [call for call in calls if type(call.operation) in _augment.RANDOM_LAYERS]
+        embeddings = [call for call in calls if type(call.operation) is layers.Embedding and call.inputs]
+
+        # A job can embed and augment only its inputs, so Keras also computes what comes before those layers.
+        self.preprocessing: list[Call] = []
+        for call in calls:
+            with refusals.about(str(call)):
+                if type(call.operation) in _ONLY_IN_KERAS:
+                    self._precompute(call.output)
+                elif call in embeddings or call in random[:1]:
+                    self._precompute(call.x)
+        self.preprocessing.sort(key=calls.index)
+        calls = [call for call in calls if call not in self.preprocessing]
+
+        used = {id(tensor) for call in calls for tensor in call.inputs}
+        available = trace.inputs + symbols([call.output for call in self.preprocessing])
+        self.tensors = {f"x{i}": x for i, x in enumerate((x for x in available if id(x) in used), 1)}
+        self.indices = {id(call.x) for call in embeddings}
+        for name, tensor in self.tensors.items():
+            net.nodes[id(tensor)] = Node(name, tuple(tensor.shape[1:]))
+        for call in calls:
+            net.origin = str(call)
+            with refusals.about(net.origin):
+                if call in random:
+                    self._add_random(call, calls, net)
+                elif not _is_refused(call):
+                    net.nodes[id(call.output)] = _layers.translate(net, call)
+                if call in embeddings:
+                    require(call.operation.input_dim <= _LARGEST_INDEX, f"input_dim may be at most {_LARGEST_INDEX}")
+
+    def _precompute(self, tensor: Any) -> None:
+        has_one_shape = None not in tensor.shape[1:]
+        require(has_one_shape, "all samples must get the same shape, for example with output_sequence_length")
+        earlier = [call for call in self.trace.leading_to(tensor) if call not in self.preprocessing]
+        for call in earlier:
+            if type(call.operation) not in _ONLY_IN_KERAS:
+                is_fixed = "training" not in call.arguments and not getattr(call.operation, "trainable_weights", ())
+                require(is_fixed, f"it is supported only at the start of the model, but follows {call}")
+                _layers.translate(Network(), call)  # refuses what might mix samples or draw random numbers
+        self.preprocessing += earlier
+
+    def _add_random(self, call: Call, calls: list[Call], net: Network) -> None:
+        net.nodes[id(call.output)] = net[call.x]
+        if call.is_training:
+            readers = [other for other in calls if any(tensor is call.x for tensor in other.inputs)]
+            is_leading = [net[call.x].name] == list(self.tensors) and readers == [call]
+            require(is_leading, "random layers must follow each other at the start of a model with one input")
+            _augment.add_layer(self.augment, call.operation)
+
+    @property
+    def sample_size(self) -> int:
+        """The number of values in the largest form that a sample takes."""
+        tensors = self.trace.inputs + symbols([call.output for call in self.preprocessing])
+        return max(int(math.prod(tensor.shape[1:])) for tensor in tensors)
+
+    def arrays(self, x: Any) -> dict[str, Any]:
+        """Return the job's inputs for a batch of the model's inputs."""
+        values = dict(zip(map(id, self.trace.inputs), keras.tree.flatten(x)))
+        for call in self.preprocessing:
+            arguments = {name: value for name, value in call.arguments.items() if name not in MASKS}
+            arguments = keras.tree.map_structure(
+                lambda value: to_backend(values[id(value)]) if id(value) in values else value, arguments
+            )
+            first = arguments.pop(next(iter(call.arguments)))
+            values[id(call.output)] = keras.ops.convert_to_numpy(call.operation(first, **arguments))
+        arrays = {}
+        for name, tensor in self.tensors.items():
+            array = values[id(tensor)]
+            is_flat = id(tensor) in self.indices or array.ndim == 1
+            arrays[name] = array.reshape(len(array), -1) if is_flat else array
+        return arrays
+
+
+def _is_refused(call: Call) -> bool:
+    """Report whether an earlier stage has refused a call, or the one that gives it inputs of unknown shape."""
+    has_shapes = all(None not in tensor.shape[1:] for tensor in call.inputs)
+    return is_custom(call.operation) or type(call.operation) in _ONLY_IN_KERAS or not has_shapes
+
+
+def to_backend(array: Any) -> Any:
+    """Return an array in a form that layers accept. Only TensorFlow has tensors of strings."""
+    if array.dtype != object:
+        return keras.ops.convert_to_tensor(np.ascontiguousarray(array))
+    return keras.ops.convert_to_tensor(array, "string") if keras.backend.backend() == "tensorflow" else array

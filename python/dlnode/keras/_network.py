@@ -1,0 +1,134 @@
+"""Collects the layers of a job, and the Keras variables that are their tensors."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import keras
+import numpy as np
+
+from dlnode._program import Json
+from dlnode.keras._refusals import require
+
+
+@dataclass(frozen=True)
+class Node:
+    """An input of the job, or the output of one of its layers."""
+
+    name: str
+    shape: tuple[int, ...]  # of one sample; the job has [1] in place of ()
+
+    def axis(self, keras_axis: int) -> int:
+        """Return the index in `shape` of an axis of the batch."""
+        axis = keras_axis % (len(self.shape) + 1)
+        require(axis > 0, "operations across the samples of a batch are not supported")
+        return axis - 1
+
+
+@dataclass(frozen=True)
+class Tensor:
+    variable: Any
+    shape: tuple[int, ...]  # in the job
+
+
+class Network:
+    """The layers are named by their position, since Keras' names depend on what else the process has built."""
+
+    def __init__(self) -> None:
+        self.layers: list[Json] = []
+        self.tensors: dict[str, Tensor] = {}
+        self.origins: dict[str, str] = {}  # for each layer, the part of the Keras model that it translates
+        self.origin = ""  # that of the next layers
+        self.nodes: dict[int, Node] = {}  # by the id of the symbolic tensor
+        self.positions: dict[int, Any] = {}  # likewise, the embeddings that were called on 0, 1, 2, ...
+        self._first_calls: dict[int, tuple[str, Json]] = {}  # by the id of a Keras layer with weights
+
+    def __getitem__(self, tensor: Any) -> Node:
+        require(id(tensor) not in self.positions, "an embedding of positions may only be added to a sequence, with +")
+        return self.nodes.get(id(tensor)) or Node("refused", tuple(tensor.shape[1:]))
+
+    def add(self, kind: str, /, *inputs: Node, shape: Sequence[int] | None = None, **fields: Any) -> Node:
+        """Append a layer. By default, its output has the shape of its first input."""
+        name = f"l{len(self.layers) + 1}_{kind}"
+        self.layers.append({kind: {"name": name, "inputs": [node.name for node in inputs], **fields}})
+        self.origins[name] = self.origin
+        return Node(name, inputs[0].shape if shape is None else tuple(shape))
+
+    def add_layer(self, layer: Any, kind: str, inputs: Sequence[Node], shape: Sequence[int], fields: Json) -> Node:
+        """Append a layer that has the weights of a Keras layer, or shares them with an earlier call."""
+        if id(layer) in self._first_calls:
+            name, first_fields = self._first_calls[id(layer)]
+            require(fields == first_fields, "a shared layer must have the same arguments in each call")
+            is_updated_twice = kind == "batch_normalization" and layer.trainable
+            require(not is_updated_twice, "a shared batch normalization is supported only if it is frozen")
+            return self.add("shared", *inputs, shape=shape, layer=name)
+        weights = _named_weights(layer)
+        learned = {weight.trainable for name, weight in weights.items() if not name.startswith("moving_")}
+        require(len(learned) < 2, "freezing only some weights of a layer is not supported")
+        is_frozen = False in learned or bool(weights) and not layer.trainable
+        node = self.add(kind, *inputs, shape=shape, **fields, **({"trainable": False} if is_frozen else {}))
+        for name, weight in weights.items():
+            height = (1,) if "conv2d" in kind and len(weight.shape) == 3 else ()  # of a 1D convolution
+            self.tensors[f"{node.name}/{name}"] = Tensor(weight, (*height, *weight.shape))
+        if weights:
+            self._first_calls[id(layer)] = node.name, fields
+        return node
+
+    def activation(self, x: Node, name: str) -> Node:
+        return self.add("activation", x, kind=name)
+
+    def reshape(self, x: Node, shape: Sequence[int]) -> Node:
+        require(None not in shape and math.prod(shape) == math.prod(x.shape), "it changes the batch axis")
+        if (tuple(shape) or (1,)) == (x.shape or (1,)):
+            return Node(x.name, tuple(shape))
+        return self.add("reshape", x, shape=shape, target_shape=list(shape) or [1])
+
+    def permute(self, x: Node, order: Sequence[int]) -> Node:
+        if list(order) == sorted(order):
+            return x
+        return self.add("permute", x, shape=[x.shape[axis] for axis in order], dims=[axis + 1 for axis in order])
+
+    def swap_last(self, x: Node, axis: int) -> Node:
+        """Exchange an axis with the last one, on which most layers of a job operate."""
+        order = list(range(len(x.shape)))
+        order[axis], order[-1] = order[-1], order[axis]
+        return self.permute(x, order)
+
+    def affine(self, x: Node, scale: Any = 1.0, offset: Any = 0.0) -> Node:
+        """Return scale * x + offset, for constants that broadcast to the shape of a sample."""
+        scale, offset = np.broadcast_arrays(constant(scale), constant(offset))
+        batch = (1, *x.shape)
+        require(np.broadcast_shapes(scale.shape, batch) == batch, "a constant may not be larger than a sample")
+        if math.prod(scale.shape[:-1]) == 1:
+            return self.add("rescaling", x, scale=_per_feature(scale), offset=_per_feature(offset))
+        flat = self.reshape(x, [math.prod(x.shape)])
+        scaled = self.affine(flat, np.broadcast_to(scale, batch).ravel(), np.broadcast_to(offset, batch).ravel())
+        return self.reshape(scaled, x.shape)
+
+
+def _per_feature(values: Any) -> Any:
+    return values.ravel().tolist() if np.ptp(values) else values.item(0)
+
+
+def constant(value: Any) -> Any:
+    require(not isinstance(value, keras.Variable), "arithmetic with variables is not supported")
+    array = np.asarray(keras.ops.convert_to_numpy(value) if keras.ops.is_tensor(value) else value, "float64")
+    require(np.isfinite(array).all(), "constants must be finite")
+    return array
+
+
+RECURRENT = {keras.layers.LSTM: "lstm", keras.layers.GRU: "gru", keras.layers.SimpleRNN: "simple_rnn"}
+
+
+def _named_weights(layer: Any) -> dict[str, Any]:
+    """Return the weights of a built-in layer, by their names in a job."""
+    parts = {"": layer}
+    if isinstance(layer, keras.layers.Bidirectional):
+        kind = RECURRENT[type(layer.forward_layer)]
+        parts = {f"forward_{kind}/": layer.forward_layer, f"backward_{kind}/": layer.backward_layer}
+    elif isinstance(layer, (keras.layers.MultiHeadAttention, keras.layers.GroupQueryAttention)):
+        parts = {f"{part.name}/": part for part in layer._layers}
+    return {prefix + weight.name: weight for prefix, part in parts.items() for weight in part.weights}

@@ -1,0 +1,97 @@
+"""Collects the parts of a program that have no translation, so that one error names them all."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import os
+import traceback
+import warnings
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+REFERENCE = "Keras 3.15.1 with JAX"
+
+
+class TranslationError(ValueError):
+    """dlnode cannot compute what `model.fit` would. Nothing was trained. `parts` has a line for each reason."""
+
+    def __init__(self, *parts: str) -> None:
+        super().__init__(*parts)
+        self.parts = parts
+
+    def __str__(self) -> str:
+        return "\n  ".join(["dlnode cannot translate this program:", *self.parts])
+
+
+class DifferenceWarning(UserWarning):
+    """dlnode trains, but in a way that is known to differ from `model.fit`."""
+
+
+def warn(text: str) -> None:
+    """Issue a DifferenceWarning for the line that has called `fit`."""
+    package = os.path.dirname(__file__)
+    depth = sum(os.path.dirname(frame.filename) == package for frame in traceback.extract_stack())
+    warnings.warn(text, DifferenceWarning, stacklevel=depth + 1)
+
+
+def require(condition: object, reason: str) -> None:
+    if not condition:
+        raise TranslationError(reason)
+
+
+class Refusals:
+    def __init__(self) -> None:
+        self.parts: list[str] = []
+
+    @contextlib.contextmanager
+    def about(self, part: str) -> Iterator[None]:
+        """Record a TranslationError of the block, and continue after it."""
+        try:
+            yield
+        except TranslationError as error:
+            self.parts += [f"{part}: {reason}" for reason in error.parts]
+
+    def check(self) -> None:
+        if self.parts:
+            raise TranslationError(*dict.fromkeys(self.parts))
+
+
+def describe(thing: Any) -> str:
+    """Return the name of a function, or the class and the name of an object."""
+    if hasattr(thing, "__name__"):
+        return str(thing.__name__)
+    name = getattr(thing, "name", None)
+    return f"{type(thing).__name__} {name!r}" if name else type(thing).__name__
+
+
+def overrides(thing: Any, base: Any, method: str) -> bool:
+    """Report whether the class of an object, or the object itself, replaces a method of a base class."""
+    return getattr(getattr(thing, method, None), "__func__", None) is not getattr(base, method, None)
+
+
+# Arguments that do not change what a built model computes, or that are checked elsewhere.
+_IGNORED = {"name", "dtype", "trainable", "seed", "unroll", "use_cudnn", "unit_forget_bias", "synchronized"}
+
+
+def require_defaults(thing: Any, translated: Iterable[str]) -> None:
+    """Refuse each other argument that lacks its default. That includes the arguments of later releases of Keras."""
+    defaults = _defaults(thing.__class__)
+    known = _IGNORED.union(translated)
+    reasons = []
+    for name, value in thing.get_config().items():
+        if name in known or name.endswith("initializer"):
+            continue
+        if (value != defaults[name]) if name in defaults else value:
+            shown = value.get("class_name", value) if isinstance(value, dict) else repr(value)
+            reasons.append(f"{name}={shown} is not supported")
+    if reasons:
+        raise TranslationError(*reasons)
+
+
+@functools.cache
+def _defaults(kind: Any) -> dict[str, Any]:
+    signatures = (inspect.signature(base.__init__) for base in reversed(kind.__mro__))
+    defaults = {name: given.default for signature in signatures for name, given in signature.parameters.items()}
+    return defaults | {"data_format": "channels_last"}

@@ -1,0 +1,169 @@
+"""Writes a source of data to a directory of .npy files, without holding it in memory."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import itertools
+import math
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from dlnode._program import say
+from dlnode.keras._refusals import require, warn
+from dlnode.keras._sources import Source
+
+Arrays = dict[str, Any]  # the job's inputs, targets and weights for some samples
+
+_HEADER_BYTES = 256
+_REPORT_SECONDS = 10
+_KEY = np.dtype("S16")  # the hash of a sample
+
+_CHANGING = (
+    "each pass gives other samples, and reading the dataset once would freeze that. "
+    "Move augmentation into the model, as layers such as RandomFlip, and call take() or skip() before shuffle(). "
+    "To train on a single pass on purpose, call cache() on it, or pass arrays"
+)
+
+
+@dataclass
+class Stored:
+    samples: int
+    batch_size: int
+    shuffle: bool
+
+
+class _Column:
+    """An .npy file that grows by rows."""
+
+    def __init__(self, path: Path, like: Any) -> None:
+        self.path = path
+        self.shape, self.dtype = like.shape[1:], like.dtype
+        self.row_bytes = math.prod(self.shape) * self.dtype.itemsize
+        self.file = path.open("w+b")
+        self.file.seek(_HEADER_BYTES)
+
+    def append(self, rows: Any) -> None:
+        require(rows.dtype != object, "strings need a layer such as TextVectorization or StringLookup")
+        require(rows.shape[1:] == self.shape, f"all samples must have one shape, not {self.shape} and {rows.shape[1:]}")
+        require(rows.dtype == self.dtype, f"all batches must have one type, not {self.dtype} and {rows.dtype}")
+        self.file.write(np.ascontiguousarray(rows).data)
+
+    def reorder(self, order: Any) -> None:
+        with self.file as old:
+            self.file = self.path.with_suffix(".sorted").open("w+b")
+            self.file.seek(_HEADER_BYTES)
+            for row in order:
+                old.seek(_HEADER_BYTES + int(row) * self.row_bytes)
+                self.file.write(old.read(self.row_bytes))
+
+    def finish(self, rows: int) -> None:
+        """Keep the first rows, and write the header."""
+        header = repr({"descr": self.dtype.str, "fortran_order": False, "shape": (rows, *self.shape)})
+        start = np.lib.format.magic(1, 0) + (_HEADER_BYTES - 10).to_bytes(2, "little") + header.encode()
+        with self.file:
+            self.file.truncate(_HEADER_BYTES + rows * self.row_bytes)
+            self.file.seek(0)
+            self.file.write(start.ljust(_HEADER_BYTES - 1) + b"\n")
+        Path(self.file.name).replace(self.path)
+
+
+class _Table:
+    def __init__(self, directory: Path) -> None:
+        directory.mkdir(parents=True)
+        self.directory = directory
+        self.columns: dict[str, _Column] = {}
+        self.rows = 0
+
+    def append(self, arrays: Arrays) -> None:
+        for name, rows in arrays.items():
+            if name not in self.columns:
+                self.columns[name] = _Column(self.directory / f"{name}.npy", rows)
+            self.columns[name].append(rows)
+        self.rows += _length(arrays)
+
+    def close(self) -> None:
+        for column in self.columns.values():
+            column.file.close()
+
+
+def store(directory: Path, source: Source, read: Callable[[], Iterable[Arrays]], batches: int | None = None) -> Stored:
+    """Write the samples that a call of `read` gives, or only so many batches of them."""
+    with contextlib.closing(_Table(directory)) as table:
+        if source.is_stream:
+            stored = _store_stream(table, lambda: _reporting(read(), directory.name), source.shuffle)
+        else:
+            for arrays in _reporting(read(), directory.name):
+                table.append(arrays)
+            stored = Stored(table.rows, source.batch_size, source.shuffle)
+        if batches:
+            stored.samples = min(stored.samples, batches * stored.batch_size)
+        for column in table.columns.values():
+            column.finish(stored.samples)
+    return stored
+
+
+def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], shuffle: bool) -> Stored:
+    """Write one pass. A second one shows whether the stream shuffles its samples, or changes them."""
+    batches = []
+    for arrays in read():
+        table.append(arrays)
+        batches.append(_keys(arrays))
+    sizes = [len(batch) for batch in batches]
+    size = max(sizes)
+    keys = first = np.concatenate(batches)
+
+    # A stream that shuffles, and drops its short last batch, lacks a few other samples in each pass.
+    most_dropped = size - 1 if min(sizes) == size and len(sizes) >= 4 else 0
+    is_reordered = False
+    for attempt in itertools.count():
+        known, seen = np.sort(keys), []
+        for arrays in read():
+            seen.append(_keys(arrays))
+            is_new = known[np.searchsorted(known, seen[-1]) % len(known)] != seen[-1]
+            if is_new.any():
+                table.append({name: rows[is_new] for name, rows in arrays.items()})
+                keys = np.concatenate([keys, seen[-1][is_new]])
+                require(len(keys) - len(first) <= most_dropped, _CHANGING)
+        require(sum(map(len, seen)) == len(first), _CHANGING)
+        moved = np.count_nonzero(np.concatenate(seen) != first)
+        is_reordered |= bool(moved)
+        if len(keys) == len(first) or len(keys) == len(known) and attempt > 2:
+            break
+        require(moved > len(keys) - len(first), _CHANGING)
+    if len(keys) > len(first):
+        warn(f"a pass over the dataset has {len(first)} of {len(keys)} samples, but each epoch of dlnode has all")
+
+    if is_reordered:  # the files, and with them the model, must not depend on the order of this pass
+        order = np.argsort(keys)
+        for column in table.columns.values():
+            column.reorder(order)
+    shuffle = shuffle or is_reordered
+    full = sorted(sizes)[1:] if shuffle else sizes[:-1]
+    require(set(full) <= {size}, f"all batches but the last must have one size, not {sorted(set(sizes))}")
+    return Stored(table.rows, size, shuffle)
+
+
+def _keys(arrays: Arrays) -> Any:
+    samples = (b"".join(part.tobytes() for part in parts) for parts in zip(*arrays.values()))
+    return np.array([hashlib.blake2b(sample, digest_size=_KEY.itemsize).digest() for sample in samples], _KEY)
+
+
+def _length(arrays: Arrays) -> int:
+    return len(next(iter(arrays.values())))
+
+
+def _reporting(batches: Iterable[Arrays], name: str) -> Iterator[Arrays]:
+    """Say what a long pass is doing."""
+    samples, reported = 0, time.monotonic()
+    for arrays in batches:
+        yield arrays
+        samples += _length(arrays)
+        if time.monotonic() - reported > _REPORT_SECONDS:
+            say(f"reading the {name} data: {samples:,} samples in this pass")
+            reported = time.monotonic()
