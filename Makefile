@@ -330,6 +330,17 @@ onnx: build ## the manual's Python program, run by ONNX Runtime and compared wit
 	go work init '$(CURDIR)' '$(CURDIR)/bench'; \
 	go test ./bench/onnx -count=1 -run '^TestThePythonProgram' -python "$$env/bin/python" -dlnode '$(CURDIR)/bin/dlnode'
 
+# The environment is kept, since it has more than 1 GB. The dot hides it from the go command.
+bin/.keras/installed: python/tests/requirements.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
+	touch $@
+
+.PHONY: keras
+keras: build bin/.keras/installed ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+	PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
+		bin/.keras/bin/python -m pytest -q -p no:cacheprovider python/tests $(PYTESTFLAGS)
+
 .PHONY: ways
 ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks
 	DLNODE_LONG_TESTS=1 go test ./internal/engine/step -count=1 -v -run '^TestEveryAllReduceGivesTheSameState$$' -variants

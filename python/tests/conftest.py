@@ -1,0 +1,32 @@
+"""The tests compare dlnode.keras.fit with model.fit. They need the dlnode program on PATH: see `make keras`."""
+
+import os
+
+import pytest
+
+os.environ.setdefault("KERAS_BACKEND", "jax")
+os.environ.setdefault("XLA_FLAGS", "--xla_backend_optimization_level=0")  # compiling takes most of the time
+
+
+def pytest_addoption(parser):
+    parser.addoption("--seeds", default="0:16", help="the seeds of the random programs, as FROM:TO")
+    parser.addoption("--update", action="store_true", help="rewrite the generated page of the manual")
+
+
+def pytest_generate_tests(metafunc):
+    if "seed" in metafunc.fixturenames:
+        metafunc.parametrize("seed", range(*map(int, metafunc.config.getoption("seeds").split(":"))))
+
+
+@pytest.fixture(autouse=True)
+def cache(tmp_path, monkeypatch):
+    """The directory of private runs."""
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    return tmp_path / "cache" / "dlnode" / "fits"
+
+
+@pytest.fixture(autouse=True)
+def seeded():
+    import keras
+
+    keras.utils.set_random_seed(1)

@@ -1,0 +1,122 @@
+import json
+
+import keras
+import numpy as np
+import pandas as pd
+import pytest
+import tensorflow as tf
+from common import assert_same_training, fit, floats, regression, stack
+from dlnode.keras import DifferenceWarning, TranslationError
+from keras import layers
+from keras.src.legacy.preprocessing.image import ImageDataGenerator
+from PIL import Image
+
+slices = tf.data.Dataset.from_tensor_slices
+
+
+class Batches(keras.utils.PyDataset):
+    def __init__(self, x, y):
+        super().__init__()
+        self.x, self.y = x, y
+
+    def __len__(self):
+        return 3
+
+    def __getitem__(self, index):
+        return self.x[16 * index :][:16], self.y[16 * index :][:16]
+
+
+def field(directory, name):
+    (line,) = (line for line in (directory / "fit-1/job.yaml").read_text().splitlines() if line.startswith(f"{name}:"))
+    return json.loads(line.partition(":")[2])
+
+
+def test_each_form_of_the_same_data_gives_the_same_model():
+    _, x, y = regression()
+    forms = [
+        (x, y),
+        (np.asfortranarray(x, "float64"), y.ravel().astype(">f4")),
+        (pd.DataFrame(x, index=range(50, 10, -1)), pd.Series(y.ravel())),
+        (keras.ops.convert_to_tensor(x), tf.constant(y)),
+        (slices((x, y)).batch(16),),
+        (Batches(x, y),),
+    ]
+    assert len({fit(regression()[0], *form, batch_size=16, shuffle=False).model_sha256 for form in forms}) == 1
+
+
+def test_datasets_with_weights_and_validation_steps():
+    def program():
+        model, x, y = regression()
+        data = slices((x, y, np.abs(floats(40)))).batch(16)
+        validation = slices((x, -y)).batch(8)
+        return model, {"x": data, "validation_data": validation, "validation_steps": 2, "validation_freq": 2}
+
+    assert_same_training(program)
+
+
+def test_the_order_of_a_shuffled_dataset_does_not_change_the_model(tmp_path):
+    _, x, y = regression()
+    hashes = {
+        fit(regression()[0], slices((x, y)).shuffle(40, seed).batch(16), dir=tmp_path).model_sha256 for seed in (1, 2)
+    }
+    assert len(hashes) == 1
+    assert field(tmp_path, "shuffle") == "global"
+    stored = np.hstack([np.load(tmp_path / f"data-1/training/{name}.npy") for name in ("x1", "y1")])
+    assert sorted(stored.tolist()) == sorted(np.hstack([x, y]).tolist())
+
+
+def test_a_dropped_remainder_is_no_augmentation():
+    model, x, y = regression()
+    with pytest.warns(DifferenceWarning, match="36 of 40"):
+        fit(model, slices((x, y)).shuffle(40).batch(6, drop_remainder=True))
+
+
+def test_changing_and_endless_datasets_are_refused():
+    model, x, y = regression()
+    plain = slices((x, y))
+    noisy = plain.take(2).map(lambda x, y: (x + tf.numpy_function(lambda: floats(3), [], "float32"), y))
+    with pytest.raises(TranslationError, match="freeze"):
+        fit(model, plain.concatenate(noisy).batch(6))
+    with pytest.raises(TranslationError, match="repeat"):
+        fit(model, plain.batch(8).repeat(), steps_per_epoch=2)
+    with pytest.raises(TranslationError, match="has not ended"):
+        fit(model, plain.repeat().filter(lambda x, y: True).batch(8), steps_per_epoch=2)
+
+
+def classifier(*first):
+    return stack((6, 8, 3), *first, layers.Flatten(), layers.Dense(1, "sigmoid"), loss="binary_crossentropy")
+
+
+@pytest.fixture
+def flow(tmp_path):
+    for index in range(12):
+        folder = tmp_path / "photos" / "ab"[index % 2]
+        folder.mkdir(parents=True, exist_ok=True)
+        Image.fromarray(np.random.randint(256, size=(9, 9, 3), dtype="uint8")).save(folder / f"{index}.png")
+    return lambda **settings: ImageDataGenerator(**settings).flow_from_directory(
+        tmp_path / "photos", (6, 8), class_mode="binary", batch_size=5, shuffle=False
+    )
+
+
+def test_image_generators_train_as_in_keras(flow):
+    assert_same_training(lambda: (classifier(), {"x": flow(rescale=1 / 255), "validation_data": flow(rescale=0.002)}))
+
+
+def test_the_augmentation_of_a_generator_becomes_the_job(flow, tmp_path):
+    images = flow(rescale=1 / 255, rotation_range=20, width_shift_range=0.25, horizontal_flip=True)
+    with pytest.warns(DifferenceWarning, match="validates on the original"):
+        fit(classifier(), images, validation_data=images, dir=tmp_path)
+    wanted = {"rotation_range": 20, "horizontal_flip": True, "height_shift_range": 2 / 6, "fill_mode": "nearest"}
+    assert field(tmp_path, "augment") == wanted
+    assert np.array_equal(np.load(tmp_path / "data-1/training/x1.npy")[:5], flow()[0][0])
+    with pytest.raises(TranslationError, match="freeze"):
+        fit(classifier(), flow(preprocessing_function=lambda x: x * np.random.rand() / 255))
+    with pytest.raises(TranslationError, match="all pixels"):
+        fit(classifier(), flow(preprocessing_function=np.sqrt, rotation_range=9))
+
+
+def test_random_layers_become_the_job(tmp_path):
+    model = classifier(layers.Rescaling(0.5), layers.RandomFlip("vertical"), layers.RandomZoom(0.25))
+    fit(model, floats(8, 6, 8, 3), np.arange(8) % 2, dir=tmp_path)
+    zoom = {"zoom_range": [0.75, 1.25], "zoom_keeps_aspect_ratio": True}
+    assert field(tmp_path, "augment") == {"vertical_flip": True, **zoom, "fill_mode": "reflect", "cval": 0}

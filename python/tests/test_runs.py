@@ -1,0 +1,118 @@
+"""Where a model trains, and what survives an interruption. As a script, this file is the program that gets killed."""
+
+import os
+import select
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import keras
+import numpy as np
+import pytest
+from common import fit, flat, floats, regression, stack
+from keras import callbacks, layers
+
+
+def at_epoch(number, action):
+    return callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: action() if epoch == number else None)
+
+
+def test_three_nodes_share_a_batch_of_32_and_give_the_model_of_one(cache, capsys):
+    def train(**where):
+        keras.utils.set_random_seed(1)
+        parts = layers.Conv2D(32, 3, activation="relu"), layers.Dropout(0.3), layers.GlobalMaxPooling2D()
+        return fit(stack((20, 20, 16), *parts), floats(70, 20, 20, 16), floats(70, 32), epochs=2, **where).model_sha256
+
+    assert train() == train(nodes=3, flags=["--no-standby"])
+    assert "has work for only" not in capsys.readouterr().err
+    assert not list(cache.iterdir())
+
+
+def test_machines_says_what_it_changes(capsys):
+    model = regression()[0]
+    fit(model, floats(6400, 3), floats(6400), machines=8)
+    said = capsys.readouterr().err
+    assert "256 samples instead of 32" in said
+    assert "too short to gain" in said
+    assert flat([model.optimizer.iterations]) == 25
+
+
+def test_the_seed_derives_from_that_of_keras_and_the_step():
+    def train(seed, step):
+        model, x, y = regression("sgd")
+        keras.utils.set_random_seed(seed)
+        model.optimizer.iterations.assign(step)
+        return fit(model, x, y, batch_size=4).model_sha256
+
+    assert len({train(1, 0), train(1, 0), train(2, 0), train(1, 7)}) == 3
+
+
+def test_a_repeated_cell_overwrites_no_run(tmp_path):
+    model, x, y = regression()
+    hashes = [fit(each, x, y, dir=tmp_path / "runs").model_sha256 for each in (model, model, regression()[0])]
+    assert hashes[0] == hashes[2] != hashes[1]
+    assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["data-1", "fit-1", "fit-2", "fit-3"]
+
+
+def test_after_ctrl_c_the_model_has_the_saved_weights_and_the_run_resumes(cache, tmp_path, capsys):
+    wanted = fit(*regression(), epochs=12)
+    model, x, y = regression()
+    with pytest.raises(KeyboardInterrupt):
+        fit(model, x, y, epochs=12, callbacks=[at_epoch(2, lambda: signal.raise_signal(signal.SIGINT))])
+    (kept,) = cache.iterdir()
+    assert f"dir={str(kept)!r}" in capsys.readouterr().err
+    steps, shorter = int(flat([model.optimizer.iterations])[0]), regression()[0]
+    assert 6 <= steps < 24
+    fit(shorter, x, y, epochs=steps, steps_per_epoch=1)
+    assert np.array_equal(flat(model.weights), flat(shorter.weights))
+
+    moved = kept.rename(tmp_path / "moved ü")
+    fit(regression()[0], x, -y, epochs=12, dir=moved)
+    assert "other data began fit-1" in capsys.readouterr().err
+    resumed = fit(model, x, y, epochs=12, dir=moved)
+    assert "initial weights are ignored" in capsys.readouterr().err
+    assert (resumed.model_sha256, resumed.history) == (wanted.model_sha256, wanted.history)
+
+
+def test_a_result_that_was_not_handed_over_is_taken_again(tmp_path):
+    with pytest.raises(ZeroDivisionError):
+        fit(*regression(), dir=tmp_path, callbacks=[callbacks.LambdaCallback(on_train_end=lambda logs: 1 / 0)])
+    assert fit(*regression(), dir=tmp_path).model_sha256 == fit(*regression()).model_sha256
+    assert [path.name for path in tmp_path.glob("fit-*")] == ["fit-1"]
+
+
+def two_fits(directory, observer, shift=0.0, **where):
+    model, x, y = regression()
+    model.set_weights([weight + shift for weight in model.get_weights()])
+    first = fit(model, x, y, epochs=9, dir=directory)
+    second = fit(model, x, y, epochs=9, dir=directory, callbacks=[observer], **where)
+    return first.history, second.history, second.model_sha256, flat(model.weights + model.optimizer.variables).tolist()
+
+
+def descendants(pid):
+    lists = Path(f"/proc/{pid}/task").glob("*/children")
+    return [p for path in lists for child in map(int, path.read_text().split()) for p in (child, *descendants(child))]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="watches processes through /proc")
+def test_a_script_that_is_killed_in_its_second_fit(tmp_path):
+    with subprocess.Popen([sys.executable, __file__, tmp_path / "runs"], stdout=subprocess.PIPE) as script:
+        try:
+            assert script.stdout.readline() == b"waiting\n"
+            processes = [os.pidfd_open(pid) for pid in descendants(script.pid)]
+        finally:
+            script.kill()
+    assert len(processes) == 3, "the launcher and two nodes"
+    for process in processes:
+        assert select.select([process], [], [], 300)[0], "a process has outlived Python"
+        os.close(process)
+
+    observed = []
+    observer = callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: observed.append(epoch))
+    assert two_fits(tmp_path / "runs", observer, shift=1.0) == two_fits(None, callbacks.History())
+    assert observed == [3, 4, 5, 6, 7, 8]
+
+
+if __name__ == "__main__":
+    two_fits(sys.argv[1], at_epoch(3, lambda: (print("waiting", flush=True), signal.pause())), nodes=2)
