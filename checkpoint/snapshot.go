@@ -42,6 +42,10 @@ type Snapshot struct {
 	// frozen tensors. Set BaseIndex to nil if you modify the frozen tensors. Neither field affects a digest.
 	BaseIndex    pieces.Index
 	Intermediate bool
+
+	// Sums has the [Manifest.TensorSums] of these tensors, if they are known, so that they are not hashed again. An
+	// entry with another size than its file is ignored. Set Sums to nil if you modify a tensor.
+	Sums []FileSum
 }
 
 // Widened returns the snapshot with the elements of all tensors in Data. It copies only the tensors in Half or Blocks.
@@ -92,10 +96,13 @@ const (
 type part struct {
 	name    string
 	size    int64
-	content interface {
-		io.WriterTo
-		Pieces() [][]byte
-	}
+	content content
+}
+
+// content is the bytes of a file.
+type content interface {
+	io.WriterTo
+	Pieces() [][]byte
 }
 
 // parts returns the files of a snapshot in manifest order, without the manifest itself.
@@ -111,13 +118,13 @@ func parts(s *Snapshot) []part {
 	return append(ps,
 		part{metaFile, int64(len(s.Meta)), plain(s.Meta)},
 		modelPart(s),
-		part{stateFile, state.Size(), state},
+		part{stateFile, state.Size(), state}.withSum(s.Sums),
 	)
 }
 
 func modelPart(s *Snapshot) part {
 	model := safetensors.NewEncoder(s.Model)
-	return part{modelFile, model.Size(), model}
+	return part{modelFile, model.Size(), model}.withSum(s.Sums)
 }
 
 // plain is the content of a small file.
@@ -150,6 +157,10 @@ func writeAll(s *Snapshot, ps []part, write func(part) (FileSum, error)) (Manife
 
 // writePart writes a file and returns its entry in the manifest.
 func writePart(w io.Writer, p part) (FileSum, error) {
+	if known, ok := p.content.(summed); ok {
+		n, err := known.WriteTo(w)
+		return FileSum{Name: p.name, Size: n, SHA256: known.sum}, err
+	}
 	var n int64
 	sum, err := hashWrites(p.size, func(h io.Writer) (err error) {
 		n, err = p.content.WriteTo(io.MultiWriter(w, h))

@@ -128,7 +128,12 @@ func (s *Store) save(snap *Snapshot, target string) (m Manifest, kept bool, err 
 	if err != nil {
 		return m, false, err
 	}
-	keep := func(target string) (bool, error) { return s.checkExisting(target, snap, m) }
+	keep := func(target string) (bool, error) {
+		if s.hasExactly(target, m, ps) {
+			return true, nil
+		}
+		return s.checkExisting(target, snap, m)
+	}
 	if there, err := s.exists(target); err != nil {
 		return m, false, err
 	} else if there {

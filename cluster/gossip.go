@@ -377,6 +377,10 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	g.left = true
 	g.tasks.Go(func() {
 		g.sendExit(ctx, list)
+		if g.hasFinished() { // the others exit too, and gossip that nobody receives would take all of LeaveTimeout
+			done <- nil
+			return
+		}
 		done <- list.Leave(g.cfg.LeaveTimeout)
 	})
 	g.exit.Unlock()
@@ -389,6 +393,13 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("cluster: leave: %w", ctx.Err())
 	}
+}
+
+// hasFinished reports whether this node has announced that it has the final state.
+func (g *Gossip) hasFinished() bool {
+	g.fact.Lock()
+	defer g.fact.Unlock()
+	return g.said.Finished
 }
 
 // sendExit sends an exit message to all nodes, and waits until they have handled it, for directTimeout at most. Gossip about the

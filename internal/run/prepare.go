@@ -99,10 +99,8 @@ func (p *Prepared) Keep(ctx context.Context) error {
 	if !p.Accepts(p.Task) {
 		return nil
 	}
-	if start := p.Task.ForkStart(); start != nil {
-		if err := p.store.KeepStart(start); err != nil {
-			return fmt.Errorf("the initial state of the fork: %w", err)
-		}
+	if err := p.Task.KeepStart(p.store); err != nil {
+		return fmt.Errorf("the initial state of the fork: %w", err)
 	}
 	if err := KeepLedger(ctx, p.store.Dir(), p.Task, p.Ledger); err != nil {
 		return DataError{Err: err}

@@ -66,6 +66,7 @@ func (e Existing) start() (*checkpoint.Snapshot, error) {
 	for _, r := range e.same {
 		start, err := ForkStart(e.sameIn, r.ID)
 		if start != nil {
+			start.Sums = e.sameIn.Find(r.ID, 0).Manifest.TensorSums() // loading has verified them
 			return start, nil
 		}
 		corrupt = cmp.Or(corrupt, err)

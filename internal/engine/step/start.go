@@ -31,6 +31,7 @@ func (t *Task) initStart(fill transfer) error {
 		return fmt.Errorf("fork: %w (to load only the matching layers, use weights: {from: RUN, skip_mismatch: true} in the job instead of --fork)", err)
 	}
 	from := *t.from // keeps no vector of the checkpoint alive that the task has a copy of
+	from.Sums = nil
 	from.Model = t.ModelTensors(s.params)
 	t.indexBase(&from)
 	inherits := t.sharesDefinitions(&from) && tensors.CopyToZeros(t.slotTensors(s), from.State) == nil
@@ -77,17 +78,23 @@ func (t *Task) indexBase(start *checkpoint.Snapshot) {
 }
 
 // digestStart returns the digest of the initial state, in which the index of the base stands for its tensors.
+// It hashes only the files that startSums lacks, and adds them.
 func (t *Task) digestStart() [32]byte {
 	start := Snapshot(t, t.initial())
+	start.Sums = t.startSums
 	if t.LacksWeights() && t.Job.FollowsKeras() { // other jobs keep even this provisional fingerprint
 		start.State = nil // zeros, which take seconds per gigabyte to hash
 	}
-	if t.baseIndex == nil {
-		return checkpoint.Digest(start)
+	if t.baseIndex != nil {
+		frozen, _ := t.frozenNames()
+		start.Model = slices.DeleteFunc(start.Model, func(x checkpoint.Tensor) bool { return frozen[x.Name] })
 	}
-	frozen, _ := t.frozenNames()
-	start.Model = slices.DeleteFunc(start.Model, func(x checkpoint.Tensor) bool { return frozen[x.Name] })
-	return sha256.Sum256(fmt.Appendf(nil, "%x\n%x\n", checkpoint.Digest(start), t.baseIndex.Digest()))
+	m := checkpoint.Describe(start)
+	t.startSums = m.TensorSums()
+	if t.baseIndex == nil {
+		return m.Digest()
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%x\n%x\n", m.Digest(), t.baseIndex.Digest()))
 }
 
 // optimizerSteps returns the number of steps accumulated in a checkpoint's optimizer state. Adam needs it for bias correction.
@@ -106,6 +113,29 @@ func (t *Task) ForkStart() *checkpoint.Snapshot {
 		return nil
 	}
 	return Snapshot(t, t.start)
+}
+
+// KeepStart writes the initial state of a forked run, unless the store has it. It does nothing for another run.
+func (t *Task) KeepStart(store *checkpoint.Store) error {
+	start := t.ForkStart()
+	if start == nil {
+		return nil
+	}
+	start.Sums = t.startSums
+	return store.KeepStart(start)
+}
+
+// identifyFrom is like identify, for a task that starts from a checkpoint, which may be nil. If the known sums of that
+// checkpoint lead to its own fingerprint, it is the stored initial state of this run, and is not hashed again.
+func (t *Task) identifyFrom(from *checkpoint.Snapshot) {
+	if from != nil && from.Transition == 0 && from.Sums != nil {
+		t.startSums = from.Sums
+		if t.identify(); t.Trajectory == from.Trajectory {
+			return
+		}
+	}
+	t.startSums = nil
+	t.identify()
 }
 
 // redrawsStart reports whether the task keeps no initial parameters, because they are many and the seed determines them.

@@ -25,6 +25,7 @@ type Task struct {
 	start           *State               // the initial state, version 0; without vectors if redrawsStart
 	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
+	startSums       []checkpoint.FileSum // of the tensors in startDigest
 	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
 	earlierSteps    uint64               // of the nights before this one: see stepKey
 	surveyed        survey               // the result of surveyLengths, if planLength needs it
@@ -109,7 +110,7 @@ func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, e
 			return nil, err
 		}
 	}
-	t.identify()
+	t.identifyFrom(from)
 	if t.redrawsStart() {
 		t.start = &State{Meta: t.start.Meta}
 	}

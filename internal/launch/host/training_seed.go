@@ -105,7 +105,7 @@ func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoin
 	if err != nil {
 		return err
 	}
-	if err := store.KeepStart(t.ForkStart()); err != nil {
+	if err := t.KeepStart(store); err != nil {
 		return err
 	}
 	return files.RemoveAll(s.Dir.pieces())

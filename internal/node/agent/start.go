@@ -79,10 +79,8 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 
 // keepStart writes the initial state of a fork, unless the store has it.
 func (a *agent) keepStart() {
-	if start := a.task.ForkStart(); start != nil {
-		if err := a.saver.store.KeepStart(start); err != nil && !errors.Is(err, errAbandoned) {
-			a.log.Warn("the initial state of the fork could not be written; to resume, repeat --fork", "error", err)
-		}
+	if err := a.task.KeepStart(a.saver.store); err != nil && !errors.Is(err, errAbandoned) {
+		a.log.Warn("the initial state of the fork could not be written; to resume, repeat --fork", "error", err)
 	}
 }
 

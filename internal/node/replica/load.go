@@ -64,6 +64,9 @@ func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event))
 
 // latestState returns the latest valid state of the run in the store, or the initial state if there is none.
 func latestState(t *step.Task, store *checkpoint.Store, notify func(report.Event)) (*step.State, error) {
+	if versions, err := store.Versions(t.Trajectory); err == nil && slices.Equal(versions, []uint64{0}) {
+		return t.Start(), nil // the task has that state, so reading it would only take time
+	}
 	snap, skipped, err := store.Latest(t.Trajectory)
 	for _, s := range skipped {
 		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a corrupt checkpoint: %s: %s", s.Path, s.Reason)})
