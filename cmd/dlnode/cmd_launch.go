@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -42,6 +43,7 @@ type launchCommand struct {
 	leaveGrace                            time.Duration
 	pin, tensorboard, noStandby           bool
 	allReduce                             allreduce.Algorithm
+	transport                             rpc.Transport
 	data                                  runner.DataSource
 	checkpoints                           remote.Place
 	uploads                               remote.Uploads // of the checkpoints, while the data is prepared
@@ -90,6 +92,7 @@ func newLaunchCommand(m *Main) *cobra.Command {
 	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
 	fl.StringVar(&cmd.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
 	fl.DurationVar(&cmd.leaveGrace, "leave-grace", 0, "grace period for a node to shut down before it is killed (default 10m after Ctrl-C, 30s after the end of the run)")
+	addTransportFlag(fl, &cmd.transport)
 	program.add(fl)
 	return c
 }
@@ -265,6 +268,9 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	}
 	if cmd.fork != "" {
 		args = append(args, "--fork", cmd.fork)
+	}
+	if cmd.transport != rpc.SharedMemory {
+		args = append(args, "--transport", transportFlag(cmd.transport).String())
 	}
 	if cmd.noStandby {
 		args = append(args, "--no-standby")

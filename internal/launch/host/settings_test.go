@@ -23,6 +23,6 @@ func TestEverySettingOfANodeIsSentOrLeftOutOnPurpose(t *testing.T) {
 	fields.CheckCopied(t, send,
 		"ReserveProc",         // each process decides it by its own environment
 		"Expect", "ExpectFor", // dlnode train rejects their flags together with hosts
-		"Zone", "MinNodes", "Stay", // dlnode train has no flags for these
+		"Zone", "MinNodes", "Stay", "Transport", // dlnode train has no flags for these
 	)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
@@ -33,6 +34,7 @@ type Settings struct {
 	Zone        string // the rack or region; nodes of one zone are neighbors in the all-reduce
 
 	AllReduce allreduce.Algorithm // the schedule that this node asks for: see allreduce.GroupConfig.Preferred
+	Transport rpc.Transport       // the fastest that is allowed to the nodes of this machine
 
 	MinNodes     int           // training pauses while there are fewer nodes
 	Expect       int           // the number of nodes that the first step waits for

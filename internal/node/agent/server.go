@@ -68,9 +68,14 @@ func newServer(a *agent) *server {
 }
 
 func (s *server) serve(l net.Listener, protection *tls.Config, log *slog.Logger) {
-	s.rpc = rpc.Serve(rpc.ServerConfig{Listener: l, TLS: protection, TrustUser: true, Generation: s.generation, Stretch: s.agent.stretch, Log: log, Handlers: rpc.Handlers{
-		Deliver: s.onDeliver, Ping: s.onPing, Describe: s.onDescribe, Status: s.onStatus, Part: s.onPart, Follow: s.onFollow,
-	}})
+	s.rpc = rpc.Serve(rpc.ServerConfig{
+		Listener: l, TLS: protection, TrustUser: true, Local: s.agent.cfg.Transport,
+		Generation: s.generation, Stretch: s.agent.stretch, Log: log,
+		Handlers: rpc.Handlers{
+			Deliver: s.onDeliver, Ping: s.onPing, Describe: s.onDescribe,
+			Status: s.onStatus, Part: s.onPart, Follow: s.onFollow,
+		},
+	})
 }
 
 // setPong renews the answer to pings. The first call makes the server accept all other calls, too.
