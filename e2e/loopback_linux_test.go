@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -215,8 +216,9 @@ func (d *desk) isClean() {
 // A deskCommand runs on the laptop. Its output goes to memory, since the laptop's disk may be full.
 type deskCommand struct {
 	*desk
-	cmd  *exec.Cmd
-	done chan struct{}
+	cmd      *exec.Cmd
+	done     chan struct{}
+	lifeline io.WriteCloser // nil without --lifeline
 
 	mu   sync.Mutex
 	text []byte // of both streams
@@ -236,6 +238,11 @@ func (d *desk) exec(name string, args ...string) *deskCommand {
 	c.cmd.Stdout, c.cmd.Stderr = c, c
 	c.cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "PATH="+d.dir+":"+os.Getenv("PATH"),
 		machineVariable+"="+c.cmd.Dir, brake.Variable+"="+string(d.brake))
+	if slices.Contains(args, "--lifeline") {
+		var err error
+		c.lifeline, err = c.cmd.StdinPipe()
+		check(d.t, err)
+	}
 	check(d.t, c.cmd.Start())
 	go func() {
 		defer close(c.done)

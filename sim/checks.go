@@ -135,6 +135,7 @@ func (k *checks) versionChanged(p *process) {
 	}
 	p.version = t
 	k.compareState(p)
+	k.epochsWereRead(p)
 }
 
 // compareState checks the state of a process against the first one at that version. Only the first one needs a full

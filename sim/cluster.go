@@ -26,6 +26,7 @@ type Cluster struct {
 	firewalls map[string]*firewall // by node
 	linkRates map[string]linkRate  // by node
 	shards    shardStore
+	reader    epochReader
 	healed    bool // the safety phase is over: no more faults are injected
 
 	// With a second run: see outsiders.go.

@@ -34,6 +34,8 @@ type Options struct {
 	Base       bool // the run begins by validating its initial state
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
+	EpochReader time.Duration // the longest time to write an epoch's state, and to take it; 0 means no epoch states
+
 	StateWait time.Duration // how long nodes wait for a later state; 0 means stateWait
 	MaxPause  time.Duration // time limit of one pause in the first phase; 0 means none
 	FormBound time.Duration // time limit from the last fault to a view of all nodes

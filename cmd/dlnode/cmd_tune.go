@@ -114,6 +114,11 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	if err != nil {
 		return exit(codeUsage, err)
 	}
+	for _, j := range s.Probes() {
+		if err := cmd.checkEpochReader(j); err != nil {
+			return err
+		}
+	}
 	if cmd.dir == "" {
 		cmd.dir = string(rundir.ForSearch(s.Name(), s.File, func(d rundir.Search) bool { return tuner.Dir(d).Has(s) }))
 	}

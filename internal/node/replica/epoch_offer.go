@@ -15,13 +15,13 @@ import (
 // and the next view offers the state again.
 
 // An EpochOfferer hands the state at the end of an epoch to a reader. It calls written when it no longer reads the
-// snapshot, and later taken when the reader has it. It follows the rules of a World. After cancel, it need call neither.
+// snapshot, and later taken when the reader has it. It follows the rules of a World. After cancel, both are optional.
 type EpochOfferer func(s *checkpoint.Snapshot, written, taken func()) (cancel func())
 
 // epochOffer is a commit that waits for the reader.
 type epochOffer struct {
 	pausedCommit
-	written bool
+	writtenAt time.Time // zero while the state is being written
 }
 
 // willOfferEpoch reports whether the running attempt leads to a state that is offered, and that others can audit.
@@ -48,7 +48,7 @@ func (g *generation) offers(v view.Name) bool { return g != nil && g.name == v &
 // EpochWritten reports that the offer of a view no longer reads the state.
 func (n *Node) EpochWritten(now time.Time, v view.Name) {
 	if n.gen.offers(v) {
-		n.gen.offer.written = true
+		n.gen.offer.writtenAt = now
 		n.drain(now)
 	}
 }
@@ -76,17 +76,20 @@ func (n *Node) withdrawOffer() {
 	if g.offer == nil {
 		return
 	}
-	if mayChange := n.exiting == nil || g.rollback; mayChange && !g.offer.written {
+	if mayChange := n.exiting == nil || g.rollback; mayChange && g.offer.writtenAt.IsZero() {
 		n.continueWithCopy()
 	}
 	g.offer = nil
 	n.emit(CancelOffer{})
 }
 
-// onlyAwaitsReader reports whether the node waits for the reader with a state that it may save. It can leave at once.
-func (n *Node) onlyAwaitsReader() bool {
+// usualTake is the time within which an offer is taken if the reader keeps up. The view can then end in order.
+const usualTake = 500 * time.Millisecond
+
+// onlyAwaitsReader reports whether the node waits for a slow reader with a state that it may save, and so can leave.
+func (n *Node) onlyAwaitsReader(now time.Time) bool {
 	g := n.gen
-	if g == nil || g.offer == nil || !g.offer.written {
+	if g == nil || g.offer == nil || g.offer.writtenAt.IsZero() || now.Sub(g.offer.writtenAt) < usualTake {
 		return false
 	}
 	return g.view.World() == 1 || n.proof.sound == n.state.Transition
@@ -94,7 +97,7 @@ func (n *Node) onlyAwaitsReader() bool {
 
 // waiting is Node.Waiting during the offer of an epoch.
 func (o *epochOffer) waiting(epoch int) string {
-	if !o.written {
+	if o.writtenAt.IsZero() {
 		return fmt.Sprintf("the state of epoch %d to be written", epoch)
 	}
 	return fmt.Sprintf("a reader to take the state of epoch %d (checkpoint.epoch_states)", epoch)
