@@ -90,9 +90,7 @@ func newRunCommand(m *Main) *cobra.Command {
 	const originUsage = "`file` that lists the parts of the table which all trials of a search read"
 	c.Flags().VarPF(funcFlag{"file", readOrigin}, "search-origin", "", originUsage).Hidden = true
 	addTransportFlag(c.Flags(), &cmd.node.Transport)
-	c.Flags().Lookup("transport").Hidden = true // for dlnode launch
-	c.Flags().BoolVar(&cmd.node.NoScores, "no-scores", false, "skip the assessment, for 'dlnode launch --events'")
-	c.Flags().Lookup("no-scores").Hidden = true
+	c.Flags().BoolVar(&cmd.node.NoScores, "no-scores", false, "skip the assessment of the final model")
 	return c
 }
 

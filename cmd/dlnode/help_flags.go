@@ -35,7 +35,7 @@ var flagGroups = []struct{ title, flags string }{
 	{"Generation", "system tools no-thinking max-tokens temperature top-k top-p repetition-penalty seed"},
 	{"Measurement", "kinds time rounds transport tls rate"},
 	{"Checkpoints", "fork checkpoints"},
-	{"Monitoring", "http advertise-http tensorboard health log-level log-format events"},
+	{"Monitoring", "http advertise-http tensorboard health log-level log-format events no-scores"},
 	{"Planning for several machines", "machines link"},
 	{"Training on hosts through ssh", "hosts hostfile program"},
 	{"Training on Kubernetes", "kubernetes " + podFlags},

@@ -10,13 +10,14 @@ import (
 
 // addTransportFlag adds --transport to a command that runs nodes.
 func addTransportFlag(fl *pflag.FlagSet, to *rpc.Transport) {
-	fl.Var((*transportFlag)(to), "transport", "fastest `transport` allowed between the nodes: memory, unix or tcp")
+	const usage = "fastest `transport` allowed between the nodes of one machine: memory, unix or tcp"
+	fl.Var((*transportFlag)(to), "transport", usage)
 }
 
 // transportFlag is the value of --transport.
 type transportFlag rpc.Transport
 
-func (f *transportFlag) Type() string { return "transport" }
+func (f *transportFlag) Type() string { return "string" }
 
 func (f *transportFlag) Set(name string) error {
 	t, known := transports[name]

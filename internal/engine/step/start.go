@@ -130,7 +130,8 @@ func (t *Task) KeepStart(store *checkpoint.Store) error {
 func (t *Task) identifyFrom(from *checkpoint.Snapshot) {
 	if from != nil && from.Transition == 0 && from.Sums != nil {
 		t.startSums = from.Sums
-		if t.identify(); t.Trajectory == from.Trajectory {
+		t.identify()
+		if t.Trajectory == from.Trajectory {
 			return
 		}
 	}

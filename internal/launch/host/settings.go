@@ -20,7 +20,7 @@ type Settings struct {
 
 	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
 
-	// EpochStates is that of job.Checkpoint. An invitation lacks it, since a machine that joins by itself has no reader.
+	// EpochStates is that of job.Checkpoint. An invitation lacks it, since dlnode join has no reader.
 	EpochStates bool `json:"EpochStates,omitempty"`
 }
 
