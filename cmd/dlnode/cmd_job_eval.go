@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -58,11 +57,8 @@ func (cmd *jobEvalCommand) run(ctx context.Context, path string) (err error) {
 		return exit(codeData, err)
 	}
 	if cmd.outputs != "" {
-		f, err := os.Create(cmd.outputs)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(writeModelOutputs(ctx, f, t, params), f.Close()); err != nil {
+		write := func(w io.Writer) error { return writeModelOutputs(ctx, w, t, params) }
+		if err := overwrite(cmd.outputs, write); err != nil {
 			return err
 		}
 	}

@@ -33,6 +33,18 @@ func createNew(path string, write func(io.Writer) error) error {
 	return errors.Join(write(f), f.Close())
 }
 
+// overwrite is like createNew for a file that may exist.
+func overwrite(path string, write func(io.Writer) error) error {
+	if err := makeFolderOf(path); err != nil {
+		return err
+	}
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(f), f.Close())
+}
+
 func existsAlready(path string) error {
 	return usage("%s already exists: specify another file with --output, or - for standard output", path)
 }

@@ -33,12 +33,12 @@ type BatchPlan struct {
 // that the result changes by no more than rounding. For several, it plans as for a first job. link may be 0.
 func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (BatchPlan, error) {
 	j := withoutValidation(t)
-	w, err := measureWork(ctx, t, j.Batch.Microbatch)
-	if err != nil {
-		return BatchPlan{}, err
-	}
 	normalizes := slices.ContainsFunc(t.Model.Tensors(), func(x nn.Tensor) bool { return x.Use == nn.Statistic })
 	if machines > 1 {
+		w, err := measureWork(ctx, t, j.Batch.Microbatch)
+		if err != nil {
+			return BatchPlan{}, err
+		}
 		return planForMachines(Request{Machines: machines, Link: link}, j, w, normalizes), nil
 	}
 	var limit string
@@ -48,19 +48,21 @@ func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (Batc
 	case normalizes:
 		j.Batch.Microbatch, limit = j.Batch.Global, "batch normalization needs the whole batch on one node"
 	default:
-		j.Batch.Microbatch, limit = splitBatch(j.Batch.Global, w)
+		j.Batch.Microbatch, limit = splitBatch(j.Batch.Global, t)
 	}
 	return BatchPlan{Batch: j.Batch, Sync: j.Sync, Nodes: layoutOf(j, 1, link).units(), Limit: limit}, nil
 }
 
 // splitBatch halves a batch while that costs one machine little. It returns the microbatch, and why it is no smaller.
-func splitBatch(global int, w Work) (microbatch int, limit string) {
-	least := max(leastMicrobatchFLOPs, leastFLOPsPerParam*float64(w.Params))
+// The result depends on the model, but not on the samples.
+func splitBatch(global int, t *task.Task) (microbatch int, limit string) {
+	sampleFLOPs := forwardFLOPs(t.Model) + float64(2*forwardFLOPs(t.Trained))
+	least := max(leastMicrobatchFLOPs, leastFLOPsPerParam*float64(t.Trained.NumDenseParams()))
 	for b := (job.Batch{Global: global, Microbatch: global}); ; {
 		half, units := (b.Microbatch+1)/2, b.Microbatches()
 		wantsMore := units < severalUnits || units < manyUnits && half >= efficientMicrobatch
 		switch {
-		case float64(half)*(w.FLOPs+w.BackboneFLOPs) < least:
+		case float64(half)*sampleFLOPs < least:
 			return b.Microbatch, "the model computes too little to gain from smaller parts of a batch"
 		case b.Microbatch == 1, b.Microbatch <= usualMicrobatch && !wantsMore:
 			return b.Microbatch, fmt.Sprintf("the batch has only %d samples", global)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 import math
 import re
-import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -25,8 +25,9 @@ _FEWEST_SAMPLES = 4
 _LEAST_SPREAD = 1e-3  # of the outputs between samples, as a share of their size; with less, agreement shows little
 _SPREAD_TOLERANCE = 0.01  # of a difference, as a share of that spread
 _ROUNDING = 2e-5  # of float32 in a deep network, as a share of the outputs' size
+_SATURATION = 0.45
 _LOSS_TOLERANCE = 2e-3
-_GAINS = [1e0, 1e3, 1e-3, 1e6, 1e9, 1e12, 1e15, 1e18, 1e21, 1e24]
+_GAIN_EXPONENTS = -10.0, 30.0  # the range in which a gain is searched by bisection
 
 
 def ask(t: Translation, directory: Path, job: Json, command: str, *flags: str) -> Json:
@@ -50,20 +51,28 @@ def check(t: Translation, directory: Path) -> list[str]:
         if array.dtype == object:
             raise TranslationError("the data: strings need a layer such as TextVectorization or StringLookup")
         np.save(directory / f"{name}.npy", np.ascontiguousarray(array))
-    scalars, outputs = _compare(t, directory, batch, with_loss=True)
+    reference = _Reference(t, batch)
+    scalars, outputs = _compare(t, directory, reference, with_loss=True)
     if batch.size > 1 and not all(map(_varies, outputs)):
-        _compare_amplified(t, directory, batch)
-    shutil.rmtree(directory)
+        _compare_amplified(t, directory, reference)
     return scalars
 
 
-def _compare_amplified(t: Translation, directory: Path, batch: Batch) -> None:
+def _compare_amplified(t: Translation, directory: Path, reference: _Reference) -> None:
     """Compare again with other weights in the last layers. A fresh deep network gives nearly constant outputs."""
-    for gain in _GAINS:
-        with _random_heads(t, gain):
-            if all(map(_varies, _evaluate(t, batch)[0])):
-                _compare(t, directory, batch, with_loss=False)
+    with _random_heads(t, 0):
+        neutral = reference()[0]
+    low, high = _GAIN_EXPONENTS
+    while high - low > 0.5:
+        middle = (low + high) / 2
+        with _random_heads(t, 10**middle):
+            outputs = reference()[0]
+            # Outputs that a softmax or a sigmoid has saturated would show as little as constant ones.
+            reach = max(np.abs(output - zero).max() for output, zero in zip(outputs, neutral))
+            if reach < _SATURATION and all(map(_varies, outputs)):
+                _compare(t, directory, reference, with_loss=False)
                 return
+        low, high = (middle, high) if reach < _SATURATION else (low, middle)
     warn("the model gives the same output for all samples of the first batch, so its translation is hardly checked")
 
 
@@ -83,12 +92,12 @@ def _random_heads(t: Translation, gain: float) -> Iterator[None]:
             weight.assign(old)
 
 
-def _compare(t: Translation, directory: Path, batch: Batch, with_loss: bool) -> tuple[list[str], list[Any]]:
+def _compare(t: Translation, directory: Path, reference: _Reference, with_loss: bool) -> tuple[list[str], list[Any]]:
     _files.save(directory / _files.WEIGHTS, t.net.tensors)
-    job = t.model_job(path=".") | {"batch": {"global": batch.size, "microbatch": min(batch.size, 8)}}
+    job = t.model_job(path=".") | {"batch": {"global": FIRST_SAMPLES, "microbatch": _FEWEST_SAMPLES}}
     with ThreadPoolExecutor(1) as pool:
         answer = pool.submit(ask, t, directory, job, "eval", "--outputs=outputs.npy")
-        outputs, loss = _evaluate(t, batch)
+        outputs, loss = reference()
         values = {value["name"]: float(value["value"]) for value in answer.result()["values"]}
     if not all(np.isfinite(output).all() for output in outputs):
         raise ValueError("the model gives outputs that are not finite for the first batch")
@@ -103,17 +112,30 @@ def _compare(t: Translation, directory: Path, batch: Batch, with_loss: bool) -> 
     return list(values), outputs
 
 
-def _evaluate(t: Translation, batch: Batch) -> tuple[list[Any], float]:
-    """Return Keras' outputs in the form of the job's, each as a matrix of samples, and its loss."""
-    model = t.model
-    x, y, weight = batch.map(to_backend)
-    predicted = model(x, training=False) if model._call_has_training_arg else model(x)
-    loss = model.compute_loss(x, y, predicted, weight, training=False)
-    outputs = []
-    for output, tensor in zip(t.objectives.outputs, keras.tree.flatten(predicted)):
-        activated = keras.activations.get(output.appended)(tensor)
-        outputs.append(_files.values(activated).reshape(batch.size, -1))
-    return outputs, float(_files.values(loss))
+class _Reference:
+    """Evaluates a batch in Keras, with the current weights."""
+
+    def __init__(self, t: Translation, batch: Batch) -> None:
+        self.t, self.size = t, batch.size
+        self.evaluate: Callable[[Batch, Any], Any] = self._evaluate
+        if keras.backend.backend() == "jax" and t.model.jit_compile:  # faster than compiling each operation
+            self.evaluate = importlib.import_module("jax").jit(self._evaluate)
+            self.batch = batch
+        else:
+            self.batch = batch.map(to_backend)
+
+    def __call__(self) -> tuple[list[Any], float]:
+        """Return the outputs in the form of the job's, each as a matrix of samples, and the loss."""
+        outputs, loss = self.evaluate(self.batch, [weight.value for weight in self.t.model.weights])
+        return [_files.values(output).reshape(self.size, -1) for output in outputs], float(_files.values(loss))
+
+    def _evaluate(self, batch: Batch, weights: list[Any]) -> tuple[list[Any], Any]:
+        model = self.t.model
+        with keras.StatelessScope(zip(model.weights, weights), collect_losses=True):
+            predicted = model(batch.x, training=False) if model._call_has_training_arg else model(batch.x)
+            loss = model.compute_loss(batch.x, batch.y, predicted, batch.weight, training=False)
+        pairs = zip(self.t.objectives.outputs, keras.tree.flatten(predicted))
+        return [keras.activations.get(output.appended)(tensor) for output, tensor in pairs], loss
 
 
 def _spread(outputs: Any) -> float:

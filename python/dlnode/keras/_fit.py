@@ -179,8 +179,11 @@ def _plan(
     """Set the job's `batch` and `sync`. The placement only decides what is said about them."""
     if microbatch:
         job["batch"]["microbatch"] = min(microbatch, t.epochs.batch_size)
-    flags = [f"--machines={machines}", *([f"--link={link}"] if link else [])]
-    plan = ask(t, workspace.scratch, job, "plan", *flags)
+    if machines == 1:  # this plan needs only the shapes of the data, and the batch of the check is faster to open
+        small = t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
+        plan = ask(t, workspace.scratch, job | small, "plan")
+    else:
+        plan = ask(t, workspace.scratch, job, "plan", f"--machines={machines}", f"--link={link or '1Gbit'}")
     job |= {name: plan[name] for name in ("batch", "sync") if name in plan}
     t.epochs.batch_size = plan["batch"]["global"]
     if t.epochs.steps:

@@ -165,7 +165,7 @@ def _numpy(value: Any) -> Any:
     if array.dtype.kind in "SUO" and all(isinstance(item, (str, bytes)) for item in array.flat):
         return array.astype(object)
     if array.dtype.kind in "iu":
-        return array
+        return array.astype(array.dtype.newbyteorder("="), copy=False)
     return array.astype("uint8" if array.dtype == bool else "float32", copy=False)
 
 
