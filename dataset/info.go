@@ -145,7 +145,7 @@ func (i Info) Images() (shape []int, n int) {
 	if p := i.Preprocess; p != nil && p.Table != nil && len(p.Table.Pictures) > 0 && len(i.Inputs) > 0 {
 		return i.Inputs[0].Shape, len(p.Table.Pictures)
 	}
-	if i.Preprocess == nil && len(i.Inputs) > 0 {
+	if i.Preprocess == nil && len(i.Inputs) > 0 && len(i.Input) == 1 {
 		return i.Inputs[0].Shape, 1
 	}
 	return i.Input, 1

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // mappedArrayBytes limits the files that are mapped. They are faster to read, but count as memory of the process.
@@ -71,10 +73,30 @@ func (d *arraySamples) addSplit(dir, weights string) error {
 	}
 	first := &d.columns[0].files[split].Header
 	d.samples += first.Shape[0]
+	if err := d.checkMemory(dir); err != nil {
+		return err
+	}
 	if weights == "" {
 		return nil
 	}
 	return d.addWeights(filepath.Join(dir, weights+".npy"), first)
+}
+
+// checkMemory returns an error if the index of the samples so far, or the buffers for their rows, would not fit.
+func (d *arraySamples) checkMemory(dir string) error {
+	const (
+		sampleBytes = 32 // its ID, checksum and weight, with a copy while the weights are read
+		valueBytes  = 20 // in the buffers of one thread
+	)
+	needed := sampleBytes * int64(d.samples)
+	for _, c := range d.columns {
+		needed += valueBytes * int64(c.files[0].Width()) * int64(runtime.GOMAXPROCS(0))
+	}
+	if err := memlimit.CheckMore(needed); err != nil {
+		err.What, err.Remedy = "reading the arrays in "+dir, "use fewer or smaller samples, or more memory"
+		return err
+	}
+	return nil
 }
 
 // addWeights appends the weights of the rows of another array.

@@ -141,8 +141,10 @@ func (m *Model) raiseToFloors(out []float32) {
 }
 
 // checkSoftmax returns an error if a reshape has separated the classes of the softmax that a loss includes.
+// Released runs may have such a model if each sample has one label or class IDs, and must still open.
 func (s *stage) checkSoftmax(h *head) error {
-	if !h.lossKind.fused() {
+	mayBeStored := !h.followsKeras && (len(h.shape) == 1 || h.target.Sequence)
+	if !h.lossKind.fused() || mayBeStored {
 		return nil
 	}
 	if p, ok := s.chain.plans[len(s.chain.plans)-1].(softmax); ok && p.width != h.units {

@@ -60,3 +60,10 @@ func TestErrorsOfStepsAndTheirMetrics(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlattenedSoftmaxOfAReleasedRunStillBuilds(t *testing.T) {
+	spec := Spec{Layers: []LayerSpec{NewDense(2, "softmax"), NewReshape(6)}, Loss: categoricalCE}
+	if _, err := Build(spec, []int{3, 4}, Target{Len: 6}); err != nil {
+		t.Error(err)
+	}
+}

@@ -197,6 +197,9 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := f.checkEpochReader(j); err != nil && !f.supervised {
+		return err
+	}
 	if err := f.inputs.Adopt(j); err != nil {
 		return err
 	}

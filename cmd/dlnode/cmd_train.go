@@ -228,6 +228,10 @@ func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (runner
 	if err := cmd.checkEpochReader(file.Job); err != nil && !cmd.machines.printManifests {
 		return runner.Result{}, err
 	}
+	if file.Job.Checkpoint.EpochStates && cmd.node.Listen {
+		return runner.Result{}, usage("checkpoint.epoch_states cannot be combined with --listen, " +
+			"since machines that join do not wait for the reader (use --hosts)")
+	}
 	o, err := cmd.options()
 	if err != nil {
 		return runner.Result{}, err

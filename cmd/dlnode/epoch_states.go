@@ -33,8 +33,8 @@ func (m *Main) printEpochStates(j *job.Job, checkpoints string, group *runner.Gr
 	}
 	var box *outbox.Outbox
 	collect := func() (err error) {
-		if box == nil && m.stream.hasReadyNode() && group.Leads() {
-			box, err = outbox.Open(checkpoints, m.stream.Line)
+		if run := m.stream.readyRun(); box == nil && run != nil && group.Leads() {
+			box, err = outbox.Open(checkpoints, *run, m.stream.Line)
 		}
 		if box != nil {
 			err = box.Collect()

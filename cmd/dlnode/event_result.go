@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -15,14 +14,16 @@ import (
 )
 
 // savedResult returns the result that --events prints. It describes the run's newest checkpoint, which after a stop may
-// be that of another node or of an earlier command. fingerprint is in hex, or "" if no local node has started.
-func savedResult(ended runner.Result, fingerprint string) (r report.Result, err error) {
+// be that of another node or of an earlier command. fingerprint is nil if no local node has started.
+func savedResult(ended runner.Result, fingerprint *[32]byte) (r report.Result, err error) {
 	r = ended.Result
 	r.Reason = cmp.Or(r.Reason, "left")
-	if r.Checkpoint == "" && fingerprint != "" && ended.Checkpoints != "" {
-		r.Checkpoint, err = newestCheckpoint(ended.Checkpoints, fingerprint)
+	if (r.Checkpoint == "" || !r.Finished) && fingerprint != nil && ended.Checkpoints != "" {
+		var newest string
+		newest, err = newestCheckpoint(ended.Checkpoints, *fingerprint)
+		r.Checkpoint = cmp.Or(newest, r.Checkpoint)
 	}
-	if r.Checkpoint != "" {
+	if err == nil && r.Checkpoint != "" {
 		err = describeCheckpoint(&r)
 	}
 	if err != nil {
@@ -34,11 +35,7 @@ func savedResult(ended runner.Result, fingerprint string) (r report.Result, err 
 }
 
 // newestCheckpoint returns the path of a run's newest intact checkpoint, or "" if it has none after its initial state.
-func newestCheckpoint(dir, fingerprint string) (string, error) {
-	var run [32]byte
-	if _, err := hex.Decode(run[:], []byte(fingerprint)); err != nil {
-		return "", err
-	}
+func newestCheckpoint(dir string, run [32]byte) (string, error) {
 	store, err := checkpoint.Open(checkpoint.OS(), dir)
 	if err != nil {
 		return "", err

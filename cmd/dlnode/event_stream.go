@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"encoding/hex"
 	"log/slog"
 	"regexp"
 	"slices"
@@ -21,7 +22,7 @@ type eventStream struct {
 	queue lineQueue
 
 	mu          sync.Mutex
-	fingerprint string         // of the run, once a local node is ready
+	fingerprint *[32]byte      // of the run, once a local node is ready
 	result      *runner.Result // printed last; nil until training has ended
 	nonfinite   int            // counts the events about results that are not finite
 }
@@ -43,14 +44,17 @@ func (s *eventStream) Line(l report.Line) {
 	case l.Ready != nil:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.fingerprint = l.Ready.Trajectory
+		if run, err := hex.DecodeString(l.Ready.Trajectory); err == nil && len(run) == len(s.fingerprint) {
+			s.fingerprint = (*[32]byte)(run)
+		}
 	}
 }
 
-func (s *eventStream) hasReadyNode() bool {
+// readyRun returns the run fingerprint, or nil if no local node is ready.
+func (s *eventStream) readyRun() *[32]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.fingerprint != ""
+	return s.fingerprint
 }
 
 func (s *eventStream) Result(r runner.Result) {

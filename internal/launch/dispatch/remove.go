@@ -165,6 +165,9 @@ func (c *client) staysError(ctx context.Context, err error) error {
 		remains = "The run stays on its machines. 'dlnode stop' takes its directory at any place, and this command gives it a new one:\n  " +
 			on(advice.Dlnode("runs adopt", c.rec.ID), c.rec.Pods, namesOf(c.machines)).String()
 	}
+	if c.outbox != nil {
+		remains += "\nUntil a command attaches, training waits at the end of the epoch."
+	}
 	if ctx.Err() != nil {
 		return &DetachedError{remains}
 	}

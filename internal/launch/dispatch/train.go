@@ -105,7 +105,7 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 	p := plan{source: l, steps: l.task.TotalSteps(), settings: c.Settings}
 	if node.Job.Checkpoint.EpochStates {
 		p.settings.EpochStates = true
-		if p.outbox, err = outbox.Open(l.checkpoints, c.out.Line); err != nil {
+		if p.outbox, err = outbox.Open(l.checkpoints, l.task.Trajectory, c.out.Line); err != nil {
 			return result, fmt.Errorf("the states of the epochs: %w", err)
 		}
 	}

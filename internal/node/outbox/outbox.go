@@ -27,8 +27,8 @@ type Outbox struct {
 }
 
 // Open returns the outbox that belongs to a directory of checkpoints, and announces the states that an earlier command
-// has left in it.
-func Open(checkpoints string, announce func(report.Line)) (*Outbox, error) {
+// has left in it. run is the run fingerprint.
+func Open(checkpoints string, run [32]byte, announce func(report.Line)) (*Outbox, error) {
 	checkpoints, err := filepath.Abs(checkpoints)
 	if err != nil {
 		return nil, err
@@ -48,11 +48,41 @@ func Open(checkpoints string, announce func(report.Line)) (*Outbox, error) {
 			epochs = append(epochs, epoch)
 		}
 	}
+	if err := b.checkOwner(checkpoints, run, epochs); err != nil {
+		return nil, err
+	}
 	slices.Sort(epochs)
 	for _, epoch := range epochs {
 		b.add(epoch)
 	}
 	return b, nil
+}
+
+// checkOwner returns an error if a state or an offer is from another run that was killed before its first checkpoint.
+// If that run has checkpoints, the nodes have accepted it as the same run with fewer epochs.
+func (b *Outbox) checkOwner(checkpoints string, run [32]byte, epochs []int) error {
+	store, err := checkpoint.Open(checkpoint.OS(), checkpoints)
+	if err != nil {
+		return err
+	}
+	all, err := b.offers.List()
+	if err != nil {
+		return err
+	}
+	for _, epoch := range epochs {
+		m, err := files.ReadJSON[checkpoint.Manifest](filepath.Join(b.path(epoch), "manifest.json"))
+		if err != nil {
+			return err
+		}
+		all = append(all, Offer{Epoch: epoch, Run: m.Trajectory})
+	}
+	for _, o := range all {
+		if o.Run != run && !files.Exists(filepath.Dir(store.Path(o.Run, 0))) {
+			const text = "%s has the state of epoch %d of another job or other data (move it away, or use another --dir)"
+			return fmt.Errorf(text, b.Dir(), o.Epoch)
+		}
+	}
+	return nil
 }
 
 // Dir returns the store to which an offer of another machine is copied before Take.

@@ -124,7 +124,8 @@ def fit(
         run, is_new = _find_or_create(t, job, workspace)
         if placement.is_remote and not run.result:
             stop = shlex.join(["dlnode", "stop", str(run.path)])
-            say(f"if Python is killed, the machines keep training. To stop them: {stop}")
+            fate = "wait for its callbacks" if hooks.observers else "keep training"
+            say(f"if Python is killed, the machines {fate}. To stop them: {stop}")
         history = Follower(t, run, placement, scalars, 1 if verbose == "auto" else int(verbose)).train(is_new)
     except BaseException:
         has_work = run is not None and run.has_work

@@ -159,7 +159,7 @@ def _loss(loss: Any) -> tuple[str, Json]:
     require(type(loss) in LOSSES, f"the loss {describe(loss)} is not supported")
     require_defaults(loss, ["from_logits", "label_smoothing", "fn"])
     require(loss._fn_kwargs.get("delta", 1) == 1, "Huber is supported only with delta=1")  # get_config omits it
-    return LOSSES[type(loss)], loss.get_config()
+    return LOSSES[type(loss)], loss._fn_kwargs
 
 
 def _metric(metric: Any, appended: str | None) -> str:

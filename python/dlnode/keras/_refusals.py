@@ -6,10 +6,13 @@ import contextlib
 import functools
 import inspect
 import os
+import sys
 import traceback
 import warnings
 from collections.abc import Iterable, Iterator
 from typing import Any
+
+from keras.src.utils.module_utils import tensorflow
 
 REFERENCE = "Keras 3.15.1 with JAX"
 
@@ -80,7 +83,7 @@ def require_defaults(thing: Any, translated: Iterable[str]) -> None:
     defaults = _defaults(thing.__class__)
     known = _IGNORED.union(translated)
     reasons = []
-    for name, value in thing.get_config().items():
+    for name, value in _config(thing).items():
         if name in known or name.endswith("initializer"):
             continue
         if (value != defaults[name]) if name in defaults else value:
@@ -88,6 +91,17 @@ def require_defaults(thing: Any, translated: Iterable[str]) -> None:
             reasons.append(f"{name}={shown} is not supported")
     if reasons:
         raise TranslationError(*reasons)
+
+
+def _config(thing: Any) -> Any:
+    """Return `get_config()`, which would otherwise spend seconds on importing TensorFlow to look for its types."""
+    if "tensorflow" in sys.modules:
+        return thing.get_config()
+    was_available, tensorflow._available = tensorflow._available, False
+    try:
+        return thing.get_config()
+    finally:
+        tensorflow._available = was_available
 
 
 @functools.cache
