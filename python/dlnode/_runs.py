@@ -45,17 +45,13 @@ class Run:
         return any(self.path.glob("checkpoints/*/[0-9]*")) or (self.path / "machines.json").exists()
 
     def save(self) -> None:
-        partial = self.path / "fit.json.partial"
-        with partial.open("w") as file:
-            json.dump({name: value for name, value in vars(self).items() if name != "path"}, file)
-            file.flush()
-            os.fsync(file.fileno())
-        partial.replace(self.path / "fit.json")
+        fields = {name: value for name, value in vars(self).items() if name != "path"}
+        replace_file(self.path / "fit.json", json.dumps(fields))
 
     @contextlib.contextmanager
     def completing(self, result: Json) -> Iterator[None]:
         """Store the result, while the block hands it to the caller."""
-        (self.path / _NEEDED).touch()
+        replace_file(self.path / _NEEDED, "")
         self.result = result
         self.save()
         yield
@@ -75,10 +71,12 @@ class Workspace:
         for old in parent.glob(f"*/{prefix}*" if self.is_private else f"{prefix}*"):
             if _has_ended(int(old.name.split("@")[1])):
                 shutil.rmtree(old, ignore_errors=True)  # another fit may be removing it too
+                if self.is_private:
+                    say(f"a killed fit has left {old.parent}. Pass that as dir= to resume it, or delete it")
         self.scratch = Path(tempfile.mkdtemp(prefix=f"{prefix}{os.getpid()}@", dir=self.path))
         self.previous = next((run for run in reversed(_completed) if run.parent == self.path and run.exists()), None)
         if self.previous:
-            (self.previous / _NEEDED).touch()
+            replace_file(self.previous / _NEEDED, "")
 
     def close(self, has_work: bool) -> None:
         """Remove the temporary files, and a private directory unless it has work that could be resumed."""
@@ -131,6 +129,17 @@ class Workspace:
             except OSError:
                 if not target.exists():
                     raise
+
+
+def replace_file(path: Path, text: str) -> None:
+    """Write a file whole or not at all, and never through a link."""
+    partial = path.with_suffix(".partial")
+    partial.unlink(missing_ok=True)
+    with partial.open("x", encoding="utf-8") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    partial.replace(path)
 
 
 def _read(record: Path) -> Run:

@@ -70,10 +70,11 @@ class Transformer(keras.Model):
         self.words, self.positions = layers.Embedding(9, 4, mask_zero=True), layers.Embedding(8, 4)
         self.attention, self.dropout = layers.MultiHeadAttention(2, 2), layers.Dropout(0.5)
         self.pooling, self.head = layers.GlobalAveragePooling1D(), layers.Dense(1)
+        self.norm = layers.BatchNormalization(moving_mean_initializer="random_normal")  # `call` gets no `training`
 
     def call(self, x):
         h = self.words(x) + self.positions(ops.arange(ops.shape(x)[-1]))  # the operator drops the mask
-        return self.head(self.pooling(h + self.dropout(self.attention(h, h), training=False)))
+        return self.head(self.pooling(self.norm(h) + self.dropout(self.attention(h, h), training=False)))
 
 
 def test_a_subclass_with_positions():

@@ -11,6 +11,7 @@ import keras
 import numpy as np
 
 from dlnode._program import Json
+from dlnode._runs import replace_file
 from dlnode.keras._network import Tensor
 
 WEIGHTS = "start.safetensors"
@@ -28,16 +29,14 @@ def write_job(path: Path, job: Json, origins: dict[str, str]) -> None:
     for layer in job["model"]:
         ((kind, fields),) = layer.items()
         lines.append(f"  - {kind}: {encode(fields)} # {origins[fields['name']]}")
-    path.write_text("\n".join(lines) + "\n", encoding="utf-8")
+    replace_file(path, "\n".join(lines) + "\n")
 
 
 def set_field(path: Path, name: str, value: Any) -> None:
     """Replace a field in a file that `write_job` has written."""
     lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
     lines = [f"{name}: {encode(value)}\n" if line.startswith(f"{name}:") else line for line in lines]
-    partial = path.with_suffix(".partial")
-    partial.write_text("".join(lines), encoding="utf-8")
-    partial.replace(path)
+    replace_file(path, "".join(lines))
 
 
 def values(variable: Any) -> Any:

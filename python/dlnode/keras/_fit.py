@@ -184,7 +184,8 @@ def _plan(
         small = t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
         plan = ask(t, workspace.scratch, job | small, "plan")
     else:
-        plan = ask(t, workspace.scratch, job, "plan", f"--machines={machines}", f"--link={link or '1Gbit'}")
+        passes = {"epochs": math.ceil(t.epochs.ends()[-1] / t.epochs.batches), "steps_per_epoch": 0}  # these stay
+        plan = ask(t, workspace.scratch, job | passes, "plan", f"--machines={machines}", f"--link={link or '1Gbit'}")
     job |= {name: plan[name] for name in ("batch", "sync") if name in plan}
     t.epochs.batch_size = plan["batch"]["global"]
     if t.epochs.steps:

@@ -69,7 +69,10 @@ class Follower:
                     self.progress.say(f"the learning rate is {rate} again, so that the same call gives the same job")
                 if not isinstance(error, ProgramError):
                     self.progress.say("stopping, and saving the state")
-                    self._load_saved(self._stop(training))
+                    try:
+                        self._load_saved(self._stop(training))
+                    except ProgramError as failure:  # the caller gets the first error
+                        self.progress.say(str(failure))
                 raise
             finally:
                 self.progress.end_line()

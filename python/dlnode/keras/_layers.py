@@ -13,7 +13,7 @@ from keras import layers, regularizers
 
 from dlnode._program import Json
 from dlnode.keras import _operations as operations
-from dlnode.keras._network import RECURRENT, Network, Node, constant
+from dlnode.keras._network import RECURRENT, Network, Node, Tensor, constant
 from dlnode.keras._refusals import describe, require, require_defaults
 from dlnode.keras._trace import MASKS, Call, is_custom, is_masked, symbols
 
@@ -141,9 +141,20 @@ def _along_axis(net: Network, call: Call) -> Node:
 
 def _batch_normalization(net: Network, call: Call) -> Node:
     layer = call.operation
-    require(call.is_training or not layer.trainable, "training=False is supported only if the layer is frozen")
     require(layer.trainable_weights or not layer.trainable or len(layer.weights) == 2, "freeze the whole layer")
-    return _along_axis(net, call)
+    if call.is_training or not layer.trainable:
+        return _along_axis(net, call)
+    # The statistics are constants, while gamma and beta learn, as the kernel and the bias of a convolution.
+    x = net[call.x]
+    is_plain = len(layer.trainable_weights) == 2 and x.axis(layer.axis) == len(x.shape) - 1 and not is_masked(call.x)
+    require(is_plain, "this call needs training=True, or a frozen layer")
+    centered = net.affine(x, 1, -constant(layer.moving_mean.value))
+    normalized = net.affine(centered, (constant(layer.moving_variance.value) + layer.epsilon) ** -0.5)
+    features = x.shape[-1]
+    node = net.add("depthwise_conv2d", net.reshape(normalized, (math.prod(x.shape[:-1]), 1, features)), kernel_size=1)
+    net.tensors[f"{node.name}/kernel"] = Tensor(layer.gamma, (1, 1, features, 1))
+    net.tensors[f"{node.name}/bias"] = Tensor(layer.beta, (features,))
+    return net.reshape(node, x.shape)
 
 
 def _normalization(net: Network, call: Call) -> Node:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import hashlib
 import math
 from collections.abc import Iterator
@@ -134,11 +135,12 @@ class Translation:
                 if is_custom(layer) or isinstance(layer, keras.Model):
                     require(not layer.activity_regularizer, "activity_regularizer is not supported")
                     require(not layer._metrics or layer.__dict__.get("compiled"), "metrics of layers are not supported")
-        if model.optimizer.weight_decay and not refusals.parts:
-            used = {id(tensor.variable) for tensor in self.net.tensors.values()}
-            for weight in model.trainable_variables:
-                with refusals.about(f"the weight {weight.path!r}"):
-                    require(id(weight) in used, "no output depends on it, but Keras would decay it")
+        uses = collections.Counter(id(tensor.variable) for tensor in self.net.tensors.values())
+        for weight in model.trainable_variables if not refusals.parts else ():
+            with refusals.about(f"the weight {weight.path!r}"):
+                require(uses[id(weight)] < 2, "it is shared in a way that a job cannot express")
+                is_decayed = model.optimizer.weight_decay or weight.regularizer
+                require(uses[id(weight)] or not is_decayed, "no output depends on it, but Keras would decay it")
 
     def warn_of_differences(self) -> None:
         """Say where the user's Keras is known to differ from the reference."""
