@@ -20,6 +20,13 @@ const (
 	manyUnits            = 8 // for which it may be smaller than usualMicrobatch
 )
 
+// A gradient that exceeds the caches costs more. On two cores, the step of a CNN with 19 million parameters took a
+// third longer in four microbatches than in two.
+const (
+	cachedParams               = 4 << 20
+	leastFLOPsPerUncachedParam = 1000 // for more than two microbatches
+)
+
 // A BatchPlan has the batch and sync sections for a job that someone else has written.
 type BatchPlan struct {
 	Batch job.Batch
@@ -57,13 +64,16 @@ func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (Batc
 // The result depends on the model, but not on the samples.
 func splitBatch(global int, t *task.Task) (microbatch int, limit string) {
 	sampleFLOPs := forwardFLOPs(t.Model) + float64(2*forwardFLOPs(t.Trained))
-	least := max(leastMicrobatchFLOPs, leastFLOPsPerParam*float64(t.Trained.NumDenseParams()))
+	params := float64(t.Trained.NumDenseParams())
+	least := max(leastMicrobatchFLOPs, leastFLOPsPerParam*params)
 	for b := (job.Batch{Global: global, Microbatch: global}); ; {
 		half, units := (b.Microbatch+1)/2, b.Microbatches()
 		wantsMore := units < severalUnits || units < manyUnits && half >= efficientMicrobatch
 		switch {
 		case float64(half)*sampleFLOPs < least:
 			return b.Microbatch, "the model computes too little to gain from smaller parts of a batch"
+		case units > 1 && params > cachedParams && float64(half)*sampleFLOPs < leastFLOPsPerUncachedParam*params:
+			return b.Microbatch, "the gradient of each further part of a batch would cost much beside its computation"
 		case b.Microbatch == 1, b.Microbatch <= usualMicrobatch && !wantsMore:
 			return b.Microbatch, fmt.Sprintf("the batch has only %d samples", global)
 		}
