@@ -336,10 +336,13 @@ bin/.keras/installed: python/tests/requirements.txt
 	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
 	touch $@
 
+PYTEST = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
+	bin/.keras/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
+
 .PHONY: keras
 keras: build bin/.keras/installed ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
-	PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
-		bin/.keras/bin/python -m pytest -q -p no:cacheprovider python/tests $(PYTESTFLAGS)
+	KERAS_BACKEND=jax $(PYTEST) python/tests $(PYTESTFLAGS)
+	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_losses.py
 
 .PHONY: ways
 ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks

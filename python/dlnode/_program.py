@@ -107,9 +107,11 @@ class Training:
 
     def __init__(self, run: Path, placement: Placement) -> None:
         command = [executable(), *placement.command(), f"--dir={run}", "--events", "--lifeline", "job.yaml"]
-        pipe = subprocess.PIPE
+        pipe, env = subprocess.PIPE, dict(os.environ)
+        for name in env.keys() & {"PATH", "KUBECONFIG"}:  # the program has another working directory
+            env[name] = os.pathsep.join(os.path.abspath(path) for path in env[name].split(os.pathsep) if path)
         self._messages = tempfile.TemporaryFile()
-        self._process = subprocess.Popen(command, cwd=run, stdin=pipe, stdout=pipe, stderr=self._messages)
+        self._process = subprocess.Popen(command, cwd=run, env=env, stdin=pipe, stdout=pipe, stderr=self._messages)
         self._lifeline = cast(IO[bytes], self._process.stdin)
         self._lines: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         self._reader = threading.Thread(target=self._read, daemon=True)

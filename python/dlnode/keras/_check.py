@@ -123,6 +123,8 @@ class _Reference:
             self.batch = batch
         else:
             self.batch = batch.map(to_backend)
+        if keras.backend.backend() == "tensorflow":  # its losses find more logits in a graph, as in model.fit
+            self.evaluate = importlib.import_module("tensorflow").function(self._evaluate, autograph=False)
 
     def __call__(self) -> tuple[list[Any], float]:
         """Return the outputs in the form of the job's, each as a matrix of samples, and the loss."""
@@ -134,8 +136,11 @@ class _Reference:
         with keras.StatelessScope(zip(model.weights, weights), collect_losses=True):
             predicted = model(batch.x, training=False) if model._call_has_training_arg else model(batch.x)
             loss = model.compute_loss(batch.x, batch.y, predicted, batch.weight, training=False)
-        pairs = zip(self.t.objectives.outputs, keras.tree.flatten(predicted))
-        return [keras.activations.get(output.appended)(tensor) for output, tensor in pairs], loss
+        outputs = []
+        for output, tensor in zip(self.t.objectives.outputs, keras.tree.flatten(predicted)):
+            logits = getattr(tensor, "_keras_logits", tensor) if output.swapped else tensor
+            outputs.append(keras.activations.get(output.swapped or output.appended)(logits))
+        return outputs, loss
 
 
 def _spread(outputs: Any) -> float:

@@ -127,11 +127,13 @@ def fit(
             fate = "wait for its callbacks" if hooks.observers else "keep training"
             say(f"if Python is killed, the machines {fate}. To stop them: {stop}")
         history = Follower(t, run, placement, scalars, 1 if verbose == "auto" else int(verbose)).train(is_new)
-    except BaseException:
+    except BaseException as error:
         has_work = run is not None and run.has_work
         workspace.close(has_work)
         if run and has_work:
-            say(f"the run is kept in {run.path}. To resume it, repeat the call with dir={str(workspace.path)!r}")
+            may_succeed = getattr(error, "returncode", 1) <= 1  # by the program's exit code, or its signal
+            advice = f". To resume it, repeat the call with dir={str(workspace.path)!r}" if may_succeed else ""
+            say(f"the run is kept in {run.path}{advice}")
         raise
     workspace.close(has_work=False)
     return history
@@ -157,6 +159,9 @@ def _store_data(t: Translation, workspace: Workspace, validation_steps: int | No
     paths = {"path": f"{data}/training"} | ({"validation": f"{data}/validation"} if source else {})
     t.epochs.samples = stored.samples
     t.epochs.batch_size = t.epochs.program_batch_size = min(stored.batch_size, stored.samples)
+    steps, batches = t.epochs.steps, t.epochs.batches
+    if steps and t.epochs.ends()[-1] < steps * len(t.epochs.numbers):
+        say(f"the data has {batches} batches, so as in Keras, epochs that reach its end have fewer than {steps} steps")
     return {
         **t.model_job(**paths),
         **t.fields,

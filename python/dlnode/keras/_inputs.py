@@ -48,7 +48,7 @@ class Inputs:
             with refusals.about(str(call)):
                 if type(call.operation) in _ONLY_IN_KERAS:
                     self._precompute(call.output)
-                elif call in embeddings or call in random[:1]:
+                elif call in embeddings + random[:1] and not _is_refused(call):
                     self._precompute(call.x)
         self.preprocessing.sort(key=calls.index)
         calls = [call for call in calls if call not in self.preprocessing]

@@ -56,6 +56,7 @@ class Output:
     target: str  # the name of its array
     fields: Json  # of its entry in the job's `outputs`
     appended: str | None  # the activation that the job adds to the logits of the model
+    swapped: str | None  # the activation that the job has in place of the model's last one
 
     @property
     def classes(self) -> int:
@@ -91,8 +92,10 @@ class Objectives:
     def _output(self, net: Network, tensor: Any, entry: Any) -> Output:
         loss, config = _loss(entry.loss)
         activation = _ACTIVATIONS.get(loss)
-        # TensorFlow takes the logits of a final activation, whatever from_logits says, and so clips nothing.
-        finds_logits = keras.backend.backend() == "tensorflow" and _last_activation(net, net[tensor].name) == activation
+        replaced = None
+        if activation and keras.backend.backend() == "tensorflow":
+            replaced = _use_logits(net, net[tensor].name, loss, bool(config.get("from_logits")))
+        finds_logits = replaced is not None
         appended = activation if config.get("from_logits") and not finds_logits else None
         net.origin = f"the loss {loss}"
         node = net.activation(net[tensor], appended) if appended else net[tensor]
@@ -105,13 +108,16 @@ class Objectives:
             require(isinstance(entry.loss_weights, (int, float)), "its loss weight must be a number")
             require(entry.loss_weights > 0, "its loss weight must be positive")
             fields["loss_weight"] = entry.loss_weights
-        return Output(tensor, f"y{len(self.outputs) + 1}", fields, appended)
+        is_swapped = replaced not in (None, activation)
+        return Output(tensor, f"y{len(self.outputs) + 1}", fields, appended, activation if is_swapped else None)
 
     def _add_metric(self, tensor: Any, metric: Any, prefix: str | None) -> None:
         output = next((output for output in self.outputs if output.tensor is tensor), None)
         name = _metric(metric, output.appended if output else None)
         if output is None:  # its loss was refused
             return
+        is_ranking = "accuracy" in name and not name.startswith("binary")
+        require(is_ranking or not output.swapped, f"with this loss, it needs a model that ends with {output.swapped}")
         if name not in output.fields["metrics"]:
             output.fields["metrics"].append(name)
         key = first = f"{prefix}_{metric.name}" if prefix else metric.name
@@ -136,6 +142,7 @@ class Objectives:
             y = [y[name] for name in self.model.output_names]
         arrays = {}
         for output, array in zip(self.outputs, keras.tree.flatten(y)):
+            require(array.dtype != object, "y has strings; encode its classes as integers")
             shape = output.tensor.shape[1 : -1 if output.classes else None]
             if array.size == len(array) and output.fields["loss"] not in _ACTIVATIONS:  # Keras broadcasts it
                 array = array.repeat(math.prod(shape)).reshape(len(array), *shape)
@@ -145,9 +152,20 @@ class Objectives:
         return arrays
 
 
-def _last_activation(net: Network, name: str) -> str | None:
-    sections = (fields for layer in net.layers for fields in layer.values() if fields["name"] == name)
-    return next((fields.get("activation", fields.get("kind")) for fields in sections), None)
+def _use_logits(net: Network, name: str, loss: str, from_logits: bool) -> str | None:
+    """Follow TensorFlow, whose cross-entropies take the logits of any final sigmoid or softmax, and clip nothing.
+
+    Return that activation, which is replaced by the one of the loss, or None if the output has neither.
+    """
+    last: Json = next((fields for layer in net.layers for fields in layer.values() if fields["name"] == name), {})
+    key = "kind" if "kind" in last else "activation"
+    own: str | None = last.get(key)
+    if own in ("sigmoid", "softmax"):
+        last[key] = _ACTIVATIONS[loss]
+        return own
+    is_defined = from_logits or loss != SPARSE or own is None
+    require(is_defined, f"it ends with {own}, but {loss} needs softmax or from_logits=True")
+    return None
 
 
 def _loss(loss: Any) -> tuple[str, Json]:

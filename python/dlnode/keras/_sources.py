@@ -63,7 +63,7 @@ def open_source(data: Batch, batch_size: int, shuffle: bool, needed: int, is_val
         require(x.num_batches is not None, "an infinite PyDataset is not supported")
         return _stream(lambda: _py_dataset(x), shuffle)
     length = int(x.cardinality()) if "DatasetV2" in classes else 0 if hasattr(x.dataset, "__len__") else _UNKNOWN
-    require(length != _INFINITE, "an infinite dataset is not supported; remove repeat()")
+    require(length != _INFINITE, "an infinite dataset is not supported; remove repeat() and the number of steps")
     if length == _UNKNOWN and needed:
         has_ended = next(itertools.islice(x, _SURPLUS * needed, None), None) is None
         require(has_ended, f"the dataset has not ended after {_SURPLUS * needed} batches; limit it with take()")

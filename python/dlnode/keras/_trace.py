@@ -186,7 +186,7 @@ class _Tracer:
         try:
             output = layer.call(*args, **kwargs)
         except Exception as error:  # the user's code may fail in any way on symbolic tensors
-            cause = str(error).strip().partition("\n")[0]
+            cause = str(error).strip().partition("\n")[0].partition(". ")[0]
             raise TranslationError(f"its code may use only layers and keras.ops ({cause})") from error
         finally:
             self.owner = outer

@@ -149,7 +149,8 @@ def classifiers() -> Iterator[Case]:
 
 def regressions() -> Iterator[Case]:
     penalty = "dense: {units: 3, kernel_regularizer: {l1: 0.02, l2: 0.1}, trainable: %s}"
-    parts = [(penalty % json.dumps(on), layers.Dense(3, kernel_regularizer=keras.regularizers.L1L2(0.02, 0.1), trainable=on)) for on in (False, True)]
+    both = keras.regularizers.L1L2(0.02, 0.1)
+    parts = [(penalty % json.dumps(on), layers.Dense(3, kernel_regularizer=both, trainable=on)) for on in (False, True)]
     names = [MAE, MAPE, RMSE, "r2_score", "accuracy"]
     data: Case = {"x": floats(3), "y": floats(3) * [1, 4, 0] + [0.1, 0.1, 1], "weights": integers(4) / 2}
     yield stack("penalties and weights", parts, "huber", names, **data)
