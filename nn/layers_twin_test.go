@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -706,6 +707,10 @@ func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 		layers = append(layers, NewFlatten(), NewDense(2, "linear"))
 		perGate := rapid.Bool().Draw(t, "dropout per gate")
 		m, err := Build(Spec{Layers: layers, Loss: meanSquared, Keras: perGate}, input, Target{Len: 2})
+		if err != nil && strings.Contains(err.Error(), "definitions: keras does not support this model") {
+			perGate = false // Keras treats the mask differently, so the model exists only with the default definitions
+			m, err = Build(Spec{Layers: layers, Loss: meanSquared}, input, Target{Len: 2})
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
