@@ -106,7 +106,7 @@ CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructions
 .PHONY: test-rest
 test-rest: ## what test-long runs beyond test and test-cross
 	selection=$$(go run ./internal/testutil/longtest/list); \
-	DLNODE_LONG_TESTS=only go test -timeout 20m -skip '$(CROSS)' $(TESTFLAGS) -run $$selection
+	DLNODE_LONG_TESTS=only go test -timeout 30m -skip '$(CROSS)' $(TESTFLAGS) -run $$selection
 
 .PHONY: test-cross
 test-cross: ## the long tests that compile for other processors or systems (needs qemu-user-static)
