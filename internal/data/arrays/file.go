@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/paging"
@@ -130,15 +130,15 @@ func (f *File) Rows(first, n int, buf *[]byte) ([]byte, error) {
 func (f *File) offsetOf(row int) int64 { return f.start + int64(row)*int64(f.RowBytes()) }
 
 // copyMapped reports whether it has filled dst from the mapping. After a fault, reading the file gives the cause.
-func (f *File) copyMapped(dst []byte, at int64) bool {
+func (f *File) copyMapped(dst []byte, at int64) (ok bool) {
 	if f.mapped == nil || f.isClosed.Load() {
 		return false
 	}
-	fault := parallel.Guard(func() error {
-		copy(dst, f.mapped[at:])
-		return nil
-	})
-	return fault == nil
+	src := f.mapped[at:]
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() { ok = recover() == nil }() // QEMU reports a fault without its address, like a nil dereference
+	copy(dst, src)
+	return true
 }
 
 // cachedBytes is the size up to which a file that was read once is assumed to stay in the page cache.
