@@ -22,7 +22,8 @@ var versions = [...]struct {
 	8:  {decoder: 10}, // released as f3d4a6f
 	9:  {decoder: 11}, // released as 0f93c31
 	10: {decoder: 12}, // released as 404a3d6
-	11: {decoder: 13},
+	11: {decoder: 13}, // released as 8229f68
+	12: {decoder: 14},
 }
 
 const (
