@@ -115,6 +115,8 @@ spec:
               name: dlnode
         - name: DLNODE_DATA
           value: /data/sets
+        - name: TMPDIR
+          value: /data
         - name: AFTER_END
           value: stay
         - name: LEFT_CODE

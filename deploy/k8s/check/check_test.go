@@ -214,6 +214,7 @@ func checkPaths(t *testing.T, o objects) {
 	if !strings.HasPrefix(environment(pod)["DLNODE_DATA"], data+"/") {
 		t.Errorf("data sets are not on the volume %s", data)
 	}
+	checkTemporaryFiles(t, pod)
 	for _, arg := range c.Args {
 		if dir, ok := strings.CutPrefix(arg, "--dir="); ok && !strings.HasPrefix(dir, data+"/") {
 			t.Errorf("%s is not on the volume %s", arg, data)
@@ -282,9 +283,31 @@ func TestThePodsOfTheCommandHaveOnlyTheirVolume(t *testing.T) {
 	o := load(t, withSuffix(t, "../command", "-chats", ""), "/k8s/mine")
 	pod := o.pod()
 	c := pod.Spec.Containers[0]
-	if len(pod.Spec.Volumes) > 0 || len(c.Env) != 1 || !strings.HasPrefix(c.Args[len(c.Args)-1], mount(c, "data")+"/") {
+	if len(pod.Spec.Volumes) > 0 || len(c.Env) != 2 || !strings.HasPrefix(c.Args[len(c.Args)-1], mount(c, "data")+"/") {
 		t.Errorf("the pod has the volumes %v, the variables %v and the arguments %q", pod.Spec.Volumes, c.Env, c.Args)
 	}
+	checkTemporaryFiles(t, pod)
+}
+
+// checkTemporaryFiles checks that the temporary directory exists and is writable, although the root is read-only.
+func checkTemporaryFiles(t *testing.T, pod corev1.PodTemplateSpec) {
+	t.Helper()
+	if dir, data := environment(pod)["TMPDIR"], mount(pod.Spec.Containers[0], "data"); dir != data {
+		t.Errorf("the temporary directory is %q, want %s", dir, data)
+	}
+}
+
+func TestANightAwaitsItsPodsAndEndsBeforeTheNext(t *testing.T) {
+	const day = 24 * 60 * 60
+	o := load(t, withSuffix(t, "../cronjob", "", ""), "/k8s/mine")
+	job, args := o.cron.Spec.JobTemplate.Spec, strings.Join(o.pod().Spec.Containers[0].Args, " ")
+	if !strings.Contains(args, fmt.Sprintf(" --expect=%d ", *job.Parallelism)) {
+		t.Errorf("%d pods have the arguments %s", *job.Parallelism, args)
+	}
+	if limit := job.ActiveDeadlineSeconds; limit == nil || *limit >= day {
+		t.Error("a Job that hangs would block the next night")
+	}
+	checkTemporaryFiles(t, o.pod())
 }
 
 // The volumes of a night are new, so only a bucket carries the state to the next night.

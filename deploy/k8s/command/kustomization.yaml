@@ -15,7 +15,9 @@ patches:
         value: [host, keep, --stay, "--health=:7948", "--zone=$(ZONE)", /data/run]
       - op: replace
         path: /spec/template/spec/containers/0/env
-        value: [{name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}]
+        value:
+          - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+          - {name: TMPDIR, value: /data}
       - {op: add, path: /spec/template/spec/containers/0/terminationMessagePolicy, value: FallbackToLogsOnError}
       - {op: replace, path: /spec/template/spec/containers/0/volumeMounts, value: [{name: data, mountPath: /data}]}
       - {op: remove, path: /spec/template/spec/volumes}

@@ -21,9 +21,13 @@ patches:
   - target: {kind: CronJob}
     patch: |
       - {op: replace, path: /spec/schedule, value: "0 3 * * *"}
-      # pods
+      # Pods wait for an outage to end. After 23 hours, the Job fails, and the next one continues from its checkpoints.
+      - {op: add, path: /spec/jobTemplate/spec/activeDeadlineSeconds, value: 82800}
+      # pods; without --expect, the first one could finish a short night alone
       - {op: replace, path: /spec/jobTemplate/spec/completions, value: 2}
       - {op: replace, path: /spec/jobTemplate/spec/parallelism, value: 2}
+      - {op: add, path: /spec/jobTemplate/spec/template/spec/containers/0/args/1, value: --expect=2}
+      - {op: add, path: /spec/jobTemplate/spec/template/spec/containers/0/args/2, value: --expect-for=2m}
       # for each pod
       - {op: replace, path: /spec/jobTemplate/spec/template/spec/containers/0/resources/requests/cpu, value: 250m}
       - {op: replace, path: /spec/jobTemplate/spec/template/spec/containers/0/resources/limits/memory, value: 2Gi}

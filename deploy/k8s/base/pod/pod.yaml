@@ -61,6 +61,7 @@ spec:
             - name: DLNODE_SECRET # also for dlnode status
               valueFrom: {secretKeyRef: {name: dlnode, key: secret}}
             - {name: DLNODE_DATA, value: /data/sets}
+            - {name: TMPDIR, value: /data} # the root is read-only
           ports:
             - {name: gossip, containerPort: 7946, protocol: TCP}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}

@@ -6,7 +6,7 @@ metadata:
 spec:
   schedule: "0 3 * * *"
   timeZone: Etc/UTC
-  concurrencyPolicy: Forbid # a run that takes longer than a day delays the next one
+  concurrencyPolicy: Forbid # a Job that is still active delays the next one
   successfulJobsHistoryLimit: 1 # a Job keeps the logs and the volumes of its pods
   failedJobsHistoryLimit: 1
   jobTemplate:
