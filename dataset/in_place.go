@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/parts"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // This file presents a table that package parts reads in place as a Dataset.
@@ -151,7 +152,7 @@ func inPlaceFromPeers(ctx context.Context, m *manifest, spec Spec, env Env) (tra
 	located.Path = env.TableAt
 	o, err := located.partsOptions(env, "")
 	if err == nil {
-		from.Table, err = parts.Await(ctx, o)
+		from.Table, err = parts.Open(retry.WithPatience(ctx, env.log()), o) // no user would restart a host
 	}
 	if err != nil {
 		return nil, nil, err

@@ -52,7 +52,7 @@ func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err er
 	}
 	var guard *access.Guard
 	if urls.IsBucket(p.Path) {
-		guard = access.NewGuard(packedPatience, env.log())
+		guard = newPackedGuard(env.log())
 	}
 	return openRemote(ctx, env, src, guard, text, func(name string, _ manifestPart) string { return name })
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // A guardedSource is a split of packed data in a bucket. While the bucket fails, it reads blocks from other nodes.
@@ -22,12 +24,18 @@ type corruptError struct{ error }
 
 func (e corruptError) Unwrap() error { return e.error }
 
-// packedPatience is the patience of an [access.Guard] for packed data.
-func packedPatience(err error) time.Duration {
-	if errors.As(err, new(corruptError)) || errors.Is(err, fs.ErrNotExist) {
-		return 0
+// newPackedGuard returns the guard of packed data. Only a node that trains waits there.
+func newPackedGuard(log *slog.Logger) (guard *access.Guard) {
+	patience := func(err error) time.Duration {
+		switch {
+		case errors.As(err, new(corruptError)), errors.Is(err, fs.ErrNotExist), guard.Lender() == nil:
+			return 0
+		case retry.IsTransient(err):
+			return access.Forever
+		}
+		return access.Minutes
 	}
-	return access.Minutes
+	return access.NewGuard(patience, log)
 }
 
 // servedKey marks the context of a read for another node.

@@ -2,13 +2,19 @@ package dataset
 
 import (
 	"context"
+	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // A packedBucket serves a folder of packed data, until it is throttled.
@@ -37,6 +43,23 @@ func (b *packedBucket) Part(_ context.Context, name string, off int64, dst []byt
 	}
 	n := copy(dst, text[off:])
 	return n, check(n)
+}
+
+func TestOnlyTrainingAwaitsPackedDataWithoutALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guard, end := newPackedGuard(slog.New(slog.DiscardHandler)), time.Now().Add(time.Hour)
+		request := &access.Request{Borrow: func(supply.Lender) error { return fs.ErrNotExist }, Own: func() error {
+			if time.Now().Before(end) {
+				return retry.Transient(errors.New("busy"))
+			}
+			return nil
+		}}
+		if err := guard.Do(t.Context(), request); !retry.IsTransient(err) {
+			t.Errorf("outside of training: %v", err)
+		}
+		guard.BorrowFrom(func(context.Context, string, int64, []byte, func(int) error) error { return fs.ErrNotExist })
+		must(t, guard.Do(t.Context(), request))
+	})
 }
 
 func TestPackedDataComesFromAnotherNodeWhileTheBucketFails(t *testing.T) {

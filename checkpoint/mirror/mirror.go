@@ -61,6 +61,7 @@ type Mirror struct {
 
 	// Owned by the goroutine, and by Open before it starts.
 	probed      bool
+	probeName   string    // the same in all attempts, so that a long outage leaves at most one object behind
 	conditional bool      // the service supports the conditional write of PutNew
 	unpruned    bool      // a pruning error has been logged
 	failing     time.Time // when the first upload began that has not succeeded; zero if there is none
@@ -93,7 +94,8 @@ func (e *LeftError) Error() string {
 func (e *LeftError) Unwrap() error { return e.Err }
 
 const (
-	// startTimeout is how long Open and Restore wait for a service that is unreachable or silent. A supervisor retries later.
+	// startTimeout is how long Open and Restore wait for a service that is unreachable or silent.
+	// A node of a cluster then tries again.
 	startTimeout = 20 * time.Second
 	// readTimeout is how long a read that has started is retried.
 	readTimeout = 2 * time.Minute
@@ -105,11 +107,21 @@ const (
 	stalled = 5 * time.Second
 )
 
-// backoff returns the delay after attempt n, counted from 0: from one to thirty seconds, with jitter.
-func backoff(n int) time.Duration {
-	d := min(30*time.Second, time.Second<<min(n, 10))
-	return d*3/4 + mathrand.N(d/2)
+// awaited is what a node says that it waits for.
+const awaited = "the bucket of the checkpoints"
+
+// limitPatience keeps a node that has local checkpoints from waiting for the end of an outage.
+func (cfg Config) limitPatience(ctx context.Context) context.Context {
+	if cfg.MayBeAway {
+		return retry.WithoutPatience(ctx)
+	}
+	return ctx
 }
+
+// The pause between two attempts doubles from firstPause to longestPause.
+const firstPause, longestPause = time.Second, 30 * time.Second
+
+func withJitter(pause time.Duration) time.Duration { return pause*3/4 + mathrand.N(pause/2) }
 
 // Open checks that checkpoints can be written to Objects and starts a Mirror. Close stops it.
 func Open(ctx context.Context, cfg Config) (*Mirror, error) {
@@ -117,10 +129,10 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 		cfg: cfg, objects: cfg.Objects, log: cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 		gone: make(chan struct{}), wake: notify.NewSignal(), corrupt: map[string]bool{},
 	}
-	wait, probing := retry.NewWait(ctx, m.objects.String(), m.log)
-	defer wait.Close()
-	err := wait.For(startTimeout, func() error {
-		return persist(probing, startTimeout, func() error { return m.probe(probing) })
+	err := retry.Await(cfg.limitPatience(ctx), awaited, func() error {
+		wait, probing := retry.NewWait(ctx, m.objects.String(), m.log)
+		defer wait.Close()
+		return persist(probing, wait, startTimeout, func() error { return m.probe(probing) })
 	})
 	switch {
 	case err == nil:
@@ -130,7 +142,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	default:
 		return nil, fmt.Errorf("checkpoints can't be written: %w", err)
 	}
-	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(retry.WithoutPatience(ctx)))
 	m.hurry, m.stopRetrying = context.WithCancel(context.Background())
 	m.objects = watchedObjects{cfg.Objects, m} // the probe above has its own limit
 	go m.run()
@@ -143,7 +155,8 @@ const probePrefix = ".probe-access/"
 // probe checks that objects can be written, listed and read, and detects whether the service supports conditional writes. It only
 // warns if objects can't be deleted, since a run does not depend on that.
 func (m *Mirror) probe(ctx context.Context) error {
-	name := probePrefix + rand.Text()
+	m.probeName = cmp.Or(m.probeName, probePrefix+rand.Text())
+	name := m.probeName
 	text := []byte("dlnode tries whether it can write here\n")
 	first := m.objects.PutNew(ctx, name, text)
 	if first != nil && !errors.Is(first, fs.ErrExist) {
@@ -334,7 +347,7 @@ func (m *Mirror) deliver(o *offer) {
 		if last || m.ctx.Err() != nil {
 			return
 		}
-		notify.Wait(m.hurry, nil, backoff(n))
+		notify.Wait(m.hurry, nil, withJitter(min(firstPause<<min(n, 10), longestPause)))
 		if newer := m.take(); newer != nil {
 			o.release()
 			o = newer

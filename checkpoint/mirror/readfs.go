@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
@@ -22,6 +22,8 @@ import (
 // A Store treats any failed read as corruption and falls back to an older checkpoint. Reads are therefore retried while the service is
 // unavailable, and err records the first one that finally failed, after which the Store's results are meaningless.
 type readFS struct {
+	caller  context.Context
+	log     *slog.Logger
 	ctx     context.Context // of wait
 	wait    *retry.Wait
 	objects Objects
@@ -30,10 +32,14 @@ type readFS struct {
 }
 
 func newReadFS(ctx context.Context, cfg Config, timeout time.Duration) *readFS {
-	f := &readFS{objects: cfg.Objects, timeout: timeout}
-	f.wait, f.ctx = retry.NewWait(ctx, cfg.Objects.String(), cfg.Log)
+	f := &readFS{caller: cfg.limitPatience(ctx), log: cfg.Log, objects: cfg.Objects, timeout: timeout}
+	f.renewWait()
 	return f
 }
+
+func (f *readFS) renewWait() { f.wait, f.ctx = retry.NewWait(f.caller, f.objects.String(), f.log) }
+
+func (f *readFS) close() { f.wait.Close() }
 
 // rel returns the name of an object for a path of the Store.
 func (f *readFS) rel(path string) string {
@@ -45,7 +51,12 @@ func (f *readFS) try(read func() error) error {
 	if f.err != nil {
 		return f.err
 	}
-	err := f.wait.For(max(f.timeout, startTimeout), func() error { return persist(f.ctx, f.timeout, read) })
+	err := retry.Await(f.caller, awaited, func() error {
+		if f.ctx.Err() != nil { // silence ends a Wait
+			f.renewWait()
+		}
+		return persist(f.ctx, f.wait, f.timeout, read)
+	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.err = err
 	}
@@ -158,22 +169,20 @@ func (f *readFS) Rename(string, string) error            { return errReadOnly }
 func (f *readFS) SyncDir(string) error                   { return errReadOnly }
 func (f *readFS) RemoveAll(string) error                 { return errReadOnly }
 
-// persist calls f until it succeeds, fails permanently or times out, with exponential backoff. If the limit of a retry.Wait cuts an attempt
-// short, the error is that of the attempt before.
-func persist(ctx context.Context, timeout time.Duration, f func() error) error {
+// persist calls f until it succeeds, fails permanently or times out. ctx is that of wait. If the limit of wait cuts an
+// attempt short, the error has that of the attempt before.
+func persist(ctx context.Context, wait *retry.Wait, timeout time.Duration, f func() error) error {
 	var previous error
-	for start, n := time.Now(), 0; ; n++ {
-		err := f()
+	policy := retry.Policy{Pause: firstPause, MaxPause: longestPause, Limit: timeout}
+	policy.Pausing = func(err error, pause time.Duration) time.Duration {
+		previous = err
+		return withJitter(pause)
+	}
+	return wait.For(max(timeout, startTimeout), func() error {
+		err := policy.Do(ctx, func() error { return retry.Classify(f()) })
 		if err != nil && errors.As(context.Cause(ctx), new(*retry.SilenceError)) {
 			return cmp.Or(previous, err)
 		}
-		previous = err
-		if err == nil || ctx.Err() != nil || permanent(err) {
-			return err
-		}
-		wait := backoff(n)
-		if time.Since(start)+wait > timeout || !notify.Wait(ctx, nil, wait) {
-			return err
-		}
-	}
+		return err
+	})
 }

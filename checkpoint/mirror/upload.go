@@ -233,7 +233,7 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 		return err == nil, err
 	}
 	reader := newReadFS(ctx, Config{Objects: m.objects}, readTimeout)
-	defer reader.wait.Close()
+	defer reader.close()
 	store, err := checkpoint.Open(reader, m.objects.String())
 	if err != nil {
 		return false, err
@@ -256,7 +256,7 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 
 func (m *Mirror) read(ctx context.Context, name string) ([]byte, error) {
 	reader := newReadFS(ctx, Config{Objects: m.objects}, reportAfter) // resumes after a broken connection
-	defer reader.wait.Close()
+	defer reader.close()
 	r, size, err := reader.Open(name)
 	if err != nil {
 		return nil, err
@@ -354,7 +354,7 @@ func (m *Mirror) removeObsolete(ctx context.Context, run [32]byte) error {
 		return nil
 	}
 	reader := newReadFS(ctx, Config{Objects: m.objects}, reportAfter) // the next upload tries again
-	defer reader.wait.Close()
+	defer reader.close()
 	uploaded, err := checkpoint.Open(reader, m.objects.String())
 	if err != nil {
 		return err

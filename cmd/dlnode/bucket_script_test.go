@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -14,7 +15,8 @@ import (
 )
 
 // bucket NAME [DIR] starts an object storage with a bucket, which has the files of a directory, and sets the variables by which
-// programs find it. While the file "full" exists, the bucket rejects checkpoints.
+// programs find it. While the file "full" exists, the bucket rejects checkpoints. While the file "busy" exists,
+// it throttles all requests.
 func startBucket(ts *testscript.TestScript, args []string) {
 	service := &fakes3.Server{Bucket: args[0]}
 	if len(args) == 2 {
@@ -29,11 +31,26 @@ func startBucket(ts *testscript.TestScript, args []string) {
 		}))
 	}
 	rejectUploads(ts, service)
-	server := httptest.NewServer(service)
+	server := httptest.NewServer(throttled(ts, service))
 	ts.Defer(server.Close)
 	ts.Setenv("AWS_ENDPOINT_URL", server.URL)
 	ts.Setenv("AWS_ACCESS_KEY_ID", fakes3.Key)
 	ts.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+}
+
+// throttled answers in place of a service while the file "busy" exists. Each answer adds an x to the file "throttled".
+func throttled(ts *testscript.TestScript, service http.Handler) http.HandlerFunc {
+	busy, tally := ts.MkAbs("busy"), ts.MkAbs("throttled")
+	var requests atomic.Int32
+	return func(w http.ResponseWriter, r *http.Request) {
+		if _, err := os.Stat(busy); err != nil {
+			service.ServeHTTP(w, r)
+		} else if err := os.WriteFile(tally, []byte(strings.Repeat("x", int(requests.Add(1)))), 0o644); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+		} else {
+			http.Error(w, "<Error><Code>SlowDown</Code></Error>", http.StatusServiceUnavailable)
+		}
+	}
 }
 
 // rejectUploads makes a service reject all uploads but probes while the file "full" exists. Then it creates the file "refused".

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/infer"
-	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -55,7 +56,7 @@ func codeOf(err error) int {
 		return codeForeign
 	case is[*memlimit.Error](err): // the job is valid, and may fit on the machine of the next start
 		return codeFailed
-	case is[hub.TransientError](err), is[remote.TransientError](err):
+	case retry.IsTransient(err):
 		return codeFailed
 	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[remote.DeniedError](err), is[locate.AmbiguousError](err):
 		return codeUsage
@@ -108,8 +109,12 @@ func dataError(ctx context.Context, err error) error {
 	return exit(codeData, err)
 }
 
-// loadError passes an error of package run through dataError if the data caused it, and returns any other error unchanged.
+// loadError passes an error of package run through dataError if the data caused it. It reports an interrupted wait as
+// such, and returns any other error unchanged.
 func loadError(ctx context.Context, err error) error {
+	if ctx.Err() != nil && retry.IsTransient(err) && !is[*mirror.LeftError](err) {
+		return fmt.Errorf("%w while waiting: %v", errInterrupted, err) // the cause no longer decides the exit code
+	}
 	if is[run.DataError](err) && codeOf(err) == codeData {
 		return dataError(ctx, err)
 	}

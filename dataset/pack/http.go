@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -30,16 +29,15 @@ func (h *HTTP) String() string { return strings.TrimSuffix(h.Base, "/") }
 func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) (text []byte, err error) {
 	err = h.try(ctx, name, 0, 0, func(resp *http.Response) error {
 		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("the server returned %s, want 200 OK", resp.Status)
+			return retry.Transient(fmt.Errorf("the server returned %s, want 200 OK", resp.Status))
 		}
-		text, err = io.ReadAll(io.LimitReader(resp.Body, limit+1))
-		if err == nil && int64(len(text)) > limit {
-			return retry.Final(fmt.Errorf("more than %d bytes", limit))
+		if text, err = io.ReadAll(io.LimitReader(resp.Body, limit+1)); err != nil {
+			return retry.Transient(err)
 		}
-		if err == nil {
-			err = retry.Final(check(text))
+		if int64(len(text)) > limit {
+			return fmt.Errorf("more than %d bytes", limit)
 		}
-		return err
+		return check(text)
 	})
 	return text, err
 }
@@ -48,22 +46,29 @@ func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([
 func (h *HTTP) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
 	return len(dst), h.try(ctx, name, off, len(dst), func(resp *http.Response) error {
 		if resp.StatusCode == http.StatusOK {
-			return retry.Final(errors.New("the server returned the whole file; it must support range requests"))
+			return errors.New("the server returned the whole file; it must support range requests")
 		}
 		if resp.StatusCode != http.StatusPartialContent {
-			return fmt.Errorf("the server returned %s, want 206 Partial Content", resp.Status)
+			return retry.Transient(fmt.Errorf("the server returned %s, want 206 Partial Content", resp.Status))
 		}
 		n, err := io.ReadFull(resp.Body, dst)
 		if err != nil {
-			return fmt.Errorf("after %d of %d bytes: %w", n, len(dst), err)
+			err = fmt.Errorf("after %d of %d bytes: %w", n, len(dst), err)
+			if int64(n) == resp.ContentLength { // the file is too short
+				return err
+			}
+			return retry.Transient(err)
 		}
-		return retry.Final(check(n))
+		return check(n)
 	})
 }
 
 // try retries a request for n bytes from off, or for the whole file if n is 0, until use accepts the response.
 func (h *HTTP) try(ctx context.Context, name string, off int64, n int, use func(*http.Response) error) error {
-	return retry.Do(ctx, cmp.Or(h.Retry, 200*time.Millisecond), func() error { return h.once(ctx, name, off, n, use) })
+	policy := retry.Briefly(cmp.Or(h.Retry, 200*time.Millisecond))
+	return retry.Await(ctx, "data", func() error {
+		return policy.Do(ctx, func() error { return h.once(ctx, name, off, n, use) })
+	})
 }
 
 func (h *HTTP) once(ctx context.Context, name string, off int64, n int, use func(*http.Response) error) error {
@@ -72,17 +77,15 @@ func (h *HTTP) once(ctx context.Context, name string, off int64, n int, use func
 	defer cancel()
 	identity := http.Header{"Accept-Encoding": {"identity"}} // offsets refer to the uncompressed file
 	resp, err := httprange.Client{HTTP: cmp.Or(h.Client, http.DefaultClient), Header: identity}.Get(ctx, h.String()+"/"+name, off, int64(n))
-	if at, ok := errors.AsType[*url.Error](err); ok && at.Op == "parse" {
-		return retry.Final(err)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	defer resp.Body.Close() // only read from
 	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusGone {
-		return retry.Final(fmt.Errorf("the server returned %s: %w", resp.Status, os.ErrNotExist))
+		return fmt.Errorf("the server returned %s: %w", resp.Status, os.ErrNotExist)
 	}
-	if resp.StatusCode/100 == 4 && resp.StatusCode != http.StatusTooManyRequests {
-		return retry.Final(fmt.Errorf("the server returned %s", resp.Status))
+	if resp.StatusCode >= http.StatusBadRequest {
+		return httprange.StatusError(resp)
 	}
 	return use(resp)
 }

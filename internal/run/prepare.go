@@ -45,10 +45,10 @@ func (l Loader) FindOrigin(ctx context.Context, j *job.Job, dir, fork string) (O
 	}
 	o := Origin{Existing: existing, Fork: fork}
 	if o.Parts, err = existing.parts(j); err != nil {
-		return Origin{}, err
+		return Origin{}, cmp.Or(existing.failed(), err)
 	}
 	o.From, err = l.InitialState(existing, fork)
-	return o, err
+	return o, cmp.Or(existing.failed(), err)
 }
 
 // Prepared is a run that is ready to train.

@@ -125,7 +125,7 @@ func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, err
 	if err == nil && found.Single {
 		snap, err := found.Store.Load(found.Entries[0].Path)
 		if err != nil {
-			return nil, StateError{err}
+			return nil, cmp.Or[error](found.Failed(), StateError{err})
 		}
 		return snap, nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // How long a [Guard] repeats requests that fail, if no other node helps.
@@ -35,9 +36,6 @@ const (
 	// For this long, a source that has never answered is taken to be misconfigured.
 	startTime = time.Minute
 )
-
-// WaitingText is the warning of a node that waits without a limit.
-const WaitingText = "waiting for data: a request has failed, and is repeated until it succeeds"
 
 // ErrFailing is an error of [Guard.Serve]. It matches fs.ErrNotExist, which tells the other node to ask elsewhere.
 var ErrFailing = fmt.Errorf("this node cannot read its source of data: %w", fs.ErrNotExist)
@@ -96,8 +94,10 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 		return nil
 	}
 	defer g.endWait(r)
-	began := time.Now()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	began, waits := time.Now(), false
+	policy := retry.Policy{Pause: firstPause, MaxPause: longestPause, Retries: func(error) bool { return waits }}
+	return policy.Do(ctx, func() error {
+		waits = false
 		sent := time.Now()
 		err := r.Own()
 		if err == nil {
@@ -118,10 +118,9 @@ func (g *Guard) Do(ctx context.Context, r *Request) error {
 			return fmt.Errorf("gave up after %.0f minutes: %w", patience.Minutes(), err)
 		}
 		g.warnOnce(waitingTextFor(patience), err)
-		if !notify.Wait(ctx, nil, pause) {
-			return err
-		}
-	}
+		waits = true
+		return err
+	})
 }
 
 // borrowWithin asks other nodes, again and again for as long as a request to the source would take. They may have to
@@ -137,7 +136,7 @@ func borrowWithin(ctx context.Context, r *Request, l supply.Lender, limit time.D
 
 func waitingTextFor(patience time.Duration) string {
 	if patience == Forever {
-		return WaitingText
+		return retry.WaitingText("data")
 	}
 	const text = "waiting for data: a request has failed, and is repeated for up to %.0f minutes; " +
 		"a renewed credentials file needs no restart"

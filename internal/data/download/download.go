@@ -154,6 +154,7 @@ func Verify(f File, path string) error {
 var ErrOffline = errors.New("not tried: offline mode")
 
 // UnavailableError lists every source that was tried for a file and why it failed.
+// It is transient if one of these failures is.
 type UnavailableError struct{ error }
 
 // Unwrap lets errors.Is find the causes.

@@ -162,7 +162,7 @@ func (m *mirrorSource) open(ctx context.Context, f File, from int64) (io.ReadClo
 	case resp.StatusCode == http.StatusPartialContent && from > 0 && strings.HasPrefix(span, fmt.Sprintf("bytes %d-", from)):
 		return resp.Body, from, nil
 	}
-	err = fmt.Errorf("the server returned %s", resp.Status)
+	err = httprange.StatusError(resp)
 	if resp.StatusCode == http.StatusPartialContent || resp.StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		err = corruptError{fmt.Errorf("%w for a request from byte %d, with Content-Range %q", err, from, span)}
 	}

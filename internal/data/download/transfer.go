@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // Transfer is the download of one file. The bytes are appended to a partial file, from which a later transfer resumes. That file is
@@ -117,7 +118,7 @@ func (t *Transfer) complete(ctx context.Context, part *os.File, have int64) erro
 		if errors.As(err, new(*fs.PathError)) {
 			return err
 		} else if err != nil && err != io.EOF {
-			return InterruptedError{fmt.Errorf("after %d of %d bytes: %w", done, t.Size, err), done}
+			return retry.Transient(InterruptedError{fmt.Errorf("after %d of %d bytes: %w", done, t.Size, err), done})
 		}
 	}
 	if err := t.Check(io.NewSectionReader(part, 0, t.Size+1)); err != nil {

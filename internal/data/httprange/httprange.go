@@ -1,16 +1,20 @@
-// Package httprange requests a file or a range of its bytes from a web server, and gives up on a server that stalls. Its callers decide
-// what a status means and when to retry.
+// Package httprange requests a file or a range of its bytes from a web server, and gives up on a server that stalls.
+// It marks transient errors, and its callers decide when to retry.
 package httprange
 
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"math"
 	"net/http"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // Client sends requests.
@@ -23,20 +27,41 @@ type Client struct {
 // Get requests n bytes of a file from an offset, or all of the rest if n is 0. The server may ignore the range. The caller must close the
 // body of the response. If the request stalls or ctx is canceled, Get and the body return the cause.
 func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Response, error) {
+	req, err := c.request(url, from, n)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	body := &watchedBody{ctx: ctx, cancel: cancel, stall: cmp.Or(c.Stall, math.MaxInt64)}
 	body.timer = time.AfterFunc(body.stall, func() { cancel(fmt.Errorf("no data received for %v", c.Stall)) })
-	resp, err := c.send(ctx, url, from, n)
+	resp, err := c.HTTP.Do(req.WithContext(ctx))
 	if err != nil {
 		defer body.stop()
-		return nil, body.cause(err)
+		if errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch) {
+			return nil, err
+		}
+		return nil, retry.Transient(body.cause(err))
 	}
 	body.body, resp.Body = resp.Body, body
 	return resp, nil
 }
 
-func (c Client) send(ctx context.Context, url string, from, n int64) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+// IsBusy reports whether a later request may get another status than that of an unsuccessful response.
+func IsBusy(status int) bool {
+	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500
+}
+
+// StatusError returns the error for a response with an unexpected status.
+func StatusError(resp *http.Response) error {
+	err := fmt.Errorf("the server returned %s", resp.Status)
+	if IsBusy(resp.StatusCode) {
+		return retry.Transient(err)
+	}
+	return err
+}
+
+func (c Client) request(url string, from, n int64) (*http.Request, error) {
+	req, err := http.NewRequest(http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +71,7 @@ func (c Client) send(ctx context.Context, url string, from, n int64) (*http.Resp
 	} else if from > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
 	}
-	return c.HTTP.Do(req)
+	return req, nil
 }
 
 // watchedBody is a response body that is canceled if no data arrives for too long.

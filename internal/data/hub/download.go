@@ -50,27 +50,29 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 	if hasSize(link, f.Size) { // another process has downloaded it
 		return nil
 	}
-	for reached, try := int64(0), 0; !hasSize(blob, f.Size); {
+	var reached int64
+	advance := func() error {
 		if err := checkSpace(t.Part, f.Size); err != nil {
 			return err
 		}
 		err := t.Run(ctx)
 		broken, interrupted := errors.AsType[download.InterruptedError](err)
 		switch {
-		case !interrupted && err != nil:
+		case !interrupted:
 			return err
-		case !interrupted || broken.Done > reached:
-			reached, try = broken.Done, 0
-			continue
+		case broken.Done > reached:
+			reached = broken.Done
+			return nil
 		}
-		failure := TransientError{fmt.Errorf("%s stopped sending %w", r.server(host), err), true, -1}
-		if try == r.retries {
-			return fmt.Errorf("%w; the same command resumes the download", failure)
-		}
-		if err := r.pause(ctx, try, failure); err != nil {
+		return fmt.Errorf("%s stopped sending %w", r.server(host), err)
+	}
+	isInterrupted := func(err error) bool { return errors.As(err, new(download.InterruptedError)) }
+	for !hasSize(blob, f.Size) {
+		if err := r.persist(ctx, isInterrupted, advance); isInterrupted(err) {
+			return fmt.Errorf("%w; the same command resumes the download", err)
+		} else if err != nil {
 			return err
 		}
-		try++
 	}
 	return linkTo(blob, link)
 }

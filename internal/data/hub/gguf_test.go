@@ -1,12 +1,13 @@
 package hub
 
 import (
-	"errors"
 	"io"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 func TestATypeSelectsOneGGUFFile(t *testing.T) {
@@ -56,7 +57,7 @@ func TestARemoteFileIsReadAtAnyOffsetEvenWithoutRanges(t *testing.T) {
 				t.Errorf("status %d: got %q (%v) at %d", status, got, err, at)
 			}
 		}
-		if _, err := f.ReadAt(got, 9); !errors.As(err, new(TransientError)) || requests != 2 {
+		if _, err := f.ReadAt(got, 9); !retry.IsTransient(err) || requests != 2 {
 			t.Errorf("status %d: got %v beyond the end, after %d requests", status, err, requests)
 		}
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 const (
@@ -284,7 +285,7 @@ func TestTransientAnswersAreRetried(t *testing.T) {
 			}
 			return busy
 		}
-		if _, err := load(t.Context(), name, dataset.Env{}); errors.As(err, new(TransientError)) != transient || (err != nil) != transient {
+		if _, err := load(t.Context(), name, dataset.Env{}); retry.IsTransient(err) != transient || (err != nil) != transient {
 			t.Errorf("after %d failures: %v", failures, err)
 		}
 	}
@@ -575,7 +576,7 @@ func TestADownloadThatBringsNothingIsRetried(t *testing.T) {
 			return empty
 		}
 		_, err = model.Weights(t.Context())
-		if (err != nil) != fails || errors.As(err, new(TransientError)) != fails {
+		if (err != nil) != fails || retry.IsTransient(err) != fails {
 			t.Errorf("after %d failures: %v", failures, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/sys/disk"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // maxSettings is the largest file of settings that a family reads, in bytes.
@@ -39,8 +40,8 @@ func checkSpace(part string, size int64) error {
 		size -= info.Size()
 	}
 	if free, known := disk.Free(filepath.Dir(part)); known && size > free {
-		return TransientError{error: fmt.Errorf("it needs %d MB more, but the disk of the cache has %d MB free "+
-			"(free some space, or set HF_HOME to a larger disk)", size/1e6, free/1e6)}
+		return retry.Transient(fmt.Errorf("it needs %d MB more, but the disk of the cache has %d MB free "+
+			"(free some space, or set HF_HOME to a larger disk)", size/1e6, free/1e6))
 	}
 	return nil
 }

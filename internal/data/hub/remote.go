@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // RemoteHeader reads the header of a GGUF file from the Hub, without downloading its weights. It returns nil if the file is on this machine.
@@ -58,7 +59,7 @@ func (f *remoteFile) ReadAt(p []byte, offset int64) (n int, err error) {
 }
 
 func interrupted(err error) error {
-	return TransientError{error: fmt.Errorf("the download of the header was interrupted: %w; try again", err)}
+	return retry.Transient(fmt.Errorf("the download of the header was interrupted: %w; try again", err))
 }
 
 func (f *remoteFile) Close() (err error) {

@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,16 +15,16 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/httprange"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
-// TransientError means that the Hub gave no usable answer, and that a later attempt may succeed.
-type TransientError struct {
+// A busyError is a transient failure that may end within seconds.
+type busyError struct {
 	error
-	retry bool          // an attempt within seconds may succeed
-	wait  time.Duration // that the Hub has asked for; negative if it has not
+	wait time.Duration // that the Hub has asked for; negative if it has not
 }
 
-func (e TransientError) Unwrap() error { return e.error }
+func (e busyError) Unwrap() error { return retry.Transient(e.error) }
 
 // RoundTrip adds the token to requests for the endpoint. The Hub redirects downloads to other hosts, which must not see the token.
 // The rule of http.Client would still send it to subdomains and to other ports.
@@ -38,32 +39,30 @@ func (s settings) RoundTrip(req *http.Request) (*http.Response, error) {
 // get requests an address from byte offset from, and returns a successful response. The server may ignore the offset. Unless the cache
 // can serve instead, a transient failure is retried with the pauses of huggingface_hub.
 func (r *repository) get(ctx context.Context, address string, from int64, stall time.Duration) (*http.Response, error) {
-	for try := 0; ; try++ {
-		resp, err := r.getOnce(ctx, address, from, stall)
-		failure, _ := errors.AsType[TransientError](err)
-		if !failure.retry || try == r.retries || r.canDoWithout {
-			return resp, err
-		}
-		if err := r.pause(ctx, try, failure); err != nil {
-			return nil, err
-		}
-	}
+	var resp *http.Response
+	retries := func(err error) bool { return errors.As(err, new(busyError)) && !r.canDoWithout }
+	err := r.persist(ctx, retries, func() (err error) {
+		resp, err = r.getOnce(ctx, address, from, stall)
+		return err
+	})
+	return resp, err
 }
 
-// pause announces a retry, and waits for its time. try counts the earlier retries.
-func (r *repository) pause(ctx context.Context, try int, failure TransientError) error {
+// persist repeats a request after the errors that retries accepts, and announces each retry.
+func (r *repository) persist(ctx context.Context, retries func(error) bool, request func() error) error {
 	const maxPause, maxWait = 8 * time.Second, 5 * time.Minute
-	pause := min(r.firstPause<<try, maxPause)
-	if failure.wait >= 0 {
-		pause = min(failure.wait, maxWait)
+	policy := retry.Policy{Pause: r.firstPause, MaxPause: maxPause, Attempts: 1 + r.retries, Retries: retries}
+	policy.Pausing = func(err error, pause time.Duration) time.Duration {
+		if busy, ok := errors.AsType[busyError](err); ok && busy.wait >= 0 {
+			pause = min(busy.wait, maxWait)
+		}
+		r.env.Log.Warn("the request to the Hub will be retried", "model", r.id, "in", pause, "error", err)
+		return pause
 	}
-	r.env.Log.Warn("the request to the Hub will be retried", "model", r.id, "in", pause, "error", failure)
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(pause):
-		return nil
+	if err := policy.Do(ctx, request); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
 	}
+	return nil
 }
 
 // storageAdvice follows the errors of a host to which the Hub has redirected.
@@ -112,13 +111,15 @@ func (r *repository) getOnce(ctx context.Context, address string, from int64, st
 		if at, ok := errors.AsType[*url.Error](err); ok { // its address may be a signed redirect
 			err = at.Err
 		}
-		op, _ := errors.AsType[*net.OpError](err) // a machine without a network should not wait
 		if host == r.endpoint.Host {
 			err = fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.server(host), err)
 		} else {
 			err = fmt.Errorf("%s is unreachable: %w (%s)", r.server(host), err, storageAdvice)
 		}
-		return nil, TransientError{err, op == nil || op.Op == "read", -1}
+		if op, ok := errors.AsType[*net.OpError](err); ok && op.Op != "read" {
+			return nil, retry.Transient(err) // a machine without a network should not wait
+		}
+		return nil, busyError{err, -1}
 	}
 	if resp.StatusCode == http.StatusUnauthorized && r.token != "" && !r.fromStorage(resp) {
 		return r.getWithoutToken(ctx, address, from, stall, resp)
@@ -174,8 +175,8 @@ func (r *repository) explain(resp *http.Response) error {
 		answer += fmt.Sprintf(": %.300q", reason)
 	}
 	switch code, status := resp.Header.Get(codeHeader), resp.StatusCode; {
-	case status == http.StatusRequestTimeout, status == http.StatusTooManyRequests, status >= 500:
-		return TransientError{fmt.Errorf("%s returned %s; try again later", server, answer), true, requestedWait(resp)}
+	case httprange.IsBusy(status):
+		return busyError{fmt.Errorf("%s returned %s; try again later", server, answer), requestedWait(resp)}
 	case r.fromStorage(resp):
 		return fmt.Errorf("%s returned %s (%s)", server, answer, storageAdvice)
 	case code == "GatedRepo":
@@ -201,7 +202,7 @@ func (r *repository) getJSON(ctx context.Context, address string, v any) (next s
 	}
 	defer resp.Body.Close() // only read from
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 32<<20)).Decode(v); err != nil {
-		return "", TransientError{error: fmt.Errorf("invalid answer from %s: %w", r.endpoint.Redacted(), err)}
+		return "", retry.Transient(fmt.Errorf("invalid answer from %s: %w", r.endpoint.Redacted(), err))
 	}
 	if link := nextPage.FindStringSubmatch(resp.Header.Get("Link")); link != nil {
 		next = link[1]

@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
-	"github.com/dlnode/dlnode/internal/data/access"
-	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/urls"
-	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // A Probe is what another machine needs in order to check that it can read a table in a bucket.
@@ -44,19 +40,4 @@ func (p Probe) Check(ctx context.Context, o Options) error {
 		return errors.New(t.pathOf(&p.Part) + " is absent or different there, so the endpoint may be another service")
 	}
 	return err
-}
-
-// Await is like [Open], but waits for as long as the store has transient failures. It is for a node that no user
-// would start again.
-func Await(ctx context.Context, o Options) (*Table, error) {
-	const pause = 2 * time.Second
-	for warned := false; ; warned = true {
-		t, err := Open(ctx, o)
-		if !errors.As(err, new(source.UnavailableError)) || !notify.Wait(ctx, nil, pause) {
-			return t, err
-		}
-		if !warned && o.Log != nil {
-			o.Log.Warn(access.WaitingText, "error", err)
-		}
-	}
 }

@@ -8,6 +8,7 @@ import (
 	reader "github.com/dlnode/dlnode/dataset/table"
 
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // This file decides what a scan does about the columns that a part lacks.
@@ -105,7 +106,7 @@ func (s *scan) readHeaders(ctx context.Context) ([][]string, error) {
 		case p.footer != nil:
 			add(Visible(p.footer.Columns(), p.Schema))
 		case len(s.catalog.Parts) > 1 && p.Size != NotRegular:
-			if err := peek.read(ctx, p); errors.As(err, new(UnavailableError)) {
+			if err := peek.read(ctx, p); retry.IsTransient(err) {
 				return err
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/format/objects"
 	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/retry"
 )
@@ -128,27 +129,20 @@ func (PartError) Is(target error) bool { return target == supply.ErrBroken }
 
 // IsFinal reports whether repeating a request would give the same error.
 func IsFinal(err error) bool {
-	return errors.As(err, new(PartError)) || buffer.IsShortage(err) ||
-		errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
+	return errors.As(err, new(PartError)) || buffer.IsShortage(err) || !retry.IsTransient(retry.Classify(err))
 }
 
-// An UnavailableError is a transient failure that has outlasted a few attempts.
-type UnavailableError struct{ error }
-
-// Unwrap returns the last failure.
-func (e UnavailableError) Unwrap() error { return e.error }
-
-// WithRetries repeats a request a few times after transient failures. It is for work that a user awaits.
+// WithRetries repeats a request a few times after transient failures, and then as [retry.Await] does.
 func WithRetries[T any](ctx context.Context, request func() (T, error)) (result T, err error) {
-	err = retry.Do(ctx, 500*time.Millisecond, func() (err error) {
-		if result, err = request(); IsFinal(err) {
-			return retry.Final(err)
+	attempt := func() (err error) {
+		result, err = request()
+		isBadPath := errors.As(err, new(*fs.PathError)) && !disk.IsTransient(err)
+		if IsFinal(err) || isBadPath {
+			return err
 		}
-		return err
-	})
-	if err != nil && !IsFinal(err) {
-		err = UnavailableError{err}
+		return retry.Transient(err)
 	}
+	err = retry.Await(ctx, "data", func() error { return retry.Briefly(500*time.Millisecond).Do(ctx, attempt) })
 	return result, err
 }
 

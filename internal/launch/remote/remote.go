@@ -23,32 +23,23 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// TransientError reports a failure of a bucket that a retry may resolve.
-type TransientError struct{ error }
-
-// Unwrap returns the cause.
-func (e TransientError) Unwrap() error { return e.error }
-
 // DeniedError reports that a bucket rejects the credentials or the request.
 type DeniedError struct{ error }
 
 // Unwrap returns the cause.
 func (e DeniedError) Unwrap() error { return e.error }
 
-// classify returns the error of a bucket as a DeniedError or a TransientError, and nil for nil.
+// classify returns the error of a bucket as a DeniedError, if it is one.
 func classify(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrInvalid):
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid) {
 		return DeniedError{err}
 	}
-	return TransientError{err}
+	return err
 }
 
 // storeIn is like mirror.Store, but the function failed returns errors that have passed through classify.
-func storeIn(ctx context.Context, objects *bucket.Bucket, log *slog.Logger) (store *checkpoint.Store, failed func() error, err error) {
-	store, transport, err := mirror.Config{Objects: objects, Log: log}.Store(ctx)
+func storeIn(ctx context.Context, cfg mirror.Config) (store *checkpoint.Store, failed func() error, err error) {
+	store, transport, err := cfg.Store(ctx)
 	return store, func() error { return classify(transport()) }, err
 }
 
@@ -62,7 +53,7 @@ func Find(url string, log *slog.Logger) (*locate.Checkpoints, error) {
 	if err != nil {
 		return nil, &run.ConfigError{Err: err}
 	}
-	store, failed, err := storeIn(context.Background(), objects, log)
+	store, failed, err := storeIn(context.Background(), mirror.Config{Objects: objects, Log: log})
 	if err != nil {
 		return nil, classify(err)
 	}
@@ -92,9 +83,8 @@ func (p Place) Of(j *job.Job, runDir string) Place {
 
 // Uploads copies the checkpoints of a run to a bucket. Without a bucket, its methods do nothing.
 type Uploads struct {
-	objects *bucket.Bucket
-	log     *slog.Logger
-	Mirror  *mirror.Mirror
+	cfg    mirror.Config
+	Mirror *mirror.Mirror
 }
 
 // Open checks that a bucket is writable, and starts uploading the checkpoints of a job in dir to it.
@@ -102,8 +92,8 @@ func Open(ctx context.Context, address, dir string, j *job.Job, log *slog.Logger
 	if address == "" {
 		return u, nil
 	}
-	u.log = log
-	if u.objects, err = bucket.Open(address); err != nil {
+	objects, err := bucket.Open(address)
+	if err != nil {
 		return u, &run.ConfigError{Err: err}
 	}
 	local, err := checkpoint.Open(checkpoint.OS(), dir)
@@ -114,11 +104,11 @@ func Open(ctx context.Context, address, dir string, j *job.Job, log *slog.Logger
 	if err != nil {
 		return u, err
 	}
-	cfg := mirror.Config{Objects: u.objects, Keep: j.Checkpoint.Keep, Log: log, MayBeAway: len(runs) > 0}
+	u.cfg = mirror.Config{Objects: objects, Keep: j.Checkpoint.Keep, Log: log, MayBeAway: len(runs) > 0}
 	if task.JobHasPeriods(&j.Maths) {
-		cfg.Retention = keptNights(cfg.Keep)
+		u.cfg.Retention = keptNights(u.cfg.Keep)
 	}
-	u.Mirror, err = mirror.Open(ctx, cfg)
+	u.Mirror, err = mirror.Open(ctx, u.cfg)
 	return u, classify(err)
 }
 
@@ -149,9 +139,9 @@ func (u Uploads) Close(ctx context.Context, finished bool, log *slog.Logger) err
 
 // Resuming returns a copy of the loader that also searches the bucket for a run to resume.
 func (u Uploads) Resuming(l run.Loader) run.Loader {
-	if u.objects != nil {
+	if u.Mirror != nil {
 		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) {
-			return storeIn(ctx, u.objects, u.log)
+			return storeIn(ctx, u.cfg)
 		}
 	}
 	return l

@@ -26,6 +26,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -222,9 +223,20 @@ func ServeHealth(addr string, log *slog.Logger) (*agent.Health, error) {
 	return h, err
 }
 
+// isOfCluster reports whether the node is meant to train with others. It then waits for an outage at its start to end,
+// since its exits would use up the restarts that a supervisor allows.
+func (n *node) isOfCluster() bool {
+	findsOthers := len(n.Join) > 0 || n.cfg.Joined != nil || n.Group != nil
+	awaitsOthers := n.Listen || max(n.Expect, n.MinNodes, n.Job.MinNodes) > 1
+	return findsOthers || awaitsOthers || n.Mode == Supervised
+}
+
 // train runs the configured node, waits until its checkpoints are in their bucket, and reports the result.
 func (n *node) train(ctx context.Context) error {
 	bucketLog := eventLog(n.out, report.EventBucket)
+	if n.isOfCluster() {
+		ctx = retry.WithPatience(ctx, n.log)
+	}
 	uploads, err := remote.Open(ctx, n.Checkpoints.Bucket, n.Checkpoints.Dir, n.Job, bucketLog)
 	if err != nil {
 		return err

@@ -102,7 +102,7 @@ func (b *Bucket) answered(a minio.ErrorResponse) (why string, kind error) {
 	switch a.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return why, fs.ErrPermission
-	case http.StatusNotFound:
+	case http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable:
 		return why, fs.ErrInvalid
 	}
 	return why, nil

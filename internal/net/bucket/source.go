@@ -2,10 +2,8 @@ package bucket
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"time"
 
@@ -28,29 +26,34 @@ const (
 
 // Whole returns an object of at most limit bytes that passes check.
 func (s Source) Whole(ctx context.Context, name string, limit int64, check func(text []byte) error) (text []byte, err error) {
-	err = s.read(ctx, name, minio.GetObjectOptions{}, wholeTimeout, func(r io.Reader, size int64) (err error) {
+	use := func(r io.Reader, size int64) (err error) {
 		if size > limit {
-			return retry.Final(fmt.Errorf("size %d exceeds the limit of %d bytes", size, limit))
+			return fmt.Errorf("size %d exceeds the limit of %d bytes", size, limit)
 		}
 		if text, err = io.ReadAll(io.LimitReader(r, size)); err != nil {
-			return err
+			return retry.Transient(err)
 		}
-		return retry.Final(check(text))
-	})
+		return check(text)
+	}
+	err = retry.Await(ctx, "data", func() error { return s.read(ctx, name, minio.GetObjectOptions{}, wholeTimeout, use) })
 	return text, err
 }
 
 // Part fills dst with the bytes of an object starting at off, and passes their number to check.
+// Unlike Whole, it never awaits the end of an outage, since its caller can ask other nodes.
 func (s Source) Part(ctx context.Context, name string, off int64, dst []byte, check func(n int) error) (int, error) {
 	var opts minio.GetObjectOptions
 	if err := opts.SetRange(off, off+int64(len(dst))-1); err != nil {
 		return 0, err
 	}
-	return len(dst), s.read(ctx, name, opts, partTimeout, func(r io.Reader, _ int64) error {
-		if n, err := io.ReadFull(r, dst); err != nil {
-			return fmt.Errorf("after %d of %d bytes: %w", n, len(dst), err)
+	return len(dst), s.read(ctx, name, opts, partTimeout, func(r io.Reader, size int64) error {
+		if size >= 0 && size < int64(len(dst)) {
+			return fmt.Errorf("the object ends after %d of %d bytes", size, len(dst))
 		}
-		return retry.Final(check(len(dst)))
+		if n, err := io.ReadFull(r, dst); err != nil {
+			return retry.Transient(fmt.Errorf("after %d of %d bytes: %w", n, len(dst), err))
+		}
+		return check(len(dst))
 	})
 }
 
@@ -68,22 +71,17 @@ func (s Source) mentionLongRead(name string) *time.Timer {
 func (s Source) read(ctx context.Context, name string, opts minio.GetObjectOptions, timeout time.Duration, use func(r io.Reader, size int64) error) error {
 	wait, ctx := retry.NewWait(ctx, s.String(), s.Log)
 	defer wait.Close()
-	return retry.Do(ctx, 500*time.Millisecond, func() error {
+	return retry.Briefly(500*time.Millisecond).Do(ctx, func() error {
 		var body io.ReadCloser
 		var info minio.ObjectInfo
 		err := wait.For(timeout, func() (err error) {
 			body, info, err = s.get(ctx, name, opts)
-			return err
+			return retry.Classify(err)
 		})
 		if err == nil {
 			defer body.Close() // only read from
 			defer s.mentionLongRead(name).Stop()
 			err = use(body, info.Size)
-		}
-		for _, kind := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported} {
-			if errors.Is(err, kind) {
-				return retry.Final(err)
-			}
 		}
 		return err
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/sys/disk"
-	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // A file server may restart, and a disk may fail for a moment. So a node repeats the reads of its data, and the reads
@@ -52,14 +52,12 @@ func (r *retrier) retry(ctx context.Context, err error, again func() error) erro
 	r.log.Warn(fmt.Sprintf("cannot %s; retrying for up to %s", r.action, r.limit), "error", err)
 	defer r.running.Store(nil)
 	deadline := time.Now().Add(r.limit)
-	for pause := minRetryPause; err != nil && r.isTransient(err); pause = min(2*pause, maxRetryPause) {
+	policy := retry.Policy{Pause: minRetryPause, MaxPause: maxRetryPause, Limit: r.limit, Retries: r.isTransient}
+	return policy.Do(ctx, func() error {
 		r.running.Store(&retrying{err, deadline})
-		if time.Now().After(deadline) || !notify.Wait(ctx, nil, pause) {
-			break
-		}
 		err = again()
-	}
-	return err
+		return err
+	})
 }
 
 // do calls op, and retries it.
@@ -77,7 +75,7 @@ func (r *retrier) failure() error {
 // isUnreadable reports whether a file or a server has failed to deliver data, unlike one that has delivered invalid
 // data. A file may be missing or too short because it is being copied again.
 func isUnreadable(err error) bool {
-	failed := errors.As(err, new(*fs.PathError)) || errors.As(err, new(net.Error))
+	failed := errors.As(err, new(*fs.PathError)) || errors.As(err, new(net.Error)) || retry.IsTransient(err)
 	cutShort := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	return (failed || cutShort) && !errors.Is(err, supply.ErrBroken)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // peerData reads the dataset from other nodes. It tries one node after another until an answer passes the caller's check. If none does, it
@@ -267,15 +268,8 @@ func (p *peerData) read(ctx context.Context, file string, get func(ctx context.C
 			p.log.Info("no longer waiting for data", "waited", time.Since(since).Round(time.Millisecond))
 		}
 	}()
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		changed := p.changed.Next()
-		err := p.round(ctx, file, get)
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
+	policy := retry.Policy{Pause: minPause, MaxPause: maxPause, Woken: p.changed.Next}
+	policy.Pausing = func(err error, pause time.Duration) time.Duration {
 		added := 0
 		if since.IsZero() {
 			since, added = time.Now(), 1
@@ -285,8 +279,12 @@ func (p *peerData) read(ctx context.Context, file string, get func(ctx context.C
 			warned = true
 			p.log.Warn("waiting for data: no node is serving it", "reason", err)
 		}
-		notify.Wait(ctx, changed, pause)
+		return pause
 	}
+	if policy.Do(ctx, func() error { return retry.Transient(p.round(ctx, file, get)) }) != nil {
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // round asks each candidate once. The error is that of the last one.

@@ -10,10 +10,14 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // openOwn builds the task of a node with DataFromPeers from the data that the job names. If it can't, it logs why and returns nil.
 func (n *node) openOwn(ctx context.Context, origin run.Origin) *step.Task {
+	if !files.Exists(n.ownDataMark()) { // this machine may never reach the data, and a peer may still appear
+		ctx = retry.WithoutPatience(ctx)
+	}
 	t, err := n.open(ctx, nil, origin)
 	switch {
 	case ctx.Err() != nil:

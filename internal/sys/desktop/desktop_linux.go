@@ -67,7 +67,8 @@ func lowerSession() (restore func() error, err error) {
 		return func() error { return nil }, files.IgnoreMissing(err)
 	}
 	set := func(nice string) error { // the kernel allows ten changes a second
-		return retry.Do(context.Background(), 100*time.Millisecond, func() error { return os.WriteFile(autogroup, []byte(nice), 0) })
+		write := func() error { return retry.Transient(os.WriteFile(autogroup, []byte(nice), 0)) }
+		return retry.Briefly(100*time.Millisecond).Do(context.Background(), write)
 	}
 	return func() error { return set(before) }, set(lowest)
 }

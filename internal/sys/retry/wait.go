@@ -44,7 +44,7 @@ func NewWait(ctx context.Context, service string, log *slog.Logger) (*Wait, cont
 }
 
 // For calls request, and logs the wait if it takes some seconds. At the limit, it cancels the context for good, and returns a *SilenceError,
-// followed by the error of request if that has another cause.
+// followed by the error of request if that has another cause. That error is transient.
 func (w *Wait) For(limit time.Duration, request func() error) error {
 	if w.log != nil {
 		defer time.AfterFunc(mentionAfter, func() {
@@ -57,9 +57,9 @@ func (w *Wait) For(limit time.Duration, request func() error) error {
 	case !ok || err == nil:
 		return err
 	case errors.Is(err, context.Canceled) || errors.Is(err, silence):
-		return silence
+		return Transient(silence)
 	default:
-		return fmt.Errorf("%w: %w", silence, err)
+		return Transient(fmt.Errorf("%w: %w", silence, err))
 	}
 }
 
