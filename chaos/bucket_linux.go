@@ -8,7 +8,6 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
@@ -47,7 +46,6 @@ type gateway struct {
 	bucket      *logBucket
 	url         string
 	credentials string // the machine's file
-	refused     atomic.Int64
 
 	mu        sync.Mutex
 	key       int // the number of the valid key
@@ -120,14 +118,6 @@ func throttle(all ...*gateway) (heal func() error) {
 	}
 }
 
-// refusals returns the number of requests that were throttled so far. g may be nil.
-func (g *gateway) refusals() int64 {
-	if g == nil {
-		return 0
-	}
-	return g.refused.Load()
-}
-
 // ServeHTTP implements http.Handler.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.mu.Lock()
@@ -135,7 +125,6 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.mu.Unlock()
 	switch {
 	case isThrottled:
-		g.refused.Add(1)
 		http.Error(w, "<Error><Code>SlowDown</Code></Error>", http.StatusServiceUnavailable)
 	case !strings.Contains(r.Header.Get("Authorization"), valid):
 		http.Error(w, "<Error><Code>ExpiredToken</Code></Error>", http.StatusBadRequest)

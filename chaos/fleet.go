@@ -39,8 +39,6 @@ type node struct {
 	under   map[Kind]bool // active faults, by class
 	fatal   *Played       // the fault that ends the current process; nil if there is none
 	cleanup func() error  // undoes that fault once the process has ended; may be nil
-
-	refusedBefore int64 // gateway.refusals at the start of the newest process
 }
 
 // newFleet creates a directory for a fleet with a node on each machine.
@@ -88,7 +86,6 @@ func (f *fleet) start(n *node, expect int) error {
 	if len(f.nodes) == 1 {
 		run.Threads = runtime.NumCPU()
 	}
-	n.refusedBefore = n.gateway.refusals()
 	p, err := run.Start()
 	if err != nil {
 		return err

@@ -164,7 +164,7 @@ func (p *play) until(done func() bool) (err error) {
 // class returns the class of a kind: a node has at most one fault of each class at a time, but any number of class "".
 func (p *play) class(k Kind) Kind {
 	switch k {
-	case Kill, OutOfMem, Clock, Freeze, Pause, Unread: // the end of a process with unread output would go unnoticed
+	case Kill, OutOfMem, Clock, Blackout, Freeze, Pause, Unread: // with unread output, an exit would go unnoticed
 		return Kill
 	case LinkDown, Partition, OneWay, Delay, Loss:
 		return ""
@@ -237,6 +237,9 @@ func (p *play) inject(f Fault) error {
 // apply starts a fault, which is in the report. heal must be called after its End is set.
 func (p *play) apply(x *Played, n *node) (heal func() error, err error) {
 	switch x.Kind {
+	case Blackout:
+		p.at(x.Start.Add(blackoutTime), throttle(p.bed.gateways()...))
+		fallthrough
 	case Kill, Clock:
 		n.fatal = x
 		x.Start, err = n.now.Kill()
@@ -282,8 +285,8 @@ func (p *play) apply(x *Played, n *node) (heal func() error, err error) {
 // oomTimeout is how long the kernel has to kill a process that has no memory left.
 const oomTimeout = 5 * time.Second
 
-// dataExitCode is that of a process that cannot open its data.
-const dataExitCode = 3
+// isFinal reports whether an exit code fails the whole Job of deploy/k8s, so that nothing would restart the node.
+func isFinal(code int) bool { return code >= 2 && code <= 5 }
 
 // ended handles the end of a process: the node has finished, or it is started again.
 func (p *play) ended(n *node) error {
@@ -302,8 +305,8 @@ func (p *play) ended(n *node) error {
 	case gone.Err() == nil && result != nil && strings.HasPrefix(result.Reason, "the run is finished"):
 		p.over = true
 		return nil
-	case gone.Output().Ready == nil && gone.ExitCode() == dataExitCode && n.gateway.refusals() > n.refusedBefore:
-		p.cfg.Log("%s could not open the table during a fault of the bucket, and is started again", n.id)
+	case isFinal(gone.ExitCode()):
+		return fmt.Errorf("%s ended with a code after which no supervisor restarts it: %w", n.id, gone.Err())
 	case result != nil:
 		p.problem("%s ended unexpectedly: %v; reason %q, error %q", n.id, gone.Err(), result.Reason, result.Error)
 	default:

@@ -11,7 +11,7 @@ import (
 // Kind is a kind of fault.
 type Kind string
 
-// The kinds of faults. All but the first three end after Fault.Lasts.
+// The kinds of faults. All that kill no process end after Fault.Lasts.
 const (
 	Kill      Kind = "kill"      // SIGKILL; started again
 	OutOfMem  Kind = "oom"       // the kernel kills the process for lack of memory; started again
@@ -31,7 +31,11 @@ const (
 	Throttle Kind = "throttle" // the bucket refuses the requests of the node
 	Outage   Kind = "outage"   // the bucket refuses the requests of all nodes
 	Expiry   Kind = "expiry"   // the node's key expires, and its file gets a new one only at the end
+	Blackout Kind = "blackout" // an Outage of blackoutTime that begins with a Kill, so that the node restarts during it
 )
+
+// blackoutTime outlasts the retries of a single request.
+const blackoutTime = 30 * time.Second
 
 // distribution says how a kind of fault is drawn.
 type distribution struct {
@@ -59,6 +63,7 @@ var kinds = []distribution{
 	{Throttle, 3, 2 * time.Second, 5 * time.Second, time.Second},
 	{Outage, 2, time.Second, 6 * time.Second, time.Second},
 	{Expiry, 3, time.Second, 4 * time.Second, time.Second},
+	{Blackout, 2, 100 * time.Millisecond, 1500 * time.Millisecond, 5 * time.Second},
 }
 
 // Kinds returns all kinds.

@@ -43,7 +43,7 @@ func newTestbed(cfg Config) (*testbed, error) {
 		b.equip(i, filepath.Join(cfg.Dir, fmt.Sprint("disk-", i+1)))
 	}
 	if !cfg.Job.IsLog {
-		for _, k := range []Kind{Throttle, Outage, Expiry} {
+		for _, k := range []Kind{Throttle, Outage, Expiry, Blackout} {
 			b.cannot[k] = errors.New("the job has no bucket")
 		}
 	} else if err := b.serveBucket(cfg.Dir); err != nil {
