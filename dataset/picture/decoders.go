@@ -11,7 +11,6 @@ import (
 	"image/png"
 	"io"
 
-	"golang.org/x/image/bmp"
 	"golang.org/x/image/tiff"
 	"golang.org/x/image/webp"
 
@@ -35,7 +34,7 @@ var decoders = map[string]*decoder{
 	"JPEG": {config: jpeg.DecodeConfig, stream: jpeg.Decode, fast: photo.Decode, density: func([]byte) int { return jpegPixelsPerByte }, repair: repairJPEG},
 	"PNG":  {config: png.DecodeConfig, stream: png.Decode, density: pngDensity},
 	"GIF":  {config: gif.DecodeConfig, whole: decodeGIF, density: func([]byte) int { return 4096 }}, // a code of LZW
-	"BMP":  {config: bmp.DecodeConfig, stream: bmp.Decode, density: func([]byte) int { return 8 }},
+	"BMP":  {config: bmpConfig, stream: decodeBMP, density: func([]byte) int { return 8 }},
 	"WebP": {config: webp.DecodeConfig, whole: decodeWebP},
 	"TIFF": {config: tiff.DecodeConfig, whole: decodeTIFF, density: func([]byte) int { return 8 * inflated }},
 }
