@@ -34,6 +34,10 @@ type Reading struct {
 	// without an offset is local time in that zone. If Zone is empty, offsets are ignored.
 	Zone  string `json:"zone,omitempty"`
 	Naive bool   `json:"naive,omitempty"` // the training rows had times of day, but no offsets
+
+	// ZoneRules is set by dlnode's own packages, and defines a named Zone. If it is nil, as before numerics version 12,
+	// the database of the host does.
+	ZoneRules *zone.Rules `json:"zone_rules,omitempty"`
 }
 
 // Parts lists the date components that can be extracted.
@@ -138,7 +142,7 @@ func (r *Reading) Validate() error {
 	if r.Fill != nil && math.Abs(*r.Fill) > math.MaxFloat64 {
 		return fmt.Errorf("the fill value for missing values is %v, but must be finite", *r.Fill)
 	}
-	_, err := zone.Load(r.Zone)
+	_, err := r.location()
 	return err
 }
 

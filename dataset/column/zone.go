@@ -44,13 +44,20 @@ func (r *Reading) inZone(clock time.Time, date []byte) (time.Time, error) {
 	if !isInstant {
 		return clock, nil
 	}
-	location, err := zone.Load(r.Zone)
+	location, err := r.location()
 	if err != nil {
 		return clock, err
 	}
 	instant := clock.Add(-offset)
 	_, seconds := instant.In(location).Zone()
 	return instant.Add(time.Duration(seconds) * time.Second), nil
+}
+
+func (r *Reading) location() (*time.Location, error) {
+	if r.ZoneRules != nil {
+		return r.ZoneRules.Location(), nil
+	}
+	return zone.OnHost(r.Zone)
 }
 
 // IgnoresOffset reports whether a date is an instant, although the times of the training rows were not.

@@ -142,7 +142,7 @@ func (s *parquetSchema) writer(c *parquetNode, h hint, topLevel bool) (valueWrit
 // timestampWriter is writer for a timestamp. An instant is shown in UTC, unless Arrow names the zone of its top-level
 // column. A model that stores no zone depends on that choice.
 func (s *parquetSchema) timestampWriter(t parquet.Type, h hint, topLevel bool) (valueWriter, error) {
-	shown, err := zone.Load(h.zone)
+	shown, err := zone.Load(h.zone, s.Numerics)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/zone"
 )
 
 // This file writes the metadata with which a program converts the fields of a row to the inputs of a model.
@@ -61,6 +62,7 @@ type columnInfo struct {
 	Unit         string         `json:"unit,omitempty"`
 	Part         string         `json:"part,omitempty"`
 	Zone         string         `json:"zone,omitempty"`
+	ZoneRules    *zone.Rules    `json:"zone_rules,omitempty"`
 	MonthFirst   bool           `json:"month_first,omitempty"`
 }
 
@@ -89,6 +91,7 @@ var columnRules = map[string]string{
 	"zone": "the IANA zone or offset to which a time with an offset is converted; without it, offsets are ignored",
 	"unit": "a unit that numbers may carry, which is ignored",
 
+	"zone_rules":    "the rules of that zone with which the model was trained, as a TZif file (RFC 8536) in Base64",
 	"decimal_comma": "the training table wrote 1.5 as 1,5",
 	"month_first":   "the training table wrote January 2 as 1/2 instead of 2/1",
 }
@@ -106,7 +109,7 @@ func describeColumn(c dataset.Column) columnInfo {
 		info.Type, info.Is = "boolean", "1 for yes, 0 for no"
 	case r.Date != "":
 		info.Type, info.Is = "date", "the "+r.Date+" of the date"
-		info.Part, info.Zone, info.MonthFirst = r.Date, r.Zone, r.Months
+		info.Part, info.Zone, info.ZoneRules, info.MonthFirst = r.Date, r.Zone, r.ZoneRules, r.Months
 		if r.Date == "days" {
 			info.Is = "days since 1970-01-01"
 		}

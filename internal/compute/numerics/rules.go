@@ -125,4 +125,6 @@ const (
 	AllSampledGroups Rule = 10 // In place, a target's spread and the baselines come from all row groups of the sample.
 
 	UnreportedRoom Rule = 10 // Nodes do not tell each other how many shards their caches hold.
+
+	ZonesOfHost Rule = 11 // The rules of a named time zone come from the host, and a model does not store them.
 )

@@ -59,6 +59,9 @@ func withGiven(ctx context.Context, t *source.Records, o Options) (*Fitted, erro
 		r.adapted = append(r.adapted, target.Column)
 	}
 	r.adapted = append(r.adapted, r.Transform.Columns...)
+	if err := r.addZoneRules(r.adapted); err != nil {
+		return nil, err
+	}
 	if slices.ContainsFunc(r.adapted, func(c Column) bool { return c.Read != nil && c.Read.Comma }) {
 		if err := r.adaptGiven(ctx); err != nil { // the preprocessing may be that of a text file
 			return nil, err

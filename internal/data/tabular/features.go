@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/zone"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
@@ -207,6 +208,10 @@ func (r *Fitted) dateParts(ctx context.Context, at int) (plans []featurePlan, er
 		return nil, err
 	}
 	r.noteZone(at, zones)
+	rules, err := zone.RulesOf(zones.name(), r.Numerics)
+	if err != nil {
+		return nil, err
+	}
 	months, err := r.monthFirst(at, &r.surveys[at])
 	day, month, _ := r.surveys[at].Orders()
 	open := !numerics.AssumedDateOrder.In(r.Numerics) && r.DateOrder == "auto" && day.N+month.N == 0
@@ -214,7 +219,7 @@ func (r *Fitted) dateParts(ctx context.Context, at int) (plans []featurePlan, er
 		p := r.planned(at, column.Date)
 		p.read.Date, p.read.Months, p.read.Open = part.name, months, open
 		p.period, p.phase = part.period, part.phase
-		p.read.Zone, p.read.Naive = zones.name(), zones.naive()
+		p.read.Zone, p.read.ZoneRules, p.read.Naive = zones.name(), rules, zones.naive()
 		plans = append(plans, p)
 	}
 	return plans, err

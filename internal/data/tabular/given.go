@@ -107,6 +107,9 @@ func (r *Fitted) adaptGiven(ctx context.Context) (err error) {
 	if r.Given.Features != nil {
 		columns = append(columns, r.Given.Features.Columns...)
 	}
+	if err := r.addZoneRules(columns); err != nil {
+		return err
+	}
 	remedy := "set decimal: point or decimal: comma"
 	if r.Given.Evaluation {
 		remedy = "specify it with --on \"csv: {path: FILE, target: NAME, decimal: comma}\", or decimal: point"

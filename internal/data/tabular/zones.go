@@ -93,3 +93,19 @@ func (r *Fitted) noteZone(at int, s zoneSurvey) {
 		r.log.Note(text, ShownName(r.Header[at]), zone.Fixed(s.low), zone.Fixed(s.high), s.name())
 	}
 }
+
+// addZoneRules completes the columns of a model that stores no rules, so that a newer run which starts from it does not
+// depend on the host either. It does not modify the model's own readings.
+func (r *Fitted) addZoneRules(columns []Column) (err error) {
+	for k, c := range columns {
+		if c.Read == nil || c.Read.Zone == "" || c.Read.ZoneRules != nil {
+			continue
+		}
+		read := *c.Read
+		if read.ZoneRules, err = zone.RulesOf(read.Zone, r.Numerics); err != nil {
+			return err
+		}
+		columns[k].Read = &read
+	}
+	return nil
+}

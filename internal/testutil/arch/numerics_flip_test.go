@@ -21,6 +21,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "Transcripts/types", "StoredOneHot UndeclaredTypes NestedAsText OverflowingCodes"},
 	{"dataset", "Transcripts/meanings", "ZonesOfFiles FirstClassNames NumericStrings"},
+	{"dataset", "ZoneDatabaseOfTheHost", "ZonesOfHost"},
 	{"dataset/table", "ReadsParquetLiterally", "LiteralParquet"},
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
