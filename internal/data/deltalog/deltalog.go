@@ -2,7 +2,7 @@
 //
 //	the latest complete checkpoint, with its sidecars ─► each later commit ─► protocol, metadata, current files
 //
-// It rejects every table whose rows are not exactly the rows of those files.
+// It rejects every table whose rows are not exactly the rows of those files, except for what [File.Check] reports.
 package deltalog
 
 import (
@@ -40,8 +40,18 @@ type File struct {
 	Size      int64   `json:"size"`            // in bytes
 	Partition Strings `json:"partitionValues"` // by column; null is ""
 
-	Deleted *deletionVector `json:"deletionVector"` // nil in a Snapshot
+	Deleted *deletionVector `json:"deletionVector"` // nil unless some of its rows are deleted
 }
+
+// Check returns an error unless all rows of the file are rows of the table.
+func (f *File) Check() error {
+	if f.Deleted != nil {
+		return unsupported("deletion vectors")
+	}
+	return nil
+}
+
+func unsupported(what string) error { return fmt.Errorf("it uses %s, %w", what, ErrUnsupported) }
 
 // Strings is a map of the log. A commit stores it as an object, and a checkpoint as a list of pairs.
 type Strings map[string]string
@@ -203,7 +213,7 @@ func keyOf(f *File) (key fileKey, err error) {
 	return key, err
 }
 
-// knownFeatures are the reader features that leave the rows of a file as they are, or whose use check detects.
+// knownFeatures are the reader features that leave the rows of a file as they are, or whose use is detected.
 var knownFeatures = []string{
 	"columnMapping", "deletionVectors", "timestampNtz", "v2Checkpoint", "vacuumProtocolCheck",
 	"variantType", "variantType-preview",
@@ -212,7 +222,6 @@ var knownFeatures = []string{
 // check returns an error unless the rows of the table are those of its files.
 func (s *state) check() error {
 	const newestReader = 3
-	unsupported := func(what string) error { return fmt.Errorf("it uses %s, %w", what, ErrUnsupported) }
 	if s.metadata == nil || s.protocol == nil {
 		return errors.New("its log has no metadata or no protocol")
 	}
@@ -229,11 +238,6 @@ func (s *state) check() error {
 	}
 	if strings.Contains(strings.ReplaceAll(s.metadata.Schema, " ", ""), `ype":"variant"`) { // type, elementType, …
 		return unsupported("a column of type variant")
-	}
-	for _, f := range s.files {
-		if f.Deleted != nil {
-			return unsupported("deletion vectors")
-		}
 	}
 	for _, f := range s.files {
 		if isOutside(f.Path) {

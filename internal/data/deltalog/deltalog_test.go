@@ -31,11 +31,12 @@ func TestAFileIsIdentifiedByItsPathAndItsDeletionVector(t *testing.T) {
 		add    = `{"add": `
 		remove = `{"remove": `
 	)
-	if _, err := replay(t, add+whole, add+partly+remove+whole); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("with deleted rows: %v", err)
+	deleted, err := replay(t, add+whole, add+partly+remove+whole)
+	if err != nil || len(deleted.Files) != 1 || !errors.Is(deleted.Files[0].Check(), ErrUnsupported) {
+		t.Errorf("with deleted rows: %+v, %v", deleted, err)
 	}
 	restored, err := replay(t, add+whole, add+partly+remove+whole, add+whole+remove+partly)
-	if err != nil || len(restored.Files) != 1 || restored.Version != 3 {
+	if err != nil || len(restored.Files) != 1 || restored.Files[0].Check() != nil || restored.Version != 3 {
 		t.Errorf("after the rows were restored: %+v, %v", restored, err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // bind takes the parts and the columns of the catalog.
 func (t *Table) bind(ctx context.Context) error {
-	catalog, err := source.OpenCatalog(ctx, t.options.location())
+	catalog, err := t.openCatalog(ctx, func(*Part) bool { return false })
 	if err != nil {
 		return err
 	}
@@ -28,6 +28,37 @@ func (t *Table) bind(ctx context.Context) error {
 		return err
 	}
 	return t.bindFiles(ctx, files)
+}
+
+// openCatalog lists the table. isKnown reports, by its name and size, whether an earlier night has read a part, which
+// is then not opened. It is called concurrently. An unreadable part is an error only once its footer is needed.
+func (t *Table) openCatalog(ctx context.Context, isKnown func(*Part) bool) (*source.Catalog, error) {
+	at := t.options.location()
+	at.IsKnown = func(e source.Entry) bool { return isKnown(&Part{Name: e.Name, Size: e.Size}) }
+	c, err := source.OpenCatalog(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	c.Parts = slices.DeleteFunc(c.Parts, func(f *source.File) bool {
+		return f.Unreadable != nil && t.options.Partitions && !t.maySelect(f.Partition)
+	})
+	var known []string
+	t.unreadable = map[string]error{}
+	for _, f := range c.Parts {
+		if f.Unreadable == nil {
+			continue
+		}
+		t.unreadable[f.Name] = PartError{Err: fmt.Errorf("%s: %w", at.Path, f.Unreadable)}
+		if at.IsKnown(f.Entry) {
+			known = append(known, f.Name)
+		}
+	}
+	if known != nil {
+		const text = "the model keeps all rows that it has learned from parts which now have deletion vectors, or " +
+			"are gone: %s (to update the table, run REORG TABLE NAME APPLY (PURGE) or FSCK REPAIR TABLE NAME)"
+		c.Notes.Warn(text, diag.List(known))
+	}
+	return c, nil
 }
 
 // bindFiles reads the footers of the parts, which have the given files, and sets the columns.

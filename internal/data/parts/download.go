@@ -79,6 +79,9 @@ func (t *Table) footerOf(ctx context.Context, p *Part) (*footer, error) {
 
 // readFooter reads the footer of a part. If the part is known, the footer must not have changed.
 func (t *Table) readFooter(ctx context.Context, p *Part) (*footer, error) {
+	if err := t.unreadable[p.Name]; err != nil {
+		return nil, err
+	}
 	isKnown, f := p.Rows != nil, &footer{}
 	var margin int64
 	if !isKnown {

@@ -156,14 +156,14 @@ func coversUntil(outer, intervals []Interval, until Time) bool {
 func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Night) (*supply.NextNight, error) {
 	var passed []record.Key
 	wasPassed := s.passedParts()
-	_, err := s.listDated(ctx, func(p *Part) bool {
-		if wasPassed[p.passKey()] {
-			passed = append(passed, p.passKey())
-		}
-		return !wasPassed[p.passKey()]
-	})
+	files, err := s.listDated(ctx, func(p *Part) bool { return !wasPassed[p.passKey()] })
 	if err != nil {
 		return nil, err
+	}
+	for _, f := range files {
+		if key := (&Part{Name: f.Name, Size: f.Size}).passKey(); wasPassed[key] {
+			passed = append(passed, key)
+		}
 	}
 	night := &supply.NextNight{}
 	s.noteLate(len(passed) < len(wasPassed))

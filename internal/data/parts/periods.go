@@ -156,7 +156,7 @@ func (t *Table) bindPeriods(ctx context.Context) error {
 // listDated sets the parts to the wanted training parts of the catalog, with their times. It returns their files by
 // name, and reads no footers of the others.
 func (t *Table) listDated(ctx context.Context, isWanted func(*Part) bool) (map[string]*source.File, error) {
-	catalog, err := source.OpenCatalog(ctx, t.options.location())
+	catalog, err := t.openCatalog(ctx, func(p *Part) bool { return !isWanted(p) })
 	if err != nil {
 		return nil, err
 	}

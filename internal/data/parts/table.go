@@ -113,7 +113,8 @@ func (b *Binding) Len(s split.Split) (n int) {
 func (b *Binding) validate() error {
 	for _, p := range b.Parts {
 		isInvalid := func(rows int) bool { return rows < 0 || rows > maxGroupRows }
-		if !filepath.IsLocal(filepath.FromSlash(p.Name)) || slices.ContainsFunc(p.Rows, isInvalid) {
+		below := "./" + p.Name // in a bucket, a second slash may follow the folder
+		if !filepath.IsLocal(filepath.FromSlash(below)) || slices.ContainsFunc(p.Rows, isInvalid) {
 			return fmt.Errorf("the list of parts is invalid at %q", p.Name)
 		}
 	}
@@ -204,6 +205,7 @@ type Table struct {
 	bounds     map[string][]span // of the target in each row group, by the name of the part
 	statistics statistics
 	unselected map[groupName]bool // by their bounds
+	unreadable map[string]error   // see openCatalog; by the name of the part
 
 	// These are set if the parts were listed to cut them into periods.
 	stored map[string][]string // the columns of each part, by its name

@@ -45,8 +45,10 @@ type Listing struct {
 
 	Numerics int // the version of the rules; 0 means the newest
 
-	conversion *Conversion // may be nil
-	local      bool        // the files are on this machine, so a failure to open one is not transient
+	isKnown    func(Entry) bool        // as in Location
+	relist     func() ([]Entry, error) // returns the selected files as they are now; may be nil
+	conversion *Conversion             // may be nil
+	local      bool                    // the files are on this machine, so a failure to open one is not transient
 }
 
 // hasOldRules reports whether lists of commits, Delta's schema and ** have no meaning.
@@ -59,6 +61,10 @@ type Part struct {
 	Split     split.Split       // None for a part that is not named after a split, although the training parts are
 	Partition map[string]string // its value for each of Inventory.Partitions; a missing value is ""
 	Schema    []string          // the columns of its table, if a log declares them; any other column of the file is hidden
+
+	// Unreadable is a [*FormatError] if the file is absent, or does not hold the rows that its log gives it. Such a part
+	// must not be read. It is listed only for a caller that sets [Location.IsKnown].
+	Unreadable error
 }
 
 // An Unread file is neither a part nor a known by-product.
@@ -90,6 +96,7 @@ func Account(ctx context.Context, l Listing) (*Inventory, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.markManifests(files)
 	if err := l.examineAll(ctx, files); err != nil {
 		return nil, err
 	}
@@ -123,6 +130,7 @@ func Account(ctx context.Context, l Listing) (*Inventory, error) {
 	inv.arrange(parts, l.conversion)
 	inv.noteUnread()
 	l.warnOfNumbers(inv.Parts, &inv.Notes)
+	warnOfUnseenLogs(parts, &inv.Notes)
 	return inv, nil
 }
 
@@ -133,12 +141,14 @@ type candidate struct {
 	logged     bool        // a log has given the verdict and the partitions
 	partitions []partition // outermost first
 	schema     []string    // as in Part
+	unreadable error       // likewise
+	manifest   bool        // it lists the parts of an export
 }
 
-// examineAll gives a verdict on the files that no log accounts for.
+// examineAll gives a verdict on the files that have none yet.
 func (l *Listing) examineAll(ctx context.Context, files []*candidate) error {
 	return requestEach(ctx, len(files), func(i int) (err error) {
-		if f := files[i]; !f.logged {
+		if f := files[i]; !f.logged && !f.manifest {
 			f.verdict, err = l.examine(f.Entry)
 		}
 		return err

@@ -47,7 +47,7 @@ func (l *Listing) followCommits(ctx context.Context, files []*candidate, notes *
 	if err := l.followTransactions(ctx, parts); err != nil {
 		return err
 	}
-	return l.warnOfManifests(ctx, parts, notes)
+	return l.warnOfManifests(ctx, files, parts, notes)
 }
 
 // namesByDir returns the base names of some entries, by their directories, which are empty or end with a slash.
@@ -80,13 +80,13 @@ func (all partsByName) ending(absolute string) string {
 	return absolute
 }
 
-// readLists returns the concatenated lists in some files of a directory.
+// readLists returns the concatenated lists in some files of a directory, which is empty or ends with a slash.
 func (l *Listing) readLists(
 	ctx context.Context, dir string, names []string, parse func(io.Reader) ([]string, error),
 ) ([]string, error) {
 	lists := make([][]string, len(names))
 	err := requestEach(ctx, len(names), func(i int) error {
-		return l.read(path.Join(dir, names[i]), func(in io.Reader) (err error) {
+		return l.read(dir+names[i], func(in io.Reader) (err error) {
 			lists[i], err = parse(in)
 			return err
 		})
@@ -105,7 +105,7 @@ func (l *Listing) followStream(
 	if err != nil {
 		return err
 	}
-	paths, err := l.readLists(ctx, table+commits.StreamDir, batches, commits.ReadBatch)
+	paths, err := l.readLists(ctx, table+commits.StreamDir+"/", batches, commits.ReadBatch)
 	if err != nil {
 		return err
 	}
@@ -171,15 +171,43 @@ func (l *Listing) followTransactions(ctx context.Context, parts partsByName) err
 	})
 }
 
-// warnOfManifests warns if the manifests of a directory list only some of its parts. The others are still read, since
-// an export may have been added to earlier ones on purpose.
-func (l *Listing) warnOfManifests(ctx context.Context, all partsByName, notes *diag.Log) error {
-	manifests := l.namesByDir(func(dir, name string) bool { return commits.IsManifest(name) && l.Selects(dir+name) })
-	dirs := slices.Sorted(maps.Keys(manifests))
-	unlisted := make([][]string, len(dirs))
-	err := requestEach(ctx, len(dirs), func(i int) error {
-		urls, err := l.readLists(ctx, dirs[i], manifests[dirs[i]], commits.ReadManifest)
-		unlisted[i] = all.below(dirs[i]).besides(urls)
+// markManifests finds the manifests among the files that no log accounts for. It opens none.
+func (l *Listing) markManifests(files []*candidate) {
+	if l.hasOldRules() {
+		return
+	}
+	for _, f := range files {
+		prefix, mayBe := commits.ManifestPrefix(f.Name)
+		if !mayBe || f.logged || f.Size == NotRegular || l.unasked(f.Name) == nil {
+			continue
+		}
+		isItsPart := func(other *candidate) bool { return commits.IsUnloaded(other.Name, prefix) }
+		if commits.IsManifest(path.Base(f.Name)) || slices.ContainsFunc(files, isItsPart) {
+			f.manifest, f.verdict = true, verdict{byProduct: true}
+		}
+	}
+}
+
+// warnOfManifests warns if the manifests of an export list only some of the parts with its prefix. The others are still
+// read, since an export may have been added to earlier ones on purpose.
+func (l *Listing) warnOfManifests(ctx context.Context, files []*candidate, all partsByName, notes *diag.Log) error {
+	manifests := map[string][]string{} // by prefix
+	for _, f := range files {
+		if f.manifest {
+			prefix, _ := commits.ManifestPrefix(f.Name)
+			manifests[prefix] = append(manifests[prefix], f.Name)
+		}
+	}
+	prefixes := slices.Sorted(maps.Keys(manifests))
+	unlisted := make([][]string, len(prefixes))
+	isNew := func(f *candidate) bool { return !l.knows(f.Entry) }
+	err := requestEach(ctx, len(prefixes), func(i int) error {
+		parts := all.exportedTo(prefixes[i])
+		if !slices.ContainsFunc(slices.Collect(maps.Values(parts)), isNew) { // its manifest may be archived too
+			return nil
+		}
+		urls, err := l.readLists(ctx, "", manifests[prefixes[i]], commits.ReadManifest)
+		unlisted[i] = parts.besides(urls)
 		return err
 	})
 	if names := slices.Concat(unlisted...); len(names) > 0 {
@@ -188,6 +216,16 @@ func (l *Listing) warnOfManifests(ctx context.Context, all partsByName, notes *d
 		notes.Warn(text, listFiles(names))
 	}
 	return err
+}
+
+// exportedTo is like below for the directory of a prefix. If the prefix continues, only its own parts are returned.
+func (all partsByName) exportedTo(prefix string) partsByName {
+	dir, start := path.Split(prefix)
+	some := all.below(dir)
+	if start != "" {
+		maps.DeleteFunc(some, func(name string, _ *candidate) bool { return !commits.IsUnloaded(name, start) })
+	}
+	return some
 }
 
 // besides returns the sorted names of the parts that some absolute paths leave out, unless they leave out all.

@@ -99,6 +99,13 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 		"_committed_2": `{"added": ["p-tid-2-a.csv"], "removed": ["p-tid-1-a.csv"]}`,
 		"_started_2":   "", "_started_3": "",
 	}.with("p-tid-0-a.csv", "p-tid-1-a.csv", "p-tid-2-a.csv", "p-tid-2-b.csv", "p-tid-3-a.csv")
+	unloaded := tree{"a_manifest": `{"entries": [{"url":"s3://b/t/a_000.csv"}]}`}.
+		with("a_000.csv", "a_001.csv", "a_b_000.csv")
+	const (
+		uuid   = "0b9c6d0e-51f4-4c07-8a3e-7d2f1c5b9a64"
+		hudi   = uuid + "-0_0-28-26_20260301120000123.parquet"
+		paimon = "data-" + uuid + "-0.parquet"
+	)
 	deep := tree{}.with("a.csv", "x/b.csv", "x/y/c.csv", "x/y/_temporary/d.csv", "x/y/z/e.tsv")
 	for name, c := range map[string]struct {
 		files        tree
@@ -119,6 +126,14 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 			old: "p-tid-0-a p-tid-1-a p-tid-2-a p-tid-2-b p-tid-3-a"},
 		"manifest": {files: tree{"manifest": `{"entries": [{"url":"s3://b/t/a.csv"}]}`}.with("a.csv", "b.csv"),
 			parts: "a b", old: "a b", said: "the manifest): b.csv"},
+		"manifest with a prefix": {files: unloaded, parts: "a_000 a_001 a_b_000", old: "a_000 a_001 a_b_000",
+			said: "the manifest): a_001.csv"},
+		"pattern for that prefix": {files: unloaded, pattern: "a_*", parts: "a_000 a_001 a_b_000",
+			old: "a_000 a_001 a_b_000 a_manifest", said: "the manifest): a_001.csv"},
+		"records named like a manifest": {files: tree{"a_manifest": jsonLines}, parts: "a_manifest", old: "a_manifest"},
+		"pattern in Hudi": {files: tree{".hoodie/hoodie.properties": "", "eu/" + hudi: parquetHead},
+			dir: "eu", pattern: "*.parquet", parts: hudi, old: hudi, said: "a Hudi table"},
+		"Paimon": {files: tree{"bucket-0/" + paimon: parquetHead}, parts: paimon, old: paimon, said: "a Paimon table"},
 		"hashed directory of Iceberg": {files: tree{"metadata/v1.metadata.json": "{}"}.with("data/01/10/k=1/a.csv"),
 			dir: "data/01/10", old: "a", said: "an Iceberg table"},
 
@@ -153,6 +168,32 @@ func TestAPartHasTheSchemaOfItsDeltaTable(t *testing.T) {
 		if inv, err := Account(t.Context(), l); err != nil || !slices.Equal(inv.Parts[0].Schema, want) {
 			t.Errorf("numerics %d: got %+v, %v", version, inv, err)
 		}
+	}
+}
+
+// A changingTree gains files when its Delta log is first listed, which is after its root was.
+type changingTree struct {
+	fstest.MapFS
+	later tree
+}
+
+func (c changingTree) ReadDir(name string) ([]fs.DirEntry, error) {
+	if name == path.Dir(commit0) {
+		for name, content := range c.later {
+			c.MapFS[name] = &fstest.MapFile{Data: []byte(content)}
+		}
+	}
+	return c.MapFS.ReadDir(name)
+}
+
+func TestACommitWhileAFolderIsListedIsRead(t *testing.T) {
+	t.Parallel()
+	l, err := listTree(changingTree{
+		fstest.MapFS{commit0: {Data: []byte(deltaCommit("+b"))}, "b": {Data: []byte(parquetHead)}, "A": {}},
+		tree{commit1: deltaCommit("+A", "+a"), "A": parquetHead, "a": parquetHead},
+	}, ".", numerics.Newest)
+	if parts, said := outcome(t, l); err != nil || parts != "A a b" {
+		t.Errorf("got %q (%s, %v)", parts, said, err)
 	}
 }
 

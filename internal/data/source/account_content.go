@@ -92,6 +92,8 @@ func (l *Listing) examine(e Entry) (verdict, error) {
 	switch {
 	case e.Size == NotRegular && byName.rank == notTable:
 		return verdict{reason: notRegular, rows: true}, nil
+	case l.knows(e):
+		return verdict{rank: surelyTable, parquet: true}, nil
 	case e.Size <= 0, IsTable(name) && e.Size > largestPointer: // the parser checks the content
 		return byName, nil
 	case byName.rank == notTable && KindOf(name) == Text: // there may be millions
@@ -107,6 +109,8 @@ func (l *Listing) examine(e Entry) (verdict, error) {
 	}
 	return v, err
 }
+
+func (l *Listing) knows(e Entry) bool { return l.isKnown != nil && l.isKnown(e) }
 
 // isLockedStray reports whether a table can be read without a file that is not named like a table, and that cannot be
 // opened. In a bucket, expired credentials give the same error.

@@ -23,6 +23,7 @@ func (f *foreign) reason() string { return fmt.Sprintf("they are %s (%s)", f.wha
 const (
 	toParquet      = "convert it in Python: "
 	convertDelta   = toParquet + `deltalake.DeltaTable(DIR).to_pandas(engine="datafusion").to_parquet("table.parquet")`
+	purgeDelta     = "run REORG TABLE NAME APPLY (PURGE) in Spark, or " + convertDelta
 	convertIceberg = toParquet + `pyiceberg.table.StaticTable.from_metadata(FILE).scan().to_pandas()` +
 		`.to_parquet("table.parquet"), where FILE is the current metadata/*.metadata.json`
 	convertHudi = toParquet + `pyarrow.Table.from_batches(hudi.HudiTable(os.path.abspath(DIR)).read())` +

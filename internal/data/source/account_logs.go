@@ -2,9 +2,7 @@ package source
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"regexp"
@@ -70,19 +68,23 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 		var err error
 		switch log := logs[table]; {
 		case log[deltalog.Dir] != nil: // it may have the other logs too, for other readers
-			err = l.followDelta(ctx, table, log[deltalog.Dir], inside, notes)
+			var unlisted []*candidate
+			if unlisted, err = l.followDelta(ctx, table, log[deltalog.Dir], inside, notes); unlisted != nil {
+				files = append(files, unlisted...)
+				sortNaturally(files, func(f *candidate) string { return f.Name })
+			}
 		case log[hudiDir] != nil:
 			err = unreadLog(table, "a Hudi", convertHudi)
 		default:
 			err = unreadLog(table, "an Iceberg", convertIceberg)
 		}
 		if err != nil {
-			return nil, &FormatError{Whole: true, err: err}
+			return nil, err
 		}
 	}
 	for _, f := range files {
 		if dir, name := path.Split(f.Name); strings.HasPrefix(name, hudiMarker) && !f.logged {
-			return nil, &FormatError{Whole: true, err: unreadLog(dir, "a partition of a Hudi", convertHudi)}
+			return nil, unreadLog(dir, "a partition of a Hudi", convertHudi)
 		}
 	}
 	return files, nil
@@ -92,7 +94,7 @@ func isHidden(element string) bool { return archive.LeftBehind(element) || isUnd
 
 func unreadLog(table, format, remedy string) error {
 	const text = "%s is %s table, whose files may hold deleted and outdated rows; dlnode does not read its log (%s)"
-	return fmt.Errorf(text, tableName(table), format, remedy)
+	return &FormatError{Whole: true, err: fmt.Errorf(text, tableName(table), format, remedy)}
 }
 
 // tableName returns the subject of a message about the table in a directory of the listing.
@@ -103,59 +105,28 @@ func tableName(table string) string {
 	return printable(path.Clean(table))
 }
 
-// followDelta makes parts of the current files of a Delta table, and by-products of its other files.
-func (l *Listing) followDelta(
-	ctx context.Context, table string, log []string, files []*candidate, notes *diag.Log,
-) error {
-	snapshot, err := deltalog.Read(ctx, log, func(name string) (io.ReadCloser, error) {
-		return l.Open(path.Join(table, deltalog.Dir, name))
-	})
-	if errors.Is(err, deltalog.ErrUnsupported) {
-		err = fmt.Errorf("%w (%s)", err, convertDelta)
-	}
-	if err == nil {
-		err = l.applySnapshot(snapshot, table, files, notes)
-	}
-	if err != nil {
-		return fmt.Errorf("%s is a Delta table that cannot be read: %w", tableName(table), err)
-	}
-	return nil
+// unseenLogs describes the data files of formats whose log may be out of sight, as it is for a pattern in a partition.
+var unseenLogs = []struct {
+	format string
+	name   *regexp.Regexp
+}{
+	{"Hudi", regexp.MustCompile(`^[-0-9a-f]{36}-\d+_\d+-\d+-\d+_\d{14,17}\.parquet$`)},
+	{"Paimon", regexp.MustCompile(`^data-[-0-9a-f]{36}-\d+(\.\w+)?\.parquet$`)},
 }
 
-func (l *Listing) applySnapshot(snapshot *deltalog.Snapshot, table string, files []*candidate, notes *diag.Log) error {
-	byName := map[string]*candidate{}
-	for _, f := range files {
-		byName[f.Name] = f
-		f.logged, f.verdict = true, verdict{byProduct: true}
-		if HasRecords(f.Name) && plainExtension(f.Name) != ".parquet" && !slices.ContainsFunc(l.unasked(f.Name), isHidden) {
-			f.verdict = verdict{reason: "they are not in the log of the Delta table"}
+// warnOfUnseenLogs warns of the parts that are named like such files. They are still read, since a name is no proof.
+func warnOfUnseenLogs(parts []*candidate, notes *diag.Log) {
+	for _, log := range unseenLogs {
+		var names []string
+		for _, f := range parts {
+			if !f.logged && log.name.MatchString(path.Base(f.Name)) {
+				names = append(names, f.Name)
+			}
+		}
+		if names != nil {
+			const text = "some parts are named like those of a %s table, whose log dlnode does not read, so they may " +
+				"hold deleted and outdated rows (export the table's current rows to Parquet): %s"
+			notes.Warn(text, log.format, listFiles(names))
 		}
 	}
-	current := 0
-	for _, logged := range snapshot.Files {
-		name := table + logged.Path
-		f := byName[name]
-		switch {
-		case !l.Selects(name):
-			continue
-		case f == nil:
-			return fmt.Errorf("its file %s is absent (copy the whole table)", printable(logged.Path))
-		case f.Size != logged.Size:
-			const text = "its file %s has %d bytes instead of %d (copy it again, or run git lfs pull)"
-			return fmt.Errorf(text, printable(logged.Path), f.Size, logged.Size)
-		}
-		f.verdict, f.partitions = verdict{rank: surelyTable, parquet: true}, partitionsOf(table)
-		for _, key := range snapshot.Partitions {
-			f.partitions = append(f.partitions, partition{key, logged.Partition[key]})
-		}
-		if !l.hasOldRules() {
-			f.schema = snapshot.Columns
-		}
-		current++
-	}
-	if current == 0 {
-		return fmt.Errorf("its version %d has no rows there", snapshot.Version)
-	}
-	notes.Note("%s is a Delta table; the files of its version %d are read", tableName(table), snapshot.Version)
-	return nil
 }

@@ -31,6 +31,11 @@ type Location struct {
 	Bucket     func(address string) (objects.Store, error) // opens a bucket; nil rejects such paths
 	Numerics   int                                         // the version of the rules; 0 means the newest
 	Conversion *Conversion                                 // may be nil
+
+	// IsKnown is set by a caller that may need only some parts, and that checks [Part.Unreadable] before it reads one.
+	// It reports whether a file is known to be a Parquet part. Such a file is not opened, since it
+	// may have been archived. IsKnown is called concurrently.
+	IsKnown func(Entry) bool
 }
 
 // A File is a part of a [Catalog]. Its Name is relative to the catalog's Store.
@@ -111,7 +116,7 @@ func (at Location) listTree(ctx context.Context, tree fs.FS, root, pattern strin
 
 // account returns the parts among the files of a listing.
 func (at Location) account(ctx context.Context, l Listing) (*Catalog, error) {
-	l.Numerics, l.conversion = at.Numerics, at.Conversion
+	l.Numerics, l.conversion, l.isKnown = at.Numerics, at.Conversion, at.IsKnown
 	inv, err := Account(ctx, l)
 	if err != nil {
 		return nil, err
@@ -138,7 +143,11 @@ func (c *Catalog) inFolder(dir string) (*Catalog, error) {
 		if err != nil {
 			return nil, err
 		}
-		f.Name, f.Size = filepath.ToSlash(name), NotRegular
+		f.Name = filepath.ToSlash(name)
+		if f.Unreadable != nil { // it keeps the size that its log gives
+			continue
+		}
+		f.Size = NotRegular
 		if o, isFile := objectAt(f.Path); isFile {
 			f.Size, f.Version = o.Size, o.Version
 		}

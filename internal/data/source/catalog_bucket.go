@@ -35,20 +35,27 @@ func (at Location) listBucket(ctx context.Context) (*Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.relist = func() (entries []Entry, _ error) {
+		again, err := r.list(ctx)
+		for name, o := range again {
+			listed[name], entries = o, append(entries, Entry{below + name, o.Size})
+		}
+		return entries, err
+	}
 	c, err := at.account(ctx, l)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", at.Path, err)
 	}
 	c.Store, c.remote, c.Notes = r.Store, true, append(c.Notes, notes...)
 	for _, f := range c.Parts {
-		f.Name = strings.TrimPrefix(f.Name, below+"/")
+		f.Name = strings.TrimPrefix(f.Name, below)
 		f.Path, f.Version = r.Store.String()+"/"+f.Name, listed[f.Name].Version
 	}
 	return c, nil
 }
 
 // withLog returns the listing of the files at a root. They may be a part of a table whose log lies above the root. The
-// listing then begins there, and has them in the directory below.
+// listing then begins there, and has them in the directory below, which is empty or ends with a slash.
 func (at Location) withLog(
 	ctx context.Context, r *Root, entries []Entry, notes *diag.Log,
 ) (l Listing, below string, err error) {
@@ -79,7 +86,10 @@ func (at Location) withLog(
 	}
 	store, err := storeAt(n)
 	l.Open = opener(ctx, store, l.Entries)
-	return l, path.Join(r.dirs[n:]...), err
+	if n < len(r.dirs) {
+		below = path.Join(r.dirs[n:]...) + "/"
+	}
+	return l, below, err
 }
 
 func entriesOf(all []objects.Object) (entries []Entry) {

@@ -30,6 +30,10 @@ func listTree(tree fs.FS, pattern string, version int) (Listing, error) {
 	l := &lister{tree: tree, artifacts: artifact.In(tree), listed: map[string]bool{}}
 	l.Open = func(name string) (io.ReadCloser, error) { return tree.Open(name) }
 	l.Numerics, l.local = version, true
+	l.relist = func() ([]Entry, error) {
+		again, err := listTree(tree, pattern, version)
+		return again.Entries, err
+	}
 	if pattern != "." {
 		l.Pattern = pattern
 	}

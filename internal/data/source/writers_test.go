@@ -56,7 +56,7 @@ func TestTablesHaveTheRowsThatTheirWritersRead(t *testing.T) {
 			"checkpoint_in_parts": currentRows,
 			"deltalake/city=New%20York": "city,id,v,extra New York,0,new, New York,12,new,1.5 New York,15,new,1.5 " +
 				"New York,6,new, New York,9,new,1.5",
-			"deletion_vectors": "it uses deletion vectors, which dlnode does not read (convert it",
+			"deletion_vectors": "it uses deletion vectors, which dlnode does not read (run REORG",
 			"column_mapping":   "it uses column mapping, which dlnode does not read (convert it",
 		} {
 			got := sortedRows(t, filepath.Join(root, table))
