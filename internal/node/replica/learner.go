@@ -210,6 +210,26 @@ func (l *learner) addDonors() {
 	}
 }
 
+// suspectReplaced pings a donor of the final state whose node has another process. Finished nodes are in no view, so
+// their facts do not show which of the two is the later one.
+func (l *learner) suspectReplaced(now time.Time, by view.Fact) {
+	for _, d := range l.donors {
+		if l.final() && !d.gone() && d.ID == by.ID && d.Incarnation != by.Incarnation {
+			l.node.views.Suspect(now, d.Node())
+		}
+	}
+}
+
+// dropLost drops a donor of the final state that is known to be lost. The others exit soon, so its pending requests
+// must not wait for their timeouts.
+func (l *learner) dropLost(lost view.Node) {
+	i := slices.IndexFunc(l.donors, func(d donor) bool { return d.Node() == lost })
+	isSource := slices.ContainsFunc(l.node.views.Sources(), func(f view.Fact) bool { return f.Node() == lost })
+	if i >= 0 && l.final() && !isSource {
+		l.drop(i)
+	}
+}
+
 // updateAddresses follows donors whose address has changed. Their pending requests are sent again, since these could only time out.
 func (l *learner) updateAddresses() {
 	for _, p := range l.node.possibleDonors() {

@@ -166,6 +166,7 @@ func (n *Node) Up(now time.Time, f view.Fact) {
 	if n.learner != nil && n.gen == nil {
 		n.learner.updateAddresses()
 		n.learner.addDonors()
+		n.learner.suspectReplaced(now, f)
 	}
 	n.drain(now)
 }
@@ -205,6 +206,9 @@ func (n *Node) Ponged(now time.Time, who view.Node, p view.Pong) {
 // PingFailed reports that a ping was not answered. certain is set if the process is known to be gone.
 func (n *Node) PingFailed(now time.Time, p view.Ping, certain bool, reason string) {
 	n.views.PingFailed(now, p, certain, reason)
+	if n.learner != nil {
+		n.learner.dropLost(p.To)
+	}
 	n.drain(now)
 }
 
