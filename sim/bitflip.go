@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -94,20 +93,6 @@ func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 		}
 	}
 	return true
-}
-
-// restartExpelled restarts an expelled node, as dlnode does.
-func (c *Cluster) restartExpelled(p *process) {
-	if p.leaving && c.checks.allEnded || !replica.Returns(p.exit.Err, p.expulsions) {
-		return
-	}
-	c.restarting++
-	c.after(c.between(50*time.Millisecond, 500*time.Millisecond), func() {
-		c.restarting--
-		if c.process(p.id) == nil {
-			c.start(p.id, 0).expulsions = p.expulsions + 1
-		}
-	})
 }
 
 // flipState flips a random bit of a node's state or gradients.

@@ -140,7 +140,7 @@ func (c *Cluster) flipAndFinish(p *process, kind int) {
 		switch d := int64(e.version) - int64(from); {
 		case e.exit.Finished: // with the right state: see checks.exited
 			finished++
-		case e.expulsions > 0 && e.exit.Err == nil: // the others had finished before it returned
+		case e.restarts.Returns > 0 && e.exit.Err == nil: // the others had finished before it returned
 		case nodes > 2 && e != p:
 			c.checks.fail("flip", "%s exits with %v", e.name(), e.exit.Err)
 		case d > flipFoundWithin:

@@ -40,6 +40,7 @@ import (
 //	left-out    a node that was not asked to leave exits with the final state; no node is left out without a cause
 //	pause       nodes that have not joined the run delay no step, and no exit of a member, beyond Options.MaxPause
 //	            each; the pauses between two steps have a bound on their sum, too
+//	adoption    a new node adopts a run of its job, takes what builds that run, and loses no step and no history
 //	safe        turning off a node that was declared safe loses no step that it had by then, while the node that it named lives
 //	silent      a node that has heard of a later state recomputes steps only after a warning
 //	stop        nodes that leave or stop exit in time; those that stop together have the same checkpoint

@@ -34,6 +34,7 @@ type Cluster struct {
 	second       bool              // this is the second run
 	inherited    map[string]string // the addresses of some nodes
 	founder      string            // the node that was not told to join any other
+	adoptions    int               // by nodes of either run
 	incarnations uint64            // those of this run are greater
 
 	checks          checks
@@ -42,7 +43,7 @@ type Cluster struct {
 	faultsAfterFlip []func(*Cluster) // injected within 1.5 s after the bit flip
 	flipDonor       bool             // the bit flips in a donor when its state is requested
 	flippedVersions map[uint64]bool  // versions at which a bit of the sums has flipped
-	restarting      int              // expelled nodes that are about to restart
+	restarting      int              // nodes that are about to restart
 	events          int
 	history         hash.Hash64 // hash of all event times and of the digests of all committed states
 	recentFrames    []packet    // a sample of the frames sent, which strayFrame delivers to later groups
@@ -195,6 +196,8 @@ type Result struct {
 	History  uint64 // hash of all event times and of what each node committed; independent of texts
 	Finished int    // nodes that exited with the final state
 	Trace    []string
+
+	Adoptions int // restarts of a node in another run
 }
 
 // Failure describes a failed check.
@@ -225,6 +228,7 @@ func runScript(opt Options, script func(*Cluster)) *Result {
 		c.healAndFinish(r)
 	})
 	r.Virtual, r.Events, r.Trace, r.Faults, r.History = c.now, c.events, c.trace.lines, c.trace.faults, c.history.Sum64()
+	r.Adoptions = c.adoptions
 	return r
 }
 

@@ -11,6 +11,7 @@
 //	processes  killed, frozen, slow, leaving, joining; clock jumps         process.go, faults.go
 //	data       slow or missing shards, full caches, reads that fail        shards.go
 //	outsiders  joining nodes on slow links, a second run at old addresses   outsiders.go
+//	relatives  nodes with other numerics, parts, nights or initial states  adoption.go
 //	operators  a stop of the whole run, during which a disk may hang       stop.go
 //	memory     a bit flip in a state, a gradient or a sum                  bitflip.go
 //
@@ -22,7 +23,7 @@
 //
 //	go test ./sim -count=1 -v -run '^TestSeeds$' -seed 4711
 //
-// To learn the protocol, read the annotated transcripts in testdata/scenarios: the coordinator dies, a node joins, a
-// partition heals. Directed schedules (see directed_test.go) each create one situation that random schedules rarely reach.
+// To learn the protocol, read the annotated transcripts in testdata/scenarios.
+// Directed schedules (see directed_test.go) each create one situation that random schedules rarely reach.
 // Mutation tests (mutants.md) verify that the simulator detects real bugs.
 package sim

@@ -129,6 +129,9 @@ func incidents() []incident {
 		{"slow-data", 0, (*Cluster).joinWithoutData},
 		{"second-run", 0, (*Cluster).startSecondRun},
 		{"wrong-job", 0, (*Cluster).joinWithWrongJob},
+
+		// See adoption.go.
+		{"relative", 0, (*Cluster).joinAsRelative},
 	}
 }
 
@@ -232,6 +235,9 @@ func Draw(seed uint64, loads []*Workload) Options {
 	if o.Faults.Weights["kill-all"] > 0 && newRand(seed, 0x0751).IntN(4) == 0 {
 		o.Faults.addOutsiders()
 	}
+	if o.Workload.relatives != nil {
+		o.withRelative()
+	}
 	return o
 }
 
@@ -295,6 +301,10 @@ func (c *Cluster) drawFaults() {
 	if c.opt.Standby && c.opt.MaxPause == 0 {
 		c.trace.fault("slow-link")
 		c.slowLinkOfOne()
+	}
+	if f.Weights["relative"] > 0 && c.chance(0.4) { // while no node has trained
+		c.trace.fault("relative")
+		c.joinAsRelative()
 	}
 	all, sum := incidents(), 0
 	for _, w := range all {
@@ -552,6 +562,7 @@ func (c *Cluster) strayFrame() {
 func (c *Cluster) heal() {
 	c.healed = true
 	c.trace.logf(c.now, "faults", "end")
+	c.endRelative()
 	c.healCuts()
 	clear(c.linkRates)
 	clear(c.firewalls)

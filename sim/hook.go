@@ -7,7 +7,7 @@ import (
 )
 
 // Cluster.hook receives every effect that a Host passes to its World (facts, frames, attempts, ops, endings, snapshots,
-// commits) and the types below. If the hook kills the process, the effect is not performed.
+// commits), its adoptions, and the types below. If the hook kills the process, the effect is not performed.
 type (
 	// sentMessage is a message about to be sent.
 	sentMessage struct {
@@ -21,6 +21,8 @@ type (
 	}
 	// ping is a ping about to be sent.
 	ping struct{ addr string }
+	// description is a request for the description of a run, about to be sent.
+	description struct{ addr string }
 	// copyStarted marks that a member starts to copy the initial state of its view.
 	copyStarted struct {
 		donor   *process

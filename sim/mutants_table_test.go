@@ -270,14 +270,11 @@ var mutants = []mutant{
 		`n.entrance.dataLeft < 0`,
 	}}},
 	// Names decide between two runs that train. A node at a reused address ends a healthy run.
-	{"trained-node-gives-way", "internal/node/replica/foreign.go", []edit{{
-		`	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
-`,
-		`	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
-	if self.Entry != 0 && s.Fact.Entry != 0 {
-		return s.Fact.ID < self.ID
-	}
-`,
+	{"trained-node-gives-way", "internal/node/adoption/adoption.go", []edit{{
+		`	case m.Belongs, `,
+		`	case own.Stage >= Member && other.Stage >= Member && other.Name < own.Name:
+		return Refuse
+	case m.Belongs, `,
 	}}},
 	// A learner mixes pieces of two attempts. The background copy fails.
 	{"piece-of-a-repeated-attempt", "internal/node/replica/transfer.go", []edit{{

@@ -158,7 +158,7 @@ func (c *Cluster) secondRun() *Cluster {
 	var advance func()
 	advance = func() {
 		c.other.run(lockstep)
-		if !c.healed && len(c.other.running()) > 0 {
+		if !c.healed && (len(c.other.running()) > 0 || c.hasRelative()) {
 			c.after(lockstep, advance)
 		}
 	}
@@ -205,10 +205,13 @@ func (c *Cluster) hearOf(other *Cluster) {
 }
 
 // explainsOutsider reports whether an outsider may exit with an error: a node that was left out until the end of the
-// run, or a new one that has found another run and no node that has begun its own.
+// run, or a new one that has found another run and no node that has begun its own, or adopts a relative.
 func (k *checks) explainsOutsider(p *process, err error) bool {
 	if errors.Is(err, replica.ErrTooLate) {
 		return p.wasLeftOut
+	}
+	if k.c.hasRelative() && errors.As(err, new(*replica.AdoptError)) {
+		return p.state().Transition == 0
 	}
 	isNew := p.state().Transition == 0 && p.generation == 0 && !p.fact.Founder
 	mayBeAlone := k.c.opt.MaxPause == 0 || !k.c.anyRunning((*process).hasTrained)
@@ -226,6 +229,9 @@ type progress struct {
 	at       time.Duration
 	pausedAt time.Duration // when the current pause began: at that commit, or when a joining node was left out
 }
+
+// standbyWait is the documented time for which members wait while a node on standby copies the final state.
+const standbyWait = 10 * time.Minute
 
 // pausesInARow bounds the sum of the pauses between two steps, in units of Options.MaxPause.
 const pausesInARow = 2
@@ -251,10 +257,14 @@ func (k *checks) pauses() {
 		if p.state().Next != step.Done && p.version == k.progress.version && isLate {
 			k.fail("pause", "no step for %s: %s", c.now-k.progress.at, c.status())
 		}
-		if p.state().Next == step.Done && (p.endedAt == 0 || standbyLacksEnd) {
+		if p.state().Next == step.Done && p.endedAt == 0 {
 			p.endedAt = c.now
 		}
-		if p.endedAt > 0 && c.now-p.endedAt > limit && !c.opt.Stay {
+		if standbyLacksEnd {
+			p.standbyAt = c.now
+		}
+		exitBy := min(max(p.endedAt, p.standbyAt), p.endedAt+standbyWait) + limit
+		if p.endedAt > 0 && c.now > exitBy && !c.opt.Stay {
 			k.fail("pause", "%s has not exited %s after its last step: %s", p.name(), c.now-p.endedAt, c.status())
 		}
 	}

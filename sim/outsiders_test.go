@@ -188,3 +188,23 @@ func TestANodeThatIsLeftOutDoesNotDelayAStop(t *testing.T) {
 		t.Errorf("the node stops with %+v", stopped)
 	}
 }
+
+// The check "pause" has the limit, which random schedules are too short to reach.
+func TestMembersWaitTenMinutesForANodeOnStandby(t *testing.T) {
+	t.Parallel()
+	o := joinOptions(t, 1)
+	o.Nodes, o.MaxPause, o.Standby = 2, outsiderPause, true
+	o.Faults.Donors.PieceElements = 4
+	mustStop(t, o, func(c *Cluster) {
+		c.begin(6)
+		member, slow := c.process("node-1"), c.process("node-2")
+		slow.setBusy(true, 1)
+		c.await(time.Minute, "standby", slow.onStandby)
+		c.slowLink(slow.id, c.rateFor(2*standbyWait))
+		c.await(time.Hour, "the exit of the member", func() bool { return !member.alive })
+		if waited := c.now - member.endedAt; waited < standbyWait-time.Minute {
+			c.failf("the member has waited for only %s", waited)
+		}
+		c.killAll(nil)
+	})
+}

@@ -133,8 +133,8 @@ func (l *periodLog) workloads(firstRows int) (whole, second *Workload, _ error) 
 	return whole, second, err
 }
 
-// Neighbors in the result have different jobs. Outsiders train the next workload, and a new node would adopt another
-// night of its own job, which only package startup can do.
+// Neighbors in the result have different jobs, since outsiders train the next workload. TestSeedsWithAdoption has the
+// nights of one job.
 var periodWorkloadsOnce = sync.OnceValues(func() ([]*Workload, error) {
 	var wholes, seconds []*Workload
 	for _, c := range []struct {

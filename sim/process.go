@@ -37,10 +37,11 @@ type process struct {
 	poweredOff   bool          // its machine is down: calls time out instead of being refused
 	lingersUntil time.Duration // after a graceful exit, connections are not refused before this time
 	leaving      bool
-	stoodBy      bool          // it has been on standby
-	wasLeftOut   bool          // it has reported that its link is too slow
-	endedAt      time.Duration // when it was first seen with the final state; 0 before
-	expulsions   int           // earlier processes of this node that were expelled
+	stoodBy      bool             // it has been on standby
+	wasLeftOut   bool             // it has reported that its link is too slow
+	standbyAt    time.Duration    // when a node on standby last lacked the final state
+	endedAt      time.Duration    // when it was first seen with the final state; 0 before
+	restarts     replica.Restarts // of this node, before this process
 	ticks        int
 
 	clock clock
@@ -140,7 +141,12 @@ func (c *Cluster) start(id string, expect int) *process { return c.startWith(vie
 
 // startWith is start for a process whose first announcement says how much of the data it has.
 func (c *Cluster) startWith(data view.DataCopy, id string, expect int) *process {
-	p := &process{c: c, id: id, alive: true, slowdown: 1, beliefs: map[*process]*peerBelief{}}
+	return c.startAfter(replica.Restarts{}, data, id, expect)
+}
+
+// startAfter is startWith for a node that may have restarted by itself.
+func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id string, expect int) *process {
+	p := &process{c: c, id: id, restarts: restarts, alive: true, slowdown: 1, beliefs: map[*process]*peerBelief{}}
 	p.incarnation = c.incarnations + uint64(len(c.processes)+1)
 	p.addr = id + ":7000"
 	if !c.opt.Faults.FixedPorts {
@@ -171,7 +177,7 @@ func (c *Cluster) startWith(data view.DataCopy, id string, expect int) *process 
 		Task: p.task, Self: p.fact, MinNodes: max(1, c.opt.MinNodes), Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
 		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store, StateWait: cmp.Or(c.opt.StateWait, stateWait),
-		OfferEpoch: p.epochOfferer(),
+		OfferEpoch: p.epochOfferer(), Returned: restarts.Returns > 0,
 	}, state, p)
 	c.checks.started(p, state)
 	p.handle(p.host.Begin)
@@ -252,7 +258,7 @@ func (p *process) afterEvent() {
 		}
 		p.stop(false)
 		p.c.announceLeave(p)
-		p.c.restartExpelled(p)
+		p.c.restart(p)
 		return
 	}
 	p.stoodBy = p.stoodBy || p.fact.Standby
@@ -410,6 +416,9 @@ func (p *process) Ping(addr string, incarnation uint64, timeout time.Duration, d
 func (p *process) Describe(addr string, done func([]byte, error)) {
 	if p.c.other == nil {
 		p.c.checks.fail("protocol", "%s requests the job of %s, although all nodes have the same job", p.name(), addr)
+	}
+	if !p.emit(description{addr}) {
+		return
 	}
 	describe := func(to *process, answer func([]byte, error)) { answer(json.Marshal(to.task.Identity())) }
 	p.call("describe", addr, callTimeout, describe, done)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
@@ -28,13 +29,18 @@ var update = flag.Bool("update", false, "update the transcripts in testdata/scen
 //
 // The commands are:
 //
+//	job NAME            train another workload than plain: stops, or a fork
 //	start NODE...       start nodes; the first ones wait for each other
-//	kill NODE           kill -9
+//	start-unforked NODE start a node that lacks the checkpoint of the fork
+//	kill NODE...        kill -9
+//	stop                dlnode stop; run until all nodes have exited
 //	partition NODE...   drop all packets between these nodes and the others
 //	heal                end the partition
 //	await-view NODE...  run until exactly these nodes train in one view
 //	await-copy NODE     run until the node has copied a state
 //	train N             run until all nodes are N steps beyond the most advanced one
+//	epochs N            run silently until the last step of epoch N; print the state of early stopping
+//	await-exit          run until all nodes have exited
 //	status              print each node's state version and view
 //	finish              run silently to the end, and compare the final states
 //
@@ -55,7 +61,7 @@ func TestScenarios(t *testing.T) {
 			o.Faults.StatePiece = 500 * time.Millisecond
 			var blocks []string
 			mustStop(t, o, func(c *Cluster) {
-				s := newScenario(c)
+				s := newScenario(t, c)
 				for block := range strings.SplitSeq(strings.TrimSpace(b), "\n\n") {
 					if head, want, ok := strings.Cut(block+"\n", "\n----\n"); ok {
 						command := head[strings.LastIndex(head, "\n")+1:]
@@ -77,6 +83,7 @@ func TestScenarios(t *testing.T) {
 
 // scenario executes commands and writes their transcripts. These contain no hashes, and no log messages of the nodes.
 type scenario struct {
+	t         *testing.T
 	c         *Cluster
 	lines     []*transcriptLine          // of the current command
 	views     map[allreduce.Fence]string // labels, such as "view 2"
@@ -94,8 +101,9 @@ type transcriptLine struct {
 	first, last uint64 // steps, if the line reports commits
 }
 
-func newScenario(c *Cluster) *scenario {
+func newScenario(t *testing.T, c *Cluster) *scenario {
 	s := &scenario{
+		t: t,
 		c: c, views: map[allreduce.Fence]string{}, committed: map[string]uint64{}, proposed: map[string]bool{},
 		versions: map[*process]uint64{}, copied: map[*process]bool{}, closed: map[*group]bool{},
 	}
@@ -124,10 +132,46 @@ func (s *scenario) execute(command string) string {
 	case "start":
 		expect := len(c.running()) + len(args)
 		for _, id := range args {
-			c.start(id, expect)
+			s.pollState(c.start(id, expect))
 		}
+	case "job":
+		if args[0] == "fork" {
+			forks, _, _, _ := relatedWorkloads(s.t)
+			c.workload, c.opt.OtherWorkload = forks[0], forks[1]
+		} else {
+			c.workload = workloadNamed(s.t, args[0])
+		}
+	case "start-unforked":
+		c.startRelative(args[0])
+		c.other.hook = s.observe
+		await(func() bool { return c.process(args[0]) != nil })
 	case "kill":
-		c.process(args[0]).kill(killed)
+		for _, id := range args {
+			c.process(id).kill(killed)
+		}
+	case "stop":
+		for _, p := range c.running() {
+			p.handle(p.stopWithRun)
+		}
+		fallthrough
+	case "await-exit":
+		living := c.running()
+		await(c.allExited)
+		for _, p := range living {
+			s.print(p, "", "exit (%s) with the checkpoint of version %d", p.exit.Reason, p.disk.durable)
+			if p.exit.Finished {
+				s.print(p, "", "the model has the weights of epoch %d", p.state().SavedEpoch())
+			}
+		}
+	case "epochs":
+		await(func() bool {
+			return all(func(p *process) bool { return fmt.Sprint(len(p.state().History)) == args[0] })
+		})
+		s.lines = nil
+		for _, p := range c.running() {
+			early := p.state().Stopping
+			s.print(p, "", "best epoch %d, then %d without improvement", early.BestEpoch, early.Wait)
+		}
 	case "partition":
 		c.isolate(args...)
 	case "heal":
@@ -214,6 +258,10 @@ func (s *scenario) observe(p *process, e any) {
 			s.proposed[key] = true
 		}
 		s.print(p, to, "%s", s.describe(e.Msg))
+	case description:
+		s.print(p, p.c.other.lastAt(e.addr).id, "Describe")
+	case *replica.AdoptError:
+		s.print(p, "", "adopt the run of %s: %+v", e.Node, e.Take)
 	case ping:
 		switch to := s.c.lastAt(e.addr); { // successful pings are omitted
 		case !to.alive:
@@ -253,9 +301,12 @@ func (s *scenario) pollGroup(p *process) {
 // pollState reports a new state version that the process did not compute.
 func (s *scenario) pollState(p *process) {
 	if v := p.state().Transition; v != s.versions[p] {
-		if s.copied[p] {
+		switch copied, requested := s.copied[p]; {
+		case copied:
 			s.print(p, "", "apply the log entry of step %d", v)
-		} else {
+		case !requested:
+			s.print(p, "", "load the checkpoint of version %d", v)
+		default:
 			s.print(p, "", "load the copied state of version %d", v)
 		}
 		s.versions[p], s.copied[p] = v, true
@@ -271,6 +322,11 @@ func (s *scenario) commit(p *process, done replica.Committed) {
 		return
 	}
 	s.committed[label] = done.Version
+	if done.Kind != step.Update {
+		text := fmt.Sprintf("commit version %d (%s) in %s", done.Version, done.Kind, label)
+		s.lines = append(s.lines, &transcriptLine{who: membersOf(p), text: text})
+		return
+	}
 	for _, l := range slices.Backward(s.lines) {
 		if l.first == 0 {
 			break

@@ -27,6 +27,8 @@ type Workload struct {
 
 	train, validation []uint64 // ids of all samples
 
+	relatives []*Workload // see adoption.go
+
 	once      sync.Once
 	byVersion map[uint64]uint64 // see digests
 

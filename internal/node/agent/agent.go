@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -29,8 +28,8 @@ import (
 // Run trains until the run is finished, ctx is canceled (the node leaves after the current step), or this node fails, which is the error.
 // The other nodes continue without it.
 //
-// If the node is expelled for incorrect results, Run restarts it with a new incarnation and the state of the other nodes. After
-// view.MaxReturns restarts it fails with a *replica.ExpelledError. Run also restarts a node that finds a fork of its run: see adoptFork.
+// Run restarts the node with a new incarnation if it adopts another run, if its default name is taken, or if it is
+// expelled for incorrect results. replica.Restarts has the limits.
 func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
 		return report.Result{}, err
@@ -52,34 +51,35 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 		}
 		defer lock.Release() // the process releases it in any case
 	}
-	seeds := cfg.Gossip.Join
-	cfg.Port = cmp.Or(cfg.Port, new(ChosenPort))
-	for returns := 0; ; {
-		a, err := newAgent(cfg, returns)
+	seeds, number := cfg.Gossip.Join, 1
+	cfg.port = new(chosenPort)
+	var restarts replica.Restarts
+	for {
+		a, err := newAgent(cfg, restarts)
 		if err != nil {
 			return report.Result{}, err
 		}
 		r, err := a.run(ctx)
+		if !a.startsAgain || ctx.Err() != nil || a.server.stopped.Load() != nil {
+			return r, err
+		}
+		restarts, cfg.Gossip.Incarnation = a.restarts, 0
+		if a.lastPeers != nil { // they may have joined this node, which then knows them by no seed
+			cfg.Gossip.Join = slices.Concat(seeds, a.lastPeers)
+		}
 		if a.usesFallback { // the others depend on this node's data
 			cfg.Task, cfg.FromPeers = a.task, nil
 		}
-		switch {
-		case ctx.Err() != nil, a.server.stopped.Load() != nil:
-			return r, err
-		case a.fork != nil:
-			if cfg, err = cfg.joining(ctx, a.fork); err != nil {
+		if a.renames {
+			number++
+			cfg.Gossip.Name = rundir.Numbered(cfg.BaseName, number)
+			checked.Log.Info("another node has the same name; restarting with a numbered name", "name", cfg.Gossip.Name)
+		}
+		if a.adopted != nil {
+			if err := cfg.adopt(ctx, a.adopted); err != nil {
 				return r, err
 			}
-		case replica.Returns(err, returns):
-			returns++
-			cfg.fork = nil
-		default:
-			if cfg.LastPeers != nil {
-				cfg.LastPeers(a.lastPeers)
-			}
-			return r, err
 		}
-		cfg.Gossip.Incarnation, cfg.Gossip.Join = 0, slices.Concat(seeds, a.lastPeers)
 	}
 }
 
@@ -91,7 +91,7 @@ type agent struct {
 	task    *step.Task // nil on a node without data until it has found the dataset
 	self    view.Fact  // name, incarnation and address; the Host has the rest
 	started time.Time
-	returns int // number of earlier incarnations of this node, all expelled
+	returns int // number of earlier incarnations of this node that were expelled
 
 	host   *replica.Host
 	turn   sync.Mutex // held by the goroutine that handles events: see finish
@@ -156,10 +156,15 @@ type agent struct {
 	faultInjected atomic.Bool // Config.Flip has flipped its bit
 	runData       [32]byte    // data fingerprint of the run that openPeerData found; zero if it has not searched
 	lastPeers     []string    // gossip addresses of the other nodes at the end
-	fork          *joinedFork // that this node has to join; nil if there is none
+
+	// The results of planRestart.
+	restarts    replica.Restarts
+	startsAgain bool
+	renames     bool
+	adopted     *Adopted // nil if the node keeps its run
 }
 
-func newAgent(cfg Config, returns int) (*agent, error) {
+func newAgent(cfg Config, restarts replica.Restarts) (*agent, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
@@ -170,7 +175,8 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 	}
 	log := cfg.Log.With("node", cfg.Gossip.Name)
 	a := &agent{
-		cfg: cfg, log: log, task: cfg.Task, started: time.Now(), returns: returns, queue: newQueue(), base: &base{},
+		cfg: cfg, log: log, task: cfg.Task, started: time.Now(), queue: newQueue(), base: &base{},
+		returns: restarts.Returns, restarts: restarts,
 		report: &reporter{node: cfg.Gossip.Name, log: log, journal: j, parent: newLineSender(cfg.Line), epochs: map[int]bool{}},
 	}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
@@ -194,7 +200,7 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 	a.training, a.interrupt = training, interrupt
 	if a.task == nil {
 		if err := a.openPeerData(training); err != nil {
-			return a.endWithoutData(err)
+			return a.endWithoutData(ctx, err)
 		}
 	}
 	loaded := a.remindOf(func() string { return "the checkpoints in " + a.cfg.Checkpoints + " to be read" })

@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -49,14 +50,11 @@ type Settings struct {
 type Hooks struct {
 	// Accepted is called when the checkpoint directory is known to hold no other run than that of the task.
 	Accepted func(context.Context, *step.Task)
-	// Reopen builds the task again for the initial state of a fork that has a different preprocessing.
-	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
-	// LastPeers, if not nil, receives the gossip addresses of the other nodes when this one has ended.
-	LastPeers func(addrs []string)
+	// Rebuild reads the data again for an adopted run, and returns the next Config.Task and Config.FromPeers. With an
+	// initial state, it must return a task. Without Rebuild, a node can adopt only an initial state.
+	Rebuild func(context.Context, *Adopted) (*step.Task, *FromPeers, error)
 	// Decoded is the directory of decoded data, whose unused entries give way to checkpoints. It may be empty.
 	Decoded string
-	// Port is shared by the calls of Run that are restarts of one node. It may be nil.
-	Port *ChosenPort
 	// Sweeps reports whether the unfinished checkpoints that the node finds at its start are those of dead processes.
 	// If it is nil, file locks decide that.
 	Sweeps func() bool
@@ -95,6 +93,7 @@ type Config struct {
 	Joined    *Joined // set if the node was started from an invitation; it then has FromPeers
 
 	Gossip              cluster.Config // if Incarnation is 0, Run chooses a random one
+	BaseName            string         // if not empty, a node whose name is taken restarts as BaseName-2, ...
 	GRPC, AdvertiseGRPC string
 	TLS                 *tls.Config
 	Earlier             Peers // the last value that the previous process of this node passed to Met
@@ -110,7 +109,8 @@ type Config struct {
 	Past            *Past // exchanges the history of the run with other nodes; nil means a new Past
 	Log             *slog.Logger
 
-	fork *joinedFork // set if this node was started for another run and now joins a fork
+	fork *Adopted    // set if this node has adopted an initial state
+	port *chosenPort // shared by the restarts of a node
 
 	// Only the tests of this package set these fields.
 	fs             checkpoint.FS // nil is the operating system's
@@ -120,6 +120,13 @@ type Config struct {
 	patience       time.Duration // the least time for which a call or a group waits for a silent node
 
 	journalWriter func(file io.Writer) io.Writer // see journal.OpenThrough
+}
+
+func (cfg Config) job() *job.Job {
+	if cfg.Task != nil {
+		return cfg.Task.Job
+	}
+	return cfg.FromPeers.Job
 }
 
 // withDefaults validates a Config and fills in the defaults.

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -135,7 +136,7 @@ func TestNodesExchangeAnswersWhileTheyHashTheModel(t *testing.T) {
 func TestAStopAbandonsAnInitialStateThatNoCheckpointNeeds(t *testing.T) {
 	t.Parallel()
 	task := taskWithBase(t)
-	a := must(newAgent(newCluster(t, task).config("a", "", 0), 0))(t)
+	a := must(newAgent(newCluster(t, task).config("a", "", 0), replica.Restarts{}))(t)
 	defer a.report.close()
 	defer a.cancel()
 	a.saver = must(newSaver(a))(t)

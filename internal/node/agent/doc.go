@@ -27,7 +27,7 @@
 //	leave gossip, end calls, group, server, gossip, compute threads, checkpoint writer, reports, journal (stop.go)
 //
 // The server listens before gossip announces its address. On shutdown the node leaves gossip first, so the others don't have to wait for a
-// timeout. If the node was expelled for incorrect results, Run restarts it with a new incarnation.
+// timeout. Run may then restart it with a new incarnation (adopt.go).
 //
 // config.go declares the settings and hooks of a node.
 //

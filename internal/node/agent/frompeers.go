@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/adoption"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/job"
@@ -78,6 +78,9 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		a.calls.Go(func() { a.followJob(opening) })
 		others := &peerSource{Source: a.peers, agent: a}
 		a.task, err = from.Open(ctx, others)
+		if fork := a.cfg.fork; err == nil && fork != nil {
+			a.task, err = fork.check(a.task.WithStart(fork.Start))
+		}
 		if err == nil && (a.task.LacksWeights() || a.task.LacksStart()) {
 			a.task, err = withPeersStart(ctx, a.task, others)
 		}
@@ -117,7 +120,7 @@ func (a *agent) findData(ctx context.Context) error {
 	mayFallBack := a.cfg.FromPeers.Fallback != nil && a.cfg.fork == nil
 	for {
 		changed := a.peers.changed.Next()
-		same, data, different := a.compareJobs(ctx)
+		same, run, different := a.compareJobs(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -125,7 +128,7 @@ func (a *agent) findData(ctx context.Context) error {
 			continue
 		case same != nil:
 			a.peers.restrict(same.Trajectory)
-			a.runData = data
+			a.runData = run.Other.Data
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventData), Node: same.ID, Text: same.ID + " has the " + a.cfg.FromPeers.wanted()})
 			return nil
 		case different != nil:
@@ -180,12 +183,11 @@ func (a *agent) noDataReason(ctx context.Context) error {
 	return errors.New("none of the nodes found so far has the dataset")
 }
 
-// compareJobs asks the training nodes for their jobs. It returns a node with the same job and its data fingerprint, or else an error about
-// a node with a different job, or nil if no node answers.
-func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte, different error) {
-	here := step.Identity{Numerics: numerics.Of(a.cfg.FromPeers.Job.Numerics)}
+// compareJobs asks the training nodes for their jobs. It returns a node with the same job and its run, or else an error
+// about a node with a different job or numerics version, or nil if no node answers.
+func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, run *replica.AdoptError, different error) {
 	for _, f := range a.peers.training() {
-		if fork := a.cfg.fork; fork != nil && f.Trajectory != fork.start.Trajectory {
+		if fork := a.cfg.fork; fork != nil && f.Trajectory != fork.Start.Trajectory {
 			continue // until it has adopted the fork too, its data may have another preprocessing
 		}
 		answer, err := a.client.Describe(ctx, f.Addr)
@@ -202,19 +204,24 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte
 			continue
 		}
 		own := a.cfg.FromPeers.Job.ExpandedAs(there.Job)
-		here.Job = own.Canonical()
-		if there.Numerics == here.Numerics && bytes.Equal(there.Job, here.Job) {
-			return &f, there.Data, nil
+		here := there // the data and the initial state are unknown here, so they make no difference
+		here.Numerics, here.Job = numerics.Of(a.cfg.FromPeers.Job.Numerics), own.Canonical()
+		m := adoption.Meeting{
+			Own:   adoption.Node{Stage: adoption.Opening, Run: here},
+			Other: adoption.Node{Name: f.ID, Stage: adoption.StageOf(f), Run: there},
 		}
-		here.Data, here.Outline, here.Meaning, here.Start = there.Data, there.Outline, there.Meaning, there.Start // unknown here, so no difference
-		different = &replica.IncompatibleError{Node: f.ID, Addr: f.Addr, Numerics: there.Numerics, Differences: here.Differences("this node", f.ID, there)}
+		different = replica.Incompatibility(m, adoption.Decide(m), f.Addr)
+		if errors.As(different, &run) && !run.Take.Numerics {
+			return &f, run, nil
+		}
 	}
-	return nil, data, different
+	return nil, nil, different
 }
 
 // endWithoutData stops a node that has no task and returns how its run ended.
-func (a *agent) endWithoutData(err error) (report.Result, error) {
+func (a *agent) endWithoutData(ctx context.Context, err error) (report.Result, error) {
 	a.server.exited.Store(true)
+	a.planRestart(ctx, err)
 	a.stop()
 	r := report.Result{Node: a.cfg.Gossip.Name}
 	if errors.Is(err, errStopped) {
@@ -222,6 +229,8 @@ func (a *agent) endWithoutData(err error) (report.Result, error) {
 	} else {
 		r.Error = err.Error()
 	}
-	a.report.parent.send(report.Line{Result: &r})
+	if !a.startsAgain {
+		a.report.parent.send(report.Line{Result: &r})
+	}
 	return r, err
 }

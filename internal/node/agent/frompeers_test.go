@@ -120,7 +120,7 @@ func TestANodeThatJoinsAForkTakesOnlyItsData(t *testing.T) {
 		peers.up(view.Fact{ID: name, Incarnation: 1, Addr: s.Addr(), Trajectory: task.Trajectory})
 	}
 	a := &agent{peers: peers, client: peers.client, log: peers.log}
-	a.cfg.FromPeers, a.cfg.fork = &FromPeers{Job: plain.Job}, &joinedFork{start: fork.ForkStart()}
+	a.cfg.FromPeers, a.cfg.fork = &FromPeers{Job: plain.Job}, &Adopted{Start: fork.ForkStart()}
 	if same, _, err := a.compareJobs(t.Context()); same == nil || same.ID != "b" {
 		t.Errorf("it takes the data of %v (error %v), want b", same, err)
 	}

@@ -2,39 +2,15 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 
-	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // This file has what a node does for a table that is read in place.
-
-// copyParts completes the error with which a new node has stopped, if it has found other parts than the run has. The
-// node can then start again with those of the run.
-func (a *agent) copyParts(ended error) {
-	if other, ok := errors.AsType[*replica.OtherPartsError](ended); ok {
-		other.Parts = a.partsOf(a.ctx, other.Node, other.Addr)
-	}
-}
-
-// partsOf returns the dataset.Env.Parts of another node's run. If it can't, it logs why and returns nil.
-func (a *agent) partsOf(ctx context.Context, node, addr string) []byte {
-	var manifest struct{ Table json.RawMessage }
-	text, err := pull.Payload{Name: "dataset.json", Limit: pull.Data.Limit, Silence: pull.Data.Silence}.
-		Get(ctx, a.client, addr, 0, 0)
-	if err == nil {
-		err = json.Unmarshal(text, &manifest)
-	}
-	if err != nil {
-		a.log.Warn("cannot copy the run's list of parts", "from", node, "error", err)
-	}
-	return manifest.Table
-}
 
 // lendRows implements supply.Lender.
 func (p *peerData) lendRows(ctx context.Context, name string, off int64, dst []byte, check func(int) error) error {

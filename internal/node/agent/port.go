@@ -9,12 +9,12 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
-// A ChosenPort is the gossip port that the system has chosen for a node. The node takes it again when it restarts
+// A chosenPort is the gossip port that the system has chosen for a node. The node takes it again when it restarts
 // within its process, since another node may know no other address of the run. The zero value has no port yet.
-type ChosenPort struct{ port uint16 }
+type chosenPort struct{ port uint16 }
 
 // startGossip calls start with cfg. If cfg leaves the port to the system, it tries the port of the last call first.
-func (p *ChosenPort) startGossip(
+func (p *chosenPort) startGossip(
 	cfg cluster.Config, start func(cluster.Config) (*cluster.Gossip, error),
 ) (*cluster.Gossip, error) {
 	if !leavesPortOpen(cfg.Bind) {

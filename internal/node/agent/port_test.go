@@ -20,7 +20,7 @@ func TestARestartedNodeAsksForItsPortAgain(t *testing.T) {
 		}
 		return cluster.Start(cfg, view.Fact{ID: "a", Incarnation: 1, Addr: "127.0.0.1:1"}, func(cluster.Event) {})
 	}
-	var port ChosenPort
+	var port chosenPort
 	cfg := cluster.Config{Name: "a", Incarnation: 1, Bind: "127.0.0.1:0"}
 	first := must(port.startGossip(cfg, start))(t)
 	first.Close()

@@ -2,12 +2,10 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -20,7 +18,7 @@ import (
 // lowest incarnation stands. All nodes would compute the same fit, so a missed claim only costs another reading.
 type SharedFit struct {
 	// Open builds the task from the node's own data. fit is nil if the node has to read the sample.
-	Open func(ctx context.Context, fit *PeerFit) (*step.Task, error)
+	Open func(ctx context.Context, fit *Adopted) (*step.Task, error)
 	FitLimits
 }
 
@@ -31,16 +29,9 @@ type FitLimits struct {
 	Total time.Duration
 }
 
-// A PeerFit is the fit of another node with the same job.
-type PeerFit struct {
-	From  view.Fact
-	Parts []byte               // as in dataset.Env
-	Start *checkpoint.Snapshot // the initial state of a night that continues an earlier one; otherwise nil
-}
-
 // openWithSharedFit builds the task of a node that has announced itself.
 func (a *agent) openWithSharedFit(ctx context.Context, shared *SharedFit) (err error) {
-	var fit *PeerFit
+	var fit *Adopted
 	if !a.isFounder() { // the data of a founder defines the run
 		fit = a.awaitFit(ctx, shared.FitLimits)
 	}
@@ -55,7 +46,7 @@ func (a *agent) openWithSharedFit(ctx context.Context, shared *SharedFit) (err e
 }
 
 // awaitFit returns the fit of another node, or nil if this one has to read the sample.
-func (a *agent) awaitFit(ctx context.Context, limits FitLimits) *PeerFit {
+func (a *agent) awaitFit(ctx context.Context, limits FitLimits) *Adopted {
 	ctx, cancel := context.WithTimeout(ctx, limits.Total)
 	defer cancel()
 	if err := a.awaitContact(ctx, limits.Join); isPermanent(err) { // awaitJoined reports all of its errors
@@ -66,9 +57,9 @@ func (a *agent) awaitFit(ctx context.Context, limits FitLimits) *PeerFit {
 	for ctx.Err() == nil {
 		changed := a.peers.changed.Next()
 		fitter := a.otherFitter() // before the jobs, since a claim ends when its node begins to train
-		switch same, _, different := a.compareJobs(ctx); {
+		switch _, same, different := a.compareJobs(ctx); {
 		case same != nil:
-			return a.copyFit(ctx, *same)
+			return a.copyRun(ctx, same)
 		case different != nil:
 			return nil
 		case !fitter.IsZero():
@@ -119,26 +110,4 @@ func (a *agent) otherFitter() view.Node {
 		return view.Node{}
 	}
 	return peers[i].Node()
-}
-
-// copyFit returns the fit of a training node, or nil if it can't be copied.
-func (a *agent) copyFit(ctx context.Context, from view.Fact) *PeerFit {
-	parts := a.partsOf(ctx, from.ID, from.Addr)
-	if parts == nil {
-		return nil
-	}
-	fit := &PeerFit{From: from, Parts: parts}
-	var run step.Identity
-	answer, err := a.client.Describe(ctx, from.Addr)
-	if err == nil {
-		err = json.Unmarshal(answer, &run)
-	}
-	if err == nil && run.Night.Rows > 0 && run.IsForked() {
-		fit.Start, err = a.copyStartFrom(ctx, from.Addr, a.cfg.FromPeers.Job.Name)
-	}
-	if err != nil {
-		a.log.Warn("cannot copy the start of the run", "from", from.ID, "error", err)
-		return nil
-	}
-	return fit
 }

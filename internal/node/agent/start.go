@@ -44,9 +44,7 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	if err := a.beginNight(); err != nil {
 		return nil, err
 	}
-	if a.cfg.fork != nil {
-		a.Report(a.cfg.fork.event())
-	}
+	a.reportFork()
 	if err := a.restore(ctx); err != nil {
 		return nil, err
 	}
@@ -100,7 +98,7 @@ func (a *agent) resumeNumerics(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
-		if !continues(t) && a.cfg.Reopen == nil && a.cfg.FromPeers == nil { // a Go program has opened the data, by the newest rules
+		if !continues(t) && a.cfg.Rebuild == nil && a.cfg.FromPeers == nil { // a Go program has opened the data, by the newest rules
 			t = reread(ctx, t, continues)
 		}
 		if continues(t) {
@@ -167,7 +165,7 @@ func (a *agent) start(s *step.State) error {
 	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
-		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory,
+		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory, Returned: a.returns > 0,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
 		OfferEpoch: a.epochOfferer(),
@@ -308,7 +306,7 @@ func (a *agent) announce() (err error) {
 	}
 	cfg := a.cfg.Gossip
 	cfg.Reached, cfg.Exited, cfg.Nodes = a.reached, a.endIfTooLate, a.expectedNodes()
-	a.gossip, err = a.cfg.Port.startGossip(cfg, func(cfg cluster.Config) (*cluster.Gossip, error) {
+	a.gossip, err = a.cfg.port.startGossip(cfg, func(cfg cluster.Config) (*cluster.Gossip, error) {
 		return cluster.Start(cfg, a.self, a.onGossip)
 	})
 	return err

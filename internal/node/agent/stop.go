@@ -45,8 +45,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	if exit.Finished && exit.Err == nil {
 		exit.Err = checkSkipped(a.task, a.host.Node().State())
 	}
-	a.adoptFork(exit.Err)
-	a.copyParts(exit.Err)
+	a.planRestart(ctx, exit.Err)
 	a.updateStatus(time.Now()) // the last one, for those who watch
 	r := a.result(exit)
 	a.lastPeers = a.gossip.Others()
@@ -72,7 +71,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	end.Time = time.Now()
 	a.report.journal.Write(end)
 	a.describeCopy(&r)
-	if !replica.Returns(exit.Err, a.returns) && a.fork == nil {
+	if !a.startsAgain {
 		a.report.parent.send(report.Line{Result: &r})
 	}
 	return r, exit.Err

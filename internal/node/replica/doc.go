@@ -36,7 +36,8 @@
 //	What happens when a node hangs?           health.go
 //	How does a node join?                     learner.go and transfer.go; donor.go and partial.go on the other side
 //	When is a joining node left out?          entrance.go; link.go measures its link
-//	What about a node of another run?         foreign.go
+//	What about a node of another run?         foreign.go, with package adoption
+//	When does a node restart?                 restarts.go
 //	Which nodes train, and how fast?          measure.go, with package speedup
 //	What does a node on standby do?           standby.go; standby_donor.go on the other side
 //	How is a corrupt state or gradient found? proof.go, with step.Judge

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,10 +9,11 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/adoption"
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A node of another run is reported and then ignored. Only a new node that was told to join such a node exits.
+// Package adoption decides what a node does about one of another run. This file gathers the inputs, and acts.
 
 // IncompatibleError reports a node whose job, dataset or program differs from this node's.
 type IncompatibleError struct {
@@ -27,139 +27,147 @@ func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
 }
 
-// OtherPartsError is an IncompatibleError of a node that has not started, and whose job is that of the run. It has
-// found other parts of a table than the run began with.
-type OtherPartsError struct {
+// AdoptError is the IncompatibleError of a node that should restart in the other run.
+type AdoptError struct {
 	*IncompatibleError
-	Parts []byte // those of the run, as in dataset.Env; set by the caller that has copied them
+	Take       adoption.Take
+	Own, Other step.Identity
 }
 
 // Unwrap returns the IncompatibleError.
-func (e *OtherPartsError) Unwrap() error { return e.IncompatibleError }
+func (e *AdoptError) Unwrap() error { return e.IncompatibleError }
 
-// unanswered is a node of another run that has not described its run yet.
-type unanswered struct {
-	view.Stranger
-	since, next time.Time // times of the first and the next request
-	wasNew      bool      // this node had not trained at the first request; it may begin alone before the answer arrives
+// Incompatibility returns the error for a decision about the node at addr.
+func Incompatibility(m adoption.Meeting, d adoption.Decision, addr string) error {
+	own, other := m.Own.Run, m.Other.Run
+	e := &IncompatibleError{Node: m.Other.Name, Addr: addr, Numerics: other.Numerics, Fork: d.Take.Start}
+	e.Differences = []string{"it did not report the differences"}
+	if other.Job != nil {
+		e.Differences = own.Differences("this node", e.Node, other)
+	}
+	if d.Verdict == adoption.Adopt {
+		return &AdoptError{e, d.Take, own, other}
+	}
+	return e
 }
 
-// A node of another run is asked again, since it may be starting or restarting, as nodes do that join a fork.
+// meetings is what a Host knows for its decisions about other runs.
+type meetings struct {
+	open        []*meeting
+	run         step.Identity  // of this node; zero before the first meeting
+	stage       adoption.Stage // the highest that this node has announced; its fact forgets a view that has excluded it
+	belongs     bool           // as in adoption.Meeting
+	holdsJoined bool           // Host.Joined has not reached the node yet
+}
+
+// meeting is a node of another run about which the decision is not final.
+type meeting struct {
+	fact         view.Fact     // the latest
+	run          step.Identity // zero until it has answered
+	since, next  time.Time     // times of the first and the next request
+	asking, gone bool
+}
+
+// A node of another run is asked again, since it may be starting or restarting.
 const (
 	askAgain   = 200 * time.Millisecond
 	askTimeout = 10 * time.Second
 )
 
-// compareRuns finds out how the run of another node differs. This node exits if it is the junior of the two, and
-// otherwise reports the other one. If a fork meets a run that has not started and could be the same fork, the latter is
-// the junior.
-func (h *Host) compareRuns(s unanswered) {
-	ofThirdRun := func(f *view.Fact) bool { return f.Trajectory != h.task.Trajectory && f.Trajectory != s.Fact.Trajectory }
-	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
-		e, adopted := h.incompatibility(s.Fact, answer, err)
+// hear records news of any node, including this one.
+func (h *Host) hear(f view.Fact, gone bool) {
+	ms, stage := &h.meetings, adoption.StageOf(f)
+	if f.Node() == h.self {
+		ms.stage = max(ms.stage, stage)
+	}
+	ms.belongs = ms.belongs || f.Trajectory == h.task.Trajectory && stage > adoption.Joining
+	for _, m := range ms.open {
+		if m.fact.Node() == f.Node() {
+			m.fact, m.gone = f, gone
+		}
+	}
+}
+
+// meet begins a meeting.
+func (h *Host) meet(f view.Fact) {
+	if h.meetings.run.Job == nil {
+		h.meetings.run = h.task.Identity()
+	}
+	m := &meeting{fact: f, since: h.world.Now()}
+	h.meetings.open = append(h.meetings.open, m)
+	h.ask(m)
+}
+
+func (h *Host) ask(m *meeting) {
+	m.asking = true
+	h.world.Describe(m.fact.Addr, func(answer []byte, err error) {
 		h.event(func(now time.Time) {
-			mayAskAgain := now.Sub(s.since) < askTimeout
-			neitherStarted := s.Fact.Entry == 0 && h.node.State().Transition == 0
-			isSenior, night := h.givesWayTo(s, answer), h.otherNight(answer)
-			switch {
-			case err != nil && mayAskAgain:
-				s.next = now.Add(askAgain)
-				h.unanswered = append(h.unanswered, s)
-			case e == nil: // a process of this run has that address now
-			case night != nil && h.yieldsToNight(s, night):
-				h.node.Abort(now, errorForNight(e, night))
-			case night != nil && s.Fact.Transition == 0 && s.Fact.Entry == 0: // that node restarts with this night
-				h.node.Views().Ignore(s.Fact.Node())
-			case night != nil:
-				h.ignore(now, e, s.Fact)
-			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
-			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil:
-				s.next = now.Add(askAgain) // both may adopt the third run
-				h.unanswered = append(h.unanswered, s)
-			case isSenior && s.wasNew && h.hasOtherParts(answer):
-				h.node.Abort(now, &OtherPartsError{IncompatibleError: e})
-			case isSenior || e.Fork:
-				h.node.Abort(now, e)
-			default:
-				h.ignore(now, e, s.Fact)
+			m.asking, m.next = false, now.Add(askAgain)
+			var run step.Identity
+			if err == nil && json.Unmarshal(answer, &run) == nil {
+				m.run = run
 			}
+			h.decideMeetings(now)
 		})
 	})
 }
 
-// ignore reports a node of another run, and continues without it.
-func (h *Host) ignore(now time.Time, e *IncompatibleError, other view.Fact) {
-	h.node.Views().Ignore(other.Node())
-	text := e.Error() + "; this node ignores it"
-	h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: other.ID, Text: text})
+// decideMeetings acts on the open meetings. A step would bind a new node to its run, so its search for other nodes
+// ends only after those that it has found are decided.
+func (h *Host) decideMeetings(now time.Time) {
+	ms := &h.meetings
+	ms.open = slices.DeleteFunc(ms.open, func(m *meeting) bool { return !m.asking && h.decide(now, m) })
+	delays := func(m *meeting) bool { return ms.stage < adoption.Trained && !m.gone && now.Sub(m.since) < askTimeout }
+	if ms.holdsJoined && !slices.ContainsFunc(ms.open, delays) {
+		ms.holdsJoined = false
+		h.node.Ready(now)
+	}
 }
 
-// askUnanswered repeats the request to live nodes that have not answered.
-func (h *Host) askUnanswered(now time.Time) {
-	if len(h.unanswered) == 0 {
-		return
-	}
-	living := h.node.Views().Peers()
-	h.unanswered = slices.DeleteFunc(h.unanswered, func(s unanswered) bool {
-		listed := slices.ContainsFunc(living, func(f view.Fact) bool { return f.Node() == s.Fact.Node() })
-		lives := listed || !s.Senior // a node that has trained does not list those of other runs
-		if lives && now.Before(s.next) {
-			return false
-		}
-		if lives {
-			h.compareRuns(s)
-		}
+// decide acts on one meeting, and reports whether that is over.
+func (h *Host) decide(now time.Time, m *meeting) (over bool) {
+	views := h.node.Views()
+	if m.run.Fingerprint() == h.task.Trajectory { // a process of this run has that address now
+		views.Ignore(m.fact.Node())
 		return true
-	})
-}
-
-// incompatibility compares this run with that of another node, given its answer to Describe. adopted reports whether
-// the other run could be this one, which is a fork. e is nil if the answer describes this run.
-func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *IncompatibleError, adopted bool) {
-	var other step.Identity
-	if err == nil {
-		err = json.Unmarshal(answer, &other)
 	}
-	if err == nil && other.Fingerprint() == h.task.Trajectory {
-		return nil, false
-	}
-	e = &IncompatibleError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not report the differences"}}
-	if err == nil {
-		here := h.task.Identity()
-		e.Numerics, e.Differences = other.Numerics, here.Differences("this node", f.ID, other)
-		e.Fork = here.MayAdopt(other) && h.node.State().Transition == 0
-		adopted = other.MayAdopt(here)
-	}
-	return e, adopted
-}
-
-// givesWayTo reports whether this node is the junior of a node of another run, given its answer to Describe.
-func (h *Host) givesWayTo(s unanswered, answer []byte) bool {
-	self := h.node.Views().Fact()
-	hasBegun := func(f *view.Fact) bool {
-		return f.Trajectory == self.Trajectory && (f.Entry != 0 || f.Transition > 0 || f.Founder)
-	}
-	isNew, otherIsNew := s.wasNew, s.Fact.Transition == 0
-	switch {
-	case isNew != otherIsNew && h.hasOtherParts(answer): // a run resumes, and a new node has found later parts
-		return isNew
-	case h.hasOtherParts(answer) && s.Fact.Entry != 0, h.hasOtherNumerics(answer): // it restarts to join that run
-		return s.Senior
-	case self.Founder, self.Transition > 0, h.node.Views().PeersThat(hasBegun) != nil: // it is where it belongs
+	known := h.knowledge(now, m)
+	switch d := adoption.Decide(known); d.Verdict {
+	case adoption.Ask:
+		if !now.Before(m.next) {
+			h.ask(m)
+		}
 		return false
+	case adoption.Wait:
+		if known.Overdue {
+			views.Ignore(m.fact.Node())
+		}
+		return known.Overdue && known.Gone
+	case adoption.Stay:
+		views.Ignore(m.fact.Node())
+		text := Incompatibility(known, d, m.fact.Addr).Error() + "; this node ignores it"
+		h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: m.fact.ID, Text: text})
+	default:
+		h.node.Abort(now, Incompatibility(known, d, m.fact.Addr))
 	}
-	return s.Senior
+	return true
 }
 
-// hasOtherNumerics reports whether an answer to Describe describes this node's job, with another numerics version.
-func (h *Host) hasOtherNumerics(answer []byte) bool {
-	var other step.Identity
-	here := h.task.Identity()
-	return json.Unmarshal(answer, &other) == nil && other.Numerics != here.Numerics && bytes.Equal(other.Job, here.Job)
-}
-
-// hasOtherParts reports whether an answer to Describe describes this node's job, on other parts of a table.
-func (h *Host) hasOtherParts(answer []byte) bool {
-	var other step.Identity
-	return json.Unmarshal(answer, &other) == nil && h.task.Identity().HasOtherParts(other)
+// knowledge returns the inputs of a decision.
+func (h *Host) knowledge(now time.Time, m *meeting) adoption.Meeting {
+	ms, self := &h.meetings, h.node.Views().Fact()
+	self.Transition = h.node.State().Transition
+	known := adoption.Meeting{
+		Own:     adoption.Node{Name: self.ID, Stage: max(ms.stage, adoption.StageOf(self)), Run: ms.run},
+		Other:   adoption.Node{Name: m.fact.ID, Stage: adoption.StageOf(m.fact), Run: m.run},
+		Belongs: ms.belongs, Gone: m.gone, Overdue: now.Sub(m.since) >= askTimeout,
+	}
+	for _, f := range h.node.Views().Peers() {
+		if f.Trajectory == self.Trajectory {
+			known.Peers = max(known.Peers, adoption.StageOf(f))
+		} else if f.Trajectory != m.fact.Trajectory {
+			known.ThirdRun = true
+		}
+	}
+	return known
 }

@@ -38,7 +38,7 @@ type Host struct {
 
 	cancelPieces map[uint64]func() // by the number of the Follow
 	waiting      []*waitingLearner
-	unanswered   []unanswered // see compareRuns
+	meetings     meetings
 
 	saved        checkpoint.Saved // the newest checkpoint that this process has written
 	savedVersion uint64           // of its state; 0 if there is none
@@ -55,6 +55,7 @@ type HostConfig struct {
 	ExpectFor time.Duration    // time limit for Expect; 0 means the default of package view
 	StateWait time.Duration    // time limit for a later state; 0 means the default of package view, and less than 0 no wait
 	Earlier   view.Memory      // from this node's previous process
+	Returned  bool             // this node was expelled from the run, and has restarted
 	Await     bool             // no time limit until Joined
 	Each      step.ParallelFor // runs vector work on several threads; nil means one
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
@@ -119,6 +120,8 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded, offer: cfg.OfferEpoch,
 		stopWork: func() {}, cancelPieces: map[uint64]func(){},
 	}
+	h.meetings.belongs = cfg.Returned
+	h.hear(cfg.Self, false)
 	n.snapshots.reload = func(upTo uint64) *checkpoint.Snapshot { return h.reload(cfg.Store, upTo) }
 	return h
 }
@@ -168,15 +171,22 @@ func (h *Host) Costs() Costs { return Costs{h.node.copying, h.node.copies} }
 // --- events ---
 
 // Up reports a fact about another node that gossip has received.
-func (h *Host) Up(f view.Fact) { h.event(func(now time.Time) { h.node.Up(now, f) }) }
+func (h *Host) Up(f view.Fact) {
+	h.hear(f, false)
+	h.event(func(now time.Time) { h.node.Up(now, f) })
+}
 
 // Down reports that another node left, or that gossip considers it dead.
 func (h *Host) Down(f view.Fact, left bool) {
+	h.hear(f, true)
 	h.event(func(now time.Time) { h.node.Down(now, f, left) })
 }
 
 // Joined reports that gossip has found the other nodes, or that there are none.
-func (h *Host) Joined() { h.event(h.node.Ready) }
+func (h *Host) Joined() {
+	h.meetings.holdsJoined = true
+	h.event(h.decideMeetings)
+}
 
 // Readdressed reports a new address at which other nodes reach this one.
 func (h *Host) Readdressed(addr string) {
@@ -224,7 +234,7 @@ func (h *Host) Tick() {
 		}
 		h.node.Tick(now, wires)
 		h.node.CheckOwnWork(now, h.world.Signs())
-		h.askUnanswered(now)
+		h.decideMeetings(now)
 	})
 }
 
@@ -264,9 +274,10 @@ func (h *Host) do(e Effect) {
 	case view.Ping:
 		h.ping(e)
 	case view.Announce:
+		h.hear(e.Fact, false)
 		h.world.Announce(e.Fact)
 	case view.Stranger:
-		h.compareRuns(unanswered{Stranger: e, since: h.world.Now(), wasNew: h.node.State().Transition == 0})
+		h.meet(e.Fact)
 	case OpenGroup:
 		h.openGroup(e)
 	case CloseGroup:

@@ -395,7 +395,8 @@ func TestANewNodeTakesThePartsOfARunThatResumes(t *testing.T) {
 	s.on[0].describe = func() ([]byte, error) { return json.Marshal(other) }
 	s.hosts[0].Up(view.Fact{ID: "x", Incarnation: 9, Addr: "addr-x", Trajectory: [32]byte{1}, Transition: 5})
 	s.settle()
-	if e := s.hosts[0].Exit(); e == nil || !errors.As(e.Err, new(*OtherPartsError)) {
+	var adopts *AdoptError
+	if e := s.hosts[0].Exit(); e == nil || !errors.As(e.Err, &adopts) || !adopts.Take.Parts {
 		t.Errorf("exit %+v", e)
 	}
 }

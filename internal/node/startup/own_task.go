@@ -30,8 +30,7 @@ func (n *node) runOwnTask(ctx context.Context) (report.Result, error) {
 		}
 		n.logNotes(run.Origin{Existing: existing, HasPeers: n.hasPeers(), InProgram: n.InProgram}.NearbyNotes(n.Task))
 	}
-	result, err := agent.Run(ctx, n.Config.Config)
-	return n.renameIfTaken(ctx, result, err)
+	return agent.Run(ctx, n.Config.Config)
 }
 
 // preferStarted replaces the default checkpoint directory by that of earlier releases, if only that has the job's run.

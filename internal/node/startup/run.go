@@ -1,5 +1,5 @@
-// Package startup starts a node for a job, and restarts it if the other nodes require that. It gets the task from package run, or from
-// other nodes, and passes it to package agent.
+// Package startup starts a node for a job. It gets the task from package run, or from other nodes, and passes it to
+// package agent.
 package startup
 
 import (
@@ -9,11 +9,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -42,7 +39,6 @@ type Config struct {
 	OwnDataAfter  time.Duration    // if no peer has the data after this time, the node tries the job's own; 0 is never
 	ShareFit      bool             // of the new nodes that read a table in place, only one reads its sample
 	LabelByRun    bool             // the label of the cluster is the run fingerprint
-	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
 	InProgram     bool             // as in run.Origin
 	Built         func(*step.Task) // called with each task that is built from Job
 	Warn          func(string)     // if not nil, receives the warnings on the task, as Log does
@@ -73,18 +69,16 @@ func (c *Config) DecodedDir() string {
 type node struct {
 	Config
 	opened  []dataset.Dataset
-	ledger  *ledger.Ledger // of a run that begins from another run
-	fitFrom *view.Fact     // the node whose fit the task has; may be nil
-
-	lastPeers []string // see agent.Config.LastPeers
+	ledger  *ledger.Ledger             // of a run that begins from another run
+	fitFrom *replica.IncompatibleError // names the node whose fit the task has; may be nil
+	found   run.Origin                 // Existing and Parts, as setTask has found them
 }
 
-// Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
-// job under a different numerics version, or if its default name is taken.
+// Run is like agent.Run, but first builds the task of Config.Job, if that is set.
 func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	log, flush := repeat.Logger(cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)))
 	defer flush()
-	cfg.Log, cfg.Port = log, new(agent.ChosenPort)
+	cfg.Log = log
 	cfg.Decoded = cfg.DecodedDir()
 	if cfg.Job == nil {
 		return (&node{Config: cfg}).runOwnTask(ctx)
@@ -116,56 +110,30 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		return result, err
 	}
 	result, err = agent.Run(ctx, n.Config.Config)
-	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Joined == nil && n.Job.CanResume(other.Numerics) {
-		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", other.Numerics)
-		n.Job.Resume(other.Numerics)
-		if err := n.setTask(ctx); err != nil {
-			return result, err
-		}
-		result, err = agent.Run(ctx, n.Config.Config)
-	}
-	result, err = n.adoptParts(ctx, result, err)
-	result, err = n.renameIfTaken(ctx, result, err)
 	return result, n.refuseOtherSample(err)
 }
 
-// adoptParts takes the outcome of agent.Run, and restarts the node if it has found other parts than the run has.
-//
-// With periods, the node that it gives way to may be restarting too. It then tries again with its own night.
-func (n *node) adoptParts(ctx context.Context, result report.Result, err error) (report.Result, error) {
-	const triesOfNights = 5
-	hasPeriods, tries := task.JobHasPeriods(&n.Job.Maths), 1
-	if hasPeriods {
-		tries = triesOfNights
+// rebuild implements agent.Hooks.Rebuild.
+func (n *node) rebuild(ctx context.Context, adopted *agent.Adopted) (*step.Task, *agent.FromPeers, error) {
+	if adopted.Take.Numerics {
+		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", adopted.Numerics)
+		n.Job.Resume(adopted.Numerics)
 	}
-	for ; tries > 0 && ctx.Err() == nil; tries-- {
-		other, hasOtherParts := errors.AsType[*replica.OtherPartsError](err)
-		fork, _ := errors.AsType[*replica.IncompatibleError](err)
-		switch {
-		case hasOtherParts && other.Parts != nil:
-			n.Log.Info("the run began with other parts than are there now; restarting with those of the run")
-			n.Loader.Env.Parts, n.fitFrom = other.Parts, &view.Fact{ID: other.Node, Addr: other.Addr}
-			if missing := n.setTask(ctx); missing != nil {
-				return result, fmt.Errorf("%w\n%v", err, missing)
-			}
-		case !hasPeriods || !hasOtherParts && (fork == nil || !fork.Fork):
-			return result, err
-		}
-		// The others may have joined this node, which then knows them by no seed.
-		n.Gossip.Join = slices.Concat(n.Gossip.Join, n.lastPeers)
-		result, err = agent.Run(ctx, n.Config.Config)
+	if adopted.Take.Parts {
+		n.Log.Info("the run began with other parts than are there now; restarting with those of the run")
+		n.Loader.Env.Parts, n.fitFrom = adopted.Parts, adopted.IncompatibleError
 	}
-	return result, err
-}
-
-// renameIfTaken takes the outcome of agent.Run, and restarts the node for as long as its default name is taken.
-func (n *node) renameIfTaken(ctx context.Context, result report.Result, err error) (report.Result, error) {
-	for i := 2; n.BaseName != "" && errors.As(err, new(*agent.NameTakenError)); i++ {
-		n.Gossip.Name = rundir.Numbered(n.BaseName, i)
-		n.Log.Info("another node has the same name; restarting with a numbered name", "name", n.Gossip.Name)
-		result, err = agent.Run(ctx, n.Config.Config)
+	if !adopted.Take.Start {
+		err := n.setTask(ctx)
+		return n.Task, n.FromPeers, err
 	}
-	return result, err
+	origin := n.found
+	origin.From = adopted.Start
+	if task.JobHasPeriods(&n.Job.Maths) { // each night has its own parts
+		origin.Parts = step.DataUseOf(adopted.Start).Parts
+	}
+	t, err := n.open(ctx, nil, origin)
+	return t, nil, err
 }
 
 // isFinal reports whether an error means that the node can't continue its run, even after a restart.
@@ -194,7 +162,6 @@ func (n *node) setDefaults() error {
 			n.Log.Warn("cannot store the list of the trained records; dlnode eval will need the unchanged data", "error", err)
 		}
 	}
-	n.LastPeers = func(addrs []string) { n.lastPeers = addrs }
 	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
 	if err := adoptOldCopy(n.Dir, n.Loader.Env.KeepDir); err != nil {
@@ -258,14 +225,8 @@ func (n *node) setTask(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Reopen lasts for the whole run, and must not keep origin.From in memory.
-	existing, bound := origin.Existing, origin.Parts
-	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
-		if task.JobHasPeriods(&n.Job.Maths) { // each night has its own parts
-			return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: step.DataUseOf(start).Parts})
-		}
-		return n.open(ctx, nil, run.Origin{Existing: existing, From: start, Parts: bound})
-	}
+	n.found = run.Origin{Existing: origin.Existing, Parts: origin.Parts} // origin.From must not stay in memory
+	n.Rebuild = n.rebuild
 	awaits := n.mayJoinFork(origin) && run.LacksWeightsFile(n.Job)
 	mayBeOutdated := n.DataFromPeers && task.JobHasPeriods(&n.Job.Maths) // the cached index may be of an earlier night
 	open := func(ctx context.Context, others dataset.Source) (_ *step.Task, err error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -144,4 +145,50 @@ func TestANodeServesItsOwnDataIfNoPeerHasAny(t *testing.T) {
 	restarted := config("has-data", nil, "a")
 	restarted.OwnDataAfter, restarted.Expect = time.Hour, 1 // it does not look for peers first
 	finish(restarted)
+}
+
+// The second node needs another name, the run's numerics and its initial state.
+func TestARenamedNodeAdoptsTheRun(t *testing.T) {
+	for _, fromPeers := range []bool{false, true} {
+		t.Run(fmt.Sprint("data from peers: ", fromPeers), func(t *testing.T) {
+			w := newWorkspace(t, reviews)
+			w.trained(texts("a"), textModel(3))
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // ends a node that hangs
+			var nodes sync.WaitGroup
+			defer nodes.Wait()
+			defer cancel()
+
+			seed, first := make(chan string, 1), w.node("host", nil, texts("a"), textModel(3), "numerics: 10")
+			first.Fork, first.Expect, first.MinNodes = w.at("first"), 2, 2
+			first.Line = func(l report.Line) {
+				if l.Ready != nil {
+					seed <- l.Ready.Gossip
+				}
+			}
+			var want report.Result
+			nodes.Go(func() {
+				defer close(seed)
+				var err error
+				if want, err = Run(ctx, first); err != nil {
+					t.Error(err)
+				}
+			})
+
+			results, second := 0, w.node("second", []string{<-seed}, texts("a"), textModel(3))
+			second.Gossip.Name, second.BaseName = "host", "host"
+			second.Gossip.Incarnation = math.MaxUint64 // loses the name, even if the first has not claimed it yet
+			second.Expect, second.DataFromPeers = 2, fromPeers
+			second.Line = func(l report.Line) {
+				if l.Result != nil {
+					results++
+				}
+			}
+			got, err := Run(ctx, second)
+			w.must(err)
+			nodes.Wait()
+			if !got.Finished || got.Node != "host-2" || got.ModelSHA256 != want.ModelSHA256 || results != 1 {
+				t.Errorf("%s has sent %d results, with model %s; want %s", got.Node, results, got.ModelSHA256, want.ModelSHA256)
+			}
+		})
+	}
 }

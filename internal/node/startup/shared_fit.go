@@ -24,36 +24,35 @@ func (n *node) sharesFit(origin run.Origin) bool {
 	return n.ShareFit && hasFit && isNew && n.hasPeers() && !n.LabelByRun
 }
 
-// shareFit sets FromPeers, which sets Task when it has built it.
+// shareFit sets FromPeers.
 func (n *node) shareFit(origin run.Origin) {
-	open := func(ctx context.Context, fit *agent.PeerFit) (_ *step.Task, err error) {
-		n.FromPeers = nil // a restart uses Task
+	open := func(ctx context.Context, fit *agent.Adopted) (t *step.Task, err error) {
 		if fit != nil {
-			n.Task = n.openWithFit(ctx, origin, fit)
+			t = n.openWithFit(ctx, origin, fit)
 		}
-		if n.Task == nil {
-			n.Task, err = n.openAlone(ctx, origin)
+		if t == nil {
+			t, err = n.openAlone(ctx, origin)
 		}
 		origin.From = nil // this function lasts for the whole run
-		return n.Task, err
+		return t, err
 	}
 	shared := &agent.SharedFit{Open: open, FitLimits: cmp.Or(n.fitLimits, defaultFitLimits)}
 	n.FromPeers = &agent.FromPeers{Job: n.Job, OwnData: true, SharedFit: shared}
 }
 
 // openWithFit builds the task of another node's run from that node's fit. If it can't, it logs why and returns nil.
-func (n *node) openWithFit(ctx context.Context, origin run.Origin, fit *agent.PeerFit) *step.Task {
+func (n *node) openWithFit(ctx context.Context, origin run.Origin, fit *agent.Adopted) *step.Task {
 	origin.Parts, origin.From = fit.Parts, cmp.Or(fit.Start, origin.From)
 	t, err := n.open(ctx, nil, origin)
-	if err == nil && t.Trajectory != fit.From.Trajectory { // a fork has the preprocessing of its checkpoint
+	if err == nil && t.Trajectory != fit.Other.Fingerprint() { // a fork has the preprocessing of its checkpoint
 		err = errors.New("its run has another initial state")
 	}
 	if err != nil {
-		n.Log.Info("cannot use the preprocessing of "+fit.From.ID+"; reading the table's sample", "reason", err)
+		n.Log.Info("cannot use the preprocessing of "+fit.Node+"; reading the table's sample", "reason", err)
 		return nil
 	}
-	n.Log.Info("this node has copied the preprocessing from " + fit.From.ID + ", and does not read the table's sample")
-	n.fitFrom = &fit.From
+	n.Log.Info("this node has copied the preprocessing from " + fit.Node + ", and does not read the table's sample")
+	n.fitFrom = fit.IncompatibleError
 	return t
 }
 
@@ -65,5 +64,5 @@ func (n *node) refuseOtherSample(ended error) error {
 		return ended
 	}
 	differences := []string{"data: " + other.Error()}
-	return &replica.IncompatibleError{Node: n.fitFrom.ID, Addr: n.fitFrom.Addr, Differences: differences}
+	return &replica.IncompatibleError{Node: n.fitFrom.Node, Addr: n.fitFrom.Addr, Differences: differences}
 }

@@ -1,0 +1,136 @@
+package agent
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Adopted is what a node has copied in order to build the run of another: see package adoption.
+type Adopted struct {
+	*replica.AdoptError
+	Parts []byte               // as in dataset.Env; nil without Take.Parts
+	Start *checkpoint.Snapshot // nil without Take.Start
+
+	reported bool
+}
+
+// planRestart decides whether the node restarts after an error. It must still be able to call other nodes.
+func (a *agent) planRestart(ctx context.Context, ended error) {
+	if ctx.Err() != nil || a.server.stopped.Load() != nil {
+		return
+	}
+	a.renames = a.cfg.BaseName != "" && errors.As(ended, new(*NameTakenError))
+	a.startsAgain = a.renames || a.restarts.After(ended, func(e *replica.AdoptError) bool {
+		if a.cfg.canAdopt(e) {
+			a.adopted = a.copyRun(ctx, e)
+		}
+		return a.adopted != nil
+	})
+}
+
+func (cfg Config) canAdopt(e *replica.AdoptError) bool {
+	if cfg.Rebuild == nil {
+		return e.Take.Start
+	}
+	return !e.Take.Numerics || cfg.job().CanResume(e.Numerics)
+}
+
+// copyRun copies what this node takes from another. If it can't, it logs why and returns nil.
+func (a *agent) copyRun(ctx context.Context, e *replica.AdoptError) *Adopted {
+	run := &Adopted{AdoptError: e}
+	var err error
+	if e.Take.Parts {
+		run.Parts, err = a.partsOf(ctx, e.Addr)
+	}
+	if e.Take.Start && err == nil {
+		run.Start, err = a.copyStartFrom(ctx, e.Addr, a.cfg.job().Name)
+	}
+	switch {
+	case err == nil:
+		return run
+	case e.Take.Start && !run.isNight():
+		const text = "cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork"
+		a.log.Warn(text, "from", e.Node, "error", err)
+	default:
+		a.log.Info("cannot copy the start of the other node's run", "from", e.Node, "error", err)
+	}
+	return nil
+}
+
+// partsOf returns the dataset.Env.Parts of another node's run.
+func (a *agent) partsOf(ctx context.Context, addr string) ([]byte, error) {
+	text, err := pull.Payload{Name: "dataset.json", Limit: pull.Data.Limit, Silence: pull.Data.Silence}.
+		Get(ctx, a.client, addr, 0, 0)
+	if err != nil {
+		return nil, err
+	}
+	var manifest struct{ Table json.RawMessage }
+	if err = json.Unmarshal(text, &manifest); err == nil && manifest.Table == nil {
+		err = errors.New("it has no list of parts")
+	}
+	return manifest.Table, err
+}
+
+// adopt changes the configuration to that of an adopted run.
+func (cfg *Config) adopt(ctx context.Context, run *Adopted) (err error) {
+	cfg.fork = nil
+	if run.Start == nil {
+		if cfg.Task, cfg.FromPeers, err = cfg.Rebuild(ctx, run); err != nil && run.Take.Parts {
+			return fmt.Errorf("%w\n%v", run.IncompatibleError, err)
+		}
+		return err
+	}
+	cfg.fork = run
+	rereads := run.isNight() || run.Take.Parts || sha256.Sum256(run.Start.Data) != run.Own.Meaning
+	switch {
+	case cfg.Task != nil && rereads && cfg.Rebuild != nil:
+		cfg.Task, _, err = cfg.Rebuild(ctx, run)
+		cfg.Task, err = run.check(cfg.Task, err)
+	case cfg.Task != nil:
+		cfg.Task, err = run.check(cfg.Task.WithStart(run.Start))
+	case rereads && cfg.FromPeers.Forget != nil: // openPeerData builds the task
+		cfg.FromPeers = new(*cfg.FromPeers)
+		cfg.FromPeers.Kept, err = false, cfg.FromPeers.Forget()
+	}
+	return err
+}
+
+func (run *Adopted) isNight() bool { return run.Other.Night.Rows > 0 }
+
+// check passes on the result of building a task, unless the task is not that of the adopted initial state.
+func (run *Adopted) check(t *step.Task, err error) (*step.Task, error) {
+	if err == nil && t.Trajectory != run.Start.Trajectory {
+		const text = "data: it trains a fork, and the samples of this node differ from those of the fork " +
+			"(use the same files, or --data peers)"
+		return nil, &replica.IncompatibleError{Node: run.Node, Addr: run.Addr, Differences: []string{text}}
+	}
+	return t, err
+}
+
+// reportFork reports the source of an adopted initial state, once. The event links the two runs in the node's journal.
+func (a *agent) reportFork() {
+	run := a.cfg.fork
+	if run == nil || run.reported {
+		return
+	}
+	run.reported = true
+	does, own := " trains a fork of a checkpoint", run.Own.Fingerprint()
+	if run.isNight() {
+		does = " continues the job from another checkpoint, or with other parts"
+	}
+	a.Report(report.Event{
+		Time: time.Now(), Kind: string(report.EventFork), Node: run.Node, Run: hex.EncodeToString(own[:]),
+		Text: run.Node + does + "; this node joins it with a copy of its initial state",
+	})
+}

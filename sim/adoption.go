@@ -1,0 +1,115 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// Relatives are runs that nodes build from one job file. If the second run is a relative of the first, new nodes of
+// either may adopt the other. Such a node restarts in the other cluster, whose checks then apply to it.
+
+// withRelative makes the second run a relative.
+func (o *Options) withRelative() {
+	all := o.Workload.relatives
+	o.OtherWorkload = all[newRand(o.Seed, 0xad07).IntN(len(all))]
+	if !o.Flip && !o.OnlyUnreachable && !o.NoFailures { // a member that yields before its first step breaks its group
+		o.Faults.Weights["relative"], o.Faults.Weights["wrong-job"] = 25, 0
+	}
+}
+
+// hasRelative reports whether the other run is a relative.
+func (c *Cluster) hasRelative() bool {
+	if c.second {
+		c = c.other
+	}
+	return slices.Contains(c.workload.relatives, c.opt.OtherWorkload)
+}
+
+// startRelative starts a new node of the second run that is told to join the first.
+func (c *Cluster) startRelative(id string) *process {
+	if c.secondRun() != nil {
+		c.after(0, c.mergeGossip)
+	}
+	return c.other.start(id, everyNode)
+}
+
+// joinAsRelative is startRelative as an incident. Without faults, a lone node must yield to a run that trains, unless
+// it would lose its history.
+func (c *Cluster) joinAsRelative() {
+	p := c.startRelative(fmt.Sprintf("%c-%d", "az"[c.rnd.IntN(2)], c.events))
+	if c.opt.MaxPause == 0 || !c.trains() || len(p.others()) > 0 || losesHistory(p.task, c.workload.Task) {
+		return
+	}
+	c.after(wrongJobExitsIn, func() {
+		if p.exit == nil && !c.healed && c.trains() {
+			c.checks.fail("adoption", "%s has not yielded after %s", p.name(), wrongJobExitsIn)
+		}
+	})
+}
+
+func losesHistory(from, to *step.Task) bool { return from.Night().First > 0 && to.Night().First == 0 }
+
+// endRelative tells the nodes that the second run is gone, so that none leaves for it after the faults have ended.
+func (c *Cluster) endRelative() {
+	if c.other != nil && c.hasRelative() {
+		for _, p := range c.other.running() {
+			p.kill(killed)
+		}
+		c.hearOf(c.other)
+	}
+}
+
+// restart starts the next process of a node that has exited, if dlnode would.
+func (c *Cluster) restart(p *process) {
+	home, id, expect, restarts := c, p.id, 0, p.restarts
+	take := func(e *replica.AdoptError) bool {
+		if !c.hasRelative() || c.foreignListenerAt(e.Addr) == nil || p.leaving {
+			return false
+		}
+		c.checks.adopts(p, e)
+		p.emit(e)
+		home, expect = c.other, everyNode
+		if slices.Contains(home.ids(), id) {
+			id = fmt.Sprintf("%s-%d", id, p.incarnation)
+		}
+		return true
+	}
+	if p.leaving && c.checks.allEnded || !restarts.After(p.exit.Err, take) {
+		return
+	}
+	home.restarting++
+	home.after(c.between(50*time.Millisecond, 500*time.Millisecond), func() {
+		home.restarting--
+		if home.process(id) == nil {
+			home.startAfter(restarts, view.OwnData, id, expect)
+		}
+	})
+}
+
+// adopts checks that a node loses nothing by an adoption, and that what it takes gives the other run.
+func (k *checks) adopts(p *process, e *replica.AdoptError) {
+	own, other := k.c.workload.Task, k.c.other.workload.Task
+	if p.state().Transition > 0 || losesHistory(own, other) {
+		k.fail("adoption", "%s gives up its steps or its history for the run of %s", p.name(), e.Node)
+	}
+	j, data, start := *own.Job, own, own.ForkStart()
+	if e.Take.Numerics {
+		j.Resume(e.Numerics)
+	}
+	if e.Take.Parts || e.Take.Start && own.HasPeriods() {
+		data = other
+	}
+	if e.Take.Start {
+		start = other.ForkStart()
+	}
+	if t, err := step.Fork(&j, data.AllData, data.Test, start); err != nil || t.Trajectory != other.Trajectory {
+		k.fail("adoption", "%s takes %+v, which does not give the run of %s (%v)", p.name(), e.Take, e.Node, err)
+	}
+	k.c.adoptions++
+	k.c.other.adoptions++
+}
