@@ -23,7 +23,7 @@ func TestPurePackagesHaveNoSideEffects(t *testing.T) {
 	met := map[string]bool{}
 	for _, s := range sources(t) {
 		for _, pattern := range pure {
-			if !s.test && match(pattern, s.path) {
+			if !s.test && !exemptFromPurity[s.path] && match(pattern, s.path) {
 				met[pattern] = true
 				report(t, purityProblems(s))
 			}

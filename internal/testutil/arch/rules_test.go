@@ -118,13 +118,16 @@ var pure = []string{
 	"dataset/picture/jpeg/", "dataset/picture/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",
 	"checkpoint/safetensors/", "internal/format/safetensors/", "internal/format/ndarray/", "internal/net/wire/",
-	"internal/node/replica/[^f]*.go", // finals.go takes calls of other goroutines
+	"internal/node/replica/", "internal/node/adoption/",
 	"internal/engine/step/task.go", "internal/engine/step/identity.go", "internal/engine/step/state.go", "internal/engine/step/checksums.go",
 	"internal/engine/step/snapshot.go", "internal/engine/step/attempt.go", "internal/engine/step/header.go", "internal/engine/step/judge.go",
 	"internal/engine/step/commit.go", "internal/engine/step/callbacks.go", "internal/engine/step/metrics.go",
 	"internal/engine/catchup/", "internal/engine/task/task.go", "internal/engine/tensors/",
 	"internal/launch/steer/", "internal/launch/supervise/machine.go", "internal/sys/desktop/demand.go",
 }
+
+// exemptFromPurity lists the files of pure packages that take calls of other goroutines.
+var exemptFromPurity = map[string]bool{"internal/node/replica/finals.go": true}
 
 // impure lists the packages that pure ones may not import, with all below them.
 var impure = []string{
