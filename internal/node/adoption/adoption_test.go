@@ -37,7 +37,8 @@ var (
 	revised = run{parts: 4, night: supply.Night{Rows: 40, Revision: 1}}
 
 	runs = []run{
-		plain, fork, {start: 2}, {seed: 1}, {newer: 1}, {data: 1}, {parts: 1}, {parts: 1, start: 1}, {newer: 1, start: 1},
+		plain, fork, {start: 2}, {seed: 1}, {newer: 1}, {data: 1}, {parts: 1},
+		{parts: 1, start: 1}, {newer: 1, start: 1},
 		scratch, stale, current, revised,
 		{parts: 5, night: scratch.night}, {parts: 6, night: supply.Night{Rows: 30}},
 		{newer: 1, night: scratch.night}, {newer: 1, start: 1, night: stale.night}, {seed: 1, night: scratch.night},

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -86,7 +87,8 @@ func (a *agent) partsOf(ctx context.Context, addr string) ([]byte, error) {
 func (cfg *Config) adopt(ctx context.Context, run *Adopted) (err error) {
 	cfg.fork = nil
 	if run.Start == nil {
-		if cfg.Task, cfg.FromPeers, err = cfg.Rebuild(ctx, run); err != nil && run.Take.Parts {
+		cfg.Task, cfg.FromPeers, err = cfg.Rebuild(ctx, run)
+		if err != nil && run.Take.Parts && !retry.IsTransient(err) { // this node lacks those parts
 			return fmt.Errorf("%w\n%v", run.IncompatibleError, err)
 		}
 		return err

@@ -98,7 +98,8 @@ func (a *agent) resumeNumerics(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
-		if !continues(t) && a.cfg.Rebuild == nil && a.cfg.FromPeers == nil { // a Go program has opened the data, by the newest rules
+		// A Go program has opened the data, by the newest rules.
+		if !continues(t) && a.cfg.Rebuild == nil && a.cfg.FromPeers == nil {
 			t = reread(ctx, t, continues)
 		}
 		if continues(t) {

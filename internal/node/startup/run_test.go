@@ -187,7 +187,7 @@ func TestARenamedNodeAdoptsTheRun(t *testing.T) {
 			w.must(err)
 			nodes.Wait()
 			if !got.Finished || got.Node != "host-2" || got.ModelSHA256 != want.ModelSHA256 || results != 1 {
-				t.Errorf("%s has sent %d results, with model %s; want %s", got.Node, results, got.ModelSHA256, want.ModelSHA256)
+				t.Errorf("%s: %d results, model %s; want %s", got.Node, results, got.ModelSHA256, want.ModelSHA256)
 			}
 		})
 	}
