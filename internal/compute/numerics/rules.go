@@ -126,5 +126,7 @@ const (
 
 	UnreportedRoom Rule = 10 // Nodes do not tell each other how many shards their caches hold.
 
+	PrefixedManifests Rule = 11 // A manifest of Redshift whose name has a prefix may be read as a part of its table.
+
 	ZonesOfHost Rule = 11 // The rules of a named time zone come from the host, and a model does not store them.
 )

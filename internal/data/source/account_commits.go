@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/commits"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
@@ -176,13 +177,14 @@ func (l *Listing) markManifests(files []*candidate) {
 	if l.hasOldRules() {
 		return
 	}
+	allowsPrefix := !numerics.PrefixedManifests.In(l.Numerics)
 	for _, f := range files {
 		prefix, mayBe := commits.ManifestPrefix(f.Name)
 		if !mayBe || f.logged || f.Size == NotRegular || l.unasked(f.Name) == nil {
 			continue
 		}
 		isItsPart := func(other *candidate) bool { return commits.IsUnloaded(other.Name, prefix) }
-		if commits.IsManifest(path.Base(f.Name)) || slices.ContainsFunc(files, isItsPart) {
+		if commits.IsManifest(path.Base(f.Name)) || allowsPrefix && slices.ContainsFunc(files, isItsPart) {
 			f.manifest, f.verdict = true, verdict{byProduct: true}
 		}
 	}

@@ -220,3 +220,13 @@ func TestAReadThatFailsAtAnyByteIsNoVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderRunsReadAPrefixedManifest(t *testing.T) {
+	files := tree{"a_000.json": jsonLines, "a_manifest": `{"entries": [{"url":"s3://b/t/a_000.json"}]}`}
+	for version, want := range map[int]string{11: "a_000.json a_manifest", numerics.Newest: "a_000.json"} {
+		l, err := files.inFolder(t, "", "", version)
+		if parts, said := outcome(t, l); err != nil || parts != want {
+			t.Errorf("numerics %d: got %q (%s, %v), want %q", version, parts, said, err, want)
+		}
+	}
+}

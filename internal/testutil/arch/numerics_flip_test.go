@@ -26,6 +26,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
 	{"internal/data/source", "OnlyCommittedFilesAreParts", "UncommittedFiles"},
+	{"internal/data/source", "OlderRunsReadAPrefixedManifest", "PrefixedManifests"},
 	{"internal/data/tabular", "ChangedDataIsNamed", "NoGapShares"},
 	{"dataset", "OnlyTheFirstNodeOfARun", "UnstoredFit"},
 	{"internal/data/parts", "FewOfManySampledRowGroups", "AllSampledGroups"},
