@@ -166,10 +166,12 @@ func (m *Mirror) probe(ctx context.Context) error {
 		}
 	}
 	again := first
-	if first == nil {
-		if again = m.objects.PutNew(ctx, name, text); again != nil && !errors.Is(again, fs.ErrExist) && !permanent(again) {
-			return again
-		}
+	if !errors.Is(first, fs.ErrExist) {
+		again = m.objects.PutNew(ctx, name, text)
+	}
+	isUndecided := retry.IsTransient(retry.Classify(again))
+	if isUndecided && first == nil {
+		return again
 	}
 	m.conditional = errors.Is(again, fs.ErrExist)
 	probes, err := m.objects.List(ctx, probePrefix)
@@ -192,6 +194,10 @@ func (m *Mirror) probe(ctx context.Context) error {
 	}
 	if err := m.objects.DeleteParts(ctx, time.Now().Add(-leftover), ours.MatchString); err != nil {
 		m.log.Debug("incomplete multipart uploads can't be removed", "error", err) // some services can't list them
+	}
+	if isUndecided { // the service may answer every condition so, which must not prevent uploads
+		m.log.Debug("conditional writes have failed, and are tried again before the next upload", "error", again)
+		return nil
 	}
 	m.probed = true
 	m.log.Info("checkpoints are uploaded to "+m.objects.String(), "conditional_writes", m.conditional)
