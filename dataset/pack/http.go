@@ -28,11 +28,11 @@ func (h *HTTP) String() string { return strings.TrimSuffix(h.Base, "/") }
 // Whole implements Source.
 func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) (text []byte, err error) {
 	err = h.try(ctx, name, 0, 0, func(resp *http.Response) error {
-		if resp.StatusCode != http.StatusOK {
-			return retry.Transient(fmt.Errorf("the server returned %s, want 200 OK", resp.Status))
-		}
 		if text, err = io.ReadAll(io.LimitReader(resp.Body, limit+1)); err != nil {
 			return retry.Transient(err)
+		}
+		if resp.StatusCode != http.StatusOK {
+			return fmt.Errorf("the server returned %s, want 200 OK", resp.Status)
 		}
 		if int64(len(text)) > limit {
 			return fmt.Errorf("more than %d bytes", limit)
@@ -49,7 +49,7 @@ func (h *HTTP) Part(ctx context.Context, name string, off int64, dst []byte, che
 			return errors.New("the server returned the whole file; it must support range requests")
 		}
 		if resp.StatusCode != http.StatusPartialContent {
-			return retry.Transient(fmt.Errorf("the server returned %s, want 206 Partial Content", resp.Status))
+			return fmt.Errorf("the server returned %s, want 206 Partial Content", resp.Status)
 		}
 		n, err := io.ReadFull(resp.Body, dst)
 		if err != nil {

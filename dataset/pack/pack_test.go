@@ -22,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
+	"github.com/dlnode/dlnode/internal/sys/retry"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
@@ -401,6 +402,22 @@ func TestFailedRequestsAreRetried(t *testing.T) {
 	}
 	defer r.Close()
 	same(t, r, from(0, 10))
+}
+
+func TestOnlyTheStatusOfABusyServerIsTransient(t *testing.T) {
+	for status, want := range map[int]bool{204: false, 304: false, 400: false, 429: true, 501: false, 503: true} {
+		src, _ := server(t, t.TempDir(), func(_ int64, w http.ResponseWriter, _ *http.Request) bool {
+			w.WriteHeader(status)
+			return true
+		})
+		_, whole := src.Whole(t.Context(), "a", 1, nil)
+		_, part := src.Part(t.Context(), "a", 0, make([]byte, 1), nil)
+		for _, err := range []error{whole, part} {
+			if err == nil || retry.IsTransient(err) != want {
+				t.Errorf("status %d: got %v, want transient: %v", status, err, want)
+			}
+		}
+	}
 }
 
 func TestInvalidServerResponsesAreErrors(t *testing.T) {

@@ -5,8 +5,6 @@ package httprange
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -37,7 +35,8 @@ func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Respo
 	resp, err := c.HTTP.Do(req.WithContext(ctx))
 	if err != nil {
 		defer body.stop()
-		if errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch) {
+		isRedirectLoop := resp != nil // no other error comes with a response, whose body is closed
+		if isRedirectLoop || retry.IsMisconfigured(err) {
 			return nil, err
 		}
 		return nil, retry.Transient(body.cause(err))
@@ -46,15 +45,10 @@ func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Respo
 	return resp, nil
 }
 
-// IsBusy reports whether a later request may get another status than that of an unsuccessful response.
-func IsBusy(status int) bool {
-	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500
-}
-
 // StatusError returns the error for a response with an unexpected status.
 func StatusError(resp *http.Response) error {
 	err := fmt.Errorf("the server returned %s", resp.Status)
-	if IsBusy(resp.StatusCode) {
+	if retry.IsBusy(resp.StatusCode) {
 		return retry.Transient(err)
 	}
 	return err

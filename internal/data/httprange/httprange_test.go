@@ -1,12 +1,16 @@
 package httprange
 
 import (
+	"crypto/tls"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // A slowServer answers each request with one byte after each of its pauses.
@@ -68,6 +72,31 @@ func TestRangesAreRequestedWithTheirLastByte(t *testing.T) {
 		var s slowServer
 		if _, err := get(t, &s, c.from, c.n); err != nil || s.asked != c.want {
 			t.Errorf("%d bytes from %d are requested as %q (%v), want %q", c.n, c.from, s.asked, err, c.want)
+		}
+	}
+}
+
+func TestARequestThatCannotSucceedIsFinal(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle("/loop", http.RedirectHandler("/loop", http.StatusFound))
+	mux.HandleFunc("/broken", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	plain, strict := httptest.NewServer(mux), httptest.NewUnstartedServer(mux)
+	defer plain.Close()
+	strict.TLS = &tls.Config{MinVersion: tls.VersionTLS13}
+	strict.StartTLS()
+	defer strict.Close()
+	outdated := strict.Client()
+	outdated.Transport.(*http.Transport).TLSClientConfig.MaxVersion = tls.VersionTLS12
+	for address, isTransient := range map[string]bool{
+		plain.URL + "/broken": true,
+		plain.URL + "/loop":   false,
+		strict.URL:            false,
+		"http:///file":        false,
+		"file":                false,
+	} {
+		_, err := Client{HTTP: outdated}.Get(t.Context(), address, 0, 0)
+		if err == nil || retry.IsTransient(err) != isTransient {
+			t.Errorf("%s: got %v, want transient: %v", address, err, isTransient)
 		}
 	}
 }

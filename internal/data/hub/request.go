@@ -175,7 +175,7 @@ func (r *repository) explain(resp *http.Response) error {
 		answer += fmt.Sprintf(": %.300q", reason)
 	}
 	switch code, status := resp.Header.Get(codeHeader), resp.StatusCode; {
-	case httprange.IsBusy(status):
+	case retry.IsBusy(status):
 		return busyError{fmt.Errorf("%s returned %s; try again later", server, answer), requestedWait(resp)}
 	case r.fromStorage(resp):
 		return fmt.Errorf("%s returned %s (%s)", server, answer, storageAdvice)

@@ -133,18 +133,29 @@ func IsFinal(err error) bool {
 }
 
 // WithRetries repeats a request a few times after transient failures, and then as [retry.Await] does.
+// It does not await a disk, whose failure may last until the process restarts or moves to another machine.
 func WithRetries[T any](ctx context.Context, request func() (T, error)) (result T, err error) {
 	attempt := func() (err error) {
 		result, err = request()
-		isBadPath := errors.As(err, new(*fs.PathError)) && !disk.IsTransient(err)
+		isBadPath := isOfDisk(err) && !disk.IsTransient(err)
 		if IsFinal(err) || isBadPath {
 			return err
 		}
 		return retry.Transient(err)
 	}
-	err = retry.Await(ctx, "data", func() error { return retry.Briefly(500*time.Millisecond).Do(ctx, attempt) })
-	return result, err
+	var diskErr error
+	err = retry.Await(ctx, "data", func() error {
+		err := retry.Briefly(500*time.Millisecond).Do(ctx, attempt)
+		if isOfDisk(err) {
+			diskErr = err
+			return nil
+		}
+		return err
+	})
+	return result, cmp.Or(diskErr, err)
 }
+
+func isOfDisk(err error) bool { return errors.As(err, new(*fs.PathError)) }
 
 // An objectReader reads a range of one version of a file. If an answer is cut off, it requests the rest.
 type objectReader struct {
@@ -161,16 +172,21 @@ func (r *objectReader) Read(dst []byte) (int, error) {
 		return 0, io.EOF
 	}
 	return WithRetries(r.ctx, func() (int, error) {
+		isNewAnswer := r.body == nil
 		if err := r.request(); err != nil {
 			return 0, err
 		}
 		n, err := r.body.Read(dst[:min(int64(len(dst)), r.end-r.off)])
 		r.off += int64(n)
-		if n > 0 || err == nil { // an error recurs in the next call
+		switch {
+		case n > 0 || err == nil: // an error recurs in the next call
 			return n, nil
+		case isNewAnswer && err == io.EOF: // the file is shorter than in the listing
+			err = errModified
+		case !isOfDisk(err): // the cause is not wrapped, so that no parser takes it for the end of the file
+			err = fmt.Errorf("the answer for %s was cut off: %v", r.name, err)
 		}
-		// The cause is not wrapped, so that no parser takes it for the end of the file.
-		return 0, errors.Join(fmt.Errorf("the answer for %s was cut off: %v", r.name, err), r.Close())
+		return 0, errors.Join(err, r.Close())
 	})
 }
 

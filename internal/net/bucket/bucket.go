@@ -1,7 +1,8 @@
 // Package bucket reads and writes objects in a bucket of an S3 service: Amazon S3, Google Cloud Storage, MinIO and others.
 //
 // Errors wrap fs.ErrNotExist for a missing object, fs.ErrExist for one that already exists, fs.ErrPermission for rejected
-// credentials or a missing permission, and fs.ErrInvalid for an invalid bucket or URL. All other errors may be transient.
+// credentials, a missing permission or another refusal, and fs.ErrInvalid for an invalid bucket or URL.
+// A request that the service does not implement gives errors.ErrUnsupported. All other errors may be transient.
 package bucket
 
 import (

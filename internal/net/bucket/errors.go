@@ -9,11 +9,13 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"regexp"
 
-	"github.com/aws/aws-sdk-go-v2/aws/retry"
+	awsretry "github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/minio/minio-go/v7"
 
 	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // failure is the error of a request: the operation, why it failed, and its kind.
@@ -52,7 +54,8 @@ func (b *Bucket) reason(err error) (why string, kind error) {
 	var sent *url.Error
 	switch {
 	case errors.As(err, new(credentialsError)):
-		if !errors.As(err, new(*retry.MaxAttemptsError)) && !errors.Is(err, context.Canceled) { // the SDK retries what is transient
+		wasRetried := errors.As(err, new(*awsretry.MaxAttemptsError)) // the SDK retries what is transient
+		if !wasRetried && !errors.Is(err, context.Canceled) {
 			kind = fs.ErrPermission
 		}
 		return "cannot get credentials: " + err.Error(), kind
@@ -64,7 +67,10 @@ func (b *Bucket) reason(err error) (why string, kind error) {
 		if text := sent.Err.Error(); text == "http: server gave HTTP response to HTTPS client" {
 			return b.service + " uses http, not https", fs.ErrInvalid
 		}
-		return fmt.Sprintf("%s can't be reached: %v", b.service, inner(err)), nil
+		if retry.IsMisconfigured(err) {
+			kind = fs.ErrInvalid
+		}
+		return fmt.Sprintf("%s can't be reached: %v", b.service, inner(err)), kind
 	}
 	return err.Error(), nil
 }
@@ -99,11 +105,21 @@ func (b *Bucket) answered(a minio.ErrorResponse) (why string, kind error) {
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "AccessDenied", "AllAccessDisabled", "AccountProblem", "InvalidToken", "ExpiredToken":
 		return why, fs.ErrPermission
 	}
-	switch a.StatusCode {
-	case http.StatusUnauthorized, http.StatusForbidden:
-		return why, fs.ErrPermission
-	case http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable:
+	switch status := a.StatusCode; {
+	case status < http.StatusMultipleChoices: // the request has failed after the header was sent
+		return why, nil
+	case retry.IsBusy(status), status == http.StatusConflict, transientCode.MatchString(a.Code):
+		return why, nil
+	case status == http.StatusNotFound, status == http.StatusRequestedRangeNotSatisfiable:
 		return why, fs.ErrInvalid
+	case status >= http.StatusInternalServerError:
+		return why, errors.ErrUnsupported
 	}
-	return why, nil
+	// Any other refusal may be that of expired credentials. Its code depends on the service, and HEAD gets none.
+	return why, fs.ErrPermission
 }
+
+// transientCode matches the codes for throttling, and for a request that was delayed or damaged on its way.
+var transientCode = regexp.MustCompile(
+	`Throttl|SlowDown|TooManyRequests|RequestLimitExceeded|` +
+		`RequestTimeout|IncompleteBody|(Bad|Invalid)Digest|(SHA256|Checksum)Mismatch`)
