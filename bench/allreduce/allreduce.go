@@ -1,10 +1,12 @@
-// Package allreduce compares dlnode's all-reduce with that of gloo (PyTorch), between two processes of this machine.
+// Package allreduce compares dlnode's all-reduce with those of gloo (PyTorch) and TensorFlow, between two processes of
+// this machine.
 //
 // The sides take turns, and a turn measures all sizes with new processes. dlnode's turn is `dlnode bench allreduce --kinds train`: all that
 // a step does between its gradient and the mean.
 package allreduce
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -23,14 +25,18 @@ import (
 //go:embed gloo.py
 var glooScript string
 
+//go:embed tensorflow_ring.py
+var tensorflowScript string
+
 // Command is the benchmark.
 var Command = harness.Command[Result]{
-	Name: "allreduce", Summary: "the all-reduce of a step beside gloo's",
+	Name: "allreduce", Summary: "the all-reduce of a step beside gloo's and TensorFlow's",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Result] {
 		c := &config{}
 		c.dlnode.Flag(flags)
-		flags.StringVar(&c.other, "beside", "", "another `program` dlnode, which is also measured over TCP")
+		flags.StringVar(&c.other, "beside", "", "another `program` dlnode, which is also measured with TLS")
 		flags.StringVar(&c.python, "python", "python3", "`interpreter` with torch")
+		flags.StringVar(&c.tensorflow, "tensorflow", "", "`interpreter` with tensorflow (default that of -python)")
 		harness.List(flags, &c.kib, "kib", "64,4096,65536", "`sizes` of the vector in KiB, at 4 bytes per element", harness.Positive)
 		harness.Count(flags, &c.rounds, "rounds", 5, "`number` of turns of each side")
 		flags.Float64Var(&c.seconds, "seconds", 0.5, "measured `seconds` for each size in a turn")
@@ -38,13 +44,17 @@ var Command = harness.Command[Result]{
 	},
 }
 
-// The sides. tcp and memory are values of dlnode's flag --transport.
+// The sides, as the table names them.
 const (
-	gloo   = "gloo"
-	tcp    = "tcp"
-	memory = "memory"
-	beside = "beside"
+	gloo       = "gloo, TCP"
+	tensorflow = "TensorFlow's ring, TCP"
+	encrypted  = "dlnode, TLS"
+	plain      = "dlnode, TCP"
+	memory     = "dlnode, shared memory"
+	beside     = "the other dlnode, TLS"
 )
+
+var sides = []string{gloo, encrypted, plain, memory, beside, tensorflow}
 
 // Result is the result of Command.
 type Result []Row
@@ -55,17 +65,19 @@ type Row struct {
 	Millis map[string][]float64 // by side: the median time of an all-reduce in each turn
 }
 
-// Tables returns one table, with a row for each size.
+// Tables returns one table, with a row for each side that was measured.
 func (rows Result) Tables() []*table.Table {
-	sides := []string{tcp, memory}
-	heads := []string{"KiB", "gloo, TCP", "dlnode, TCP", "speedup", "dlnode, shared memory", "speedup"}
-	if len(rows) > 0 && rows[0].Millis[beside] != nil {
-		sides, heads = append(sides, beside), append(heads, "the other dlnode, TCP", "speedup")
+	heads := []string{""}
+	for _, r := range rows {
+		heads = append(heads, fmt.Sprint(r.KiB, " KiB"), "speedup")
 	}
 	t := table.New(heads...)
-	for _, r := range rows {
-		cells := []any{r.KiB, r.time(gloo)}
-		for _, side := range sides {
+	for _, side := range sides {
+		if len(rows) == 0 || rows[0].Millis[side] == nil {
+			continue
+		}
+		cells := []any{side}
+		for _, r := range rows {
 			cells = append(cells, r.time(side), r.speedup(side))
 		}
 		t.Add(cells...)
@@ -78,6 +90,9 @@ func (r Row) time(side string) string { return table.Fixed(rig.Median(r.Millis[s
 
 // speedup divides gloo's time by that of a side in each round, and formats the median and the range.
 func (r Row) speedup(side string) string {
+	if side == gloo {
+		return ""
+	}
 	var ratios []float64
 	for i, millis := range r.Millis[side] {
 		ratios = append(ratios, r.Millis[gloo][i]/millis)
@@ -94,6 +109,8 @@ type config struct {
 	kib     []int
 	rounds  int
 	seconds float64
+
+	tensorflow string // its interpreter
 }
 
 func (c *config) measure(ctx context.Context, env *harness.Env) (Result, error) {
@@ -107,13 +124,12 @@ func (c *config) measure(ctx context.Context, env *harness.Env) (Result, error) 
 		rows = append(rows, Row{KiB: kib, Millis: map[string][]float64{}})
 		sizes = append(sizes, strconv.Itoa(kib<<10))
 	}
-	sides := []string{tcp, gloo, memory}
-	if c.other != "" {
-		sides = append(sides, beside)
-	}
 	for round := range c.rounds {
 		harness.Progress("round %d of %d", round+1, c.rounds)
 		for _, side := range sides {
+			if side == beside && c.other == "" {
+				continue
+			}
 			measured, err := c.turn(ctx, side, strings.Join(sizes, ","))
 			if err != nil {
 				return nil, err
@@ -139,20 +155,28 @@ type report struct {
 
 // turn measures one side. sizes are in bytes, separated by commas.
 func (c *config) turn(ctx context.Context, side, sizes string) (r report, err error) {
-	if side == gloo {
-		cmd := harness.Python(c.python, gloo, glooScript, sizes, fmt.Sprint(c.seconds))
+	program, transport := c.dlnode, "tcp"
+	switch side {
+	case gloo:
+		cmd := harness.Python(c.python, "gloo", glooScript, sizes, fmt.Sprint(c.seconds))
 		cmd.Env = append(harness.TorchEnv(1), "GLOO_SOCKET_IFNAME=lo")
 		_, err = c.Run(ctx, cmd, &r)
 		return r, err
+	case tensorflow:
+		python := cmp.Or(c.tensorflow, c.python)
+		cmd := harness.Python(python, "tensorflow", tensorflowScript, sizes, fmt.Sprint(c.seconds))
+		cmd.Env = append(harness.TorchEnv(1), "TF_CPP_MIN_LOG_LEVEL=2", "NO_GCE_CHECK=true")
+		_, err = c.Run(ctx, cmd, &r)
+		return r, err
+	case memory:
+		transport = "memory"
+	case beside:
+		program = harness.Program(c.other)
 	}
-	file := c.Path(side + ".json")
-	program, transport := c.dlnode, side
-	if side == beside {
-		program, transport = harness.Program(c.other), tcp
-	}
+	file := c.Path("dlnode.json")
 	cmd := program.Command("bench", "allreduce", "--kinds", "train", "--nodes", "2", "--threads", "1",
 		"--transport", transport, "--sizes", sizes, "--rounds", "1", "--time", fmt.Sprintf("%fs", c.seconds),
-		"--json", file)
+		fmt.Sprint("--tls=", side == encrypted || side == beside), "--json", file)
 	if _, err := c.Run(ctx, cmd, nil); err != nil {
 		return r, err
 	}

@@ -83,6 +83,7 @@ type rankSpec struct {
 	Addresses []string // host:port of all ranks
 	Dir       string   // in which the turns appear
 	Gradients []string // files of float32, one for each microbatch of the rank
+	Secret    string   // for TLS, or ""; gloo ignores it
 }
 
 // turn asks all ranks for some all-reduces. They wait for the file turnFile, and rank 0 answers with a turnResult in resultFile.
@@ -134,8 +135,9 @@ func (c *exchanger) compare(ctx context.Context, env *harness.Env) (result Excha
 	if err != nil {
 		return result, err
 	}
-	result.Setting = fmt.Sprintf("%d machines of %d cores, %.3g times slower.\n%s: step %d, microbatches on each machine: %d.",
-		c.machines, c.cores, c.stretch(), task.Job.Name, c.step, len(gradients)/c.machines)
+	result.Setting = fmt.Sprintf(
+		"%d machines of %d cores, %.3g times slower, %s.\n%s: step %d, microbatches on each machine: %d.",
+		c.machines, c.cores, c.stretch(), c.encryption(), task.Job.Name, c.step, len(gradients)/c.machines)
 	emulated := func(r turnResult) time.Duration { return time.Duration(1e9 * r.Seconds / c.stretch()) }
 	for _, link := range c.links {
 		for _, mib := range c.mib {
@@ -222,7 +224,7 @@ func (c *exchanger) side(ctx context.Context, env *harness.Env, name string, gra
 
 // startRanks starts a program on each machine, with a rankSpec as its last argument.
 func startRanks(s *machines, name string, gradients, program []string) error {
-	spec, each := rankSpec{Dir: s.dir}, len(gradients)/s.machines
+	spec, each := rankSpec{Dir: s.dir, Secret: s.secret()}, len(gradients)/s.machines
 	for i := range s.machines {
 		spec.Addresses = append(spec.Addresses, s.network.Place(i).Server)
 	}

@@ -61,6 +61,9 @@ func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison,
 	if c.kill > 0 && (c.mode != "whole" || c.machines < 2) {
 		return c.result, errors.New("-kill needs -mode whole and at least two machines")
 	}
+	if c.mode == "start" && !c.tls {
+		return c.result, errors.New("-mode start needs TLS, since the machines join with a secret")
+	}
 	if err := c.resolve(); err != nil {
 		return c.result, err
 	}

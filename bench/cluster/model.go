@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -25,6 +26,7 @@ type model struct {
 	quota    time.Duration // CPU time of a node of speed 1 in each period
 	unscaled bool          // set by the flag; see share
 	burst    int           // frames that may exceed the rate limit; see realLink for 0
+	tls      bool          // the nodes have a secret
 }
 
 func (m *model) flags(flags *flag.FlagSet) {
@@ -42,6 +44,7 @@ func (m *model) machineFlags(flags *flag.FlagSet) {
 	flags.Float64Var(&m.slow, "slow", 1, "speed of the last machine, such as 0.5")
 	flags.Float64Var(&m.share, "share", 0, "share of a CPU that stands for a machine (default what leaves a fifth of each CPU free)")
 	flags.DurationVar(&m.quota, "quota", 4*time.Millisecond, "CPU time of a node in each period of its quota")
+	flags.BoolVar(&m.tls, "tls", true, "encrypt dlnode's traffic, as a cluster with a secret does")
 	flags.BoolVar(&m.unscaled, "unscaled", false, "no scale model: a machine is one thread without a quota")
 }
 
@@ -109,8 +112,23 @@ func (m model) speeds() float64 { return float64(m.machines-1) + m.slow }
 // period returns the period of the quotas.
 func (m model) period() time.Duration { return time.Duration(float64(m.quota) / m.share) }
 
+// secret returns a new secret for the nodes, or "" without TLS.
+func (m model) secret() string {
+	if !m.tls {
+		return ""
+	}
+	return rand.Text() + rand.Text()
+}
+
+func (m model) encryption() string {
+	if m.tls {
+		return "dlnode with TLS"
+	}
+	return "without TLS"
+}
+
 func (m model) String() string {
-	link := fmt.Sprintf("%v with a latency of %v", m.link, m.latency)
+	link := fmt.Sprintf("%v with a latency of %v, %s", m.link, m.latency, m.encryption())
 	if !m.scaled() {
 		return fmt.Sprintf("%d unscaled nodes of one thread on %s", m.machines, link)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/net/mutualtls"
 )
 
 // RankFlag is the first argument with which this program runs RunRank.
@@ -24,6 +26,7 @@ const RankFlag = "-rank"
 // rank is dlnode's side of AllReduce on one machine.
 type rank struct {
 	rankSpec
+	tls   *tls.Config // nil without a secret
 	group *rpc.Group
 	seq   uint64     // of the last all-reduce
 	done  chan error // receives the verdict on each all-reduce, and the end of the group
@@ -42,7 +45,12 @@ func RunRank(ctx context.Context, spec string) error {
 	if err != nil {
 		return err
 	}
-	server := rpc.Serve(rpc.ServerConfig{Listener: listener, Local: rpc.TCP, GroupWait: time.Minute})
+	if r.Secret != "" {
+		if r.tls, err = mutualtls.Config([]byte(r.Secret)); err != nil {
+			return err
+		}
+	}
+	server := rpc.Serve(rpc.ServerConfig{Listener: listener, Local: rpc.TCP, GroupWait: time.Minute, TLS: r.tls})
 	defer server.Close()
 	if err := r.meet(ctx); err != nil {
 		return err
@@ -66,7 +74,7 @@ func RunRank(ctx context.Context, spec string) error {
 func (r *rank) groupConfig() rpc.GroupConfig {
 	return rpc.GroupConfig{
 		Group: allreduce.GroupConfig{Config: allreduce.Config{Rank: r.Rank, World: len(r.Addresses)}, Names: r.Addresses},
-		Addrs: r.Addresses, SetupTimeout: time.Minute,
+		Addrs: r.Addresses, SetupTimeout: time.Minute, TLS: r.tls,
 		Done: func(_ uint64, headers [][]byte, total uint64, _ []float32) {
 			var err error
 			if r.judge {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -67,10 +66,12 @@ func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err err
 		env = append(env, fmt.Sprintf("BENCH_CLOCK_STRETCH=%.0f", 1000*t.stretch()), fmt.Sprint("BENCH_CLOCK_ORIGIN=", time.Now().UnixNano()))
 	}
 	if t.cold {
-		env = append(env, "DLNODE_DATA="+filepath.Join(s.dir, "data"), "DLNODE_SECRET="+rand.Text())
+		env = append(env, "DLNODE_DATA="+filepath.Join(s.dir, "data"))
 	}
+	secret := t.secret()
 	for i := range t.machines {
 		n := rig.Node{Name: fmt.Sprint("node-", i), Dir: s.dir, Program: string(b.program), Through: s.inGroup(i), Standby: t.standby, Env: env}
+		n.Secret = secret
 		if t.env != nil {
 			n.Env = slices.Concat(env, t.env[i])
 		}

@@ -137,6 +137,11 @@ func newBenchAllreduceCommand(m *Main) *cobra.Command {
 			"  unix   the same through unix sockets, on one machine\n\n" +
 			"Sizes count 4 bytes per element. algbw is size/mean, busbw is algbw·2(n-1)/n, as in nccl-tests.\n" +
 			"CPU seconds are the sum over all nodes.",
+		PreRun: func(c *cobra.Command, _ []string) {
+			if !c.Flags().Changed("tls") { // as in a cluster, which encrypts only its TCP connections
+				cmd.tls = cmd.local == "tcp" || len(cmd.workers) > 0
+			}
+		},
 		RunE: untilCtrlC(cmd.run),
 	}
 	cmd.add(c)
@@ -148,7 +153,8 @@ func newBenchAllreduceCommand(m *Main) *cobra.Command {
 		"comma-separated: auto, ring, direct, exchange, binomial (default auto)")
 	fl.DurationVar(&cmd.time, "time", time.Second, "how long to measure each kind and size; at least 5 operations")
 	fl.IntVar(&cmd.rounds, "rounds", 3, "`number` of interleaved rounds into which --time is divided")
-	fl.BoolVar(&cmd.tls, "tls", false, "encrypt the connections of train and bare")
+	fl.BoolVar(&cmd.tls, "tls", false,
+		"encrypt the connections of train and bare (default true with --workers or --transport tcp)")
 	fl.StringVar(&cmd.local, "transport", "memory", "fastest `transport` allowed between processes of one machine, for train and bare: memory, unix or tcp")
 	fl.StringVar(&cmd.rate, "rate", "", "link speed in `bits` per second, such as 10G, to report link utilization")
 	return c

@@ -27,6 +27,7 @@ type Node struct {
 	Expect  int      // number of nodes to wait for before the first step; 0: none
 	Join    []string // gossip addresses
 	Standby bool     // nodes may go on standby
+	Secret  string   // of the cluster; without one, a node in a Place has --insecure
 	Flags   []string // further ones, which take precedence
 	Env     []string // see Command
 
@@ -51,7 +52,12 @@ func (n Node) Start() (*Process, error) {
 		run[1], run[2] = "join", n.Invited
 	}
 	if n.Place.Gossip != "" {
-		run = append(run, "--bind", n.Place.Gossip, "--grpc", n.Place.Server, "--insecure")
+		run = append(run, "--bind", n.Place.Gossip, "--grpc", n.Place.Server)
+	}
+	if n.Secret != "" {
+		n.Env = slices.Concat(n.Env, []string{"DLNODE_SECRET=" + n.Secret})
+	} else if n.Place.Gossip != "" {
+		run = append(run, "--insecure")
 	}
 	if !n.Standby {
 		run = append(run, "--no-standby")
