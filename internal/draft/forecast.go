@@ -16,6 +16,7 @@ import (
 const (
 	machineFLOPs = 400e9 // per second
 	int8Speedup  = 2     // over machineFLOPs
+	tableShare   = 0.6   // of machineFLOPs that the narrow layers of a table's model reach, with the loading of rows
 	packingRate  = 500e6 // parameters per second that an exchange encodes, sums and applies
 )
 
@@ -37,9 +38,12 @@ const (
 	dealtWaiting   = 0.3  // the share of the waiting time that remains if the longest samples are assigned first
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
+	// The share of extra samples that quantized steps need on a table without IDs (bench/tables/README.md).
+	quantizedTableSamples = 0.3
+
 	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
-	rowRate = 160e6         // parameters per second
-	rowLink = 2.2 * Gigabit // the most at which a machine takes them in
+	rowRate = 180e6       // parameters per second
+	rowLink = 6 * Gigabit // the most at which a machine takes them in
 
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
 )
@@ -66,6 +70,9 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 	if j.Precision == nn.Int8 {
 		speed *= int8Speedup
 	}
+	if w.IsTable {
+		speed *= tableShare
+	}
 	aloneFLOPs, clusterFLOPs := w.perSample(j.Batch.Microbatch), w.perSample(l.batch.Microbatch)
 	f := forecast{layout: l, alone: (float64(samples*aloneFLOPs) + float64(features)) / speed}
 	f.start = joinSeconds + l.link.seconds(weightBits*float64(w.BaseParams))
@@ -84,10 +91,16 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 	} else if l.localSteps > 1 {
 		extra += float64(roundSamples * fmath.Log(float64(l.localSteps)))
 	}
+	imprecise := 0.
+	if w.IsTable && w.RowParams == 0 && l.localSteps > 0 {
+		imprecise = quantizedTableSamples
+	}
+	stepping := computing + exchanging + waiting
 	f.overheads = []overhead{
 		{"the network", exchanging},
 		{"waiting for the machine with the most work", waiting},
-		{"the extra samples that larger updates need for the same loss", extra * (computing + exchanging + waiting)},
+		{"the extra samples that larger updates need for the same loss", extra * stepping},
+		{"the extra samples that quantized gradients need for the same loss", imprecise * stepping},
 		{"the shared prefix, which each machine computes", (clusterFLOPs - aloneFLOPs) * perFLOP},
 	}
 	return f

@@ -128,6 +128,9 @@ func TestAForecastCountsOnlyTheRowsOfAStep(t *testing.T) {
 	table := rows("user_id,item_id,y", 3000, func(i int) string { return fmt.Sprintf("%d,%d,%d", i%23, i%29, i%2) })
 	text, _ := draftFor(t, map[string]string{"table.csv": table}, "y")
 	w := workOf(t, text)
+	if !w.IsTable {
+		t.Error("the work is not that of a table")
+	}
 	const width, batch, bins = 16, 128, 4096
 	if rows := w.RowParams * batch / width; rows < 20 || rows > 23+29 || w.Params > bins*width/2 {
 		t.Errorf("a step exchanges %.0f rows and %d other parameters", rows, w.Params)

@@ -48,7 +48,10 @@ func (r Request) candidates(j *job.Job, w Work) (all []layout) {
 		return []layout{multiplied}
 	}
 	if divided.workers() >= workers {
-		all = append(all, divided, divided.synced(1, 0))
+		all = append(all, divided)
+		if !w.IsTable { // for its short microbatches, the forecast is fitted only to one quantized sum per machine
+			all = append(all, divided.synced(1, 0))
+		}
 	}
 	all = append(all, multiplied)
 	if multiplied.batch.Global%workers != 0 { // the user's batch size rules out virtual workers, and thus rounds
@@ -115,6 +118,9 @@ func (r Request) multiplyBatch(j *job.Job, w Work) layout {
 
 // longestRound returns the largest number of local steps for a job in a layout, or 0 if the job cannot have rounds.
 func longestRound(j *job.Job, w Work, l layout) int {
+	if w.IsTable { // even the shortest rounds end far above one machine's loss (bench/tables/README.md)
+		return 0
+	}
 	steps := cmp.Or(j.StepsPerEpoch, (w.trainingSamples(j)+l.batch.Global-1)/l.batch.Global)
 	epochs := j.Epochs
 	if stop := j.EarlyStopping; stop != nil {

@@ -245,20 +245,58 @@ func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
 	}
 }
 
-// The job is bench/cluster/nets/clicks.yaml. The figures are those of release 404a3d6, with -burst 4.
-func TestTheForecastForSparseTablesIsWithinAQuarterOfTheMeasurements(t *testing.T) {
+// floats is the work of the first job for the table of bench/tables/teacher.py.
+var floats = Work{Samples: 9_850_000, Params: 170_765, FLOPs: 3 * 339_865, IsTable: true}
+
+func tableJobWith(t *testing.T, batch job.Batch) *job.Job {
+	t.Helper()
+	const text = "data: synthetic\nmodel: [{dense: {units: 1}}]\nloss: mse\noptimizer: adamw\nepochs: 2\n" +
+		"batch: {global: 8, microbatch: 8}\n"
+	j := forMachines(t, text, Work{}, 1)
+	j.Batch = batch
+	return j
+}
+
+func TestATableGetsExactStepsIfTheLinkAllowsAndNeverRounds(t *testing.T) {
 	t.Parallel()
-	const batch, distinctRows = 65536, 180_000
-	j := forMachines(t, chatJob, Work{}, 1)
-	j.Batch = job.Batch{Global: batch, Microbatch: 2048}
-	w := Work{Samples: 40e6, Params: 134_913, RowParams: 16.0 * distinctRows / batch, FLOPs: 3*269_441 + 22*lookupFLOPs}
-	slow, fast := layoutOf(j, 8, Gigabit), layoutOf(j, 8, 10*Gigabit)
-	for l, speedup := range map[layout]float64{fast.synced(1, 8): 3.37, slow.synced(1, 8): 2.48, fast: 1.12, slow: 0.64} {
-		f := newForecast(j, w, l)
-		got := f.alone / f.training()
-		t.Logf("%+v: the forecast is %.2f, and the measured speedup %.2f", l, got, speedup)
-		if math.Abs(got-speedup) > speedup/4 {
-			t.Fail()
+	j := tableJobWith(t, job.Batch{Global: 8192, Microbatch: 512})
+	for link, want := range map[Link]int{10 * Gigabit: 0, Gigabit: 1, 100 * megabit: 1} {
+		if l := (Request{Machines: 8, Link: link}).plan(j, floats); l.localSteps != want || l.batch != j.Batch {
+			t.Errorf("%v: got %+v, want the same batch and %d local steps", link, l, want)
+		}
+	}
+}
+
+// The speedups are those of a step in bench/tables/README.md.
+func TestTheForecastForTablesIsWithinAQuarterOfTheMeasurements(t *testing.T) {
+	t.Parallel()
+	clicks := Work{Samples: 40e6, Params: 71_922, RowParams: 26.3, FLOPs: 3*143_171 + 26*lookupFLOPs, IsTable: true}
+	tuned := Work{Samples: 40e6, Params: 134_913, RowParams: 44, FLOPs: 3*269_441 + 22*lookupFLOPs, IsTable: true}
+	for name, c := range map[string]struct {
+		work     Work
+		batch    int
+		speedups []float64 // quantized on 10 and 1 Gbit/s, and then exact
+	}{
+		"floats":       {floats, 8192, []float64{5.46, 4.86, 5.00, 2.04}},
+		"clicks":       {clicks, 32768, []float64{4.94, 3.25, 3.13}},
+		"tuned clicks": {tuned, 65536, []float64{4.4, 3.0, 2.7, 0.94}},
+	} {
+		j := tableJobWith(t, job.Batch{Global: c.batch, Microbatch: c.batch / 16})
+		slow, fast := layoutOf(j, 8, Gigabit), layoutOf(j, 8, 10*Gigabit)
+		layouts := []layout{fast.synced(1, 8), slow.synced(1, 8), fast, slow}
+		for i, speedup := range c.speedups {
+			f := newForecast(j, c.work, layouts[i])
+			seconds := f.training()
+			for _, o := range f.overheads {
+				if strings.Contains(o.cause, "extra samples") { // they do not lengthen a step
+					seconds -= o.seconds
+				}
+			}
+			got := f.alone / seconds
+			t.Logf("%s, %+v: the forecast is %.2f, and the measured speedup %.2f", name, layouts[i], got, speedup)
+			if math.Abs(got-speedup) > speedup/4 {
+				t.Fail()
+			}
 		}
 	}
 }

@@ -26,6 +26,7 @@ type Work struct {
 	Spread        float64 // the standard deviation of that among the samples, divided by it
 	PrefixFLOPs   float64 // for that prefix, which each microbatch computes once
 	BackboneFLOPs float64 // for the cached features of an average sample
+	IsTable       bool    // the data is a table, and the model is not a published one
 }
 
 // trainingSamples returns the number of samples that a job does not hold out.
@@ -52,6 +53,8 @@ func withoutValidation(t *task.Task) *job.Job {
 func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error) {
 	m := t.Model
 	w := Work{Samples: t.Train.Len(), Params: t.Trained.NumDenseParams(), FLOPs: forwardFLOPs(t.Trained)}
+	_, hasColumns := t.Job.Data.(*dataset.CSV)
+	w.IsTable = hasColumns && t.Job.Pretrained == nil
 	if t.Job.Pretrained != nil {
 		for _, layer := range m.Summary() {
 			w.BaseParams += layer.Params
