@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -39,18 +40,25 @@ func (c *Cluster) startRelative(id string) *process {
 }
 
 // joinAsRelative is startRelative as an incident. Without faults, a lone node must yield to a run that trains, unless
-// it would lose its history.
+// it would lose its history. Only a fork may refuse that run.
 func (c *Cluster) joinAsRelative() {
 	p := c.startRelative(fmt.Sprintf("%c-%d", "az"[c.rnd.IntN(2)], c.events))
 	if c.opt.MaxPause == 0 || !c.trains() || len(p.others()) > 0 || losesHistory(p.task, c.workload.Task) {
 		return
 	}
 	c.after(wrongJobExitsIn, func() {
-		if p.exit == nil && !c.healed && c.trains() {
+		isFork := p.task.ForkStart() != nil && !p.task.HasPeriods()
+		switch {
+		case c.healed || !c.trains():
+		case p.exit == nil:
 			c.checks.fail("adoption", "%s has not yielded after %s", p.name(), wrongJobExitsIn)
+		case !isFork && errors.As(p.exit.Err, new(*replica.IncompatibleError)) && !isAdoption(p.exit.Err):
+			c.checks.fail("adoption", "%s refuses a run that it could adopt: %v", p.name(), p.exit.Err)
 		}
 	})
 }
+
+func isAdoption(err error) bool { return errors.As(err, new(*replica.AdoptError)) }
 
 func losesHistory(from, to *step.Task) bool { return from.Night().First > 0 && to.Night().First == 0 }
 
@@ -68,8 +76,11 @@ func (c *Cluster) endRelative() {
 func (c *Cluster) restart(p *process) {
 	home, id, expect, restarts := c, p.id, 0, p.restarts
 	take := func(e *replica.AdoptError) bool {
-		if !c.hasRelative() || c.foreignListenerAt(e.Addr) == nil || p.leaving {
+		if !c.hasRelative() || p.leaving {
 			return false
+		}
+		if c.foreignListenerAt(e.Addr) == nil { // the copy fails
+			return true
 		}
 		c.checks.adopts(p, e)
 		p.emit(e)
@@ -80,6 +91,9 @@ func (c *Cluster) restart(p *process) {
 		return true
 	}
 	if p.leaving && c.checks.allEnded || !restarts.After(p.exit.Err, take) {
+		if c.hasRelative() && isAdoption(p.exit.Err) && !p.leaving {
+			c.checks.fail("adoption", "%s has yielded, and does not restart: %v", p.name(), p.exit.Err)
+		}
 		return
 	}
 	home.restarting++

@@ -138,3 +138,20 @@ func TestANewNodeWhoseRunIsGoneIgnoresAnother(t *testing.T) {
 		c.await(time.Minute, "a step of the new node", late.hasTrained)
 	})
 }
+
+func TestANewNodeAdoptsTheRunOfOneThatSeemedDead(t *testing.T) {
+	t.Parallel()
+	_, _, parts, _ := relatedWorkloads(t)
+	o := quietOptions(1, parts[0], 2)
+	o.OtherWorkload, o.Compute = parts[1], time.Second
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(2)
+		c.secondRun().opt.MinNodes = 2 // so that the new node takes no step alone
+		p, member := c.other.start("a", everyNode), c.running()[0]
+		p.handle(func() { p.host.Up(member.fact) })
+		p.handle(func() { p.host.Down(member.fact, false) })
+		c.run(11 * time.Second)
+		p.handle(func() { p.host.Up(member.fact) })
+		c.await(time.Second, "the adoption", func() bool { return c.adoptions == 1 })
+	})
+}

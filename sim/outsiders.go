@@ -210,7 +210,7 @@ func (k *checks) explainsOutsider(p *process, err error) bool {
 	if errors.Is(err, replica.ErrTooLate) {
 		return p.wasLeftOut
 	}
-	if k.c.hasRelative() && errors.As(err, new(*replica.AdoptError)) {
+	if k.c.hasRelative() && isAdoption(err) { // Cluster.restart checks what follows
 		return p.state().Transition == 0
 	}
 	isNew := p.state().Transition == 0 && p.generation == 0 && !p.fact.Founder

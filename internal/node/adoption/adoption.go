@@ -9,6 +9,7 @@
 //   - A node with a step never yields, and one with earlier nights never to a run of its job without them.
 //   - Two nodes never both yield, even if gossip is late: a node knows its own [Stage], and can only underestimate that
 //     of the other.
+//   - A node whose run was founded or has begun never refuses, nor yields to a numerics version that it cannot use.
 package adoption
 
 import (
@@ -66,6 +67,8 @@ type Meeting struct {
 	ThirdRun bool  // a node of yet another run is present
 	Gone     bool  // the other node has left, or seems dead
 	Overdue  bool  // the time for an answer, and for other nodes to restart, is over
+
+	CanResume func(numerics int) bool // whether the own node can restart with another version; nil means never
 }
 
 // A Verdict is the kind of a decision.
@@ -121,6 +124,9 @@ func (m Meeting) verdict() Verdict {
 
 	// Forks and nights are ordered by their initial states.
 	case own.follows(other, stage):
+		if (m.Belongs || stage > Joining) && m.lacksNumerics() {
+			return Stay
+		}
 		return Adopt
 	case other.follows(own, other.Stage):
 		return Wait
@@ -138,6 +144,11 @@ func (m Meeting) verdict() Verdict {
 		return Stay
 	}
 	return adoptIf(hasOtherParts || own.hasOtherNumerics(other))
+}
+
+// lacksNumerics reports whether the other run has a numerics version that the own node cannot use.
+func (m Meeting) lacksNumerics() bool {
+	return m.Own.hasOtherNumerics(m.Other) && (m.CanResume == nil || !m.CanResume(m.Other.Run.Numerics))
 }
 
 func adoptIf(isPossible bool) Verdict {

@@ -60,11 +60,13 @@ func forAllPairs(f func(x, y run, a, b Node)) {
 	}
 }
 
+func anyVersion(int) bool { return true }
+
 // mayYield reports whether a node yields with any peers, and any earlier news of the other.
 func mayYield(own, other Node) bool {
 	for ; other.Stage >= Joining; other.Stage-- {
 		for _, peers := range []Stage{Opening, Member, Finished} {
-			if Decide(Meeting{Own: own, Other: other, Peers: peers}).Yields() {
+			if Decide(Meeting{Own: own, Other: other, Peers: peers, CanResume: anyVersion}).Yields() {
 				return true
 			}
 		}
@@ -92,6 +94,17 @@ func TestNeverDoBothYieldNorOneThatWouldLoseWork(t *testing.T) {
 	})
 }
 
+func TestAnotherRunDoesNotEndANodeThatBelongsToItsOwn(t *testing.T) {
+	forAllPairs(func(x, y run, a, b Node) {
+		for _, m := range []Meeting{{Belongs: a.Stage == Joining}, {Peers: Trained}} {
+			m.Own, m.Other, m.CanResume = a, b, func(int) bool { return false }
+			if d := Decide(m); d.Verdict == Refuse || d.Take.Numerics {
+				t.Fatalf("%+v at stage %d meets %+v at stage %d: %+v", x, a.Stage, y, b.Stage, d)
+			}
+		}
+	})
+}
+
 func TestOneOfTwoNewNodesOfAJobYields(t *testing.T) {
 	forAllPairs(func(x, y run, a, b Node) {
 		if x.seed != y.seed || a.hasPeriods() != b.hasPeriods() {
@@ -107,7 +120,7 @@ func TestOneOfTwoNewNodesOfAJobYields(t *testing.T) {
 
 func TestDecisions(t *testing.T) {
 	meet := func(own run, at Stage, other run, otherAt Stage) Meeting {
-		return Meeting{Own: own.at("b", at), Other: other.at("a", otherAt)}
+		return Meeting{Own: own.at("b", at), Other: other.at("a", otherAt), CanResume: anyVersion}
 	}
 	wrongJob := func(change func(*Meeting)) Meeting {
 		m := meet(plain, Joining, run{seed: 1}, Founding)

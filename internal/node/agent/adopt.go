@@ -33,18 +33,23 @@ func (a *agent) planRestart(ctx context.Context, ended error) {
 	}
 	a.renames = a.cfg.BaseName != "" && errors.As(ended, new(*NameTakenError))
 	a.startsAgain = a.renames || a.restarts.After(ended, func(e *replica.AdoptError) bool {
-		if a.cfg.canAdopt(e) {
-			a.adopted = a.copyRun(ctx, e)
+		if !a.cfg.canAdopt(e) {
+			return false
 		}
-		return a.adopted != nil
+		a.adopted = a.copyRun(ctx, e)
+		return true
 	})
 }
 
 func (cfg Config) canAdopt(e *replica.AdoptError) bool {
-	if cfg.Rebuild == nil {
-		return e.Take.Start
+	if e.Take.Numerics {
+		return cfg.canResume(e.Numerics)
 	}
-	return !e.Take.Numerics || cfg.job().CanResume(e.Numerics)
+	return cfg.Rebuild != nil || e.Take.Start
+}
+
+func (cfg Config) canResume(version int) bool {
+	return cfg.Rebuild != nil && cfg.job().CanResume(version)
 }
 
 // copyRun copies what this node takes from another. If it can't, it logs why and returns nil.
@@ -85,19 +90,15 @@ func (a *agent) partsOf(ctx context.Context, addr string) ([]byte, error) {
 
 // adopt changes the configuration to that of an adopted run.
 func (cfg *Config) adopt(ctx context.Context, run *Adopted) (err error) {
-	cfg.fork = nil
 	if run.Start == nil {
-		cfg.Task, cfg.FromPeers, err = cfg.Rebuild(ctx, run)
-		if err != nil && run.Take.Parts && !retry.IsTransient(err) { // this node lacks those parts
-			return fmt.Errorf("%w\n%v", run.IncompatibleError, err)
-		}
+		cfg.Task, cfg.FromPeers, err = cfg.rebuild(ctx, run)
 		return err
 	}
 	cfg.fork = run
 	rereads := run.isNight() || run.Take.Parts || sha256.Sum256(run.Start.Data) != run.Own.Meaning
 	switch {
 	case cfg.Task != nil && rereads && cfg.Rebuild != nil:
-		cfg.Task, _, err = cfg.Rebuild(ctx, run)
+		cfg.Task, _, err = cfg.rebuild(ctx, run)
 		cfg.Task, err = run.check(cfg.Task, err)
 	case cfg.Task != nil:
 		cfg.Task, err = run.check(cfg.Task.WithStart(run.Start))
@@ -106,6 +107,15 @@ func (cfg *Config) adopt(ctx context.Context, run *Adopted) (err error) {
 		cfg.FromPeers.Kept, err = false, cfg.FromPeers.Forget()
 	}
 	return err
+}
+
+// rebuild calls Rebuild. A node that lacks the parts of the run is incompatible with it.
+func (cfg Config) rebuild(ctx context.Context, run *Adopted) (*step.Task, *FromPeers, error) {
+	t, from, err := cfg.Rebuild(ctx, run)
+	if err != nil && run.Take.Parts && !retry.IsTransient(err) {
+		err = fmt.Errorf("%w\n%v", run.IncompatibleError, err)
+	}
+	return t, from, err
 }
 
 func (run *Adopted) isNight() bool { return run.Other.Night.Rows > 0 }

@@ -60,16 +60,14 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 			return report.Result{}, err
 		}
 		r, err := a.run(ctx)
-		if !a.startsAgain || ctx.Err() != nil || a.server.stopped.Load() != nil {
+		if !a.startsAgain {
 			return r, err
 		}
-		restarts, cfg.Gossip.Incarnation = a.restarts, 0
-		if a.lastPeers != nil { // they may have joined this node, which then knows them by no seed
-			cfg.Gossip.Join = slices.Concat(seeds, a.lastPeers)
+		if ctx.Err() != nil || a.server.stopped.Load() != nil {
+			return cfg.abandonRestart(r, err)
 		}
-		if a.usesFallback { // the others depend on this node's data
-			cfg.Task, cfg.FromPeers = a.task, nil
-		}
+		restarts = a.restarts
+		cfg.carryOver(a, err, seeds)
 		if a.renames {
 			number++
 			cfg.Gossip.Name = rundir.Numbered(cfg.BaseName, number)
@@ -77,10 +75,34 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 		}
 		if a.adopted != nil {
 			if err := cfg.adopt(ctx, a.adopted); err != nil {
-				return r, err
+				return cfg.abandonRestart(r, err)
 			}
 		}
 	}
+}
+
+// carryOver changes the configuration to that of the incarnation after a. seeds is the first Gossip.Join.
+func (cfg *Config) carryOver(a *agent, ended error, seeds []string) {
+	cfg.Gossip.Incarnation = 0
+	cfg.wasFounder = cfg.wasFounder || a.isFounder()
+	if a.lastPeers != nil { // they may have joined this node, which then knows them by no seed
+		cfg.Gossip.Join = slices.Concat(seeds, a.lastPeers)
+	}
+	if a.usesFallback { // the others depend on this node's data
+		cfg.Task, cfg.FromPeers = a.task, nil
+	}
+	if errors.As(ended, new(*replica.AdoptError)) { // even if the copy has failed, the others leave that run too
+		cfg.fork = nil
+	}
+}
+
+// abandonRestart sends and returns the result that an incarnation has withheld because it expected a successor.
+func (cfg Config) abandonRestart(r report.Result, err error) (report.Result, error) {
+	r.Error = err.Error()
+	if cfg.Line != nil {
+		cfg.Line(report.Line{Result: &r})
+	}
+	return r, err
 }
 
 // agent is one incarnation of a node: a Host and its World. The goroutine of run owns it; see the package comment for the

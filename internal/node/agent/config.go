@@ -109,8 +109,9 @@ type Config struct {
 	Past            *Past // exchanges the history of the run with other nodes; nil means a new Past
 	Log             *slog.Logger
 
-	fork *Adopted    // set if this node has adopted an initial state
-	port *chosenPort // shared by the restarts of a node
+	fork       *Adopted    // set if this node has adopted an initial state
+	port       *chosenPort // shared by the restarts of a node
+	wasFounder bool        // Gossip.Join has only the peers of an earlier incarnation, which was a founder
 
 	// Only the tests of this package set these fields.
 	fs             checkpoint.FS // nil is the operating system's

@@ -161,7 +161,7 @@ func (a *agent) start(s *step.State) error {
 	a.self = a.newFact()
 	a.self.Trajectory, a.self.Transition, a.self.Step = a.task.Trajectory, s.Transition, s.Step
 	a.self.Scores, a.self.Data = a.cfg.Scoring != nil, a.firstDataCopy()
-	a.self.Founder = a.isFounder()
+	a.self.Founder = a.isFounder() || a.cfg.wasFounder
 	a.beginDataCopy()
 	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{
@@ -169,7 +169,7 @@ func (a *agent) start(s *step.State) error {
 		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory, Returned: a.returns > 0,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
-		OfferEpoch: a.epochOfferer(),
+		OfferEpoch: a.epochOfferer(), CanResume: a.cfg.canResume,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host, a.group) // from now on, the server handles calls
@@ -201,12 +201,15 @@ func (a *agent) start(s *step.State) error {
 	return nil
 }
 
-// isFounder returns view.Fact.Founder.
+// isFounder reports whether this incarnation has no other nodes to look for.
 func (a *agent) isFounder() bool { return len(a.cfg.Gossip.Join) == 0 && a.cfg.Gossip.Discover == nil }
 
 // waitsForOthers reports whether the first step waits indefinitely for another node. Otherwise a mistyped address would make a node train a
 // new run alone. An explicit --min-nodes 1 allows that.
 func (a *agent) waitsForOthers(s *step.State) bool {
+	if a.cfg.wasFounder && a.returns == 0 { // its last peers may be gone; only an expelled node depends on them
+		return false
+	}
 	return len(a.cfg.Gossip.Join) > 0 && a.cfg.ExpectFor == 0 && a.cfg.MinNodes != 1 && s.Transition == 0
 }
 

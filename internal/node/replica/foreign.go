@@ -57,6 +57,7 @@ type meetings struct {
 	run         step.Identity  // of this node; zero before the first meeting
 	stage       adoption.Stage // the highest that this node has announced; its fact forgets a view that has excluded it
 	belongs     bool           // as in adoption.Meeting
+	canResume   func(int) bool // as in adoption.Meeting
 	holdsJoined bool           // Host.Joined has not reached the node yet
 }
 
@@ -66,6 +67,7 @@ type meeting struct {
 	run          step.Identity // zero until it has answered
 	since, next  time.Time     // times of the first and the next request
 	asking, gone bool
+	reported     bool
 }
 
 // A node of another run is asked again, since it may be starting or restarting.
@@ -82,9 +84,13 @@ func (h *Host) hear(f view.Fact, gone bool) {
 	}
 	ms.belongs = ms.belongs || f.Trajectory == h.task.Trajectory && stage > adoption.Joining
 	for _, m := range ms.open {
-		if m.fact.Node() == f.Node() {
-			m.fact, m.gone = f, gone
+		if m.fact.Node() != f.Node() {
+			continue
 		}
+		if now := h.world.Now(); m.gone && !gone && now.Sub(m.since) >= askTimeout { // it needs time to answer
+			m.since = now
+		}
+		m.fact, m.gone = f, gone
 	}
 }
 
@@ -139,18 +145,30 @@ func (h *Host) decide(now time.Time, m *meeting) (over bool) {
 		}
 		return false
 	case adoption.Wait:
-		if known.Overdue {
+		if known.Overdue && known.Gone {
 			views.Ignore(m.fact.Node())
+		} else if known.Overdue {
+			h.ignore(now, m, known)
 		}
-		return known.Overdue && known.Gone
+		return known.Overdue && known.Own.Stage >= adoption.Trained // until then, news can make this node yield
 	case adoption.Stay:
-		views.Ignore(m.fact.Node())
-		text := Incompatibility(known, d, m.fact.Addr).Error() + "; this node ignores it"
-		h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: m.fact.ID, Text: text})
+		h.ignore(now, m, known)
 	default:
 		h.node.Abort(now, Incompatibility(known, d, m.fact.Addr))
 	}
 	return true
+}
+
+// ignore continues without a node of another run, and reports that once.
+func (h *Host) ignore(now time.Time, m *meeting, known adoption.Meeting) {
+	if m.reported {
+		return
+	}
+	m.reported = true
+	h.node.Views().Ignore(m.fact.Node())
+	err := Incompatibility(known, adoption.Decision{Verdict: adoption.Stay}, m.fact.Addr)
+	text := err.Error() + "; this node ignores it"
+	h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: m.fact.ID, Text: text})
 }
 
 // knowledge returns the inputs of a decision.
@@ -160,7 +178,7 @@ func (h *Host) knowledge(now time.Time, m *meeting) adoption.Meeting {
 	known := adoption.Meeting{
 		Own:     adoption.Node{Name: self.ID, Stage: max(ms.stage, adoption.StageOf(self)), Run: ms.run},
 		Other:   adoption.Node{Name: m.fact.ID, Stage: adoption.StageOf(m.fact), Run: m.run},
-		Belongs: ms.belongs, Gone: m.gone, Overdue: now.Sub(m.since) >= askTimeout,
+		Belongs: ms.belongs, Gone: m.gone, Overdue: now.Sub(m.since) >= askTimeout, CanResume: ms.canResume,
 	}
 	for _, f := range h.node.Views().Peers() {
 		if f.Trajectory == self.Trajectory {

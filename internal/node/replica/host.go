@@ -56,6 +56,7 @@ type HostConfig struct {
 	StateWait time.Duration    // time limit for a later state; 0 means the default of package view, and less than 0 no wait
 	Earlier   view.Memory      // from this node's previous process
 	Returned  bool             // this node was expelled from the run, and has restarted
+	CanResume func(int) bool   // as in adoption.Meeting
 	Await     bool             // no time limit until Joined
 	Each      step.ParallelFor // runs vector work on several threads; nil means one
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
@@ -120,7 +121,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded, offer: cfg.OfferEpoch,
 		stopWork: func() {}, cancelPieces: map[uint64]func(){},
 	}
-	h.meetings.belongs = cfg.Returned
+	h.meetings.belongs, h.meetings.canResume = cfg.Returned, cfg.CanResume
 	h.hear(cfg.Self, false)
 	n.snapshots.reload = func(upTo uint64) *checkpoint.Snapshot { return h.reload(cfg.Store, upTo) }
 	return h

@@ -457,3 +457,20 @@ func TestOnlyANewNodeThatWasToldToJoinGivesWayToAnotherRun(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatDoesNotRestartAsExpectedIsReportedOnce(t *testing.T) {
+	s := newStage(t, 1)
+	h, w, other := s.hosts[0], s.on[0], s.task.Identity()
+	h.meetings.run = other
+	h.meetings.run.Night.Rows, other.Night.Rows = 2, 1 // the other node should adopt the longer night
+	other.Data[0]++
+	w.describe = func() ([]byte, error) { return json.Marshal(other) }
+	h.Up(view.Fact{ID: "z", Incarnation: 9, Addr: "addr-z", Trajectory: other.Fingerprint()})
+	isUnrelated := func(e report.Event) bool { return e.Kind != string(report.EventIncompatible) }
+	for want := range 2 {
+		s.pass(askTimeout - time.Second)
+		if w.events = slices.DeleteFunc(w.events, isUnrelated); len(w.events) != want {
+			t.Fatalf("it reports %v, want %d events", w.events, want)
+		}
+	}
+}

@@ -9,11 +9,12 @@ type Restarts struct {
 	adoptions map[[2][32]byte]int // tries, by the fingerprints of the own and the other run
 }
 
-// triesOfANight is how often a node tries to adopt one night, since the node that has it may be restarting too.
-const triesOfANight = 5
+// triesOfAnAdoption is how often a node tries to adopt one run, since the node that has it may be restarting too.
+const triesOfAnAdoption = 5
 
 // After reports whether the node restarts after an error, and counts that restart. For an adoption, it calls take,
-// which copies what the next start needs and reports whether it could.
+// which copies what the next start needs, and returns false if this node can never adopt that run. After a failed copy,
+// the node meets the others again with its own run.
 func (r *Restarts) After(ended error, take func(*AdoptError) bool) bool {
 	if Returns(ended, r.Returns) {
 		r.Returns++
@@ -28,12 +29,5 @@ func (r *Restarts) After(ended error, take func(*AdoptError) bool) bool {
 	}
 	runs := [2][32]byte{e.Own.Fingerprint(), e.Other.Fingerprint()}
 	r.adoptions[runs]++
-	if isNight := e.Other.Night.Rows > 0 && !e.Take.Numerics; !isNight {
-		return r.adoptions[runs] == 1 && take(e)
-	}
-	if r.adoptions[runs] > triesOfANight {
-		return false
-	}
-	take(e) // after a failure, it meets the others again with its own night
-	return true
+	return r.adoptions[runs] <= triesOfAnAdoption && take(e)
 }

@@ -15,20 +15,20 @@ func TestEachCauseOfARestartHasItsOwnLimit(t *testing.T) {
 	}
 	var r Restarts
 	for name, c := range map[string]struct {
-		ended  error
-		copies bool
-		want   int
+		ended    error
+		possible bool
+		want     int
 	}{
 		"finished":         {nil, true, 0},
 		"refused":          {&IncompatibleError{}, true, 0},
 		"expelled":         {&ExpelledError{}, false, view.MaxReturns},
-		"a run":            {adopt(1, 0), true, 1},
-		"another run":      {adopt(2, 0), true, 1},
-		"a run is lost":    {adopt(3, 0), false, 0},
-		"a night restarts": {adopt(4, 9), false, triesOfANight},
+		"a run":            {adopt(1, 0), true, triesOfAnAdoption},
+		"a night":          {adopt(2, 9), true, triesOfAnAdoption},
+		"impossible run":   {adopt(3, 0), false, 0},
+		"impossible night": {adopt(4, 9), false, 0},
 	} {
 		got := 0
-		for got <= c.want && r.After(c.ended, func(*AdoptError) bool { return c.copies }) {
+		for got <= c.want && r.After(c.ended, func(*AdoptError) bool { return c.possible }) {
 			got++
 		}
 		if got != c.want {

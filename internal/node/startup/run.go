@@ -68,10 +68,11 @@ func (c *Config) DecodedDir() string {
 // node is a call of Run.
 type node struct {
 	Config
-	opened  []dataset.Dataset
-	ledger  *ledger.Ledger             // of a run that begins from another run
-	fitFrom *replica.IncompatibleError // names the node whose fit the task has; may be nil
-	found   run.Origin                 // Existing and Parts, as setTask has found them
+	opened   []dataset.Dataset
+	ledger   *ledger.Ledger             // of a run that begins from another run
+	fitFrom  *replica.IncompatibleError // names the node whose fit the task has; may be nil
+	found    run.Origin                 // Existing and Parts, as setTask has found them
+	ownParts []byte                     // Loader.Env.Parts before any adoption
 }
 
 // Run is like agent.Run, but first builds the task of Config.Job, if that is set.
@@ -84,7 +85,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		return (&node{Config: cfg}).runOwnTask(ctx)
 	}
 	cfg.Job = new(*cfg.Job) // opening a job modifies it
-	n := &node{Config: cfg}
+	n := &node{Config: cfg, ownParts: cfg.Loader.Env.Parts}
 	defer func() {
 		_ = dataset.Close(n.opened...) // they were only read
 		var left error
@@ -118,6 +119,7 @@ func (n *node) rebuild(ctx context.Context, adopted *agent.Adopted) (*step.Task,
 	if adopted.Take.Numerics {
 		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", adopted.Numerics)
 		n.Job.Resume(adopted.Numerics)
+		n.Loader.Env.Parts, n.fitFrom = n.ownParts, nil // a fit holds for one version
 	}
 	if adopted.Take.Parts {
 		n.Log.Info("the run began with other parts than are there now; restarting with those of the run")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -15,6 +16,8 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/adoption"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/train/report"
@@ -190,5 +193,54 @@ func TestARenamedNodeAdoptsTheRun(t *testing.T) {
 				t.Errorf("%s: %d results, model %s; want %s", got.Node, results, got.ModelSHA256, want.ModelSHA256)
 			}
 		})
+	}
+}
+
+func TestAdoptedPartsDoNotOutliveTheirNumerics(t *testing.T) {
+	w := newWorkspace(t, reviews)
+	n := &node{Config: w.node("node", nil, texts("a"), textModel(3))}
+	n.Log, n.DataFromPeers = slog.New(slog.DiscardHandler), true // so that it opens nothing
+	w.must(n.setDefaults())
+	for _, take := range []adoption.Take{{Parts: true}, {Numerics: true}} {
+		e := &replica.AdoptError{IncompatibleError: &replica.IncompatibleError{Numerics: 10}, Take: take}
+		_, _, err := n.rebuild(t.Context(), &agent.Adopted{AdoptError: e, Parts: []byte("{}")})
+		w.must(err)
+		if (n.Loader.Env.Parts != nil) != take.Parts || (n.fitFrom != nil) != take.Parts {
+			t.Errorf("after %+v, it has the parts %q and the fit of %v", take, n.Loader.Env.Parts, n.fitFrom)
+		}
+	}
+}
+
+func TestANodeThatCannotBuildAnAdoptedRunSendsItsResult(t *testing.T) {
+	w := newWorkspace(t, reviews)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // ends a node that hangs
+	var nodes sync.WaitGroup
+	defer nodes.Wait()
+	defer cancel()
+
+	seed, first := make(chan string, 1), w.node("first", nil, texts("a"), textModel(3), "numerics: 10")
+	first.MinNodes = 2
+	first.Line = func(l report.Line) {
+		if l.Ready != nil {
+			seed <- l.Ready.Gossip
+		}
+	}
+	nodes.Go(func() {
+		defer close(seed)
+		if _, err := Run(ctx, first); err != nil {
+			t.Error(err)
+		}
+	})
+
+	var sent []string
+	second := w.node("second", []string{<-seed}, texts("a"), textModel(3))
+	second.Built = func(*step.Task) { w.must(os.RemoveAll(w.at("a"))) }
+	second.Line = func(l report.Line) {
+		if l.Result != nil {
+			sent = append(sent, l.Result.Error)
+		}
+	}
+	if _, err := Run(ctx, second); err == nil || len(sent) != 1 || sent[0] != err.Error() {
+		t.Errorf("it ends with %v, and has sent results with the errors %q", err, sent)
 	}
 }
