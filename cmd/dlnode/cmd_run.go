@@ -64,7 +64,8 @@ func newRunCommand(m *Main) *cobra.Command {
 			"With --listen, the node prints the 'dlnode join' command for other machines, which then need neither the\n" +
 			"job nor the data. The tasks of srun, and nodes with --shared, find each other in their run directory.\n\n" +
 			"On SIGTERM or Ctrl-C the node saves a checkpoint of the last completed step and exits with code 0\n" +
-			"(see --left-code). The same command resumes from there. A node that joins after the run has finished\n" +
+			"(see --left-code). The same command resumes from there. If the node is still loading its data or\n" +
+			"waiting for a bucket, the code is 1 instead of 0. A node that joins after the run has finished\n" +
 			"copies the final state from the others, if one is still running: see --after-end.",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.resolve(c.Flags())

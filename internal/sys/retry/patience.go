@@ -40,7 +40,7 @@ func Await(ctx context.Context, what string, request func() error) error {
 		return request()
 	}
 	// A request to a silent service takes minutes to fail.
-	mention := func() { p.log.Info("waiting for " + what + ": a request has taken half a minute") }
+	mention := func() { p.log.Info("waiting for " + what + ": a request has not succeeded for half a minute") }
 	defer time.AfterFunc(time.Minute/2, mention).Stop()
 	remind := func(err error, pause time.Duration) time.Duration {
 		p.mu.Lock()
