@@ -19,7 +19,7 @@ def run_rank(rank: int, addresses: list[str]) -> None:
 
     @tf.function
     def summed(vector: tf.Tensor) -> tf.Tensor:
-        return strategy.run(lambda: tf.distribute.get_replica_context().all_reduce("SUM", vector))
+        return strategy.run(lambda: tf.distribute.get_replica_context().all_reduce("SUM", tf.identity(vector)))
 
     def timed(vector: tf.Tensor) -> float:
         started = time.perf_counter()

@@ -92,8 +92,12 @@ func (c *Conductor) Run(ctx context.Context, s Sweep, world int, r *Report) erro
 	if err := c.open(ctx, &s, world); err != nil {
 		return err
 	}
+	encryption := "without TLS"
+	if s.TLS {
+		encryption = "with TLS"
+	}
 	for _, bytes := range s.Sizes {
-		s.Progress(fmt.Sprintf("%d ranks, %s", world, Size(bytes)))
+		s.Progress(fmt.Sprintf("%d ranks, %s, %s", world, Size(bytes), encryption))
 		rows, err := c.sizeOf(ctx, &s, world, bytes)
 		if err != nil {
 			return err
