@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 
+	"gonum.org/v1/gonum/stat"
+
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -56,14 +58,11 @@ func (similarity) Score(ctx context.Context, o Output, s Model) (*Results, error
 func spearman(a, b []float64) func(counts []int) float64 {
 	ranksOfA, ranksOfB := ranker(a), ranker(b)
 	return func(counts []int) float64 {
-		x, y := ranksOfA(counts), ranksOfB(counts)
-		var xx, xy, yy float64
+		weights := make([]float64, len(counts))
 		for i, n := range counts {
-			xx += float64(float64(n) * x[i] * x[i])
-			xy += float64(float64(n) * x[i] * y[i])
-			yy += float64(float64(n) * y[i] * y[i])
+			weights[i] = float64(n)
 		}
-		return xy / math.Sqrt(xx*yy)
+		return stat.Correlation(ranksOfA(counts), ranksOfB(counts), weights)
 	}
 }
 

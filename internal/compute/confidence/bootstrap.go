@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"gonum.org/v1/gonum/stat"
+
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
@@ -46,6 +48,7 @@ func (r Replicates) Interval() Interval {
 		return Interval{r[0], math.NaN(), math.NaN()}
 	}
 	slices.Sort(values)
-	outside := int(tail * float64(len(values)))
-	return Interval{r[0], min(r[0], values[outside]), max(r[0], values[len(values)-1-outside])}
+	low := stat.Quantile(tail, stat.Empirical, values, nil)
+	high := stat.Quantile(1-tail, stat.Empirical, values, nil)
+	return Interval{r[0], min(r[0], low), max(r[0], high)}
 }

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"gonum.org/v1/gonum/stat/distuv"
 )
 
 // tail is the probability with which an interval may miss on each side.
@@ -37,40 +37,14 @@ func lowerBound(k, n int) float64 {
 	if k == 0 {
 		return 0
 	}
-	lo, hi := 0.0, float64(k)/float64(n)
-	for range 40 {
-		if p := float64((lo + hi) / 2); atLeast(k, n, p) < tail {
-			lo = p
-		} else {
-			hi = p
-		}
-	}
-	return lo
+	return rounded(distuv.Beta{Alpha: float64(k), Beta: float64(n - k + 1)}.Quantile(tail))
 }
 
-// atLeast returns the probability of k or more successes in n trials. p is below k/n, so the terms decrease.
-func atLeast(k, n int, p float64) (sum float64) {
-	ways := logFactorial(n) - logFactorial(k) - logFactorial(n-k)
-	term := fmath.Exp(ways + float64(float64(k)*fmath.Log(p)) + float64(float64(n-k)*fmath.Log(1-p)))
-	for ; term > 1e-18; k++ {
-		sum += term
-		term = term * float64(n-k) * p / (float64(k+1) * (1 - p))
-	}
-	return sum
-}
-
-// logFactorial uses Stirling's series where its error is below 1e-13. Unlike math.Lgamma, it has the same bits on all processors.
-func logFactorial(n int) float64 {
-	x := float64(n)
-	if n >= 30 {
-		series := (1.0/12 - (1.0/360-1.0/1260/x/x)/x/x) / x
-		return float64(x*fmath.Log(x)) - x + float64(fmath.Log(2*math.Pi*x)/2) + series
-	}
-	product := 1.0
-	for ; x > 1; x-- {
-		product *= x
-	}
-	return fmath.Log(product)
+// rounded keeps the first 32 bits of a quantile. Its last bits depend on the processor's exponential and logarithm.
+func rounded(quantile float64) float64 {
+	const bits = 32
+	fraction, exponent := math.Frexp(quantile)
+	return math.Ldexp(math.Round(math.Ldexp(fraction, bits)), exponent-bits)
 }
 
 // PairedProportions returns the difference of two proportions in n pairs, of which wins have a success only on the first side, and losses
@@ -179,11 +153,7 @@ func (i Interval) Within(least, most float64) Interval {
 	return Interval{i.Value, max(i.Low, least), min(i.High, most)}
 }
 
-// student returns the quantile 1 - tail of Student's t distribution, to three decimals.
+// student returns the quantile 1 - tail of Student's t distribution.
 func student(degrees int) float64 {
-	if few := []float64{12.7062, 4.3027, 3.1824, 2.7764}; degrees <= len(few) {
-		return few[degrees-1]
-	}
-	d := float64(degrees)
-	return 1.959964 + (2.372271+(2.822499+(2.555850+1.589534/d)/d)/d)/d // the Cornish-Fisher expansion
+	return rounded(distuv.StudentsT{Sigma: 1, Nu: float64(degrees)}.Quantile(1 - tail))
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"gonum.org/v1/gonum/stat/combin"
 )
 
 // The values are those of binomtest(k, n).proportion_ci() and t.ppf(0.975, degrees).
@@ -11,13 +13,23 @@ func TestBoundsEqualThoseOfSciPy(t *testing.T) {
 	for _, c := range []struct {
 		k, n      int
 		low, high float64
-	}{{0, 10, 0, 0.3084971078}, {7, 30, 0.0993378650, 0.4228365230}, {133, 192, 0.6222227475, 0.7571300427}, {9000, 10000, 0.8939531001, 0.9058127883}} {
+	}{
+		{0, 10, 0, 0.3084971078},
+		{7, 30, 0.0993378650, 0.4228365230},
+		{133, 192, 0.6222227475, 0.7571300427},
+		{9000, 10000, 0.8939531001, 0.9058127883},
+		{1, 40_000_000, 0.0000000006, 0.0000001393},
+		{20_000_000, 40_000_000, 0.4998450387, 0.5001549613},
+	} {
 		if got := Proportion(c.k, c.n); !(math.Abs(got.Low-c.low)+math.Abs(got.High-c.high) < 1e-9) {
 			t.Errorf("%d of %d: got %v, want %v to %v", c.k, c.n, got, c.low, c.high)
 		}
 	}
-	for degrees, want := range map[int]float64{1: 12.706205, 4: 2.776445, 5: 2.570582, 9: 2.262157, 29: 2.045230, 1000: 1.962339} {
-		if got := student(degrees); math.Abs(got-want) > 5e-4 {
+	quantiles := map[int]float64{
+		1: 12.706205, 4: 2.776445, 5: 2.570582, 9: 2.262157, 29: 2.045230, 1000: 1.962339, 40_000_000: 1.959964,
+	}
+	for degrees, want := range quantiles {
+		if got := student(degrees); !(math.Abs(got-want) < 1e-6) {
 			t.Errorf("%d degrees of freedom: got %v, want %v", degrees, got, want)
 		}
 	}
@@ -31,7 +43,7 @@ func TestPairedProportionsCoverTheTrueDifference(t *testing.T) {
 				for losses := range n - wins + 1 {
 					if i := PairedProportions(wins, losses, n); i.Low <= p[0]-p[1] && p[0]-p[1] <= i.High {
 						ties := n - wins - losses
-						ways := math.Exp(logFactorial(n) - logFactorial(wins) - logFactorial(losses) - logFactorial(ties))
+						ways := float64(combin.Binomial(n, wins) * combin.Binomial(n-wins, losses))
 						covered += ways * math.Pow(p[0], float64(wins)) * math.Pow(p[1], float64(losses)) * math.Pow(1-p[0]-p[1], float64(ties))
 					}
 				}

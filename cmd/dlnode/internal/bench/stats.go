@@ -3,6 +3,8 @@ package bench
 import (
 	"slices"
 	"time"
+
+	"gonum.org/v1/gonum/stat"
 )
 
 // Quantiles of a list of times, in microseconds.
@@ -14,14 +16,16 @@ type Quantiles struct {
 
 // QuantilesOf returns the quantiles by nearest rank, 0 without times. It sorts times.
 func QuantilesOf(times []time.Duration) Quantiles {
-	slices.Sort(times)
-	at := func(tenths int) float64 {
-		if len(times) == 0 {
-			return 0
-		}
-		return micros(times[min(len(times)*tenths/10, len(times)-1)])
+	if len(times) == 0 {
+		return Quantiles{}
 	}
-	return Quantiles{Median: at(5), P10: at(1), P90: at(9)}
+	slices.Sort(times)
+	sorted := make([]float64, len(times))
+	for i, t := range times {
+		sorted[i] = micros(t)
+	}
+	at := func(p float64) float64 { return stat.Quantile(p, stat.Empirical, sorted, nil) }
+	return Quantiles{Median: at(0.5), P10: at(0.1), P90: at(0.9)}
 }
 
 // Mean returns the mean, 0 without times.
