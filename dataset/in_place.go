@@ -90,15 +90,9 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 	if from.Table != nil {
 		key = sha256.Sum256(fmt.Appendf(content[:], "%x %t", from.Table.Version(), t.evaluated))
 	}
-	options := c.options(env)
-	options.Given.Features, options.Given.Evaluation = info.Preprocess.Table, t.evaluated
 	from.Binding, from.Splits, from.Order, from.Log = &t.Binding, t.Splits, t.Order, env.Log
-	from.Coding = parts.Coding{
-		Options: options, Targets: func() []tabular.GivenTarget { return evaluatedTargets(info) },
-		Target: info.Target, Skip: c.OnBroken == "skip", Key: hex.EncodeToString(key[:8]),
-		Where: c.Where, Warned: t.Warned,
-		Inherited: t.Inherited && c.Periods == nil, // a later night has the fit of the first, and warns as that does
-	}
+	from.Coding = c.codingOf(t, env)
+	from.Coding.Key = hex.EncodeToString(key[:8])
 	from.Decoded, _ = env.decodedDir() // without a cache directory, there is nothing to evict
 	from.Unselected, from.CheckSample = t.Unselected, t.unsampled
 	if from.Bound, err = t.encode(); err != nil {
@@ -117,6 +111,17 @@ func (c *CSV) openInPlace(m *manifest, from parts.Config, env Env, inUse io.Clos
 		test = splitOf("test", set.Test)
 	}
 	return train, test, nil
+}
+
+// codingOf returns how the rows of a table become samples. It sets no key.
+func (c *CSV) codingOf(t *manifestTable, env Env) parts.Coding {
+	options := c.options(env)
+	options.Given.Features, options.Given.Evaluation = t.Info.Preprocess.Table, t.evaluated
+	return parts.Coding{
+		Options: options, Targets: func() []tabular.GivenTarget { return evaluatedTargets(t.Info) },
+		Target: t.Info.Target, Skip: c.OnBroken == "skip", Where: c.Where, Warned: t.Warned,
+		Inherited: t.Inherited && c.Periods == nil, // a later night has the fit of the first, and warns as that does
+	}
 }
 
 // validate checks a description that was read from a file or from another node.

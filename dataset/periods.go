@@ -1,6 +1,8 @@
 package dataset
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -14,18 +16,26 @@ import (
 // Periods cuts a table that is read in place into periods of time. A run scores each period and then learns it once,
 // from the oldest to the newest. When the table has grown, the same job continues with the new parts.
 //
-// The time of a row group is the day on which it begins. A column of small integers, such as years, is a time as it is.
+// The time of a row is its day, or that of its partition. Small integers, such as years, are times as they are.
 type Periods struct {
 	// The partition or the column with the time, such as [dt], or several partitions, such as [year, month, day].
 	By []string `yaml:"by" json:"by"`
-	// The fewest rows of a period. The row groups of one time are always in the same period.
+	// The fewest rows of a period. The rows of one time are always in the same period.
 	Rows int `yaml:"rows" json:"rows"`
-	// The preprocessing is fitted to the row groups up to this time, and at least to the first period. The table must
+	// The preprocessing is fitted to the rows up to this time, and at least to the first period. The table must
 	// have later rows.
 	FitUntil string `yaml:"fit_until,omitempty" json:"fit_until,omitempty"`
-	// Times whose row groups are not learned, such as 2025-03-14 or 2025-03-14..2025-03-16. If a run has learned them,
+	// Times whose rows are not learned, such as 2025-03-14 or 2025-03-14..2025-03-16. If a run has learned them,
 	// it continues from a checkpoint before them.
 	Exclude []string `yaml:"exclude,omitempty" json:"-"`
+	// Times that are learned even if they score far worse than those before them, or have no valid rows. Otherwise such
+	// a period stops any night but the first.
+	Accept []string `yaml:"accept,omitempty" json:"-"`
+	// A day is learned only when the table has rows that are so many days newer, so that late labels have arrived.
+	// Times that are not dates count as one day each.
+	Wait int `yaml:"wait,omitempty" json:"-"`
+	// The time at which the log begins. A run from scratch warns if the table no longer has it.
+	Since string `yaml:"since,omitempty" json:"-"`
 }
 
 // cut returns the periods for package parts, or nil if p is nil.
@@ -33,22 +43,28 @@ func (p *Periods) cut() (*parts.Cut, error) {
 	if p == nil {
 		return nil, nil
 	}
-	cut := &parts.Cut{By: p.By, Rows: p.Rows}
+	cut := &parts.Cut{By: p.By, Rows: p.Rows, Wait: p.Wait}
 	errs := []error{
 		field.Check(len(p.By) > 0, "by", p.By, "the partition or the column with the time"),
 		field.AtLeast("rows", p.Rows, 1),
+		field.AtLeast("wait", p.Wait, 0),
 	}
-	if p.FitUntil != "" {
-		var err error
-		cut.FitUntil, err = parts.ParseTime(p.FitUntil)
-		errs = append(errs, field.Check(err == nil, "fit_until", p.FitUntil, "a time such as 2025-03-14"))
+	timeIn := func(name, text string) parts.Time {
+		at, err := parts.ParseTime(text)
+		errs = append(errs, field.Check(err == nil || text == "", name, text, "a time such as 2025-03-14"))
+		return at
 	}
-	for i, text := range p.Exclude {
-		const want = "a time such as 2025-03-14, or a range such as 2025-03-14..2025-03-16"
-		interval, err := parts.ParseInterval(text)
-		cut.Exclude = append(cut.Exclude, interval)
-		errs = append(errs, field.Check(err == nil, fmt.Sprintf("exclude[%d]", i), text, want))
+	intervalsIn := func(name string, texts []string) (all []parts.Interval) {
+		for i, text := range texts {
+			const want = "a time such as 2025-03-14, or a range such as 2025-03-14..2025-03-16"
+			interval, err := parts.ParseInterval(text)
+			all = append(all, interval)
+			errs = append(errs, field.Check(err == nil, fmt.Sprintf("%s[%d]", name, i), text, want))
+		}
+		return all
 	}
+	cut.FitUntil, cut.Since = timeIn("fit_until", p.FitUntil), timeIn("since", p.Since)
+	cut.Exclude, cut.Accept = intervalsIn("exclude", p.Exclude), intervalsIn("accept", p.Accept)
 	return cut, field.Within("periods", errors.Join(errs...))
 }
 
@@ -79,7 +95,14 @@ func (c *CSV) periodOptions(env Env) (parts.Options, error) {
 // asLog implements [trait.Set.Periods].
 func (c *CSV) asLog(env any) (supply.Log, error) {
 	o, err := c.periodOptions(env.(Env))
-	return parts.Log{Options: o}, err
+	coding := func(bound []byte) (parts.Coding, error) {
+		var t manifestTable
+		if err := cmp.Or(json.Unmarshal(bound, &t.tableFit), t.validate()); err != nil {
+			return parts.Coding{}, fmt.Errorf("the run's preprocessing: %w", err)
+		}
+		return c.codingOf(&t, env.(Env)), nil
+	}
+	return parts.Log{Options: o, Coding: coding}, err
 }
 
 // addTo adds the field periods of a first job.
@@ -90,7 +113,9 @@ func (p *Periods) addTo(f *trait.Fields) {
 	var own trait.Fields
 	own.Add("by", p.By, "the time; each period is scored, and then learned once")
 	own.Add("rows", p.Rows, "the fewest rows of a period")
+	own.Add("since", p.Since, "a run from scratch warns if the log no longer begins here")
 	own.Add("fit_until", p.FitUntil, "the preprocessing is that of the rows up to this time")
 	own.Suggest("exclude: [TIME] # days that are not learned")
+	own.Suggest("wait: 7 # days until the labels of a day are complete")
 	f.Add("periods", own, "")
 }

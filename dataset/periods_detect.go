@@ -68,14 +68,14 @@ func (p *probe) findPeriods(ctx context.Context, table *parts.Table) (*Periods, 
 	}
 	rows := int(min(usualPeriodRows, max(1, twoDigitsOf(table.Len(split.Train)/periodsWanted))))
 	for _, by := range candidates {
-		line, err := table.Timeline(ctx, parts.Cut{By: by, Rows: rows})
+		line, err := table.Timeline(ctx, parts.Cut{By: by, Rows: rows}, p.wantsPeriods())
 		if err != nil {
 			return nil, err
 		}
 		obstacle := obstacleTo(line, table.Len(split.Train))
 		switch {
 		case obstacle == "":
-			return &Periods{By: by, Rows: rows, FitUntil: string(line.LastClosed)}, nil
+			return &Periods{By: by, Rows: rows, Since: string(line.First), FitUntil: string(line.LastClosed)}, nil
 		case p.wantsPeriods():
 			return nil, fmt.Errorf("periods: %s cannot be cut by %s: %s", p.path, diag.List(by), obstacle)
 		case line.Periods > 1: // a column whose row groups all begin together is no time of the rows
@@ -121,12 +121,12 @@ func obstacleTo(line parts.Timeline, rows int) string {
 	const mostUndated, mostOverlapping = 10, 4 // one of so many rows
 	switch {
 	case rows-line.Rows > rows/mostUndated:
-		const text = "%d of its %d rows are in row groups without such a time (it must be an integer or a date that " +
-			"begins with the year, and a column needs Parquet statistics)"
+		const text = "%d of its %d rows have no such time (it must be an integer or a date that " +
+			"begins with the year)"
 		return fmt.Sprintf(text, rows-line.Rows, rows)
 	case line.Periods < fewestPeriods:
-		const text = "its row groups form only %d of the %d periods that are needed, and neither a row group " +
-			"nor a day is divided (sort or partition it by time, write smaller row groups, or wait for more days)"
+		const text = "it forms only %d of the %d periods that are needed, and a day is not divided " +
+			"(sort or partition it by time, or wait for more days)"
 		return fmt.Sprintf(text, line.Periods, fewestPeriods)
 	case line.Overlapping > rows/mostOverlapping:
 		return "the times of its row groups overlap (sort or partition it by time)"

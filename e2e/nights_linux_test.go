@@ -235,6 +235,30 @@ func TestNightsContinueOnHosts(t *testing.T) {
 			}
 			g.train("b").exits(0, want)
 		}),
+		"a bad day stops the hosts until it is excluded": withLog("days", func(g *growingLog) {
+			g.grow(8)
+			g.train("a,b").exits(0)
+			want := g.predictions("runs/job")
+			g.grow(4)
+			for _, path := range g.find("laptop/days/dt=2026-03-05/*") {
+				rows := parquetfile.ClickLog(0, 320)
+				for _, row := range rows[1:] {
+					row[slices.Index(rows[0], "price")] += "1e9"
+				}
+				part, err := parquetfile.Encode(rows, 320)
+				check(g.t, err)
+				check(g.t, os.WriteFile(path, part, 0o600))
+			}
+			g.train("a,b").exits(5, "2026-03-05, scores far worse")
+			if g.predictions("runs/job") != want {
+				g.t.Error("the failed night has replaced the model")
+			}
+			job := strings.Replace(fmt.Sprintf(nightlyJob, "days"), "rows: 300", "rows: 300, exclude: [2026-03-05]", 1)
+			writeFile(g.t, g.path(laptop), "job.yaml", job)
+			writeFile(g.t, g.path(laptop), "folder.yaml", job)
+			g.train("a,b").exits(0, g.scratchSum())
+			g.isClean()
+		}),
 		"a host fails in a night, and misses three more": withLog("days", func(g *growingLog) {
 			g.grow(15)
 			g.slow()

@@ -239,6 +239,37 @@ func TestNodesThatMissedNightsCatchUp(t *testing.T) {
 	}
 }
 
+func TestNodesGoBackTogetherIfOneHasTheCheckpoint(t *testing.T) {
+	inParallel(t)
+	f := newNightlyFleet(t)
+	for range 3 {
+		f.night("old")
+		f.addParts(2)
+	}
+	f.night("old", "new")
+	late, err := parquetfile.Encode(parquetfile.ClickLog(9000, 9050), 100)
+	check(t, err)
+	writeFile(t, f.dayDir(2), "late.parquet", string(late))
+	f.addParts(2)
+	f.wantModel(f.night("new", "old"), f.fromScratch(1))
+}
+
+func TestAStaleNodeDoesNotTakeTheOthersBack(t *testing.T) {
+	inParallel(t)
+	f := newNightlyFleet(t)
+	f.night("current", "stale")
+	for range 3 {
+		f.addParts(2)
+		f.night("current")
+	}
+	f.addParts(2)
+	want := f.fromScratch(1)
+	late, err := parquetfile.Encode(parquetfile.ClickLog(9000, 9050), 100)
+	check(t, err)
+	writeFile(t, f.dayDir(0), "late.parquet", string(late))
+	f.wantModel(f.night("stale", "current"), want)
+}
+
 func TestANodeDoesNotJoinARunThatLacksItsHistory(t *testing.T) {
 	inParallel(t)
 	f := newNightlyFleet(t)

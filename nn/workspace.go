@@ -2,6 +2,7 @@ package nn
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 
@@ -456,6 +457,23 @@ func (w *Workspace) Marks(i int) []Mark {
 		return nil
 	}
 	return w.tallies[i].of(w.selected)
+}
+
+// MarksBySample yields the marks of [Workspace.Marks], each with the index of its sample in [Workspace.Losses].
+func (w *Workspace) MarksBySample(i int) iter.Seq2[int, Mark] {
+	return func(yield func(int, Mark) bool) {
+		marks := w.Marks(i)
+		if len(marks) == 0 {
+			return
+		}
+		samples := w.tallies[i].samples
+		first, _ := slices.BinarySearch(samples, w.selected.lo)
+		for k, mark := range marks {
+			if !yield(samples[first+k]-w.selected.lo, mark) {
+				return
+			}
+		}
+	}
 }
 
 // Backward computes the gradient of the summed losses of the last Forward, which must have used the same params. It may be called

@@ -20,8 +20,8 @@ func (e *ConfigError) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e *ConfigError) Unwrap() error { return e.Err }
 
-// A FatalError ends the run on every node, because a step has no finite result or the replicas differ. Resuming would fail in the
-// same way. [Fit] returns it too.
+// A FatalError ends the run on every node, because a step has no finite result, the replicas differ, or a new period of
+// a log is faulty. Resuming would fail in the same way. [Fit] returns it too.
 type FatalError struct {
 	Err error // the cause
 }

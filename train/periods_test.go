@@ -3,9 +3,11 @@ package train_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // A logPart is a file of a growing log.
@@ -142,5 +145,53 @@ func TestNightlyRunsEndWithTheModelAndTheScoresOfOneRun(t *testing.T) {
 				t.Errorf("the nights have the scores\n%s\nand one run has\n%s", got, want)
 			}
 		})
+	}
+}
+
+func TestAWeightCountsInTheScoresOfAPeriodAsCopiesOfItsRowDo(t *testing.T) {
+	t.Parallel()
+	const text = `data:
+  csv: {path: log, in_place: true, partitions: true, target: y, ignore: [day, n, price], sample_weight: w,
+    test_split: 0, periods: {by: [day], rows: 100}}
+model: [{dense: {units: 1, activation: sigmoid}}]
+loss: binary_crossentropy
+metrics: [accuracy, auc, precision]
+optimizer: {sgd: {learning_rate: 0.5}}
+batch: {global: 50, microbatch: 10}
+shuffle: shards
+`
+	secondPeriod := func(version int, copies bool) report.Period {
+		dir := t.TempDir()
+		for day := range 2 {
+			all := parquetfile.ClickLog(100*day, 100*day+100)
+			rows := [][]string{append(all[0], "w")}
+			for i, row := range all[1:] {
+				if weight := 1 + 4*(i%2); copies && day == 1 {
+					rows = append(rows, slices.Repeat([][]string{append(row, "1")}, weight)...)
+				} else {
+					rows = append(rows, append(row, strconv.Itoa(weight)))
+				}
+			}
+			content, err := parquetfile.Encode(rows, 1000)
+			if err != nil {
+				t.Fatal(err)
+			}
+			logPart{fmt.Sprintf("day=%d/a.parquet", day), content}.writeTo(t, dir)
+		}
+		j, err := job.Parse("log.yaml", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		j.Resume(version)
+		env := dataset.Env{Dir: dir, CacheDir: t.TempDir()}
+		return run(t, train.Config{Job: j, Data: env, Dir: t.TempDir(), Threads: 2}).Periods[1]
+	}
+	isClose := func(a, b report.Number) bool { return math.Abs(float64(a-b)) < 1e-6 }
+	got, want := secondPeriod(12, false), secondPeriod(12, true).Scores
+	if !slices.EqualFunc(got.WeightedScores, want, isClose) || isClose(got.Scores[2], want[2]) {
+		t.Errorf("the scores are %v, and %v with weights; want %v with weights", got.Scores, got.WeightedScores, want)
+	}
+	if old := secondPeriod(11, false); old.WeightedScores != nil {
+		t.Errorf("the state of numerics 11 has the weighted scores %v", old.WeightedScores)
 	}
 }

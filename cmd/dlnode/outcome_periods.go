@@ -10,6 +10,10 @@ import (
 // printPeriods prints the scores of a run's latest periods, at most so many, and then the final scores. scalars has the
 // names of the scores. weighted says that the rows have sample weights.
 func printPeriods(out *printer, all []report.Period, scalars []string, most int, weighted bool) {
+	note := "The loss uses the sample weights, and the metrics ignore them."
+	if len(all) > 0 && all[len(all)-1].WeightedScores != nil {
+		all, note = diagnose.WeightedPeriods(all), "All scores use the sample weights."
+	}
 	last, means := diagnose.LastPeriods(all)
 	if last == nil {
 		return
@@ -39,7 +43,7 @@ func printPeriods(out *printer, all []report.Period, scalars []string, most int,
 	add(means, "final", which, rows, samples)
 	out.table(t)
 	if weighted {
-		out.lines("The loss uses the sample weights, and the metrics ignore them.")
+		out.lines(note)
 	}
 }
 

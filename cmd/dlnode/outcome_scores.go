@@ -23,6 +23,13 @@ func (f *nodeFlags) printFinalScores(ctx context.Context, result runner.Result) 
 		return
 	}
 	out := f.messages()
+	if card := evaluate.PeriodsCard(result.Periods, result.Scalars); card != nil { // the outcome has shown them
+		card.Model = result.ModelSHA256
+		if err := evaluate.Store(result.Saved, card); err != nil {
+			out.messagef("warning: %v\n", err)
+		}
+		return
+	}
 	o := runner.ScoreOptions{Request: f.evaluation()}
 	o.Loader.Env.KeepBytes = f.node.Data.CacheBytes
 	if !result.HasScores() {

@@ -28,6 +28,8 @@ type chunkReader struct {
 	at, end int64 // the offsets of the next header, and of the end of the chunk
 	allowed int64 // the values that the rest of the chunk may have
 
+	unwanted int // so many of the next values are not needed, so a page that has no others is not read
+
 	memory                     *pageMemory
 	accounted, dictionaryBytes int64 // what memory counts for the chunk, and the part of its dictionary
 	*pageBuffers
@@ -77,6 +79,10 @@ func (c *chunkReader) nextPage() error {
 		}
 		isDictionary := h.kind == spec.DictionaryPage
 		if isDictionary && c.dictionary != nil {
+			continue
+		}
+		if !isDictionary && 0 < h.values && h.values <= c.unwanted {
+			c.unwanted -= h.values
 			continue
 		}
 		if err := c.readStored(h); err != nil {

@@ -39,11 +39,7 @@ type columnBuffers struct {
 // read replaces the block by the next rows of the row group. The table has width columns. last says that
 // the row group ends with these rows.
 func (p *parquetColumn) read(rows, width int, last bool) (err error) {
-	defer func() {
-		if r := recover(); r != nil { // the library does not validate all pages
-			err = fmt.Errorf("the Parquet file is corrupt: %v", r)
-		}
-	}()
+	defer recoverCorrupt(&err)
 	p.Reset()
 	p.numbers, p.odd, p.blank = p.numbers[:0], false, false
 	if p.root == nil {

@@ -155,6 +155,14 @@ func (f *Footer) withReaders(group int, columns []GroupColumn) []GroupColumn {
 func (f *Footer) Read(
 	ctx context.Context, group int, columns []GroupColumn, wanted func(line int) bool, use func(*Table) error,
 ) (err error) {
+	return f.ReadRows(ctx, group, 0, f.Rows()[group], columns, wanted, use)
+}
+
+// ReadRows is like [Footer.Read] for the rows [lo, hi) of the row group, which count from 0. Of a column that is not
+// nested, it decodes only the pages with those rows.
+func (f *Footer) ReadRows(
+	ctx context.Context, group, lo, hi int, columns []GroupColumn, wanted func(line int) bool, use func(*Table) error,
+) (err error) {
 	all, err := newParquetFile(f.file, f.options)
 	if err != nil {
 		return err
@@ -169,14 +177,17 @@ func (f *Footer) Read(
 		return errors.New("the file has none of the table's columns")
 	}
 	defer reuseBuffers(p.columns)()
-	rows, before := f.Rows(), 0
+	if err := p.skipRows(lo); err != nil {
+		return err
+	}
+	rows, before := f.Rows(), lo
 	for _, n := range rows[:group] {
 		before += n
 	}
-	for p.left > 0 {
+	for after := rows[group] - hi; int(p.left) > after; {
 		t := &Table{name: f.name, version: f.options.Numerics, before: before, listAll: true}
 		p.describe(t)
-		n := p.blockRows(blockBytes)
+		n := min(p.blockRows(blockBytes), int(p.left)-after)
 		if err := p.readBlock(ctx, t, 0, n); err != nil {
 			return err
 		}

@@ -122,7 +122,11 @@ func (f *File) remedies(c run.Changes, onlyBase bool) (all []Remedy) {
 		all = append(all, Remedy{"To start again, and keep the earlier run", f.againIn(suffix)})
 	}
 	if c.Forks {
-		all = append(all, Remedy{"To train the run's weights further, for all epochs of the job", f.againIn("-fork", "--fork", f.Dir)})
+		purpose := "To train the run's weights further, for all epochs of the job"
+		if task.JobHasPeriods(&f.Job.Maths) {
+			purpose = "To continue the run with the changed job"
+		}
+		all = append(all, Remedy{purpose, f.againIn("-fork", "--fork", f.Dir)})
 	}
 	if onlyBase {
 		all = append(all, Remedy{"To finish the run on its earlier base", advice.Dlnode("run").Flag("dir", f.Dir).Arg(f.JobFile)})

@@ -3,10 +3,15 @@ package evaluate
 import (
 	"encoding/json"
 	"fmt"
+	"math"
+	"slices"
+	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -45,17 +50,78 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	r, names := &e.result, (&job.Job{Maths: *maths}).Named().Figures()
 	r.Checkpoint, r.Step, r.Epoch, r.Split = e.Model.Path, snap.Step, snap.Epoch, progressiveSplit
 	r.Periods, r.Scores, r.Weighted = state.Periods, map[string]float64{}, WeightColumn(maths) != ""
-	for _, p := range last {
-		r.Samples += int(p.Samples)
-	}
 	for i, mean := range means[:min(len(means), len(names))] {
 		r.Values = append(r.Values, report.Value{Name: names[i], Value: mean})
-		if mean == mean { // JSON has no NaN
-			r.Scores[names[i]] = float64(mean)
-		}
+	}
+	r.Card = PeriodsCard(state.Periods, names)
+	for _, score := range slices.Concat(r.Card.Scores, r.Card.WeightedScores) {
+		r.Scores[score.Name] = score.Tuned.Value
+	}
+	r.Samples = r.Card.Records
+	data, err := dataset.DecodePreprocessing(snap.Data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", e.Model.Path, err)
+	}
+	if data != nil {
+		r.ClassNames = data.ClassNames
 	}
 	r.Assessment = &report.Assessment{Warnings: diagnose.PeriodWarnings(state.Periods, night.First+1, names)}
 	return r, nil
+}
+
+// PeriodsCard returns the final scores of a run with periods, or nil if it has none. names are those of the scores.
+func PeriodsCard(all []report.Period, names []string) *scorecard.Card {
+	last, _ := diagnose.LastPeriods(all)
+	if last == nil {
+		return nil
+	}
+	const note = "each period was scored before it was learned; the intervals come from the spread of the latest " +
+		"periods, and have no width if there is only one"
+	card := &scorecard.Card{Split: progressiveSplit, Scores: periodScores(all, names, ""), Notes: []string{note}}
+	card.WeightedScores = periodScores(diagnose.WeightedPeriods(all), names, scorecard.WeightedPrefix)
+	for _, p := range last {
+		card.Records, card.Of = card.Records+int(p.Samples), card.Of+p.Rows
+	}
+	return card
+}
+
+// periodScores returns the final scores that are finite. Their names get a prefix.
+func periodScores(all []report.Period, names []string, prefix string) (scores []scorecard.Score) {
+	last, means := diagnose.LastPeriods(all)
+	for i, mean := range means[:min(len(means), len(names))] {
+		value, margin := float64(mean), marginOfPeriod(all, i)/math.Sqrt(float64(len(last)))
+		if math.IsNaN(value+margin) || math.IsInf(value+margin, 0) {
+			continue
+		}
+		score := scorecard.Score{Name: prefix + names[i], Title: strings.ReplaceAll(prefix+names[i], "_", " ")}
+		score.Tuned = scorecard.Estimate{Value: value, Low: value - margin, High: value + margin}
+		for _, p := range last {
+			score.Records += int(p.Samples)
+		}
+		scores = append(scores, score)
+	}
+	return scores
+}
+
+// studentT has the 97.5 % quantiles of Student's t-distribution, from one degree of freedom on.
+var studentT = [...]float64{12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262}
+
+// marginOfPeriod returns half the width of the 95 % interval for score i of one period, from the latest periods.
+func marginOfPeriod(all []report.Period, i int) float64 {
+	var n int
+	var mean, squares float64
+	for _, p := range slices.Backward(all) {
+		if p.Number > 1 && n <= len(studentT) && i < len(p.Scores) && !math.IsNaN(float64(p.Scores[i])) {
+			n++
+			distance := float64(p.Scores[i]) - mean
+			mean += distance / float64(n)
+			squares += float64(distance * (float64(p.Scores[i]) - mean))
+		}
+	}
+	if n < 2 {
+		return 0
+	}
+	return studentT[n-2] * math.Sqrt(squares/float64(n-1))
 }
 
 // flagForRecords returns a flag of the request that needs the records themselves, or "".

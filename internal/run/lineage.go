@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"path/filepath"
@@ -36,7 +37,7 @@ func (l Loader) begin(ctx context.Context, j *job.Job, o Origin) (*step.Task, *l
 	if err != nil || resumes || source == "" || numerics.UntrackedData.In(j.Numerics) {
 		return t, nil, err
 	}
-	fewer, own, err := l.holdOut(ctx, t, source, from)
+	fewer, own, err := l.holdOut(ctx, t, source, cmp.Or(o.forked, from))
 	if err != nil {
 		closeData(t)
 	}

@@ -9,11 +9,14 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -86,9 +89,13 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 	}
 	latest := slices.MaxFunc(o.nights, func(a, b nights.Checkpoint) int { return a.Night.Compare(b.Night) }).Night
 	for left := slices.Clone(o.nights); len(left) > 0; {
-		night, err := continueFrom(ctx, log, left, latest)
+		past := supply.Past{Latest: latest, Keep: j.Checkpoint.Keep}
+		for _, c := range left {
+			past.Starts = append(past.Starts, c.Start())
+		}
+		night, err := log.Continue(ctx, past)
 		if err != nil {
-			return o, nil, DataError{Err: j.Blame("data", err)}
+			return o, nil, DataError{Err: j.Blame("data", adviseFork(err, j, left[0]))}
 		}
 		o.Parts = night.Bound
 		if night.From < 0 {
@@ -108,14 +115,50 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 	return o, nil, StateError{fmt.Errorf("no intact checkpoint in %s", o.sameIn.Dir())}
 }
 
-func continueFrom(
-	ctx context.Context, log supply.Log, all []nights.Checkpoint, latest supply.Night,
-) (*supply.NextNight, error) {
-	var starts []supply.Start
-	for _, c := range all {
-		starts = append(starts, supply.Start{Bound: c.Parts, Period: c.Period, Finished: c.Finished})
+// adviseFork adds the remedy to an error that needs a fork of the run with a checkpoint.
+func adviseFork(err error, j *job.Job, from nights.Checkpoint) error {
+	if !errors.Is(err, supply.ErrNeedsFork) {
+		return err
 	}
-	return log.Continue(ctx, starts, latest)
+	const text = "%w. To continue it under the new rules, repeat the command with %s and another %s " +
+		"(the job must not state numerics)"
+	if urls.IsBucket(j.Checkpoint.Dir) {
+		return fmt.Errorf(text, err, advice.Flag("fork", j.Checkpoint.Dir), "checkpoint.dir")
+	}
+	return fmt.Errorf(text, err, advice.Flag("fork", from.Store.Dir()), "--dir")
+}
+
+// forksNight reports whether a job with periods is forked from a run that has them too.
+func (l Loader) forksNight(j *job.Job, o Origin) bool {
+	isNight := o.Fork != "" && step.DataUseOf(o.From).Night != supply.Night{}
+	return isNight && task.JobHasPeriods(&j.Maths) && l.Env.Peers == nil && !numerics.ForkRepeatsLog.In(j.Numerics)
+}
+
+// ofFork makes a fork the next night of the run that it is forked from, unless it has another log.
+func (l Loader) ofFork(ctx context.Context, j *job.Job, o Origin) (Origin, []dataset.Note, error) {
+	from, err := nights.Describe(nil, checkpoint.Entry{Path: o.Fork, Transition: o.From.Transition}, o.From.Meta)
+	if err != nil {
+		return o, nil, StateError{err}
+	}
+	var night *supply.NextNight
+	log, err := trait.Of(j.Data).Periods(task.DataEnv(j, l.Env))
+	if err == nil {
+		past := supply.Past{Starts: []supply.Start{from.Start()}, Latest: from.Night, IsFork: true}
+		night, err = log.Continue(ctx, past)
+	}
+	if errors.Is(err, supply.ErrOtherLog) {
+		const text = "%s has learned other rows, or has other periods.by, so the fork learns the whole table. " +
+			"Its scores are too optimistic for any rows that were already trained on"
+		return o, []dataset.Note{{Warning: true, Text: fmt.Sprintf(text, o.Fork)}}, nil
+	}
+	if err != nil {
+		return o, nil, DataError{Err: j.Blame("data", err)}
+	}
+	o.forked, o.Parts = o.From, night.Bound
+	if o.From, err = step.NightStart(o.From, night.AtEnd); err != nil {
+		return o, nil, StateError{err}
+	}
+	return o, append(night.Notes, describeNight(from, night)), nil
 }
 
 // startAfter returns the initial state of a night that begins from a checkpoint, or that resumes its night.
@@ -162,7 +205,7 @@ func startWithParts(log supply.Log, all []nights.Checkpoint, bound []byte) (*che
 func describeNight(from nights.Checkpoint, night *supply.NextNight) dataset.Note {
 	switch {
 	case night.Resumes && from.Finished:
-		return dataset.Note{Text: "the table has no new parts, so the model stays as it is"}
+		return dataset.Note{Text: "the table has no new parts to learn, so the model stays as it is"}
 	case night.Resumes:
 		return dataset.Note{Text: "the table has no new parts, so the interrupted run resumes"}
 	case night.AtEnd:

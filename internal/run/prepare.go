@@ -28,7 +28,8 @@ type Origin struct {
 	HasPeers  bool // set by a node that may get a later state from other nodes
 	InProgram bool // set by a Go program, so that notes name the fields of train.Config instead of flags
 
-	nights []nights.Checkpoint // see HasNights
+	nights []nights.Checkpoint  // see HasNights
+	forked *checkpoint.Snapshot // the checkpoint at Fork, if From is the start of the night after it
 }
 
 // FindOrigin returns the origin of a job whose checkpoints are in dir. fork is the path of a checkpoint or a run to
@@ -67,9 +68,12 @@ func (l Loader) Prepare(ctx context.Context, j *job.Job, o Origin) (_ *Prepared,
 	}
 	var onNight []dataset.Note
 	if o.HasNights() {
-		if o, onNight, err = l.ofNight(ctx, j, o); err != nil {
-			return nil, err
-		}
+		o, onNight, err = l.ofNight(ctx, j, o)
+	} else if l.forksNight(j, o) {
+		o, onNight, err = l.ofFork(ctx, j, o)
+	}
+	if err != nil {
+		return nil, err
 	}
 	l.Env.Parts = o.Parts
 	t, records, err := l.begin(ctx, j, o)

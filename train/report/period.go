@@ -12,4 +12,11 @@ type Period struct {
 
 	// LastGroup is the time at which its last row group begins. The range From..LastGroup excludes the period in a job.
 	LastGroup string `json:"last_group"`
+
+	// WeightedScores are Scores in which each row counts by its sample weight. Their loss has no regularization
+	// penalty. They are nil if the rows have no weights.
+	WeightedScores []Number `json:"weighted_scores,omitempty"`
+
+	// Accepted reports that the job's periods.accept names one of its times.
+	Accepted bool `json:"accepted,omitempty"`
 }

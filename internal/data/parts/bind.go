@@ -226,20 +226,32 @@ func (t *Table) readFooters(ctx context.Context, use func(part int, f *footer)) 
 
 // eachFooter completes the parts, and calls use with their footers in order. Known parts are only checked.
 func (t *Table) eachFooter(ctx context.Context, use func(part int, f *footer)) error {
+	return t.inspectFooters(ctx, func(*Part, *footer) error { return nil }, use)
+}
+
+// inspectFooters is like eachFooter, and first calls inspect, which may read the part. It does so for several parts at
+// once, and again after a transient failure.
+func (t *Table) inspectFooters(
+	ctx context.Context, inspect func(*Part, *footer) error, use func(part int, f *footer),
+) error {
 	return parallel.Ahead(ctx, len(t.Parts), requests, func(i int) (*footer, error) {
-		return source.WithRetries(ctx, func() (*footer, error) {
-			f, err := t.footerOf(ctx, &t.Parts[i])
-			if err == nil && t.options.Bound == nil && t.Parts[i].Content == 0 {
-				t.Parts[i].Content, err = t.contentOf(ctx, &t.Parts[i], f)
+		p := &t.Parts[i]
+		f, err := source.WithRetries(ctx, func() (*footer, error) {
+			f, err := t.footerOf(ctx, p)
+			if err == nil && t.options.Bound == nil && p.Content == 0 {
+				p.Content, err = t.contentOf(ctx, p, f)
 			}
 			return f, err
 		})
-	}, func(i int, f *footer) error {
-		p := &t.Parts[i]
+		if err != nil {
+			return nil, err
+		}
 		p.Footer, p.Rows = f.digest, f.Rows()
 		if rows := slices.Max(append(p.Rows, 0)); rows > maxGroupRows {
-			return fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
+			return nil, fmt.Errorf("%s: a row group has %d rows (write at most %d)", t.pathOf(p), rows, maxGroupRows)
 		}
+		return source.WithRetries(ctx, func() (*footer, error) { return f, inspect(p, f) })
+	}, func(i int, f *footer) error {
 		use(i, f)
 		return nil
 	})

@@ -68,15 +68,16 @@ func (w *workspace) reserve(size int) error {
 	return nil
 }
 
-// A decoder fills the records of a row group.
+// A decoder fills the records of some groups that share a row group. Its rows count from the first that is placed.
 type decoder struct {
 	*Set
-	group     *group
-	digest    record.Key
-	records   []byte
-	positions []int // of each row
-	line      int   // of the first row
-	written   []bool
+	placement
+	group      *group     // the first
+	digest     record.Key // of the bytes
+	records    []byte
+	line       int // of the first row
+	written    []bool
+	sealsLater bool // the digests depend on the records
 
 	warnings tabular.Warnings
 	drift    *tabular.Drift // see review
@@ -84,33 +85,75 @@ type decoder struct {
 	cause    error          // of the first skipped row
 }
 
-// decode fills w.records with those of a row group, and appends its review.
-func (s *Set) decode(ctx context.Context, g *group, from *download, w *workspace) (record.Key, error) {
-	d := &decoder{Set: s, group: g, digest: from.digest(), records: w.records, warnings: tabular.Warnings{}}
-	d.positions, d.line = g.positions(), g.line()
-	d.written, d.skipped = make([]bool, g.rows), map[int]bool{}
+// decodedGroup holds the records of a group.
+type decodedGroup struct {
+	records []byte
+	digest  record.Key
+}
+
+// decode returns the records of some groups of one row group, which follow each other in w.records. The rows in the
+// review count from the start of the row group.
+func (s *Set) decode(
+	ctx context.Context, groups []group, from *download, w *workspace,
+) ([]decodedGroup, review, error) {
+	g := &groups[0]
+	d := &decoder{Set: s, placement: from.place(groups), group: g, digest: from.digest(), warnings: tabular.Warnings{}}
+	if err := w.reserve(d.rows * s.recordSize); err != nil {
+		return nil, review{}, fmt.Errorf("%v: %w", g, err)
+	}
+	d.records, d.line, d.sealsLater = w.records, g.line()+d.first, s.Binding.History != nil
+	d.written, d.skipped = make([]bool, len(d.places)), map[int]bool{}
 	if s.evaluates() {
 		d.drift = &tabular.Drift{}
 	}
+	if err := d.fill(ctx, from); err != nil {
+		return nil, review{}, err
+	}
+	found := review{Tallies: d.warnings.List(), Drift: d.drift, Rows: d.rows}
+	if d.sealsLater {
+		return d.sealAll(groups), found, nil
+	}
+	return []decodedGroup{{d.records, d.digest}}, found, nil
+}
+
+// fill writes all records.
+func (d *decoder) fill(ctx context.Context, from *download) error {
 	var invalid error
-	err := from.footer.Read(ctx, g.number, from.columns, nil, func(t *reader.Table) error {
+	err := d.placement.read(ctx, d.group, from, 0, false, func(t *reader.Table) error {
 		invalid = d.add(ctx, t)
 		return invalid
 	})
 	switch {
 	case ctx.Err() != nil:
-		return 0, context.Cause(ctx)
+		return context.Cause(ctx)
 	case invalid != nil:
-		return 0, PartError{Err: invalid}
+		return PartError{Err: invalid}
 	case err != nil:
-		return 0, s.table.corrupt(g.part, fmt.Errorf("row group %d: %w", g.number+1, err))
+		return d.table.corrupt(d.group.part, fmt.Errorf("row group %d: %w", d.group.number+1, err))
 	}
 	if err := d.markSkipped(); err != nil {
-		return 0, PartError{Err: err}
+		return PartError{Err: err}
 	}
-	text, err := review{Tallies: d.warnings.List(), Drift: d.drift}.encode()
-	w.records = append(w.records, text...)
-	return d.digest, err
+	return nil
+}
+
+// sealAll gives each group the digest of a piece, and completes its records.
+func (d *decoder) sealAll(groups []group) (all []decodedGroup) {
+	rest := d.records
+	for _, g := range groups {
+		records := rest[:g.rows*d.recordSize]
+		var sum record.Key
+		for rec := range slices.Chunk(records, d.recordSize) {
+			sum += record.OfBytes(rec[:len(rec)-4])
+		}
+		digest, id := pieceDigest(sum, d.digest), g.first
+		for rec := range slices.Chunk(records, d.recordSize) {
+			binary.LittleEndian.PutUint32(rec[len(rec)-4:], checksum(rec, id, digest))
+			id++
+		}
+		all, rest = append(all, decodedGroup{records, digest}), rest[len(records):]
+	}
+	return all
 }
 
 // add encodes some rows.
@@ -147,7 +190,7 @@ func (d *decoder) add(ctx context.Context, t *reader.Table) error {
 				binary.LittleEndian.AppendUint32(rec, math.Float32bits(s.Weight))
 			}
 			d.seal(row)
-			d.warnings.Add(d.group.first+row, s.Warnings)
+			d.warnings.Add(d.first+row, s.Warnings)
 			return nil
 		},
 		Invalid: func(i int, err error) error { return d.skip(t.Line(i), err) },
@@ -176,7 +219,7 @@ func (d *decoder) restrict(ctx context.Context, rows *source.Records, rowOf func
 }
 
 func (d *decoder) recordOf(row int) []byte {
-	return d.records[d.positions[row]*d.recordSize:][:d.recordSize]
+	return d.records[d.places[row]*d.recordSize:][:d.recordSize]
 }
 
 // mark writes the record of a skipped row.
@@ -189,8 +232,10 @@ func (d *decoder) mark(row int, mark uint32) {
 
 // seal completes the record of a row.
 func (d *decoder) seal(row int) {
-	rec, position := d.recordOf(row), d.positions[row]
-	binary.LittleEndian.PutUint32(rec[len(rec)-4:], checksum(rec, d.group.first+position, d.digest))
+	if !d.sealsLater {
+		rec := d.recordOf(row)
+		binary.LittleEndian.PutUint32(rec[len(rec)-4:], checksum(rec, d.group.first+d.places[row], d.digest))
+	}
 	d.written[row] = true
 }
 
@@ -211,8 +256,8 @@ func (d *decoder) skip(line int, cause error) error {
 
 // markSkipped writes the records of the rows that gave no sample.
 func (d *decoder) markSkipped() error {
-	for row := range d.positions {
-		if d.written[row] {
+	for row, place := range d.places {
+		if place < 0 || d.written[row] {
 			continue
 		}
 		if !d.skipped[row] { // the reader has left it out

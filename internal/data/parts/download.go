@@ -140,7 +140,8 @@ func (t *Table) contentOf(ctx context.Context, p *Part, f *footer) (record.Key, 
 type download struct {
 	footer  *footer
 	columns []reader.GroupColumn
-	version string // of the part, if that is not the one that was listed
+	version string    // of the part, if that is not the one that was listed
+	times   *rowTimes // nil unless the row group has scattered slices
 }
 
 // digest identifies the content.
@@ -156,7 +157,7 @@ func (d *download) digest() record.Key {
 // it.
 func (t *Table) download(ctx context.Context, g *group, columns []string, memory *[]byte) (*download, error) {
 	if d := t.options.Kept.take(t, g, columns); d != nil {
-		return d, nil
+		return d, t.addTimes(ctx, g, d)
 	}
 	f, err := t.footerOf(ctx, g.part)
 	if err != nil {
@@ -180,5 +181,8 @@ func (t *Table) download(ctx context.Context, g *group, columns []string, memory
 	if buffer.IsShortage(err) {
 		err = fmt.Errorf("%s: %w", t.pathOf(g.part), err)
 	}
-	return d, err
+	if err != nil {
+		return nil, err
+	}
+	return d, t.addTimes(ctx, g, d)
 }

@@ -63,7 +63,7 @@ func (s *Set) fetch(group int, held bool, w *workspace) (got fetched, err error)
 	w.records = w.records[:g.rows*s.recordSize] // a failed copy may have shortened them
 	got.version = downloaded.version
 	got.hasAll = !held || s.cache.hasRoom(int64(len(w.records))) // a validation must not evict the windows
-	got.digest, err = s.decode(s.life, g, downloaded, w)
+	got.digest, err = s.decodeWithNeighbors(group, downloaded, w)
 	return got, err
 }
 

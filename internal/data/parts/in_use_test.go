@@ -151,7 +151,7 @@ func nightAfterPeriod(t *testing.T, o Options, earlier *Binding, period int) (ne
 	bound, err := json.Marshal(earlier)
 	must(t, err)
 	starts := []supply.Start{{Bound: bound, Period: period, Finished: true}}
-	night, err := Log{Options: o}.Continue(t.Context(), starts, earlier.night())
+	night, err := Log{Options: o}.Continue(t.Context(), supply.Past{Starts: starts, Latest: earlier.night()})
 	must(t, err)
 	must(t, json.Unmarshal(night.Bound, &next))
 	return next, fmt.Sprint(night.Notes)

@@ -5,290 +5,358 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
 // This file decides what a run on a table with periods learns, given the checkpoints of its earlier nights.
+//
+// A night begins at a point, and learns all later rows. A point has a flaw for each time at which the resulting model
+// would differ from the table: an earlier time whose rows have changed, or a later one that was learned and is gone.
+// The night takes the latest point, and goes back only to one that removes a flaw and adds none:
+//
+//	time          1    2    3    4    5    6
+//	the table    gone      late           new     flaws
+//	night 3      ───────────────────►             3
+//	night 2      ──────────────►                  3
+//	night 1      ─────────►                       none, so the night begins here
+//	scratch      ►                                1
 
 // A Log is the [supply.Log] of a table with periods.
-type Log struct{ Options }
+type Log struct {
+	Options
+	Coding func(bound []byte) (Coding, error) // returns the coding of a run, given its Options.Bound
+}
 
-// fromScratch is the advice for rows that no night can learn.
-const fromScratch = "train from scratch with another --dir, and with another checkpoint.dir if that is a bucket"
-
-// Continue implements [supply.Log]. The night begins from the first start whose state agrees with the job's exclusions.
-func (l Log) Continue(ctx context.Context, starts []supply.Start, latest supply.Night) (*supply.NextNight, error) {
-	var undone []group // what the starts that are passed over have learned
-	for i, start := range starts {
-		var earlier Binding
-		if err := decodeBinding(start.Bound, &earlier); err != nil {
-			return nil, err
-		}
-		if err := earlier.checkTimes(l.Options); err != nil {
-			return nil, err
-		}
-		s, err := newSuccessor(l.Options, &earlier, start)
+// Continue implements [supply.Log].
+func (l Log) Continue(ctx context.Context, past supply.Past) (*supply.NextNight, error) {
+	if l.datesRowGroups() {
+		return l.continueByRowGroups(ctx, past.Starts, past.Latest)
+	}
+	p := &planner{past: past}
+	if err := p.readNights(l.Options); err != nil {
+		return nil, err
+	}
+	if err := p.compare(ctx, l); err != nil {
+		return nil, err
+	}
+	if past.IsFork && p.isOtherLog() {
+		return nil, supply.ErrOtherLog
+	}
+	for points := p.points(); ; {
+		from, err := p.choose(points)
 		if err != nil {
 			return nil, err
 		}
-		if s.agreesOnExclusions() {
-			night, err := s.plan(ctx, i == 0, latest)
-			if err != nil {
-				return nil, err
+		night, err := p.plan(ctx, from)
+		if err == nil || !from.isOptional || ctx.Err() != nil || !source.IsFinal(err) {
+			return night, err
+		}
+		p.Notes.Note("the rows from period %d on cannot be learned again: %v", from.first+1, err)
+		points = slices.DeleteFunc(points, func(other *point) bool { return other == from })
+	}
+}
+
+// A planner compares a table with what the earlier nights have learned.
+type planner struct {
+	*survey
+	past     supply.Past
+	nights   []*pastNight // the furthest first
+	finished *pastNight   // the latest that has finished; may be nil
+
+	learned tallies       // by that night, or since
+	now     tallies       // the rows of the table
+	scope   Periods       // has the times that the job learns
+	wanted  tallies       // the rows that the model should have
+	gone    map[Time]bool // those of its times that cannot be learned again
+}
+
+func (p *planner) readNights(o Options) error {
+	for i, start := range p.past.Starts {
+		n, err := readPastNight(i, start)
+		if err != nil {
+			return err
+		}
+		if n.History != nil && !slices.Equal(n.History.By, o.Cut.By) {
+			return supply.ErrOtherLog
+		}
+		if p.past.IsFork && n.History != nil && n.History.Where != o.history().Where { // its tallies do not apply
+			n.Periods.Passed, n.History = slices.Collect(maps.Keys(n.History.Stock)), nil
+		}
+		if err := n.checkTimes(o); err != nil {
+			return err
+		}
+		if n.Finished && (p.finished == nil || n.night().Compare(p.finished.night()) > 0) {
+			p.finished = n
+		}
+		p.nights = append(p.nights, n)
+	}
+	return nil
+}
+
+// compare surveys the table, and sets the tallies.
+func (p *planner) compare(ctx context.Context, l Log) (err error) {
+	furthest := p.nights[0]
+	if p.survey, err = newSurvey(ctx, l.Options, furthest); err != nil {
+		return err
+	}
+	p.Columns, p.Filtered, p.now = furthest.Columns, furthest.Filtered, p.stock.total()
+	for _, n := range p.nights {
+		n.assumeHistory(p.now, &p.Notes)
+	}
+	p.learned = furthest.learned.until(furthest.after())
+	if p.finished != nil {
+		since := p.learned
+		p.learned = maps.Clone(p.finished.learned)
+		maps.Copy(p.learned, since)
+	}
+	p.scope = Periods{Rows: l.Cut.Rows, Exclude: l.Cut.Exclude}
+	if p.scope.Until, err = p.horizon(p.now); err != nil {
+		return err
+	}
+	err = p.digest(ctx, func() (Coding, error) { return l.Coding(furthest.Bound) }, p.needsDigest)
+	p.now = p.stock.total()
+	p.findWanted()
+	return err
+}
+
+// needsDigest reports whether only a digest can tell if some night has learned the present rows of a time. Rows that
+// may be left out need one too, so that their next change is noticed.
+func (p *planner) needsDigest(at Time) bool {
+	now := p.now[at]
+	if now.Digest != 0 || !p.scope.has(at) {
+		return false
+	}
+	mayMatch := func(n *pastNight) bool { return n.learned[at].Rows == now.Rows && n.learned[at].Digest != 0 }
+	was := p.learned[at]
+	isLate := (was.Rows == 0 || was.Digest != 0) && at.compare(p.nights[0].after()) <= 0
+	return isLate || slices.ContainsFunc(p.nights, mayMatch)
+}
+
+// findWanted sets wanted and gone. The model keeps what retention has deleted: whole times, and rows of the oldest
+// ones. Of those, late rows may remain in newer parts, so the table begins with the first time that has half its rows.
+//
+// It does not keep deleted times that are later than the table's newest rows, if those are new. They were misdated.
+func (p *planner) findWanted() {
+	p.wanted, p.gone = maps.Clone(p.now), map[Time]bool{}
+	hasBegun, newest := false, p.newest()
+	hasGrown := p.now[newest].Rows > p.learned[newest].Rows
+	for _, at := range p.learned.times() {
+		was, rows := p.learned[at], p.now[at].Rows
+		if rows == 0 && hasGrown && at.compare(newest) > 0 && !p.scope.excludes(at) {
+			p.Notes.Warn(forgottenText, at)
+		} else if rows == 0 || rows < was.Rows && !hasBegun {
+			p.wanted[at], p.gone[at] = was, true
+		}
+		hasBegun = hasBegun || 2*rows >= was.Rows
+	}
+	maps.DeleteFunc(p.wanted, func(at Time, _ tally) bool {
+		return p.scope.excludes(at) || !p.scope.has(at) && !p.gone[at]
+	})
+}
+
+// newest returns the latest time in the table that the job learns, or "".
+func (p *planner) newest() Time {
+	for _, at := range slices.Backward(p.now.times()) {
+		if p.scope.has(at) {
+			return at
+		}
+	}
+	return ""
+}
+
+// isOtherLog reports whether the table has rows from before the furthest start, but no time as it was learned.
+func (p *planner) isOtherLog() bool {
+	isLearned := func(at Time) bool { return p.learned[at].matches(p.now[at]) }
+	return len(p.now.until(p.nights[0].after())) > 0 && !slices.ContainsFunc(p.now.times(), isLearned)
+}
+
+// A point is a state from which a night can begin.
+type point struct {
+	night         *pastNight // nil for the initial state of the job
+	atEnd         bool       // as in [supply.NextNight]
+	after         Time       // as in Periods
+	first, before int        // likewise
+
+	learned    tallies
+	flaws      map[Time]bool
+	isKept     bool // it is within the kept nights
+	isOptional bool // a later point can take its place, if its rows cannot be read
+}
+
+// finishedNights returns [History.Nights] for the next night.
+func (p *planner) finishedNights() int {
+	if p.finished == nil {
+		return p.nights[0].History.Nights
+	}
+	return max(p.nights[0].History.Nights, p.finished.History.Nights+1)
+}
+
+// isForked returns [History.Forked] for the next night.
+func (p *planner) isForked() bool {
+	shows := func(n *pastNight) bool { return n.History.Forked || n.IsInitial && n.Period == 0 }
+	return p.past.IsFork || slices.ContainsFunc(p.nights, shows)
+}
+
+// points returns the points that agree with the job's exclusions, the latest first. Only the end of the finished night
+// may have no rows after it. Which of them are kept follows from the number of nights, so a node does not go further
+// back because it happens to have an older checkpoint.
+func (p *planner) points() (all []*point) {
+	isKept := func(night int) bool { return p.past.Keep == 0 || night >= p.finishedNights()-p.past.Keep }
+	if p.finished != nil {
+		all = append(all, p.end())
+	}
+	for i, n := range p.nights {
+		start := &point{night: n, after: n.after(), first: n.Period, before: n.left[0].first}
+		start.isKept = i == 0 || n.Finished && isKept(n.History.Nights)
+		all = append(all, p.withFlaws(start))
+	}
+	if !p.past.IsFork {
+		waitsLonger := p.History.Wait > p.last().History.Wait
+		all = append(all, p.withFlaws(&point{isKept: !p.isForked() && (isKept(0) || waitsLonger)}))
+	}
+	return slices.DeleteFunc(all, func(at *point) bool { return !p.isUsable(at) })
+}
+
+// end returns the point after the finished night. It closes that night's last period, unlike a run from scratch.
+func (p *planner) end() *point {
+	n := p.finished
+	end := &point{night: n, atEnd: true, after: lastTime(n.left), first: n.Period + 1, before: n.night().Rows}
+	return p.withFlaws(end)
+}
+
+func (p *planner) isUsable(at *point) bool {
+	if at.night != nil && !at.night.excludesAlike(p.scope.Exclude, at.after) {
+		return false
+	}
+	return p.hasRowsAfter(at.after) || at.atEnd && !p.past.IsFork
+}
+
+func (p *planner) hasRowsAfter(after Time) bool {
+	scope := p.scope
+	scope.After = after
+	return slices.ContainsFunc(slices.Collect(maps.Keys(p.now)), scope.has)
+}
+
+// withFlaws sets what a point has learned, and its flaws.
+func (p *planner) withFlaws(from *point) *point {
+	from.flaws = map[Time]bool{}
+	if from.night != nil {
+		from.learned = from.night.learned.until(from.after)
+	}
+	for _, all := range []tallies{p.wanted, from.learned} {
+		for at := range all {
+			if !from.learned[at].matches(p.wanted[at]) && (p.gone[at] || at.compare(from.after) <= 0) {
+				from.flaws[at] = true
 			}
-			if night != nil {
-				s.noteForgotten(undone)
-				night.From, night.Notes = i, s.Notes
-				return night, nil
-			}
-		}
-		undone = append(undone, earlier.groups()...)
-	}
-	return l.restart(ctx, starts[len(starts)-1], latest, undone)
-}
-
-// restart returns a night that learns the whole table again, with the preprocessing of a start. It fails if rows from
-// before that start's night are gone.
-func (l Log) restart(
-	ctx context.Context, start supply.Start, latest supply.Night, undone []group,
-) (*supply.NextNight, error) {
-	var earlier Binding
-	if err := decodeBinding(start.Bound, &earlier); err != nil {
-		return nil, err
-	}
-	t := newTable(l.Options)
-	if _, err := t.listDated(ctx, func(*Part) bool { return true }); err != nil {
-		return nil, err
-	}
-	was := earlier.Periods
-	older := Binding{Parts: t.Parts, Periods: &Periods{Rows: was.Rows, Exclude: was.Exclude, Until: was.After}}
-	if rowsIn(older.groups()) < was.Before {
-		const text = "%s: no checkpoint is from before the change to periods.exclude or to the table, and older rows " +
-			"are gone (undo that change, or %s; checkpoint.keep sets how many nights are kept)"
-		return nil, fmt.Errorf(text, l.Path, fromScratch)
-	}
-	t.Columns, t.Filtered = earlier.Columns, earlier.Filtered
-	t.Periods = &Periods{Rows: l.Cut.Rows, Exclude: l.Cut.Exclude, Revision: latest.Revision + 1}
-	t.dropUnlearned()
-	if len(t.Parts) == 0 {
-		return nil, fmt.Errorf("%s has no rows to learn (restore its parts, or shorten periods.exclude)", l.Path)
-	}
-	t.Notes.Note("no checkpoint is from before the changed rows, so training restarts with the first period, " +
-		"from the initial weights of the job and not from those of a --fork")
-	t.noteForgotten(undone)
-	bound, err := rebound(start.Bound, &t.Binding)
-	return &supply.NextNight{From: -1, Bound: bound, Notes: t.Notes}, err
-}
-
-// noteForgotten warns of row groups that were learned, and that a night which goes back cannot learn again.
-func (t *Table) noteForgotten(undone []group) {
-	var times []string
-	listed := t.groups()
-	for _, g := range undone {
-		hasTime := func(own group) bool { return own.part.Times[own.number].has(g.time()) }
-		if t.Periods.has(g.time()) && !slices.ContainsFunc(listed, hasTime) {
-			times = append(times, string(g.time()))
 		}
 	}
-	slices.Sort(times)
-	if times != nil {
-		const text = "the new model lacks the rows of %s, which were learned, but are gone " +
-			"(to keep them, stop this run and restore their parts)"
-		t.Notes.Warn(text, diag.List(slices.Compact(times)))
-	}
+	return from
 }
 
-// A successor is the table of the night after a start.
-type successor struct {
-	*Table
-	start   supply.Start
-	earlier *Binding
-	left    []group // the row groups of the earlier night from the start's period on
+// addsFlawTo reports whether a point has a flaw that another lacks.
+func (at *point) addsFlawTo(other *point) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(at.flaws)), func(t Time) bool { return !other.flaws[t] })
 }
 
-func newSuccessor(o Options, earlier *Binding, start supply.Start) (*successor, error) {
-	if earlier.Periods == nil {
-		return nil, fmt.Errorf("the run's list of parts has no periods")
-	}
-	was := earlier.Periods
-	periods, index := was.cut(earlier.groups()), start.Period-was.First
-	if index < 0 || index >= len(periods) {
-		return nil, fmt.Errorf("the run's list of parts has no period %d", start.Period+1)
-	}
-	s := &successor{Table: newTable(o), start: start, earlier: earlier, left: slices.Concat(periods[index:]...)}
-	s.Columns, s.Filtered = earlier.Columns, earlier.Filtered
-	s.Periods = &Periods{
-		Rows: was.Rows, Exclude: o.Cut.Exclude, After: was.After,
-		First: start.Period, Before: s.left[0].first, Revision: was.Revision,
-	}
-	if index > 0 {
-		s.Periods.After = lastTime(periods[index-1])
-	}
-	return s, nil
-}
-
-// agreesOnExclusions reports whether the job excludes the same times before the start's period as the start has.
-func (s *successor) agreesOnExclusions() bool {
-	now, was, until := s.Periods.Exclude, s.earlier.Periods.Exclude, s.Periods.After
-	return coversUntil(now, was, until) && coversUntil(was, now, until)
-}
-
-// coversUntil reports whether each of some intervals lies within an outer one, as far as it precedes or reaches a time.
-func coversUntil(outer, intervals []Interval, until Time) bool {
-	for _, i := range intervals {
-		if i.To.compare(until) > 0 {
-			i.To = until
-		}
-		covers := func(o Interval) bool { return o.has(i.From) && o.has(i.To) }
-		if i.From.compare(until) <= 0 && !slices.ContainsFunc(outer, covers) {
-			return false
-		}
-	}
-	return true
-}
-
-// plan lists the table, and returns the night. It returns nil if no rows are left to learn. mayResume says whether the
-// start is the furthest.
-func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Night) (*supply.NextNight, error) {
-	var passed []record.Key
-	wasPassed := s.passedParts()
-	files, err := s.listDated(ctx, func(p *Part) bool { return !wasPassed[p.passKey()] })
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range files {
-		if key := (&Part{Name: f.Name, Size: f.Size}).passKey(); wasPassed[key] {
-			passed = append(passed, key)
-		}
-	}
-	night := &supply.NextNight{}
-	s.noteLate(len(passed) < len(wasPassed))
-	if night.AtEnd = s.hasLostRows(); night.AtEnd {
-		p := s.Periods
-		p.After, p.First, p.Before = lastTime(s.left), p.First+1, p.Before+rowsIn(s.left)
-		s.left = nil
-	}
-	s.Periods.Passed = append(passed, s.newlyPassed()...)
-	slices.Sort(s.Periods.Passed)
-	s.dropUnlearned()
-	s.noteLaterColumns()
-	groups := s.groups()
+// choose returns the point from which the night begins.
+func (p *planner) choose(points []*point) (*point, error) {
+	path, oldest := p.options.Path, p.nights[len(p.nights)-1].Periods.After
+	isOld := func(at Time) bool { return at.compare(oldest) <= 0 }
 	switch {
-	case mayResume && slices.EqualFunc(groups, s.left, isSameGroup):
-		night.Resumes, night.AtEnd, night.Bound = true, false, s.start.Bound
-		return night, nil
-	case len(groups) == 0:
-		return nil, nil
+	case len(points) == 0 && p.past.IsFork:
+		const text = "%s has no rows that continue the run of --fork, or periods.exclude differs for rows that " +
+			"this run has learned (fork an earlier checkpoint, or %s)"
+		return nil, fmt.Errorf(text, path, fromScratch)
+	case len(points) == 0:
+		return nil, fmt.Errorf(noRowsText, path)
+	case points[0].night == nil && slices.ContainsFunc(slices.Collect(maps.Keys(points[0].flaws)), isOld):
+		return nil, fmt.Errorf(noCheckpointText, path, fromScratch)
 	}
-	if s.night().Compare(latest) <= 0 {
-		s.Periods.Revision = latest.Revision + 1
+	best := points[0]
+	for _, other := range points[1:] {
+		reopens := best.atEnd && (other.night == best.night || other.night == p.nights[0])
+		if other.isKept && !other.addsFlawTo(best) && (reopens || len(other.flaws) < len(best.flaws)) {
+			best, other.isOptional = other, true
+		}
 	}
-	night.Bound, err = rebound(s.start.Bound, &s.Binding)
+	if end := points[0]; end.atEnd && !p.hasRowsAfter(end.after) && !end.addsFlawTo(best) {
+		return end, nil
+	}
+	return best, nil
+}
+
+// plan returns the night that begins at a point.
+func (p *planner) plan(ctx context.Context, from *point) (_ *supply.NextNight, err error) {
+	if !p.hasRowsAfter(from.after) {
+		if newest := p.newest(); newest != "" && from.learned[newest].Rows == 0 {
+			const text = "%s: the newest rows, of %s, cannot be learned, since all kept nights have passed them (%s)"
+			return nil, fmt.Errorf(text, p.options.Path, newest, fromScratch)
+		}
+		p.noteFlaws(from)
+		return p.resume(from.night), nil
+	}
+	p.Periods = new(p.scope)
+	p.Periods.After, p.Periods.First, p.Periods.Before = from.after, from.first, from.before
+	if p.Parts, err = p.open(ctx, p.having(p.Periods.has)); err != nil {
+		return nil, err
+	}
+	p.completeHistory(from)
+	p.noteFlaws(from)
+	p.noteLaterColumns()
+	if p.isInterrupted(from) {
+		return p.resume(from.night), nil
+	}
+	p.noteStart(from)
+	p.Periods.Revision = p.past.Latest.Revision
+	if from.first < p.nights[0].Period || p.night().Compare(p.past.Latest) <= 0 {
+		p.Periods.Revision++
+	}
+	night := &supply.NextNight{From: -1, AtEnd: from.atEnd, Notes: p.Notes}
+	if from.night != nil {
+		night.From = from.night.index
+	}
+	night.Bound, err = rebound(p.nights[0].Bound, &p.Binding)
 	return night, err
+}
+
+func (p *planner) resume(n *pastNight) *supply.NextNight {
+	return &supply.NextNight{From: n.index, Resumes: true, Bound: n.Bound, Notes: p.Notes}
+}
+
+// isInterrupted reports whether the planned night is the rest of that of the furthest start.
+func (p *planner) isInterrupted(from *point) bool {
+	n := p.nights[0]
+	return from.night == n && !n.Finished && !p.past.IsFork &&
+		slices.Equal(n.History.Accept, p.History.Accept) && slices.EqualFunc(p.groups(), n.left, isSameGroup)
+}
+
+func (p *planner) completeHistory(from *point) {
+	h := p.History
+	h.Nights, h.Forked, h.Learned, h.Stock = p.finishedNights(), p.isForked(), from.learned, p.stock
+	last := p.last()
+	h.Changed, h.Reached = p.ageOfChanges(from), max(last.Period, p.nights[0].Period)
+	const judgedRows = 1000 // a period with fewer may have had too few scored rows to be judged
+	wasJudged := rowsIn(last.left) >= min(judgedRows, p.scope.Rows)
+	for _, at := range p.now.times() {
+		isUnjudged := !wasJudged && at.compare(last.after()) > 0 && last.History.isFresh(at)
+		if h.Nights > 0 && p.Periods.has(at) && (isUnjudged || !p.learned[at].matches(p.now[at])) {
+			h.Fresh = append(h.Fresh, at)
+		}
+	}
 }
 
 func isSameGroup(a, b group) bool {
 	isSamePart := a.part.Name == b.part.Name && a.part.Footer == b.part.Footer && a.part.Content == b.part.Content
-	return isSamePart && a.number == b.number
+	return isSamePart && a.part.Stamp == b.part.Stamp && a.number == b.number && a.slice == b.slice
 }
 
 // passKey identifies a part without its footer.
 func (p *Part) passKey() record.Key { return record.OfBytes([]byte(p.Name)).With(record.Key(p.Size)) }
-
-// isPassed reports whether a part has no row group after the earlier periods.
-func (s *successor) isPassed(p *Part) bool {
-	isOpen := func(i Interval) bool { return i.From.compare(s.Periods.After) > 0 }
-	return !slices.ContainsFunc(p.Times, isOpen)
-}
-
-// passedParts returns the keys of the parts that earlier nights have seen, and that need not be read again.
-func (s *successor) passedParts() map[record.Key]bool {
-	all := map[record.Key]bool{}
-	for _, key := range s.earlier.Periods.Passed {
-		all[key] = true
-	}
-	for i := range s.earlier.Parts {
-		if p := &s.earlier.Parts[i]; s.isPassed(p) {
-			all[p.passKey()] = true
-		}
-	}
-	return all
-}
-
-func (s *successor) newlyPassed() (keys []record.Key) {
-	for i := range s.Parts {
-		if p := &s.Parts[i]; s.isPassed(p) {
-			keys = append(keys, p.passKey())
-		}
-	}
-	return keys
-}
-
-// unseenUntil returns the parts that the earlier night did not have, with their rows up to a time.
-func (s *successor) unseenUntil(until Time) (names []string, rows int) {
-	seen := map[record.Key]bool{}
-	for i := range s.earlier.Parts {
-		seen[s.earlier.Parts[i].passKey()] = true
-	}
-	for _, p := range s.Parts {
-		before := rows
-		for number, interval := range p.Times {
-			if t := interval.From; t != "" && t.compare(until) <= 0 && !s.Periods.excludes(t) && !seen[p.passKey()] {
-				rows += p.Rows[number]
-			}
-		}
-		if rows > before {
-			names = append(names, p.Name)
-		}
-	}
-	return names, rows
-}
-
-// noteLate names the new parts with rows for earlier periods. someAreGone says that older parts have been removed.
-func (s *successor) noteLate(someAreGone bool) {
-	names, rows := s.unseenUntil(s.Periods.After)
-	switch {
-	case names == nil:
-	case someAreGone:
-		const text = "older parts were replaced by %s, whose %d rows up to %s are not learned again; " +
-			"a run from scratch would give another model"
-		s.Notes.Note(text, diag.List(names), rows, s.Periods.After)
-	default:
-		const text = "%d rows have arrived for periods that are already learned, up to %s, and are left out: %s " +
-			"(to learn them, %s)"
-		s.Notes.Warn(text, rows, s.Periods.After, diag.List(names), fromScratch)
-	}
-}
-
-// hasLostRows reports whether a finished night has learned rows in its last period that the table no longer has. To
-// learn that period again would forget them. It adds a note if any night has lost rows.
-func (s *successor) hasLostRows() bool {
-	from, to := s.left[0].time(), lastTime(s.left)
-	isExcluded := func(g group) bool { return s.Periods.excludes(g.time()) }
-	isLater := func(g group) bool { return g.time().compare(to) > 0 }
-	had := rowsIn(slices.DeleteFunc(slices.Clone(s.left), isExcluded))
-	has := rowsIn(slices.DeleteFunc(s.groups(), isLater))
-	if has >= had {
-		return false
-	}
-	if !s.start.Finished || slices.ContainsFunc(s.left, isExcluded) {
-		const text = "%d rows from %s to %s are gone, and are not learned (to learn them, restore their parts " +
-			"before this run ends, and start it again)"
-		s.Notes.Warn(text, had-has, from, to)
-		return false
-	}
-	const text = "%d rows of the last period, %s to %s, are gone, so that period is not learned again, and takes " +
-		"no more rows; a run from scratch would give another model"
-	s.Notes.Note(text, had-has, from, to)
-	if names, rows := s.unseenUntil(to); names != nil {
-		s.Notes.Note("%d rows up to %s are therefore left out: %s", rows, to, diag.List(names))
-	}
-	return true
-}
 
 func decodeBinding(bound []byte, b *Binding) error {
 	if err := json.Unmarshal(bound, b); err != nil {

@@ -1,11 +1,11 @@
 package parts
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -13,36 +13,43 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
-// This file cuts a table into periods. The row groups are sorted by the Time at which they begin, and then by the names
-// of their parts. A period ends once it has enough rows and the next row group has a later Time:
+// This file cuts a table into periods. The slices of its row groups are sorted by their Time, and then by the names of
+// their parts. A period ends once it has enough rows and the next slice has a later Time:
 //
 //	time     │ 1  1  2 │ 3  3  3  3 │ 4  5 │ 6
 //	period   │    0    │     1      │  2   │ 3, which may still grow
 //
-// A row group that is appended in the order of time can therefore change only the last period.
+// A row that is appended in the order of time can therefore change only the last period.
 
 // A Cut says how a job cuts its table into periods.
 type Cut struct {
 	By       []string // the partitions or the columns that give the time
 	Rows     int      // that a period has at least, unless it is the last
-	FitUntil Time     // the preprocessing is fitted to the row groups up to this time, and at least to the first period
+	FitUntil Time     // the preprocessing is fitted to the rows up to this time, and at least to the first period
+	Since    Time     // of the first row when the job was written; may be empty
+	Wait     int      // the rows of so many of the newest days are not learned yet
 	Exclude  []Interval
+	Accept   []Interval // times that are learned whatever their scores are
 }
 
-// Periods says which row groups of its parts a [Binding] has, and how they are cut.
+func (c *Cut) excludes(t Time) bool { return (&Periods{Exclude: c.Exclude}).excludes(t) }
+
+// Periods says which rows of its parts a [Binding] has, and how they are cut. Run fingerprints cover all fields.
 type Periods struct {
 	Rows    int        `json:"rows"`              // as in Cut
 	Exclude []Interval `json:"exclude,omitempty"` // likewise
-	After   Time       `json:"after,omitempty"`   // the row groups up to this time belong to earlier periods
-	Until   Time       `json:"until,omitempty"`   // set only in the table of [Table.ForFit], which has no later ones
+	After   Time       `json:"after,omitempty"`   // the rows up to this time belong to earlier periods
+	Until   Time       `json:"until,omitempty"`   // later rows are left out, unless it is empty
 
 	First    int `json:"first,omitempty"`  // the number of earlier periods
 	Before   int `json:"before,omitempty"` // their rows
 	Revision int `json:"revision,omitempty"`
 
 	// Passed has the [Part.passKey] of each part that is still listed, and has no row group after After.
+	// A History takes its place.
 	Passed []record.Key `json:"passed,omitempty"`
 }
 
@@ -50,29 +57,52 @@ func (p *Periods) excludes(t Time) bool {
 	return slices.ContainsFunc(p.Exclude, func(i Interval) bool { return i.has(t) })
 }
 
-// has reports whether the row groups of some time are learned.
+// has reports whether the rows of some time are learned.
 func (p *Periods) has(t Time) bool {
 	return t.compare(p.After) > 0 && (p.Until == "" || t.compare(p.Until) <= 0) && !p.excludes(t)
 }
 
-// validate checks periods that were read from a checkpoint or from another node.
-func (p *Periods) validate(parts []Part) error {
-	lacksTimes := func(part Part) bool { return len(part.Times) != len(part.Rows) || part.Split != split.Train }
-	if p.Rows < 1 || min(p.First, p.Before, p.Revision) < 0 || slices.ContainsFunc(parts, lacksTimes) {
-		return errors.New("the list of periods is invalid")
-	}
-	return nil
+// leavesOut reports whether a slice belongs neither to these periods nor to earlier ones.
+func (p *Periods) leavesOut(s Slice) bool {
+	return !(&Periods{Exclude: p.Exclude, Until: p.Until}).has(s.Time)
 }
 
-// time returns when a row group begins, which decides its period.
-func (g *group) time() Time { return g.part.Times[g.number].From }
+// hasValidPeriods checks periods that were read from a checkpoint or from another node.
+func (b *Binding) hasValidPeriods() bool {
+	isMixed := func(part Part) bool { return part.Mixed != nil }
+	if (b.History == nil || len(b.History.By) == 0) && slices.ContainsFunc(b.Parts, isMixed) {
+		return false
+	}
+	p := b.Periods
+	if p == nil {
+		return b.History == nil
+	}
+	lacksTimes := func(part Part) bool {
+		return len(part.Times) != len(part.Rows) || part.Split != split.Train || !part.hasValidSlices()
+	}
+	return p.Rows >= 1 && min(p.First, p.Before, p.Revision) >= 0 && !slices.ContainsFunc(b.Parts, lacksTimes)
+}
 
-// end returns the latest time in a row group.
-func (g *group) end() Time { return g.part.Times[g.number].To }
+// time returns the time that decides the period of a group.
+func (g *group) time() Time { return g.slice.Time }
 
-// arrange returns those of some row groups that are learned, in their order. The parts are sorted by name.
-func (p *Periods) arrange(all []group) []group {
-	all = slices.DeleteFunc(all, func(g group) bool { return !p.has(g.time()) })
+// end returns the latest time in a group.
+func (g *group) end() Time {
+	if g.isWhole() {
+		return g.part.Times[g.number].To
+	}
+	return g.time()
+}
+
+// arrange returns the slices that are learned, in their order. The parts are sorted by name.
+func (p *Periods) arrange(parts []Part) (all []group) {
+	for i := range parts {
+		for number, s := range parts[i].slices {
+			if p.has(s.Time) {
+				all = append(all, group{part: &parts[i], number: number, rows: s.Rows, slice: s})
+			}
+		}
+	}
 	slices.SortStableFunc(all, func(a, b group) int { return a.time().compare(b.time()) })
 	first := p.Before
 	for i := range all {
@@ -116,7 +146,8 @@ func latestEnd(groups []group) Time {
 // night returns the position of a binding with periods among the nights of its job.
 func (b *Binding) night() supply.Night {
 	p := b.Periods
-	return supply.Night{First: p.First, Rows: p.Before + b.Len(split.Train), Revision: p.Revision}
+	reached := cmp.Or(b.History, &History{}).Reached
+	return supply.Night{First: p.First, Rows: p.Before + b.Len(split.Train), Revision: p.Revision, Reached: reached}
 }
 
 // describePeriods returns [supply.Layout.Periods].
@@ -127,17 +158,44 @@ func (b *Binding) describePeriods() *supply.Periods {
 	described, end := &supply.Periods{Night: b.night()}, 0
 	for _, groups := range b.Periods.cut(b.groups()) {
 		end += rowsIn(groups)
-		described.All = append(described.All, supply.Period{
+		period := supply.Period{
 			End: end, From: string(groups[0].time()), To: string(latestEnd(groups)),
 			LastGroup: string(lastTime(groups)),
-		})
+		}
+		if b.History != nil {
+			b.History.describe(&period, groups)
+		}
+		described.All = append(described.All, period)
 	}
 	return described
+}
+
+// describe sets the fields of a period that decide whether its scores can stop the night.
+func (h *History) describe(period *supply.Period, groups []group) {
+	var fresh []Time
+	for _, g := range groups {
+		if slices.ContainsFunc(h.Accept, func(i Interval) bool { return i.has(g.time()) }) {
+			period.Accepted = true
+		} else if h.isFresh(g.time()) {
+			fresh = append(fresh, g.time())
+		}
+	}
+	if fresh = slices.Compact(fresh); len(fresh) > 0 {
+		period.Fresh = string(fresh[0])
+	}
+	if len(fresh) > 1 {
+		period.Fresh += ".." + string(fresh[len(fresh)-1])
+	}
 }
 
 // bindPeriods is bind for a table that is cut into periods. Its columns are those of the parts that are fitted.
 func (t *Table) bindPeriods(ctx context.Context) error {
 	cut := t.options.Cut
+	if !t.options.datesRowGroups() {
+		t.History = t.options.history()
+	} else if cut.Wait > 0 {
+		return fmt.Errorf("periods.wait: not supported by runs with numerics: %d", t.options.Format.Numerics)
+	}
 	files, err := t.listDated(ctx, func(*Part) bool { return true })
 	if err != nil {
 		return err
@@ -148,7 +206,17 @@ func (t *Table) bindPeriods(ctx context.Context) error {
 	t.Columns, t.Filtered = t.fitted.Columns, t.fitted.Filtered
 	t.Notes = append(t.Notes, t.fitted.Notes...)
 	t.Periods = &Periods{Rows: cut.Rows, Exclude: cut.Exclude}
+	if h := t.History; h != nil {
+		h.Stock = stock{}
+		for i := range t.Parts {
+			h.Stock.add(&t.Parts[i])
+		}
+		if t.Periods.Until, err = t.horizon(h.Stock.total()); err != nil {
+			return err
+		}
+	}
 	t.dropUnlearned()
+	t.noteLostBeginning()
 	t.noteLaterColumns()
 	return nil
 }
@@ -156,7 +224,27 @@ func (t *Table) bindPeriods(ctx context.Context) error {
 // listDated sets the parts to the wanted training parts of the catalog, with their times. It returns their files by
 // name, and reads no footers of the others.
 func (t *Table) listDated(ctx context.Context, isWanted func(*Part) bool) (map[string]*source.File, error) {
-	catalog, err := t.openCatalog(ctx, func(p *Part) bool { return !isWanted(p) })
+	files, err := t.listTraining(ctx, func(p *Part) bool { return !isWanted(p) })
+	if err != nil {
+		return nil, err
+	}
+	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return !isWanted(&p) })
+	if err := t.date(ctx, files); err != nil {
+		return nil, err
+	}
+	t.noteUndated(t.Parts)
+	return files, nil
+}
+
+// listTraining sets the parts to the training parts of the catalog, sorted by name, and returns their files by name.
+// isKnown is as for openCatalog.
+func (t *Table) listTraining(ctx context.Context, isKnown func(*Part) bool) (map[string]*source.File, error) {
+	isRejected := func(f *source.File) bool {
+		return t.History != nil && t.options.Partitions && !t.maySelect(f.Values())
+	}
+	catalog, err := t.openCatalog(ctx, func(p *Part) bool {
+		return isKnown(p) || isRejected(&source.File{Path: p.Name})
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -173,28 +261,45 @@ func (t *Table) listDated(ctx context.Context, isWanted func(*Part) bool) (map[s
 			"since each period is scored instead (to score the model on them, use eval --on)"
 		t.Notes.Warn(text, t.Parts[i].Name)
 	}
-	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return p.Split != split.Train || !isWanted(&p) })
-	slices.SortFunc(t.Parts, func(a, b Part) int { return strings.Compare(a.Name, b.Name) })
-	t.stored = map[string][]string{}
-	err = t.eachFooter(ctx, func(i int, f *footer) {
+	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool {
+		return p.Split != split.Train || isRejected(files[p.Name])
+	})
+	slices.SortFunc(t.Parts, compareNames)
+	return files, nil
+}
+
+// date sets the times of the parts, and drops those in whose partitions the filter selects no row.
+func (t *Table) date(ctx context.Context, files map[string]*source.File) error {
+	err := t.inspectFooters(ctx, func(p *Part, f *footer) (err error) {
+		c := clock{t.options.Cut.By, files[p.Name].Values()}
+		p.Times = intervalsOf(f, c.partition, c.by)
+		if t.History == nil {
+			return nil
+		}
+		if p.Stamp, err = t.stampOf(ctx, p); err != nil {
+			return err
+		}
+		if err := t.divide(ctx, p, f, c); err != nil {
+			return err
+		}
+		return t.checkSlices(p)
+	}, func(i int, f *footer) {
 		p := &t.Parts[i]
 		file := files[p.Name]
 		t.stored[p.Name] = source.Visible(f.Columns(), file.Schema)
 		t.setPartition(p, file, t.stored[p.Name], t.options.Needs.Beyond(t.stored[p.Name]))
-		p.Times = intervalsOf(f, file.Values(), t.options.Cut.By)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	t.Parts = slices.DeleteFunc(t.Parts, func(p Part) bool { return !t.maySelect(p.Partition) })
-	t.noteUndated()
-	return files, t.checkTimes(t.options)
+	return t.checkTimes(t.options)
 }
 
 // checkTimes returns an error if the job has dates where the table has integers, or the reverse.
 func (b *Binding) checkTimes(o Options) error {
-	given := []Time{o.Cut.FitUntil}
-	for _, i := range o.Cut.Exclude {
+	given := []Time{o.Cut.FitUntil, o.Cut.Since}
+	for _, i := range slices.Concat(o.Cut.Exclude, o.Cut.Accept) {
 		given = append(given, i.From, i.To)
 	}
 	for _, p := range b.Parts {
@@ -213,24 +318,80 @@ func (b *Binding) checkTimes(o Options) error {
 	return nil
 }
 
-// whatGivesTime ends the messages about row groups without a time.
-const whatGivesTime = "periods.by needs partitions, or columns with Parquet statistics, " +
+// whatGivesTime ends the messages about rows without a time.
+const whatGivesTime = "periods.by needs partitions or columns " +
 	"whose values are integers or dates that begin with the year"
 
-// noteUndated warns of the parts with a row group that has no time.
-func (t *Table) noteUndated() {
+// noteUndated warns of the rows in some parts that have no time.
+func (t *Table) noteUndated(parts []Part) {
 	var names []string
-	for _, p := range t.Parts {
-		for number, rows := range p.Rows {
-			if rows > 0 && p.Times[number].From == "" {
-				names = append(names, p.Name)
-				break
+	rows := 0
+	for _, p := range parts {
+		for _, s := range p.slices {
+			if s.Time == "" {
+				names, rows = append(names, p.Name), rows+s.Rows
 			}
 		}
 	}
 	if names != nil {
-		const text = "the row groups without a time in %s are not learned: %s (%s)"
-		t.Notes.Warn(text, diag.List(t.options.Cut.By), diag.List(names), whatGivesTime)
+		const text = "%d rows without a time in %s are not learned: %s (%s)"
+		t.Notes.Warn(text, rows, diag.List(t.options.Cut.By), diag.List(slices.Compact(names)), whatGivesTime)
+	}
+}
+
+// horizon returns [Periods.Until] for a table with some rows.
+func (t *Table) horizon(all tallies) (Time, error) {
+	cut := t.options.Cut
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(at Time, _ tally) bool { return cut.excludes(at) })
+	times := t.withoutStrays(all)
+	ages := agesOf(times)
+	ready := slices.DeleteFunc(slices.Clone(times), func(at Time) bool { return ages[at] < cut.Wait })
+	switch {
+	case len(ready) == len(all):
+		return "", nil
+	case len(ready) == 0:
+		const text = "%s has no rows that are %d days older than its newest (wait for more, or lower periods.wait)"
+		return "", fmt.Errorf(text, t.options.Path, cut.Wait)
+	case len(ready) < len(times):
+		t.Notes.Note("the rows from %s on are left for a later night, as periods.wait says", times[len(ready)])
+	}
+	return ready[len(ready)-1], nil
+}
+
+// withoutStrays returns the sorted times of a table, without those of a few rows that lie far after all others. Such a
+// row would close the current day, and end all waiting.
+func (t *Table) withoutStrays(all tallies) []Time {
+	const rowsPerStray = 10 // of a period
+	farDays := 366          // so that a log with seasons gets no warning
+	if wait := t.options.Cut.Wait; wait > 0 {
+		farDays = wait
+	}
+	times, rows := all.times(), 0
+	ages, end := agesOf(times), len(times)
+	for i := len(times) - 1; i > 0; i-- {
+		if rows += all[times[i]].Rows; rows > t.options.Cut.Rows/rowsPerStray {
+			break
+		}
+		if ages[times[i-1]]-ages[times[i]] > farDays {
+			end = i
+		}
+	}
+	if strays := times[end:]; len(strays) > 0 {
+		const text = "the few rows of %s lie far after all others, and are not learned " +
+			"(correct their time, or add it to periods.exclude)"
+		t.Notes.Warn(text, listTimes(strays))
+	}
+	return times[:end]
+}
+
+// noteLostBeginning warns a run from scratch if the table begins later than it did when the job was written.
+func (t *Table) noteLostBeginning() {
+	first, cut := t.fitted.groups()[0].time(), t.options.Cut
+	if was := cmp.Or(cut.Since, cut.FitUntil); was != "" && first.compare(was) > 0 {
+		const text = "this run starts from scratch, but the rows before %s are gone, although the job names %s. " +
+			"Its model lacks what earlier nights have learned from them (restore their checkpoints, or else set %s)"
+		t.Notes.Warn(text, first, was, advice.Set("since", string(first)))
 	}
 }
 
@@ -256,6 +417,7 @@ func (t *Table) bindFitted(ctx context.Context, files map[string]*source.File) (
 	fitted.store, fitted.versions, fitted.Partitions, fitted.footers = t.store, t.versions, t.Partitions, t.footers
 	t.footers = map[string]*footer{}
 	fitted.Parts, fitted.Periods = slices.Clone(t.Parts), &Periods{Rows: cut.Rows, Until: until}
+	fitted.History = t.History
 	fitted.dropUnlearned()
 	var own []*source.File
 	for _, p := range fitted.Parts {
@@ -264,10 +426,9 @@ func (t *Table) bindFitted(ctx context.Context, files map[string]*source.File) (
 	return fitted, fitted.bindFiles(ctx, own)
 }
 
-// dropUnlearned drops the parts of which no row group is learned.
+// dropUnlearned drops the parts of which no row is learned.
 func (b *Binding) dropUnlearned() {
-	isLearned := func(i Interval) bool { return b.Periods.has(i.From) }
-	b.Parts = slices.DeleteFunc(b.Parts, func(p Part) bool { return !slices.ContainsFunc(p.Times, isLearned) })
+	b.Parts = slices.DeleteFunc(b.Parts, func(p Part) bool { return b.Periods.arrange([]Part{p}) == nil })
 }
 
 // noteLaterColumns names the columns that the fitted parts lack.
@@ -294,8 +455,11 @@ func (t *Table) ForFit(ctx context.Context) (*Table, error) {
 		return t, nil
 	case t.fitted != nil:
 		return t.fitted, nil
-	case t.Periods.First > 0:
-		return nil, errors.New("the preprocessing cannot be fitted again, since the run has passed its first period")
+	case t.Periods.First > 0: // a fork with other fields, which inherits the preprocessing
+		own := newTable(t.options)
+		own.Binding, own.store, own.versions = t.Binding, t.store, t.versions
+		own.Parts = slices.Clone(t.Parts)
+		return own, nil
 	}
 	o := t.options
 	o.Bound = nil

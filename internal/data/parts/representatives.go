@@ -15,7 +15,9 @@ func (s *Set) representativeGroups() []bool {
 	const fewestGroups, usualRows = 4, 400_000
 	chosen := make([]bool, len(s.groups))
 	if s.Binding.Periods != nil { // the parts of earlier periods may be gone
-		chosen[len(chosen)-1] = true
+		for i, g := range s.groups {
+			chosen[i] = g.name() == s.groups[len(chosen)-1].name()
+		}
 		return chosen
 	}
 	var sampled []int

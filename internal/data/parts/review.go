@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -17,6 +18,7 @@ import (
 type review struct {
 	Tallies []tabular.Tally `json:"tallies,omitempty"` // rows count from the start of the table
 	Drift   *tabular.Drift  `json:"drift,omitempty"`   // only for an evaluation; training checks the sample
+	Rows    int             `json:"rows,omitempty"`    // that it covers, which may include those of neighboring pieces
 }
 
 // reviews sums up the reviews of the row groups that a set has read.
@@ -68,27 +70,27 @@ func (s *Set) addReview(g *group, r review) {
 		return
 	}
 	for _, t := range r.Tallies {
-		if text := s.trainingWarning(g, t); text != "" && s.isFirstWarning(t.Subject()) {
+		if text := s.trainingWarning(g, t, cmp.Or(r.Rows, g.rows)); text != "" && s.isFirstWarning(t.Subject()) {
 			s.log.Warn(text)
 		}
 	}
 }
 
 // trainingWarning returns the text for the warnings in a row group, or "" if the table's sample explains them.
-func (s *Set) trainingWarning(g *group, t tabular.Tally) string {
+func (s *Set) trainingWarning(g *group, t tabular.Tally, rows int) string {
 	switch {
 	case s.coding.Inherited:
-		return t.Note(rowNames{s}, tabular.Refit).Text
+		return t.Note(rowNames{s, g}, tabular.Refit).Text
 	case t.Kind == column.UnseenCategory:
 		const text = "column %s: categories that the preprocessing was not fitted to, such as %q in %s, are encoded " +
 			"as all zeros (to learn all of them, list the column in ids)"
-		return fmt.Sprintf(text, t.Column, t.Value, rowNames{s}.Origin(t.Row))
+		return fmt.Sprintf(text, t.Column, t.Value, rowNames{s, g}.Origin(t.Row))
 	case t.Kind == column.TruncatedText, t.Kind == column.UnknownWords: // the fit reports on the texts
 		return ""
-	case t.IsUsual(g.rows):
+	case t.IsUsual(rows):
 		return ""
 	}
-	return t.Note(rowNames{s}, "").Text
+	return t.Note(rowNames{s, g}, "").Text
 }
 
 // reviewNotes returns the warnings on all row groups that the set has read.
@@ -96,16 +98,19 @@ func (s *Set) reviewNotes() (notes diag.Log) {
 	s.reviews.mu.Lock()
 	defer s.reviews.mu.Unlock()
 	for _, t := range s.reviews.warnings.List() {
-		notes = append(notes, t.Note(rowNames{s}, ""))
+		notes = append(notes, t.Note(rowNames{set: s}, ""))
 	}
 	return append(notes, s.reviews.drift.Notes(s.coding.Options.Given.Features)...)
 }
 
 // rowNames implements [tabular.RowNames].
-type rowNames struct{ set *Set }
+type rowNames struct {
+	set   *Set
+	group *group // whose review has the rows; if it is nil, all groups must be whole
+}
 
 func (n rowNames) locate(row int) (_ *Part, line int) {
-	g := &n.set.groups[n.set.groupOf(row)]
+	g := cmp.Or(n.group, &n.set.groups[n.set.groupOf(row)])
 	return g.part, g.line() + row - g.first
 }
 

@@ -145,10 +145,19 @@ func (r *Rows) ID(i int) uint64 {
 
 // Spans returns the keys of all row groups, and which of them are for training.
 func (s *Set) Spans() (all []record.Span) {
+	isListed := map[groupName]bool{}
 	for i, g := range s.groups {
-		all = append(all, record.Span{
-			First: g.key(), Len: g.rows, Held: s.held[i], Content: g.part.Content, Where: s.coding.Where,
-		})
+		if isListed[g.name()] {
+			continue
+		}
+		isListed[g.name()] = true
+		span := record.Span{
+			First: g.key(), Len: g.part.Rows[g.number], Held: s.held[i], Content: g.part.Content, Where: s.coding.Where,
+		}
+		if slices.ContainsFunc(g.part.Mixed[g.number], s.Binding.Periods.leavesOut) {
+			span.Where += "; only some times"
+		}
+		all = append(all, span)
 	}
 	return all
 }
@@ -165,13 +174,17 @@ func (s *Set) Origins(ids []uint64) map[uint64]string {
 	for _, id := range slices.Sorted(slices.Values(ids)) {
 		i := s.groupOf(int(id))
 		g := &s.groups[i]
+		if g.slice.isScattered() { // only the part tells which rows it has
+			origins[id] = g.String()
+			continue
+		}
 		if i != current {
 			current, rows = i, make([]int, g.rows)
 			for row, position := range g.positions() {
 				rows[position] = row
 			}
 		}
-		origins[id] = fmt.Sprintf("%s:%d", g.part.Name, g.line()+rows[int(id)-g.first])
+		origins[id] = fmt.Sprintf("%s:%d", g.part.Name, g.line()+g.slice.First+g.skipped+rows[int(id)-g.first])
 	}
 	return origins
 }

@@ -125,9 +125,9 @@ func (t *Table) decodePick(ctx context.Context, p *pick, d *download) (tables []
 			columns[i], read = read[0], read[1:]
 		}
 	}
-	positions, line := p.positions(), p.line()
-	isWanted := func(at int) bool { return positions[at-line] >= p.rows-p.quota }
-	err := d.footer.Read(ctx, p.number, columns, isWanted, func(some *reader.Table) error {
+	const keep = true
+	placed, all := d.place([]group{p.group}), &download{footer: d.footer, columns: columns}
+	err := placed.read(ctx, &p.group, all, p.rows-p.quota, keep, func(some *reader.Table) error {
 		tables = append(tables, source.Named{Table: some, Path: t.pathOf(p.part), Name: p.part.Name})
 		return nil
 	})
@@ -170,7 +170,7 @@ func (k *Kept) take(t *Table, g *group, columns []string) *download {
 		return nil
 	}
 	all := found.(*download)
-	d := &download{footer: all.footer}
+	d := &download{footer: all.footer, times: all.times}
 	for _, name := range columns {
 		i := slices.IndexFunc(all.columns, func(c reader.GroupColumn) bool { return c.Name == name })
 		if i < 0 {

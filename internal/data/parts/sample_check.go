@@ -14,6 +14,9 @@ import (
 // download reads the used columns of a row group.
 func (s *Set) download(group int, w *workspace) (*download, error) {
 	g, used := &s.groups[group], s.usedColumns()
+	if !g.isWhole() {
+		return s.downloadShared(g)
+	}
 	want := g.part.Sampled[g.number]
 	if !s.checksSample || want == 0 {
 		return s.table.download(s.life, g, used, &w.download)

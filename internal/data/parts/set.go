@@ -89,6 +89,7 @@ type Set struct {
 	memory     *semaphore.Weighted // of loadShares
 	workspaces sync.Pool
 	recent     recentBlocks
+	shared     sharedGroups
 
 	mu    sync.Mutex
 	loads map[string]*load // by the name of the file
@@ -115,20 +116,10 @@ func NewSet(c Config) (*Set, error) {
 	if err := c.Binding.validate(); err != nil {
 		return nil, err
 	}
-	features := c.Coding.Options.Given.Features
-	s := &Set{
-		Binding: c.Binding, Order: c.Order, table: c.Table, peers: c.Peers, coding: c.Coding,
-		groups: c.Binding.groups(), compact: tabular.CompactLen(features), hasCategories: tabular.HasCategories(features),
-		memory: semaphore.NewWeighted(loadShares), loads: map[string]*load{},
-		log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)), checksSample: c.CheckSample,
-	}
-	s.recordSize = 4 * (c.Coding.Target + s.compact + 1)
-	if s.HasWeights() {
-		s.recordSize += 4
-	}
-	err := s.split(c.Splits)
+	s, err := newDecodingSet(c)
 	if err == nil {
-		s.filter, err = schema.ParseFilter(c.Coding.Where)
+		s.groups = c.Binding.pieces()
+		err = s.split(c.Splits)
 	}
 	if err == nil {
 		s.cache, err = openCache(c.CacheDir, c.CacheBytes, space{root: c.Decoded, freeIn: disk.Free})
@@ -144,6 +135,23 @@ func NewSet(c Config) (*Set, error) {
 	}
 	s.life, s.stop = context.WithCancel(context.Background())
 	return s, nil
+}
+
+// newDecodingSet returns a set that can only decode. It has no groups and no cache.
+func newDecodingSet(c Config) (_ *Set, err error) {
+	features := c.Coding.Options.Given.Features
+	s := &Set{
+		Binding: c.Binding, Order: c.Order, table: c.Table, peers: c.Peers, coding: c.Coding,
+		compact: tabular.CompactLen(features), hasCategories: tabular.HasCategories(features),
+		memory: semaphore.NewWeighted(loadShares), loads: map[string]*load{},
+		log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)), checksSample: c.CheckSample,
+	}
+	s.recordSize = 4 * (c.Coding.Target + s.compact + 1)
+	if s.HasWeights() {
+		s.recordSize += 4
+	}
+	s.filter, err = schema.ParseFilter(c.Coding.Where)
+	return s, err
 }
 
 // layoutOf returns the layout that all splits share.
@@ -367,12 +375,15 @@ func (s *Set) shareOf(g *group) int64 {
 	const mostBytes = 512 << 20
 	unit := min(mostBytes, memlimit.Bytes()/8) / loadShares
 	least := max(1, loadShares/int64(runtime.GOMAXPROCS(0)+1))
-	return min(loadShares, max(least, 2*int64(g.rows)*int64(s.recordSize)/unit))
+	return min(loadShares, max(least, 2*int64(g.part.Rows[g.number])*int64(s.recordSize)/unit))
 }
 
 // load puts a stretch into the cache, with the other records of its file.
 func (s *Set) load(l *load, at stretch, held bool) error {
 	g := &s.groups[l.group]
+	if !g.isWhole() && s.table != nil {
+		defer s.shared.awaitTurn(g)()
+	}
 	share := s.shareOf(g)
 	if err := s.memory.Acquire(s.life, share); err != nil {
 		return err

@@ -13,8 +13,10 @@
 //	table.go, bind.go       the parts to which a run is bound; taking them from the catalog
 //	download.go             reading their bytes, and noticing changes
 //	access.go               checking that a machine can read them, and waiting until it can
-//	time.go, periods.go     the time of a row group; cutting a table into periods
-//	nights.go, timeline.go  continuing with new periods; finding the periods for a first job
+//	time.go, slices.go      the time of a row; the rows of a row group that have one time
+//	periods.go, pieces.go   cutting a table into periods, and these into pieces for the nodes
+//	history.go, survey.go   the rows that the nights have learned; those that the table has now
+//	nights*.go, timeline.go where the next night begins; finding the periods for a first job
 //	statistics.go, where.go what their footers say about the values
 //	sample.go, choice.go    the rows from which the preprocessing is fitted; their row groups
 //	rows.go, batch.go       the splits, and the samples in them
@@ -63,6 +65,11 @@ type Part struct {
 	Sampled map[int]record.Key `json:"sampled,omitempty"`
 
 	Times []Interval `json:"times,omitempty"` // of each row group, if the table has periods
+
+	// These are set only if the binding has a History.
+	Mixed map[int][]Slice   `json:"mixed,omitempty"` // of the row groups with several times, by their number
+	Clock map[string]string `json:"clock,omitempty"` // with Mixed, the values of all partitions
+	Stamp record.Key        `json:"stamp,omitempty"` // changes if the part is written again with the same size
 }
 
 // A Binding lists the parts of a table. A run stores it, and reads no other parts.
@@ -73,6 +80,7 @@ type Binding struct {
 	Filtered bool `json:"filtered,omitempty"` // where selects rows within the parts
 
 	Periods *Periods `json:"periods,omitempty"` // nil unless the table is learned in the order of time
+	History *History `json:"history,omitempty"` // set with Periods, except under numerics.TimesOfRowGroups
 }
 
 // Fingerprint identifies the rows and their order. It does not depend on the names of the parts.
@@ -94,6 +102,12 @@ func (b *Binding) hashPeriods(h io.Writer) {
 	fmt.Fprintf(h, "%v\n", *b.Periods)
 	for _, p := range b.Parts {
 		fmt.Fprintf(h, "%q %q %d\n", p.Name, p.Times, p.Content)
+		if p.Mixed != nil {
+			fmt.Fprintf(h, "%v\n", p.Mixed)
+		}
+	}
+	if b.History != nil {
+		fmt.Fprintf(h, "%v\n", *b.History)
 	}
 }
 
@@ -101,8 +115,14 @@ func (b *Binding) hashPeriods(h io.Writer) {
 func (b *Binding) Len(s split.Split) (n int) {
 	for _, p := range b.Parts {
 		for i := 0; p.Split == s && i < len(p.Rows); i++ {
-			if b.Periods == nil || b.Periods.has(p.Times[i].From) {
+			if b.Periods == nil {
 				n += p.Rows[i]
+				continue
+			}
+			for _, slice := range p.slicesOf(i) {
+				if b.Periods.has(slice.Time) {
+					n += slice.Rows
+				}
 			}
 		}
 	}
@@ -118,10 +138,8 @@ func (b *Binding) validate() error {
 			return fmt.Errorf("the list of parts is invalid at %q", p.Name)
 		}
 	}
-	if b.Periods != nil {
-		if err := b.Periods.validate(b.Parts); err != nil {
-			return err
-		}
+	if !b.hasValidPeriods() {
+		return errors.New("the list of periods is invalid")
 	}
 	if b.Len(split.Train) == 0 {
 		return errors.New("the table has no training rows")
@@ -132,13 +150,21 @@ func (b *Binding) validate() error {
 // maxGroupRows bounds the rows of a row group, all of which are in memory while it is decoded.
 const maxGroupRows = 1 << 26
 
-// A group is a row group that has rows.
+// A group is a row group that has rows. In a table with periods, it may be a slice of one, or a piece of a slice.
 type group struct {
 	part   *Part
 	number int // in the part
 	rows   int
 	first  int // the rows of the table before it
+
+	slice   Slice // zero without periods
+	skipped int   // the rows of the slice before those of a piece
 }
+
+func (g *group) name() groupName { return groupName{g.part.Name, g.number} }
+
+// isWhole reports whether the group has all rows of its row group.
+func (g *group) isWhole() bool { return g.rows == g.part.Rows[g.number] }
 
 func (g *group) String() string { return fmt.Sprintf("row group %d of %s", g.number+1, g.part.Name) }
 
@@ -146,7 +172,13 @@ func (g *group) String() string { return fmt.Sprintf("row group %d of %s", g.num
 func (g *group) key() record.Key { return g.part.Footer.With(record.Key(g.number)) | 1 }
 
 // positions returns the position of each row.
-func (g *group) positions() []int { return split.Permutation(uint64(g.key()), 0, g.rows) }
+func (g *group) positions() []int {
+	seed := g.key()
+	if !g.isWhole() {
+		seed = seed.With(record.Key(g.slice.First)).With(record.Key(g.skipped))
+	}
+	return split.Permutation(uint64(seed), 0, g.rows)
+}
 
 // line returns the number in the part of the row group's first row, from 1.
 func (g *group) line() int {
@@ -158,16 +190,17 @@ func (g *group) line() int {
 }
 
 func (b *Binding) groups() (all []group) {
+	if b.Periods != nil {
+		return b.Periods.arrange(b.Parts)
+	}
 	first := 0
 	for i := range b.Parts {
 		for number, rows := range b.Parts[i].Rows {
 			if rows > 0 {
-				all, first = append(all, group{&b.Parts[i], number, rows, first}), first+rows
+				all = append(all, group{part: &b.Parts[i], number: number, rows: rows, first: first})
+				first += rows
 			}
 		}
-	}
-	if b.Periods != nil {
-		return b.Periods.arrange(all)
 	}
 	return all
 }
@@ -221,7 +254,7 @@ var ErrNotParquet = errors.New("only Parquet files are read in place")
 func newTable(o Options) *Table {
 	return &Table{
 		options: o, versions: map[string]string{}, bounds: map[string][]span{}, footers: map[string]*footer{},
-		unselected: map[groupName]bool{},
+		unselected: map[groupName]bool{}, stored: map[string][]string{},
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 )
 
-// A Time says when a row group begins: a day such as 2025-03-14, or an integer such as a year. The values of several
+// A Time says when a row has happened: a day such as 2025-03-14, or an integer such as a year. The values of several
 // partitions are joined by slashes, as in 2025-03-14/7. The empty Time is unknown, and precedes all others.
 type Time string
 
@@ -35,6 +36,9 @@ func dayOrInteger(field string) string {
 	if v, err := strconv.ParseFloat(field, 64); err == nil {
 		return numberTime(v)
 	}
+	if day, ok := dayOfHour(field); ok {
+		return day
+	}
 	day, _, ok := column.ParseDate([]byte(field), column.DayFirst)
 	if !ok || !strings.HasPrefix(field, day.Format("2006")) { // the bounds of other texts are not in the order of time
 		return ""
@@ -50,6 +54,16 @@ func compactDay(field string) (day time.Time, ok bool) {
 	}
 	day, err := time.Parse(layout[:len(field)], field)
 	return day, err == nil
+}
+
+// dayOfHour returns the day of an hourly partition, such as 2025-03-14-07 or 2025-03-14T07.
+func dayOfHour(field string) (day string, ok bool) {
+	const n = len(time.DateOnly)
+	if len(field) != n+len("-07") || !strings.Contains("-_T ", field[n:n+1]) {
+		return "", false
+	}
+	_, err := time.Parse(time.DateOnly+" 15", field[:n]+" "+field[n+1:])
+	return field[:n], err == nil
 }
 
 // numberTime is dayOrInteger for a number. A large one counts seconds, or thousandths of the next larger unit.
@@ -74,9 +88,40 @@ func (t Time) isDay() bool {
 	return err == nil
 }
 
+// with returns the time with another piece, or "" if either is unknown.
+func (t Time) with(piece Time) Time {
+	if t == "" || piece == "" {
+		return ""
+	}
+	return t + "/" + piece
+}
+
+// day returns the days since 1970, if the time begins with a date, or with a year, a month and a day.
+func (t Time) day() (days int, ok bool) {
+	pieces := strings.Split(string(t), "/")
+	day, err := time.Parse(time.DateOnly, pieces[0])
+	if err != nil && len(pieces) >= 3 {
+		day, err = time.Parse("2006/1/2", strings.Join(pieces[:3], "/"))
+	}
+	return int(day.Unix() / (24 * 60 * 60)), err == nil
+}
+
+// agesOf returns by how many days each of some sorted times precedes the last. Other times count as a day each.
+func agesOf(times []Time) map[Time]int {
+	ages := map[Time]int{}
+	for i, t := range times {
+		ages[t] = len(times) - 1 - i
+		last, endsWithDay := times[len(times)-1].day()
+		if day, ok := t.day(); ok && endsWithDay {
+			ages[t] = last - day
+		}
+	}
+	return ages
+}
+
 // compare orders two times by the pieces that both have, so a day equals each of its hours.
 func (t Time) compare(other Time) int {
-	if t == "" || other == "" {
+	if t == other || t == "" || other == "" {
 		return cmp.Compare(t, other)
 	}
 	a, b := strings.Split(string(t), "/"), strings.Split(string(other), "/")
@@ -146,4 +191,18 @@ func boundsOf(f *footer, partition map[string]string, name string, number int) (
 		}
 	}
 	return "", ""
+}
+
+// coversUntil reports whether each of some intervals lies within an outer one, as far as it precedes or reaches a time.
+func coversUntil(outer, intervals []Interval, until Time) bool {
+	for _, i := range intervals {
+		if i.To.compare(until) > 0 {
+			i.To = until
+		}
+		covers := func(o Interval) bool { return o.has(i.From) && o.has(i.To) }
+		if i.From.compare(until) <= 0 && !slices.ContainsFunc(outer, covers) {
+			return false
+		}
+	}
+	return true
 }

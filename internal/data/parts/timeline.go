@@ -38,53 +38,71 @@ func (t *Table) TimeCandidates(ctx context.Context) (all [][]string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	keys := slices.Sorted(maps.Keys(part.Partition))
-	calendar := t.Calendar()
 	number := slices.IndexFunc(part.Rows, func(rows int) bool { return rows > 0 })
-	for _, name := range slices.Concat(keys, f.Columns()) {
-		low, _ := boundsOf(f, part.Partition, name, number)
-		_, isNumber := column.Parse([]byte(low))
-		if timeOf(low).isDay() && (!isNumber || timeName.MatchString(column.Fold(name))) {
-			all = append(all, []string{name})
+	add := func(names []string) {
+		for _, name := range names {
+			low, _ := boundsOf(f, part.Partition, name, number)
+			_, isNumber := column.Parse([]byte(low))
+			isTime := timeOf(low).isDay() && (!isNumber || timeName.MatchString(column.Fold(name)))
+			if at := match.Column(f.Columns(), name); isTime || low == "" && at >= 0 && f.HasTimestamps(at) {
+				all = append(all, []string{name})
+			}
 		}
 	}
-	if calendar != nil { // alone, a month or an hour repeats
-		if first := column.Fold(calendar[0]); first == "year" || first == "day" {
+	add(slices.Sorted(maps.Keys(part.Partition)))
+	if calendar := t.Calendar(); calendar != nil { // alone, a month or an hour repeats
+		switch column.Fold(calendar[0]) {
+		case "year":
 			all = append(all, calendar)
+		case "day": // it may be that of a month
+			add(f.Columns())
+			return append(all, calendar), nil
 		}
 	}
+	add(f.Columns())
 	return all, nil
 }
 
 // A Timeline describes the periods of a table.
 type Timeline struct {
 	Periods     int
+	First       Time // of the oldest row
 	LastClosed  Time // the end of the last period but one; "" if there is only one
 	Rows        int  // that have a time
-	Overlapping int  // the rows in row groups that reach beyond the beginning of the next period
+	Overlapping int  // the rows that are stored among many of other periods
 }
 
-// Timeline returns the periods that a cut would give. The table must have no periods.
-func (t *Table) Timeline(ctx context.Context, cut Cut) (line Timeline, _ error) {
+// Timeline returns the periods that a cut would give. The table must have no periods. Unless the result has to be
+// exact, a row group counts by its earliest time, which most footers tell.
+func (t *Table) Timeline(ctx context.Context, cut Cut, isExact bool) (line Timeline, _ error) {
 	dated := newTable(t.options)
 	dated.store, dated.versions, dated.footers = t.store, t.versions, maps.Clone(t.footers)
 	dated.Parts, dated.Periods = slices.Clone(t.Parts), &Periods{Rows: cut.Rows}
-	err := dated.eachFooter(ctx, func(i int, f *footer) {
-		dated.Parts[i].Times = intervalsOf(f, dated.Parts[i].Partition, cut.By)
-	})
+	err := dated.inspectFooters(ctx, func(p *Part, f *footer) (err error) {
+		p.Times = intervalsOf(f, p.Partition, cut.By)
+		if isExact || slices.Contains(p.Times, Interval{}) {
+			err = dated.divide(ctx, p, f, clock{cut.By, p.Partition})
+		}
+		if !isExact {
+			p.Mixed = nil
+		}
+		return err
+	}, func(int, *footer) {})
 	if err != nil {
 		return line, err
 	}
 	periods := dated.Periods.cut(dated.groups())
 	line.Periods = len(periods)
 	for i, groups := range periods {
-		line.Rows += rowsIn(groups)
+		line.First, line.Rows = periods[0][0].time(), line.Rows+rowsIn(groups)
 		if i == len(periods)-1 {
 			break
 		}
 		line.LastClosed = lastTime(groups)
 		for _, g := range groups {
-			if g.end().compare(periods[i+1][0].time()) > 0 {
+			const mostDecoded = 32 // rows for each one of a slice
+			isSparse := (g.slice.End-g.slice.First)/mostDecoded > g.rows
+			if isSparse || g.end().compare(periods[i+1][0].time()) > 0 {
 				line.Overlapping += g.rows
 			}
 		}

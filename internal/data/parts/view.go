@@ -58,8 +58,8 @@ func (v View) Keys() record.List {
 	list.Keys, list.Contents = make([]record.Key, v.Len), make([]record.Key, v.Len)
 	for i := range v.Len {
 		at := v.Rows.from(v.Index(i))
-		span := &s.layout.Spans[at.group]
-		list.Keys[i], list.Contents[i] = span.First+record.Key(at.position), span.Content
+		g := &s.groups[at.group]
+		list.Keys[i], list.Contents[i] = g.key()+record.Key(g.slice.First+g.skipped+at.position), g.part.Content
 	}
 	return list
 }

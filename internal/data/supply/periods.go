@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
@@ -21,6 +22,11 @@ type Period struct {
 	From, To string // its earliest and its latest time
 
 	LastGroup string // the time at which its last group begins
+
+	// Fresh is the range of its times that are new or have changed since the night before, as in a job. It is empty in
+	// a first night. Bad scores stop a night only before a period that has such times, and is not accepted.
+	Fresh    string
+	Accepted bool
 }
 
 // A Night says which of its data a run has. The zero value is that of data without periods.
@@ -28,8 +34,12 @@ type Night struct {
 	First int `json:"first_period"` // the number of periods before those of the night
 	Rows  int `json:"rows"`         // in all periods, up to the night's last
 
-	// Revision grows when a night replaces one that has at least as many rows, as after rows were excluded.
+	// Revision grows when a night replaces one that has at least as many rows, or goes back before its start.
 	Revision int `json:"revision,omitempty"`
+
+	// Reached is the First that the night would have if it did not go back. It is lower on a node that has missed
+	// nights, and 0 under numerics 11.
+	Reached int `json:"reached,omitempty"`
 }
 
 // Compare orders the nights of one job, such that the model of a later night replaces that of an earlier one.
@@ -37,18 +47,35 @@ func (n Night) Compare(other Night) int {
 	return cmp.Or(cmp.Compare(n.Revision, other.Revision), cmp.Compare(n.Rows, other.Rows), n.CompareStarts(other))
 }
 
-// CompareStarts orders the nights of one job by the state from which they start.
+// CompareStarts orders the nights of one job by how much their plans have known, and then by their initial states.
 func (n Night) CompareStarts(other Night) int {
-	return cmp.Or(cmp.Compare(n.Revision, other.Revision), cmp.Compare(n.First, other.First))
+	return cmp.Or(
+		cmp.Compare(n.Reached, other.Reached),
+		cmp.Compare(n.Revision, other.Revision),
+		cmp.Compare(n.First, other.First),
+	)
 }
 
 // A Log is data with periods that has not been opened yet. It decides what the next night learns.
 type Log interface {
-	// Continue returns the night that follows some starts, which are sorted with the furthest first. latest is the
-	// greatest of their nights.
-	Continue(ctx context.Context, starts []Start, latest Night) (*NextNight, error)
+	// Continue returns the night that follows some others.
+	Continue(ctx context.Context, past Past) (*NextNight, error)
 	// Identify returns the fingerprint of the parts in a value of dataset.Env.Parts.
 	Identify(bound []byte) ([sha256.Size]byte, error)
+}
+
+// Errors of [Log.Continue].
+var (
+	ErrNeedsFork = errors.New("the run keeps the rules of an earlier release, which do not allow that")
+	ErrOtherLog  = errors.New("the table is not the one that the run has learned") // only for a fork
+)
+
+// Past describes the earlier nights of a job.
+type Past struct {
+	Starts []Start // the furthest first
+	Latest Night   // the greatest of their nights
+	Keep   int     // the number of finished nights that the job keeps; 0 is all
+	IsFork bool    // the starts are those of another run
 }
 
 // A Start is a checkpoint of an earlier night. It has the state from before one of that night's periods.
@@ -56,6 +83,9 @@ type Start struct {
 	Bound    []byte // as in dataset.Env.Parts
 	Period   int    // the number of that period among those of all nights
 	Finished bool   // it also has the state after that period, which was the night's last
+
+	IsInitial bool     // it is the initial state of its night
+	Digests   []uint64 // of the groups that its night has read, or 0
 }
 
 // A NextNight is the result of [Log.Continue].

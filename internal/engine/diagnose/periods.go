@@ -54,7 +54,7 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 }
 
 // PeriodWarnings warns of periods that have scored far worse than those before them. It covers the periods from the
-// number first on, and the last few of earlier nights. scalars has the names of the scores.
+// number first on, before which there is still a checkpoint. scalars has the names of the scores.
 //
 // A faulty period harms the model, and so the scores of the next. Of several bad periods in a row, only the first is
 // therefore named. If the bad scores continue, the data has changed for good, and they count as usual.
@@ -73,7 +73,7 @@ func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings 
 		if bad == 0 || bad > mostBadInARow {
 			usual = append(usual, p)
 		}
-		if bad == 1 && p.Number > first-comparedPeriods {
+		if bad == 1 && p.Number >= first && !p.Accepted {
 			const text = "period %d, %s, scores far worse than the periods before it: %s. " +
 				"If its rows are faulty, add %s to periods in the job, and repeat the command: " +
 				"it then continues from the model before them"
@@ -82,6 +82,45 @@ func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings 
 		}
 	}
 	return warnings
+}
+
+// CheckPeriod returns an error if a period has no valid rows, or scores far worse than those that were learned before
+// it. times are those of its new rows, as in a job.
+//
+// A bad period that was learned all the same marks a change of the data, so the periods before it no longer count.
+func CheckPeriod(p report.Period, times string, learned []report.Period, scalars []string) error {
+	var usual []report.Period
+	for _, e := range scoredPeriods(learned) {
+		if e.Samples < fewestToJudge {
+			continue
+		}
+		if compareScores(e, usual, scalars) != "" {
+			usual = nil
+		}
+		usual = append(usual[max(0, len(usual)-comparedPeriods+1):], e)
+	}
+	problem := "has no valid rows"
+	if p.Samples > 0 {
+		worse := compareScores(p, usual, scalars)
+		if worse == "" || p.Samples < fewestToJudge {
+			return nil
+		}
+		problem = "scores far worse than the periods before it: " + worse
+	}
+	const text = "period %d, %s, %s. It is not learned, and the model stays as it was. If its rows are faulty, " +
+		"correct them, or add %s to periods in the job. To learn them as they are, add %s. Then repeat the command"
+	list := []string{times}
+	return fmt.Errorf(text, p.Number, PeriodTimes(p), problem, advice.Set("exclude", list), advice.Set("accept", list))
+}
+
+// WeightedPeriods returns the periods that have weighted scores, with those as their Scores.
+func WeightedPeriods(all []report.Period) (weighted []report.Period) {
+	for _, p := range all {
+		if p.Scores = p.WeightedScores; p.Scores != nil {
+			weighted = append(weighted, p)
+		}
+	}
+	return weighted
 }
 
 // PeriodTimes returns the time of a period, or its first and its last.

@@ -44,8 +44,7 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 		"a high loss":       {[2]report.Number{0.9, 0.7}, 1000, 1, "loss 0.9000 instead of about 0.5000"},
 		"shuffled targets":  {[2]report.Number{0.6, 0.51}, 1000, 5, "auc 0.5100 instead of about 0.7000"},
 		"few samples":       {[2]report.Number{0.9, 0.5}, 100, 1, ""},
-		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, "period 5"},
-		"long ago":          {[2]report.Number{0.9, 0.5}, 1000, 15, ""},
+		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, ""},
 		"one class":         {[2]report.Number{0.3, report.Number(math.NaN())}, 1000, 5, "the same class"},
 	} {
 		all := periodsWith(c.samples, append(usual[:4:4], c.scores)...)
@@ -58,8 +57,22 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 
 func TestThePeriodAfterAFaultyOneIsNotBlamed(t *testing.T) {
 	scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, {1, 0.4}, {0.5, 0.7}}
-	got := PeriodWarnings(periodsWith(1000, scores...), 5, []string{"loss", "auc"})
+	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"})
 	if len(got) != 1 || !strings.HasPrefix(got[0], "period 4,") {
 		t.Errorf("the warnings are %q, want one of period 4", got)
+	}
+}
+
+func TestALastingChangeStopsOnlyItsFirstPeriod(t *testing.T) {
+	nan := report.Number(math.NaN())
+	for _, changed := range [][2]report.Number{{1.2, 0.7}, {0.5, 0.5}, {0.5, nan}} {
+		scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, changed, changed, changed, changed, {9, 0.7}}
+		all := periodsWith(1000, scores...)
+		for i, p := range all {
+			err := CheckPeriod(p, p.From, all[:i], []string{"loss", "auc"})
+			if (err != nil) != (i == 3 || i == 7) {
+				t.Errorf("with a change to %v, period %d has the error %v", changed, p.Number, err)
+			}
+		}
 	}
 }

@@ -24,6 +24,14 @@ type Checkpoint struct {
 	Parts    []byte // as in dataset.Env
 	Period   int    // the number of periods before the one from whose start the next night can begin
 	Finished bool
+	Digests  []uint64 // as in supply.Start
+}
+
+// Start returns the checkpoint as the start of another night.
+func (c Checkpoint) Start() supply.Start {
+	return supply.Start{
+		Bound: c.Parts, Period: c.Period, Finished: c.Finished, IsInitial: c.Transition == 0, Digests: c.Digests,
+	}
 }
 
 // meta has the fields of step.Meta and step.DataUse that place a checkpoint. Package step depends on this one.
@@ -31,6 +39,7 @@ type meta struct {
 	Next        string          `json:"next"`
 	Night       supply.Night    `json:"night"`
 	Parts       json.RawMessage `json:"parts"`
+	RowGroups   []uint64        `json:"row_groups"`
 	PeriodStart *struct {
 		Period int `json:"period"`
 	} `json:"period_start"`
@@ -42,12 +51,17 @@ func describe(store *checkpoint.Store, e checkpoint.Entry) (Checkpoint, error) {
 	if err != nil {
 		return Checkpoint{}, err
 	}
+	return Describe(store, e, text)
+}
+
+// Describe returns the checkpoint that has some metadata.
+func Describe(store *checkpoint.Store, e checkpoint.Entry, text []byte) (Checkpoint, error) {
 	var m meta
 	if err := json.Unmarshal(text, &m); err != nil {
 		return Checkpoint{}, fmt.Errorf("%s: meta.json: %w", e.Path, err)
 	}
 	c := Checkpoint{Entry: e, Store: store, Night: m.Night, Parts: m.Parts, Period: m.Night.First}
-	c.Finished = m.Next == "done"
+	c.Finished, c.Digests = m.Next == "done", m.RowGroups
 	if m.PeriodStart != nil {
 		c.Period = m.PeriodStart.Period
 	}

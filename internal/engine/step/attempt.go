@@ -36,6 +36,7 @@ type Attempt struct {
 	round     *roundStart // set if the attempt is a round of local steps
 	unguessed exponents   // of the state, if the first attempt may have others: see guess.go
 	rowGroups []uint64    // Meta.RowGroups
+	scored    *State      // with ScoresPeriod, the state
 }
 
 // Overflow records why an attempt has other exponents than the first: the previous attempt saw values that did not fit. They are a
@@ -89,7 +90,9 @@ func NextAttempt(t *Task, s *State) *Attempt {
 		}
 		a.setExponents(t, exponents{s.GradExps, s.TrainExps})
 	case Evaluate:
-		a.ScoresPeriod = t.HasPeriods()
+		if a.ScoresPeriod = t.HasPeriods(); a.ScoresPeriod {
+			a.scored = s
+		}
 		if a.ValidatesBase() {
 			a.ScalarExps = t.baseExponents()
 		} else {

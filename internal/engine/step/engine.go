@@ -236,6 +236,9 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 	}
 	e.share, e.ready = share, ready
 	e.loans.begin(a)
+	if a.ScoresPeriod {
+		e.task.readPeriodAhead(a, share)
+	}
 	for i := range e.buckets {
 		e.buckets[i].missing.Store(e.buckets[i].blocks)
 	}

@@ -105,6 +105,9 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	if vd.Retry == nil && vd.Fatal == nil {
 		vd.Fatal = vd.nonfinite
 	}
+	if vd.Retry == nil && vd.Fatal == nil && a.scored != nil {
+		vd.Fatal = t.checkPeriod(a.scored, a, vd)
+	}
 	return vd
 }
 

@@ -18,6 +18,8 @@ type summedMetric struct {
 	lo, hi int       // its sums among those of all metrics
 	units  []float64 // see Task.unitsOf
 	before int       // sums of the same metric in the previous entry
+
+	weighted bool // see addWeightedMetrics
 }
 
 // continues reports whether the next entry has the rest of the metric.
@@ -38,7 +40,7 @@ func (t *Task) setMetrics() {
 			before = 1
 			*list = append(*list, summedMetric{metric: metric, index: index, lo: lo, hi: lo + before})
 		}
-		*list = append(*list, summedMetric{metric, index, lo + before, lo + width, t.unitsOf(metric), before})
+		*list = append(*list, summedMetric{metric, index, lo + before, lo + width, t.unitsOf(metric), before, false})
 	}
 	loss := nn.Metric{Name: "loss", Width: 1, TrainWidth: 2, Mean: true}
 	if t.countsSkipped() {
@@ -56,6 +58,7 @@ func (t *Task) setMetrics() {
 			add(&t.metrics, m, i, m.Width)
 		}
 	}
+	t.addWeightedMetrics()
 }
 
 // appliedSamples is the index in State.Running of the second sum of the loss.
@@ -191,7 +194,7 @@ func (t *Task) evaluationOf(a *Attempt, totals []float64, bits int, count uint64
 			if !bad[i] {
 				e.Confusion = m.metric.Table(m.sums(totals, a.ScalarExps[:i+1], bits))
 			}
-		case m.continues():
+		case m.continues(), m.weighted:
 		case bad[i], m.before > 0 && bad[i-1]:
 			e.Scalars = append(e.Scalars, math.NaN())
 		default:

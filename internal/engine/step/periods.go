@@ -11,7 +11,9 @@ import (
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -59,22 +61,42 @@ func (t *Task) scoredSamples(mb microbatch, list []int) []int {
 	return t.Plan.Samples(mb.step+uint64(mb.index%steps), mb.index/steps, list)
 }
 
-// beginPeriod commits the evaluation of a period, after it has copied the state.
-func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelFor) {
-	index := t.Plan.PeriodOf(s.Step).Index
-	number := t.Supply.Periods.First + index
-	s.PeriodStart = s.startOfPeriod(number)
-	s.allocatePeriodStart()
-	copyVectors(parallel, s.periodStart, s.learned())
-
-	period := t.Supply.Periods.All[index]
+// scorePeriod returns the result of the successful evaluation of a period.
+func (t *Task) scorePeriod(s *State, a *Attempt, vd *Verdict) report.Period {
+	planned := t.Plan.PeriodOf(a.Step)
+	period := t.Supply.Periods.All[planned.Index]
 	scored := report.Period{
-		Number: number + 1, From: period.From, To: period.To, LastGroup: period.LastGroup,
-		Rows: t.Plan.Periods()[index].Samples.Len(), Samples: vd.Count,
+		Number: t.Supply.Periods.First + planned.Index + 1, From: period.From, To: period.To,
+		LastGroup: period.LastGroup, Rows: planned.Samples.Len(), Samples: vd.Count,
+		WeightedScores: t.weightedScores(a, vd), Accepted: period.Accepted,
 	}
 	for _, x := range t.validated(s, a, vd).Scalars {
 		scored.Scores = append(scored.Scores, report.Number(x))
 	}
+	return scored
+}
+
+// checkPeriod returns an error if the night must stop before the period that an attempt has scored. The night then
+// never finishes, so the model of the night before it stays.
+func (t *Task) checkPeriod(s *State, a *Attempt, vd *Verdict) error {
+	const fewestSelected = 20 // rows that where is expected to select, or else it may select none by chance
+	period := t.Supply.Periods.All[t.Plan.PeriodOf(a.Step).Index]
+	if period.Fresh == "" || period.Accepted {
+		return nil
+	}
+	unselected := t.Supply.Unselected
+	if vd.Count == 0 && unselected > 0 && float64(vd.found.skipped)*(1-unselected) < fewestSelected {
+		return nil
+	}
+	return diagnose.CheckPeriod(t.scorePeriod(s, a, vd), period.Fresh, s.Periods, t.Scalars())
+}
+
+// beginPeriod commits the evaluation of a period, after it has copied the state.
+func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelFor) {
+	scored := t.scorePeriod(s, a, vd)
+	s.PeriodStart = s.startOfPeriod(scored.Number - 1)
+	s.allocatePeriodStart()
+	copyVectors(parallel, s.periodStart, s.learned())
 	s.Periods = append(slices.Clone(s.Periods[max(0, len(s.Periods)-keptPeriods+1):]), scored)
 	if !vd.Skip {
 		exact.Commit(s.EvalExps, vd.scalar)
@@ -126,6 +148,7 @@ func (m *Meta) periodsChecksum(crc uint32) uint32 {
 	for _, p := range m.Periods {
 		crc = crc32.Update(crc, castagnoli, tensors.Bytes([]uint64{uint64(p.Number), p.Samples}))
 		crc = crc32.Update(crc, castagnoli, tensors.Bytes(p.Scores))
+		crc = crc32.Update(crc, castagnoli, tensors.Bytes(p.WeightedScores))
 	}
 	return crc
 }
@@ -191,9 +214,25 @@ func (t *Task) beginNight(s *State) error {
 		}
 		s.Inherited, s.Periods = m.Inherited, m.Periods
 		s.GradExps, s.TrainExps, s.EvalExps = m.GradExps, m.TrainExps, m.EvalExps
+	} else if t.from != nil && t.Night().First > 0 {
+		if err := t.inheritScores(s); err != nil {
+			return fmt.Errorf("fork: %w", err)
+		}
 	}
 	t.earlierSteps = s.Inherited
 	return nil
+}
+
+// inheritScores gives a night the scores of the earlier periods, if another job has computed the same ones.
+func (t *Task) inheritScores(s *State) error {
+	earlier, err := job.Restore(t.from.Job)
+	if err != nil || !slices.Equal((&job.Job{Maths: *earlier}).Named().Figures(), t.Job.Named().Figures()) {
+		return err
+	}
+	var m Meta
+	err = json.Unmarshal(t.from.Meta, &m)
+	s.Periods = m.Periods
+	return err
 }
 
 // IsOtherNight reports whether a run with a canonical job, which is not this run, is a night of the same job.

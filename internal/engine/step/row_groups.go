@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // No node reads all of a dataset whose groups are decoded on demand (package supply), so the run fingerprint cannot
@@ -174,6 +175,20 @@ func (t *Task) readAhead(mb microbatch) {
 	}
 	for _, r := range next {
 		t.Supply.ReadAhead(r.Lo, r.Hi)
+	}
+}
+
+// readPeriodAhead begins to load the shards of a rank's share of a period's evaluation. Groups that are requested
+// together are decoded in one pass.
+func (t *Task) readPeriodAhead(a *Attempt, share shard.Range) {
+	if t.Supply.Groups == 0 || a.NonfiniteRetries > 0 { // a rotated share is borrowed
+		return
+	}
+	for place := share.Lo; place < share.Hi; place += t.scoredSteps(a.Step) {
+		current, _ := t.Plan.Upcoming(a.Step, t.shardOf(microbatch{Evaluate, a.Step, a.Unit(place)}))
+		for _, r := range current {
+			t.Supply.ReadAhead(r.Lo, r.Hi)
+		}
 	}
 }
 

@@ -84,6 +84,9 @@ func (w *worker) digest() uint64 {
 func (w *worker) hashSamples(h *sampleHash) {
 	h.add(w.ws.Losses())
 	for _, m := range w.task.metricsOf(w.current.loaded.kind)[1:] {
+		if m.weighted { // it has the terms of an earlier one
+			continue
+		}
 		h.add(w.ws.MetricValues(m.index))
 		for _, mark := range w.ws.Marks(m.index) {
 			h.mark = [2]float64{float64(mark.Sum), mark.Value}

@@ -283,6 +283,10 @@ func (w *worker) addScalars(a *Attempt) {
 	s := w.scalars[a.Kind]
 	w.excess = max(w.excess, s.Add(0, w.ws.Losses()))
 	for i, m := range w.task.metricsOf(a.Kind)[1:] {
+		if m.weighted {
+			w.addWeighted(s, i+1, m)
+			continue
+		}
 		w.excess = max(w.excess, s.Add(i+1, w.ws.MetricValues(m.index)))
 		for _, mark := range w.ws.Marks(m.index) {
 			if own := mark.Sum - m.before; own >= 0 && own < m.hi-m.lo {
