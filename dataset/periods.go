@@ -89,6 +89,9 @@ func (c *CSV) periodOptions(env Env) (parts.Options, error) {
 	if err == nil {
 		o.Cut, err = c.Periods.cut()
 	}
+	if err == nil {
+		o.Cut.Coding = fmt.Sprintf("%q", []any{c.Where, c.ToPredict(), c.SampleWeight, c.Missing, c.NAValues})
+	}
 	return o, err
 }
 

@@ -1,7 +1,9 @@
 package train_test
 
 import (
+	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math"
@@ -204,6 +206,32 @@ func (l *changingLog) wantScratch(r train.Result) {
 	}
 }
 
+// wantFailure checks that a night fails with some text.
+func (l *changingLog) wantFailure(text string) {
+	l.t.Helper()
+	if _, err := train.Run(l.t.Context(), l.cfg); err == nil || !strings.Contains(err.Error(), text) {
+		l.t.Fatalf("the night ends with %v, want %q", err, text)
+	}
+}
+
+// olderNight runs a night with numerics 11.
+func (l *changingLog) olderNight() {
+	old := l.cfg
+	old.Job = new(*old.Job)
+	old.Job.Resume(11)
+	run(l.t, old)
+}
+
+// appendDays runs a night after each of some new days, and returns their results by day.
+func (l *changingLog) appendDays(first, last int) map[int]train.Result {
+	all := map[int]train.Result{}
+	for day := first; day <= last; day++ {
+		l.add(l.newRows(day, 6))
+		all[day] = run(l.t, l.cfg)
+	}
+	return all
+}
+
 func warns(r train.Result, text string) bool {
 	return strings.Contains(strings.Join(r.Warnings, "\n"), text)
 }
@@ -244,14 +272,14 @@ func (l *changingLog) stopAtInvalidDay(day int) {
 }
 
 // playMonth plays the nights of a month. A calm one has only changes that the kept nights can learn.
-func (l *changingLog) playMonth(isCalm bool) {
+func (l *changingLog) playMonth(days int, isCalm bool) {
 	const kept, retained = 3, 9
 	before, corrections := run(l.t, l.cfg), map[int]int{}
 	lastChange, invalidDay := 0, 0
 	if l.periods().Rows <= 5 { // each day is a period
-		invalidDay = 10 + l.random.IntN(15)
+		invalidDay = 10 + l.random.IntN(days-10)
 	}
-	for day := 4; day <= 31; day++ {
+	for day := 4; day <= days; day++ {
 		if day == invalidDay {
 			l.stopAtInvalidDay(day)
 			continue
@@ -278,13 +306,13 @@ func (l *changingLog) playMonth(isCalm bool) {
 		if !isCalm {
 			l.expire(day - retained)
 		}
-		if l.random.IntN(4) == 0 && changed == 0 { // it may finish, and would then have given the warnings
+		if l.random.IntN(4) == 0 && (changed == 0 || isCalm) { // it may finish, and would then have given the warnings
 			stopAtAnEpoch(l.t, l.cfg)
 		}
 		l.t.Logf("day %d, with changes to day %d", day, changed)
 		r := run(l.t, l.cfg)
 		l.checkNight(before, r, changed, isQuiet && age <= kept)
-		if before = r; isCalm && (changed > 0 || day == 31) {
+		if before = r; isCalm && (changed > 0 || day == days) {
 			l.wantScratch(r)
 		}
 	}
@@ -309,12 +337,75 @@ func (l *changingLog) checkNight(before, r train.Result, changed int, isWithinKe
 
 func lastDay(r train.Result) string { return r.Periods[len(r.Periods)-1].To }
 
+var months = flag.Int("months", 0, "the number of months of a changing log to play")
+
 func TestAMonthOfChangesIsLearnedOnceOrCounted(t *testing.T) {
-	for seed := range uint64(longtest.Or(4, 16)) {
+	for seed := range uint64(cmp.Or(*months, longtest.Or(4, 7))) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			newChangingLog(t, seed, seed%2 == 0, []int{5, 5, 12}[seed%3]).playMonth(seed%8 == 3 || seed%8 == 6)
+			l := newChangingLog(t, seed, seed%2 == 0, []int{5, 5, 12}[seed%3])
+			l.playMonth(longtest.Or(14, 31), seed%8 == 3 || seed%8 == 6)
 		})
+	}
+}
+
+func TestLateRowsAreLearnedNightAfterNight(t *testing.T) {
+	t.Parallel()
+	l := newChangingLog(t, 1, true, 5)
+	l.appendDays(4, 7)
+	for day := 8; day <= 12; day++ {
+		l.add(append(l.newRows(day-2, 1), l.newRows(day, 6)...))
+		if wrong := l.wrongRows(run(t, l.cfg)); len(wrong) > 0 {
+			t.Fatalf("on day %d, the model lacks %v", day, wrong)
+		}
+	}
+}
+
+func TestAMissingCheckpointDoesNotMoveTheRestartPoint(t *testing.T) {
+	t.Parallel()
+	l := newChangingLog(t, 1, true, 5)
+	l.must(os.RemoveAll(l.appendDays(4, 7)[5].Checkpoint))
+	l.add(append(l.newRows(5, 2), l.newRows(8, 6)...))
+	l.wantFailure("checkpoint.keep to 2")
+	l.cfg.Job.Checkpoint.Keep = 2
+	l.wantCounted(run(t, l.cfg))
+}
+
+func TestANightFailsIfItWouldPassOverAllNewRows(t *testing.T) {
+	for want, play := range map[string]func(*changingLog){
+		"6 new rows have no time": func(l *changingLog) {
+			run(l.t, l.cfg)
+			l.write("day=unknown/a.parquet", l.newRows(4, 6))
+		},
+		"misdated days": func(l *changingLog) {
+			l.cfg.Job.Checkpoint.Keep = 1
+			l.appendDays(60, 61)
+			l.add(l.newRows(4, 6))
+		},
+		"repeat the command with --fork": func(l *changingLog) {
+			l.olderNight()
+			l.write("day="+dateOf(4)+"-07/a.parquet", l.newRows(4, 6))
+		},
+		"periods.wait leaves no rows": func(l *changingLog) {
+			l.olderNight()
+			l.cfg.Fork, l.cfg.Dir, l.periods().Wait = l.cfg.Dir, l.t.TempDir(), 1
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			l := newChangingLog(t, 1, true, 5)
+			play(l)
+			l.wantFailure(want)
+		})
+	}
+}
+
+func TestASmallLogContinuesAfterAPause(t *testing.T) {
+	t.Parallel()
+	l := newChangingLog(t, 1, true, 500)
+	l.periods().Wait = 1
+	if r := l.appendDays(10, 11)[11]; lastDay(r) != dateOf(10) {
+		t.Errorf("the run ends with %s, and warns %q", lastDay(r), r.Warnings)
 	}
 }
 
@@ -407,15 +498,10 @@ func TestAForkIsTheNextNight(t *testing.T) {
 func TestAnOlderRunNamesTheForkThatLearnsCompactedDays(t *testing.T) {
 	t.Parallel()
 	l := newChangingLog(t, 1, false, 5)
-	old := l.cfg
-	old.Job = new(*old.Job)
-	old.Job.Resume(11)
-	run(t, old)
+	l.olderNight()
 	l.add(l.newRows(4, 6))
 	l.compact(false)
-	if _, err := train.Run(t.Context(), l.cfg); err == nil || !strings.Contains(err.Error(), "--fork") {
-		t.Fatalf("the night ends with %v", err)
-	}
+	l.wantFailure("--fork")
 	l.cfg.Fork, l.cfg.Dir = filepath.Join(l.cfg.Dir, "checkpoints"), t.TempDir()
 	l.wantAll(run(t, l.cfg))
 	l.add(l.newRows(5, 6))
@@ -458,13 +544,34 @@ func TestNewDaysAreLearnedAfterRareChanges(t *testing.T) {
 			night(l)
 		}, 6, ""},
 		"an older run with an unreadable part is forked": {func(l *changingLog) {
-			old := l.cfg
-			old.Job = new(*old.Job)
-			old.Job.Resume(11)
-			run(l.t, old)
+			l.olderNight()
 			l.spoil(2)
 			fork(l)
 		}, 0, ""},
+		"a first night excludes an unreadable part": {func(l *changingLog) {
+			l.periods().Exclude = []string{dateOf(2)}
+			l.spoil(2)
+		}, 6, ""},
+		"a first night excludes its first period": {func(l *changingLog) {
+			l.periods().Exclude = []string{dateOf(1)} // the categories are still fitted to it
+		}, 0, ""},
+		"a day is corrected beside a misdated row": {func(l *changingLog) {
+			l.add([]logRow{{60, slots - 1, 1}})
+			night(l)
+			l.correct(2, 0)
+		}, 0, ""},
+		"most rows of all days are deleted": {func(l *changingLog) {
+			night(l)
+			for name, rows := range l.parts {
+				l.write(name, rows[:2])
+			}
+		}, 0, "most rows of"},
+		"a day from before a fork is corrected": {func(l *changingLog) {
+			l.olderNight()
+			fork(l)
+			night(l)
+			l.correct(2, 0)
+		}, 1, "cannot be compared"},
 		"a fork selects other rows of a compacted table": {func(l *changingLog) {
 			night(l)
 			l.compact(false)

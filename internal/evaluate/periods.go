@@ -10,8 +10,10 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -58,15 +60,32 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 		r.Scores[score.Name] = score.Tuned.Value
 	}
 	r.Samples = r.Card.Records
-	data, err := dataset.DecodePreprocessing(snap.Data)
+	warnings := diagnose.PeriodWarnings(state.Periods, night.First+1, names, maths.Numerics)
+	r.Assessment = &report.Assessment{Warnings: warnings}
+	t, err := taskWithoutData(*maths, step.DataUseOf(snap).Parts)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e.Model.Path, err)
 	}
-	if data != nil {
-		r.ClassNames = data.ClassNames
-	}
-	r.Assessment = &report.Assessment{Warnings: diagnose.PeriodWarnings(state.Periods, night.First+1, names)}
+	r.ClassNames, r.Positives = t.Train.Info().ClassNames, t.Positives()
 	return r, nil
+}
+
+// taskWithoutData builds the task of a run with periods on a blank sample. parts is as in dataset.Env.
+func taskWithoutData(maths job.Maths, parts []byte) (*task.Task, error) {
+	var fit struct{ Info dataset.Info }
+	if err := json.Unmarshal(parts, &fit); err != nil {
+		return nil, fmt.Errorf("meta.json: %w", err)
+	}
+	const mostValues = 1 << 26
+	info := fit.Info
+	if min(info.InputLen(), info.Target) < 1 || max(info.InputLen(), info.Target) > mostValues {
+		return nil, fmt.Errorf("meta.json: invalid samples of shape %v, with %d targets", info.Input, info.Target)
+	}
+	blank, err := dataset.NewMemory(info, nil, make([]float32, info.InputLen()), make([]float32, info.Target))
+	if err != nil {
+		return nil, err
+	}
+	return task.ForEvaluation(&job.Job{Maths: maths}, blank, nil)
 }
 
 // PeriodsCard returns the final scores of a run with periods, or nil if it has none. names are those of the scores.
@@ -95,12 +114,28 @@ func periodScores(all []report.Period, names []string, prefix string) (scores []
 		}
 		score := scorecard.Score{Name: prefix + names[i], Title: strings.ReplaceAll(prefix+names[i], "_", " ")}
 		score.Tuned = scorecard.Estimate{Value: value, Low: value - margin, High: value + margin}
+		if names[i] == "auc" {
+			score.Baseline = againstChance(score.Tuned)
+		}
 		for _, p := range last {
 			score.Records += int(p.Samples)
 		}
 		scores = append(scores, score)
 	}
 	return scores
+}
+
+// againstChance returns the baseline of an AUC. That of any other score would need the labels of the scored rows.
+func againstChance(auc scorecard.Estimate) *scorecard.Baseline {
+	baseline := &scorecard.Baseline{Value: recipe.ChanceAUC, Verdict: scorecard.Chance}
+	switch {
+	case auc.Low == auc.High: // its spread is unknown
+	case auc.Low > baseline.Value:
+		baseline.Verdict = scorecard.Better
+	case auc.High < baseline.Value:
+		baseline.Verdict = scorecard.Worse
+	}
+	return baseline
 }
 
 // studentT has the 97.5 % quantiles of Student's t-distribution, from one degree of freedom on.

@@ -94,6 +94,9 @@ func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, no
 			past.Starts = append(past.Starts, c.Start())
 		}
 		night, err := log.Continue(ctx, past)
+		if errors.As(err, new(*supply.MissingStartError)) {
+			return o, nil, StateError{err}
+		}
 		if err != nil {
 			return o, nil, DataError{Err: j.Blame("data", adviseFork(err, j, left[0]))}
 		}

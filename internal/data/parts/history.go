@@ -18,21 +18,33 @@ type History struct {
 	By     []string   `json:"by"`               // as in Cut
 	Wait   int        `json:"wait,omitempty"`   // likewise
 	Accept []Interval `json:"accept,omitempty"` // likewise
-	Where  string     `json:"where,omitempty"`  // identifies Options.Filter
+	Coding string     `json:"coding,omitempty"` // as in Cut
 
-	Reached int  `json:"reached,omitempty"` // as in supply.Night
-	Nights  int  `json:"nights,omitempty"`  // that have finished before this one
-	Forked  bool `json:"forked,omitempty"`  // the job alone does not give the state before the first period
-	Changed int  `json:"changed,omitempty"` // the age of the oldest recent time that has changed since the last night
+	Reached  int  `json:"reached,omitempty"`   // as in supply.Night
+	MostRows int  `json:"most_rows,omitempty"` // likewise, of the nights before this one
+	Nights   int  `json:"nights,omitempty"`    // that have finished before this one
+	Forked   bool `json:"forked,omitempty"`    // the job alone does not give the state before the first period
+	Changed  int  `json:"changed,omitempty"`   // the age of the oldest recent time that has changed since the last night
 
 	Learned tallies `json:"learned,omitempty"` // the rows of the earlier periods
 	Fresh   []Time  `json:"fresh,omitempty"`   // the times of a later night whose rows no night has judged, sorted
 	Stock   stock   `json:"stock,omitempty"`   // all parts that were listed
+
+	Ancestors []ancestor `json:"ancestors,omitempty"` // the kept ones, the oldest first; package nights reads them too
+}
+
+// An ancestor is a finished night whose final checkpoint has a state that a later model descends from. Each night lists
+// them, so that all nodes know where the next one can begin, whichever checkpoints they have.
+type ancestor struct {
+	Night  supply.Night `json:"night"`
+	After  Time         `json:"after"`  // as in the Periods of a night that begins there
+	First  int          `json:"first"`  // likewise
+	Before int          `json:"before"` // likewise
 }
 
 // history returns the history of a first night, without its stock.
 func (o Options) history() *History {
-	return &History{By: o.Cut.By, Wait: o.Cut.Wait, Accept: o.Cut.Accept, Where: fmt.Sprint(o.Filter)}
+	return &History{By: o.Cut.By, Wait: o.Cut.Wait, Accept: o.Cut.Accept, Coding: o.Cut.Coding}
 }
 
 func (h *History) isFresh(at Time) bool {
@@ -75,6 +87,36 @@ func (all tallies) add(at Time, more tally) {
 
 func (all tallies) times() []Time { return slices.SortedFunc(maps.Keys(all), Time.compare) }
 
+func (all tallies) rows() (rows int) {
+	for _, t := range all {
+		rows += t.Rows
+	}
+	return rows
+}
+
+// few returns the most rows that are negligible beside those of a usual time.
+func (all tallies) few() int {
+	const share = 10
+	var rows []int
+	for _, t := range all {
+		rows = append(rows, t.Rows)
+	}
+	if rows == nil {
+		return 0
+	}
+	slices.Sort(rows)
+	return max(1, rows[len(rows)/2]/share)
+}
+
+// ages is like agesOf, but counts from the last time that has more than a few rows. Later ones may be misdated.
+func (all tallies) ages() map[Time]int {
+	times, few := all.times(), all.few()
+	for len(times) > 0 && all[times[len(times)-1]].Rows <= few {
+		times = times[:len(times)-1]
+	}
+	return agesOf(times)
+}
+
 // until returns a copy without the times after one.
 func (all tallies) until(last Time) tallies {
 	some := tallies{}
@@ -90,22 +132,25 @@ func (all tallies) until(last Time) tallies {
 type stock map[record.Key]stocked
 
 type stocked struct {
-	Stamp record.Key `json:"stamp"` // as in Part
-	Times tallies    `json:"times"`
+	Stamp   record.Key `json:"stamp"` // as in Part
+	Times   tallies    `json:"times"`
+	Undated int        `json:"undated,omitempty"` // its rows without a time
 }
 
 // isOpaque reports whether a part was learned by a run without a stock, and could not be read since.
 func (s stocked) isOpaque() bool { return s.Stamp == 0 }
 
-// add adds a part whose times are set. Rows without a time are left out.
+// add adds a part whose times are set.
 func (s stock) add(p *Part) {
-	times := tallies{}
+	own := stocked{Stamp: p.Stamp, Times: tallies{}}
 	for _, slice := range p.slices {
-		if slice.Time != "" {
-			times.add(slice.Time, tally{Rows: slice.Rows})
+		if slice.Time == "" {
+			own.Undated += slice.Rows
+		} else {
+			own.Times.add(slice.Time, tally{Rows: slice.Rows})
 		}
 	}
-	s[p.passKey()] = stocked{p.Stamp, times}
+	s[p.passKey()] = own
 }
 
 // setDigests takes the known digests of some groups, which must be all groups of their parts and times.
@@ -134,6 +179,13 @@ func (s stock) total() tallies {
 		}
 	}
 	return all
+}
+
+func (s stock) undated() (rows int) {
+	for _, part := range s {
+		rows += part.Undated
+	}
+	return rows
 }
 
 // A pastNight is a [supply.Start] with its list of parts. Its stock has the digests of the start.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -47,13 +48,17 @@ func (l Log) Continue(ctx context.Context, past supply.Past) (*supply.NextNight,
 	if past.IsFork && p.isOtherLog() {
 		return nil, supply.ErrOtherLog
 	}
+	if err := p.checkUndated(); err != nil {
+		return nil, err
+	}
 	for points := p.points(); ; {
 		from, err := p.choose(points)
 		if err != nil {
 			return nil, err
 		}
 		night, err := p.plan(ctx, from)
-		if err == nil || !from.isOptional || ctx.Err() != nil || !source.IsFinal(err) {
+		isMissing := errors.As(err, new(*supply.MissingStartError))
+		if err == nil || isMissing || !from.isOptional || ctx.Err() != nil || !source.IsFinal(err) {
 			return night, err
 		}
 		p.Notes.Note("the rows from period %d on cannot be learned again: %v", from.first+1, err)
@@ -84,7 +89,7 @@ func (p *planner) readNights(o Options) error {
 		if n.History != nil && !slices.Equal(n.History.By, o.Cut.By) {
 			return supply.ErrOtherLog
 		}
-		if p.past.IsFork && n.History != nil && n.History.Where != o.history().Where { // its tallies do not apply
+		if p.past.IsFork && n.History != nil && n.History.Coding != o.Cut.Coding { // its tallies do not apply
 			n.Periods.Passed, n.History = slices.Collect(maps.Keys(n.History.Stock)), nil
 		}
 		if err := n.checkTimes(o); err != nil {
@@ -118,10 +123,49 @@ func (p *planner) compare(ctx context.Context, l Log) (err error) {
 	if p.scope.Until, err = p.horizon(p.now); err != nil {
 		return err
 	}
-	err = p.digest(ctx, func() (Coding, error) { return l.Coding(furthest.Bound) }, p.needsDigest)
+	unknown := p.incomparableTimes()
+	coding := func() (Coding, error) { return l.Coding(furthest.Bound) }
+	if err := p.digest(ctx, coding, func(at Time) bool { return unknown[at] || p.needsDigest(at) }); err != nil {
+		return err
+	}
 	p.now = p.stock.total()
+	p.assumeUnchanged(unknown)
 	p.findWanted()
-	return err
+	return nil
+}
+
+// incomparableTimes returns the times that were learned without a digest, as before a fork, and whose parts were
+// rewritten with as many rows.
+func (p *planner) incomparableTimes() map[Time]bool {
+	all, earlier := map[Time]bool{}, p.last().History.Stock
+	for key, part := range p.stock {
+		if earlier == nil || earlier[key].Stamp == part.Stamp {
+			continue
+		}
+		for at := range part.Times {
+			if p.scope.has(at) && p.learned[at] == (tally{Rows: p.now[at].Rows}) {
+				all[at] = true
+			}
+		}
+	}
+	return all
+}
+
+// assumeUnchanged gives the learned rows of some times the digests of the table, so that their next change is noticed.
+func (p *planner) assumeUnchanged(times map[Time]bool) {
+	for at := range times {
+		for _, n := range p.nights {
+			if n.learned[at] == p.learned[at] {
+				n.learned[at] = p.now[at]
+			}
+		}
+		p.learned[at] = p.now[at]
+	}
+	if len(times) > 0 {
+		const text = "the parts of %s were rewritten, and cannot be compared with what was learned before the fork " +
+			"(if they have corrections, %s)"
+		p.Notes.Warn(text, listTimes(slices.SortedFunc(maps.Keys(times), Time.compare)), fromScratch)
+	}
 }
 
 // needsDigest reports whether only a digest can tell if some night has learned the present rows of a time. Rows that
@@ -177,10 +221,13 @@ func (p *planner) isOtherLog() bool {
 
 // A point is a state from which a night can begin.
 type point struct {
-	night         *pastNight // nil for the initial state of the job
+	night         *pastNight // has the state, or descends from it; nil for the initial state of the job
 	atEnd         bool       // as in [supply.NextNight]
 	after         Time       // as in Periods
 	first, before int        // likewise
+
+	ancestors []ancestor                // of a night that begins here
+	missing   *supply.MissingStartError // set if no start has the state
 
 	learned    tallies
 	flaws      map[Time]bool
@@ -203,29 +250,75 @@ func (p *planner) isForked() bool {
 }
 
 // points returns the points that agree with the job's exclusions, the latest first. Only the end of the finished night
-// may have no rows after it. Which of them are kept follows from the number of nights, so a node does not go further
-// back because it happens to have an older checkpoint.
+// may have no rows after it. A checkpoint that a node merely happens to have is not kept: it serves only if no later
+// point is left.
 func (p *planner) points() (all []*point) {
-	isKept := func(night int) bool { return p.past.Keep == 0 || night >= p.finishedNights()-p.past.Keep }
+	furthest := p.startOf(p.nights[0])
+	latest := []*point{furthest}
 	if p.finished != nil {
 		all = append(all, p.end())
+		if p.finished != furthest.night && p.finished.History.Nights+1 == p.finishedNights() {
+			latest = append(latest, p.startOf(p.finished))
+		}
 	}
-	for i, n := range p.nights {
-		start := &point{night: n, after: n.after(), first: n.Period, before: n.left[0].first}
-		start.isKept = i == 0 || n.Finished && isKept(n.History.Nights)
-		all = append(all, p.withFlaws(start))
+	for _, at := range append(latest, p.ancestorsOf(furthest)...) {
+		at.isKept, all = true, append(all, at)
+	}
+	for _, n := range p.nights[1:] {
+		all = append(all, p.startOf(n))
 	}
 	if !p.past.IsFork {
+		keepsFirst := p.past.Keep == 0 || p.finishedNights() <= p.past.Keep
 		waitsLonger := p.History.Wait > p.last().History.Wait
-		all = append(all, p.withFlaws(&point{isKept: !p.isForked() && (isKept(0) || waitsLonger)}))
+		all = append(all, p.withFlaws(&point{isKept: !p.isForked() && (keepsFirst || waitsLonger)}))
 	}
 	return slices.DeleteFunc(all, func(at *point) bool { return !p.isUsable(at) })
+}
+
+// startOf returns the point at the start of the period that a checkpoint is in.
+func (p *planner) startOf(n *pastNight) *point {
+	at := &point{night: n, after: n.after(), first: n.Period, before: n.left[0].first}
+	if p.past.IsFork { // the earlier nights are in another directory
+		return p.withFlaws(at)
+	}
+	at.ancestors = slices.Clone(n.History.Ancestors)
+	if n.Finished {
+		at.ancestors = append(at.ancestors, ancestor{n.night(), at.after, at.first, at.before})
+	}
+	if p.past.Keep > 0 {
+		at.ancestors = at.ancestors[max(0, len(at.ancestors)-p.past.Keep):]
+	}
+	return p.withFlaws(at)
+}
+
+// ancestorsOf returns the points of the ancestors of a point, the latest first. Any checkpoint of the same lineage that
+// is in an ancestor's last period has its state.
+func (p *planner) ancestorsOf(last *point) (all []*point) {
+	lineage := []supply.Night{last.night.night()}
+	for i, a := range slices.Backward(last.ancestors) {
+		lineage = append(lineage, a.Night)
+		at := &point{night: last.night, after: a.After, first: a.First, before: a.Before}
+		at.ancestors = last.ancestors[:i+1]
+		all = append(all, p.withFlaws(at))
+	}
+	for later, at := range all {
+		hasState := func(n *pastNight) bool { return n.Period == at.first && slices.Contains(lineage, n.night()) }
+		if i := slices.IndexFunc(p.nights, hasState); i >= 0 {
+			at.night = p.nights[i]
+			continue
+		}
+		at.missing = &supply.MissingStartError{
+			Period: at.first, Later: later, Reached: p.reached(), Latest: p.past.Latest,
+		}
+	}
+	return all
 }
 
 // end returns the point after the finished night. It closes that night's last period, unlike a run from scratch.
 func (p *planner) end() *point {
 	n := p.finished
 	end := &point{night: n, atEnd: true, after: lastTime(n.left), first: n.Period + 1, before: n.night().Rows}
+	end.ancestors = p.startOf(n).ancestors
 	return p.withFlaws(end)
 }
 
@@ -268,6 +361,10 @@ func (p *planner) choose(points []*point) (*point, error) {
 	path, oldest := p.options.Path, p.nights[len(p.nights)-1].Periods.After
 	isOld := func(at Time) bool { return at.compare(oldest) <= 0 }
 	switch {
+	case len(points) == 0 && p.past.IsFork && p.History.Wait > 0 && !p.hasRowsAfter(p.nights[0].after()):
+		const text = "%s: periods.wait leaves no rows after %s, up to which the run of --fork has learned " +
+			"(fork it when the table has newer days, or %s)"
+		return nil, fmt.Errorf(text, path, p.nights[0].after(), fromScratch)
 	case len(points) == 0 && p.past.IsFork:
 		const text = "%s has no rows that continue the run of --fork, or periods.exclude differs for rows that " +
 			"this run has learned (fork an earlier checkpoint, or %s)"
@@ -279,7 +376,7 @@ func (p *planner) choose(points []*point) (*point, error) {
 	}
 	best := points[0]
 	for _, other := range points[1:] {
-		reopens := best.atEnd && (other.night == best.night || other.night == p.nights[0])
+		reopens := best.atEnd && other.missing == nil && (other.night == best.night || other.night == p.nights[0])
 		if other.isKept && !other.addsFlawTo(best) && (reopens || len(other.flaws) < len(best.flaws)) {
 			best, other.isOptional = other, true
 		}
@@ -292,11 +389,10 @@ func (p *planner) choose(points []*point) (*point, error) {
 
 // plan returns the night that begins at a point.
 func (p *planner) plan(ctx context.Context, from *point) (_ *supply.NextNight, err error) {
+	if err := p.checkPassed(from); err != nil {
+		return nil, err
+	}
 	if !p.hasRowsAfter(from.after) {
-		if newest := p.newest(); newest != "" && from.learned[newest].Rows == 0 {
-			const text = "%s: the newest rows, of %s, cannot be learned, since all kept nights have passed them (%s)"
-			return nil, fmt.Errorf(text, p.options.Path, newest, fromScratch)
-		}
 		p.noteFlaws(from)
 		return p.resume(from.night), nil
 	}
@@ -304,6 +400,9 @@ func (p *planner) plan(ctx context.Context, from *point) (_ *supply.NextNight, e
 	p.Periods.After, p.Periods.First, p.Periods.Before = from.after, from.first, from.before
 	if p.Parts, err = p.open(ctx, p.having(p.Periods.has)); err != nil {
 		return nil, err
+	}
+	if from.missing != nil {
+		return nil, from.missing
 	}
 	p.completeHistory(from)
 	p.noteFlaws(from)
@@ -335,11 +434,15 @@ func (p *planner) isInterrupted(from *point) bool {
 		slices.Equal(n.History.Accept, p.History.Accept) && slices.EqualFunc(p.groups(), n.left, isSameGroup)
 }
 
+// reached returns [History.Reached] for the next night.
+func (p *planner) reached() int { return max(p.last().Period, p.nights[0].Period) }
+
 func (p *planner) completeHistory(from *point) {
 	h := p.History
 	h.Nights, h.Forked, h.Learned, h.Stock = p.finishedNights(), p.isForked(), from.learned, p.stock
 	last := p.last()
-	h.Changed, h.Reached = p.ageOfChanges(from), max(last.Period, p.nights[0].Period)
+	h.Changed, h.Reached = p.ageOfChanges(from), p.reached()
+	h.Ancestors, h.MostRows = from.ancestors, p.past.Latest.MostRows
 	const judgedRows = 1000 // a period with fewer may have had too few scored rows to be judged
 	wasJudged := rowsIn(last.left) >= min(judgedRows, p.scope.Rows)
 	for _, at := range p.now.times() {

@@ -46,9 +46,60 @@ func (p *planner) changedTimes(from *point) []Time {
 	})
 }
 
+// checkUndated returns an error if most new rows have no time, as after its column was renamed. All later nights would
+// otherwise succeed without learning them.
+func (p *planner) checkUndated() error {
+	earlier := p.last().History.Stock
+	was, undated, dated := earlier.total(), p.stock.undated()-earlier.undated(), 0
+	for at, t := range p.now {
+		dated += max(0, t.Rows-was[at].Rows)
+	}
+	if earlier == nil || undated <= max(dated, was.few()) {
+		return nil
+	}
+	var names []string
+	for _, part := range p.listed {
+		if key := part.passKey(); p.stock[key].Undated > earlier[key].Undated {
+			names = append(names, part.Name)
+		}
+	}
+	const text = "%s: %d of the %d new rows have no time in %s, and cannot be learned: correct or remove them " +
+		"in %s (%s)"
+	by := diag.List(p.History.By)
+	return fmt.Errorf(text, p.options.Path, undated, undated+dated, by, diag.List(names), whatGivesTime)
+}
+
+// checkPassed returns an error if the log grows at a time that a point has passed, since misdated rows were learned.
+// Unlike a backfill, such a time is the newest, or the learned times after it are far away and have stopped growing.
+func (p *planner) checkPassed(from *point) error {
+	const farDays = 7
+	var grown Time
+	was, few := p.last().History.Stock.total(), p.now.few()
+	times := slices.DeleteFunc(p.now.times(), func(at Time) bool { return !p.scope.has(at) })
+	ages := agesOf(times)
+	for i, at := range times {
+		isLast := i == len(times)-1
+		if !isLast && p.now[at].Rows-was[at].Rows <= few {
+			continue
+		}
+		isAtEnd := isLast || i > 0 && ages[at]-ages[times[i+1]] > farDays*max(1, ages[times[i-1]]-ages[at])
+		if isAtEnd && from.flaws[at] && from.learned[at].Rows == 0 {
+			grown = at
+		} else if p.now[at].Rows > was[at].Rows {
+			grown = ""
+		}
+	}
+	if grown == "" {
+		return nil
+	}
+	const text = "%s: the newest rows, of %s, cannot be learned, since all kept nights have passed them, up to %s " +
+		"(add any misdated days to periods.exclude, or %s)"
+	return fmt.Errorf(text, p.options.Path, grown, from.after, fromScratch)
+}
+
 // ageOfChanges returns [History.Changed].
 func (p *planner) ageOfChanges(from *point) (age int) {
-	ages := agesOf(p.wanted.times())
+	ages := p.wanted.ages()
 	for _, at := range p.changedTimes(from) {
 		if ages[at] <= recentDays {
 			age = max(age, ages[at]+p.History.Wait)
@@ -76,13 +127,19 @@ func (p *planner) noteStart(from *point) {
 
 // noteFlaws counts the rows that the model will lack. That is a warning in the night that finds some of them.
 func (p *planner) noteFlaws(from *point) {
-	var forgotten, outdated []Time
+	var forgotten, outdated, early []Time
 	for _, at := range slices.SortedFunc(maps.Keys(from.flaws), Time.compare) {
 		if p.gone[at] {
 			forgotten = append(forgotten, at)
 		} else if p.wanted[at].Rows > 0 {
 			outdated = append(outdated, at)
+		} else if p.now[at].Rows > 0 && p.History.Wait > 0 {
+			early = append(early, at)
 		}
+	}
+	if early != nil {
+		const text = "the model keeps what it has learned of %s before periods.wait applied (to undo that, %s)"
+		p.Notes.Warn(text, listTimes(early), fromScratch)
 	}
 	if forgotten != nil {
 		p.Notes.Warn(forgottenText, listTimes(forgotten))
@@ -154,10 +211,12 @@ func (p *planner) noteMissed() {
 	}
 }
 
-// noteGone warns of what retention does not explain: late rows of expired times, and times that were deleted although
-// older ones remain.
+// noteGone warns of what retention does not explain: late rows of expired times, times that were deleted although
+// older ones remain, and several times that have lost only a part of their rows.
 func (p *planner) noteGone(from *point) {
-	var refilled, holes []Time
+	const mostThinned = 2
+	var refilled, holes, thinned []Time
+	few := p.learned.few()
 	was, late, hasBegun := p.last().History.Stock.total(), 0, false
 	for _, at := range p.wanted.until(from.after).times() {
 		switch more := p.now[at].Rows - was[at].Rows; {
@@ -167,7 +226,13 @@ func (p *planner) noteGone(from *point) {
 			refilled, late = append(refilled, at), late+more
 		case more < 0 && hasBegun:
 			holes = append(holes, at)
+		case more < 0 && p.now[at].Rows > few:
+			thinned = append(thinned, at)
 		}
+	}
+	if len(thinned) > mostThinned {
+		const text = "most rows of %s are gone, but the model keeps them (if they were faulty, %s)"
+		p.Notes.Warn(text, listTimes(thinned), fromScratch)
 	}
 	if refilled != nil {
 		const text = "the model lacks %d late rows of %s, whose other rows are gone: see %s (keep old parts longer)"

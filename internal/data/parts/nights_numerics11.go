@@ -18,6 +18,9 @@ import (
 
 func (o Options) datesRowGroups() bool { return numerics.TimesOfRowGroups.In(o.Format.Numerics) }
 
+// timeOfNumerics11 is timeOf without the spellings of hourly partitions.
+func timeOfNumerics11(fields ...string) Time { return joinPieces(fields, dayOrInteger) }
+
 // continueByRowGroups is [Log.Continue]. The night begins from the first start that agrees with the job's exclusions.
 func (l Log) continueByRowGroups(
 	ctx context.Context, starts []supply.Start, latest supply.Night,
@@ -136,7 +139,7 @@ func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Nigh
 		p.After, p.First, p.Before = lastTime(s.left), p.First+1, p.Before+rowsIn(s.left)
 		s.left = nil
 	}
-	if err := s.checkNewDays(); err != nil {
+	if err := s.checkNewDays(ctx, files); err != nil {
 		return nil, err
 	}
 	s.Periods.Passed = append(passed, s.newlyPassed()...)
@@ -158,20 +161,38 @@ func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Nigh
 	return night, err
 }
 
-// checkNewDays returns an error if a new row group counts as an old one, although it has rows of new times.
-func (s *successor) checkNewDays() error {
+// checkNewDays returns an error if a new row group counts as an old or undated one, although it has rows of new times.
+func (s *successor) checkNewDays(ctx context.Context, files map[string]*source.File) error {
 	end := latestEnd(s.earlier.groups())
-	hidesNewDays := func(i Interval) bool {
-		isPassed := i.From != "" && i.From.compare(s.Periods.After) <= 0 && !s.Periods.excludes(i.To)
-		return isPassed && i.To.compare(end) > 0
-	}
 	for _, p := range s.Parts {
-		if slices.ContainsFunc(p.Times, hidesNewDays) {
-			const text = "%s has rows after %s in a row group with older ones: %w"
-			return fmt.Errorf(text, s.pathOf(&p), end, supply.ErrNeedsFork)
+		exact, err := source.WithRetries(ctx, func() ([]Interval, error) { return s.exactTimes(ctx, p, files[p.Name]) })
+		if err != nil {
+			return err
+		}
+		for number, counted := range p.Times {
+			last := exact[number].To
+			if counted.From.compare(s.Periods.After) <= 0 && !s.Periods.excludes(last) && last.compare(end) > 0 {
+				const text = "%s has rows after %s in a row group with older ones, or whose footer gives no time: %w"
+				return fmt.Errorf(text, s.pathOf(&p), end, supply.ErrNeedsFork)
+			}
 		}
 	}
 	return nil
+}
+
+// exactTimes returns the [Part.Times] that a newer run would find.
+func (s *successor) exactTimes(ctx context.Context, p Part, file *source.File) ([]Interval, error) {
+	if !slices.Contains(p.Times, Interval{}) {
+		return p.Times, nil
+	}
+	f, err := s.footerOf(ctx, &p)
+	if err != nil {
+		return nil, err
+	}
+	c := clock{s.options.Cut.By, file.Values()}
+	p.Times = c.intervalsOf(f, timeOf)
+	err = s.divide(ctx, &p, f, c)
+	return p.Times, err
 }
 
 // passedParts returns the parts that a night without a history would not open again. It is nil for other nights.
@@ -207,11 +228,7 @@ func (n *pastNight) assumeHistory(now tallies, notes *diag.Log) {
 	}
 	n.History, n.learned = &History{}, now.until(lastTime(n.left))
 	maps.DeleteFunc(n.learned, func(at Time, _ tally) bool { return n.Periods.excludes(at) })
-	unlearned := -n.left[0].first
-	for _, t := range n.learned.until(n.after()) {
-		unlearned += t.Rows
-	}
-	if unlearned > 0 {
+	if unlearned := n.learned.until(n.after()).rows() - n.left[0].first; unlearned > 0 {
 		const text = "the model lacks at least %d rows up to %s, which the earlier run has passed over " +
 			"(to learn them, %s)"
 		notes.Warn(text, unlearned, n.after(), fromScratch)

@@ -33,6 +33,18 @@ type Cut struct {
 	Wait     int      // the rows of so many of the newest days are not learned yet
 	Exclude  []Interval
 	Accept   []Interval // times that are learned whatever their scores are
+	Coding   string     // differs between jobs that make other records of the same rows, with the same preprocessing
+}
+
+// partitionTime returns the time of a file, or "" unless its partitions give it.
+func (c *Cut) partitionTime(f *source.File) Time {
+	fields := make([]string, len(c.By))
+	for key, value := range f.Values() {
+		if at := match.Column(c.By, key); at >= 0 {
+			fields[at] = value
+		}
+	}
+	return timeOf(fields...)
 }
 
 func (c *Cut) excludes(t Time) bool { return (&Periods{Exclude: c.Exclude}).excludes(t) }
@@ -146,8 +158,11 @@ func latestEnd(groups []group) Time {
 // night returns the position of a binding with periods among the nights of its job.
 func (b *Binding) night() supply.Night {
 	p := b.Periods
-	reached := cmp.Or(b.History, &History{}).Reached
-	return supply.Night{First: p.First, Rows: p.Before + b.Len(split.Train), Revision: p.Revision, Reached: reached}
+	n := supply.Night{First: p.First, Rows: p.Before + b.Len(split.Train), Revision: p.Revision}
+	if h := b.History; h != nil {
+		n.Reached, n.MostRows = h.Reached, max(h.MostRows, n.Rows)
+	}
+	return n
 }
 
 // describePeriods returns [supply.Layout.Periods].
@@ -196,7 +211,7 @@ func (t *Table) bindPeriods(ctx context.Context) error {
 	} else if cut.Wait > 0 {
 		return fmt.Errorf("periods.wait: not supported by runs with numerics: %d", t.options.Format.Numerics)
 	}
-	files, err := t.listDated(ctx, func(*Part) bool { return true })
+	files, err := t.listFirstNight(ctx)
 	if err != nil {
 		return err
 	}
@@ -219,6 +234,33 @@ func (t *Table) bindPeriods(ctx context.Context) error {
 	t.noteLostBeginning()
 	t.noteLaterColumns()
 	return nil
+}
+
+// listFirstNight is listDated for all parts. It opens excluded partitions only if the preprocessing depends on them.
+func (t *Table) listFirstNight(ctx context.Context) (map[string]*source.File, error) {
+	cut := t.options.Cut
+	for fitted := cut.FitUntil; ; {
+		isUnneeded := func(at Time) bool { return t.History != nil && cut.excludes(at) && at.compare(fitted) > 0 }
+		timeOfPart := func(name string) Time { return cut.partitionTime(&source.File{Path: name}) }
+		files, err := t.listDated(ctx, func(p *Part) bool { return !isUnneeded(timeOfPart(p.Name)) })
+		if err != nil {
+			return nil, err
+		}
+		var unopened []Time
+		for name := range files {
+			if at := timeOfPart(name); isUnneeded(at) {
+				unopened = append(unopened, at)
+			}
+		}
+		if unopened == nil {
+			return files, nil
+		}
+		fitted = slices.MinFunc(unopened, Time.compare)
+		if until, err := t.endOfFit(); err == nil && until.compare(fitted) < 0 {
+			return files, nil
+		}
+		t.Parts, t.Notes, t.footers = nil, nil, map[string]*footer{}
+	}
 }
 
 // listDated sets the parts to the wanted training parts of the catalog, with their times. It returns their files by
@@ -272,10 +314,11 @@ func (t *Table) listTraining(ctx context.Context, isKnown func(*Part) bool) (map
 func (t *Table) date(ctx context.Context, files map[string]*source.File) error {
 	err := t.inspectFooters(ctx, func(p *Part, f *footer) (err error) {
 		c := clock{t.options.Cut.By, files[p.Name].Values()}
-		p.Times = intervalsOf(f, c.partition, c.by)
 		if t.History == nil {
+			p.Times = c.intervalsOf(f, timeOfNumerics11)
 			return nil
 		}
+		p.Times = c.intervalsOf(f, timeOf)
 		if p.Stamp, err = t.stampOf(ctx, p); err != nil {
 			return err
 		}
@@ -362,15 +405,14 @@ func (t *Table) horizon(all tallies) (Time, error) {
 // withoutStrays returns the sorted times of a table, without those of a few rows that lie far after all others. Such a
 // row would close the current day, and end all waiting.
 func (t *Table) withoutStrays(all tallies) []Time {
-	const rowsPerStray = 10 // of a period
-	farDays := 366          // so that a log with seasons gets no warning
+	farDays := 366 // so that a log with seasons gets no warning
 	if wait := t.options.Cut.Wait; wait > 0 {
 		farDays = wait
 	}
-	times, rows := all.times(), 0
+	times, few, rows := all.times(), all.few(), 0
 	ages, end := agesOf(times), len(times)
 	for i := len(times) - 1; i > 0; i-- {
-		if rows += all[times[i]].Rows; rows > t.options.Cut.Rows/rowsPerStray {
+		if rows += all[times[i]].Rows; rows > few {
 			break
 		}
 		if ages[times[i-1]]-ages[times[i]] > farDays {
@@ -395,14 +437,13 @@ func (t *Table) noteLostBeginning() {
 	}
 }
 
-// bindFitted returns the table of [Table.ForFit]. It ignores Cut.Exclude, so that a job can exclude a period that its
-// earlier nights have fitted, and still equal a run from scratch.
-func (t *Table) bindFitted(ctx context.Context, files map[string]*source.File) (*Table, error) {
+// endOfFit returns the last time to which the preprocessing is fitted. It fails unless the parts have later rows.
+func (t *Table) endOfFit() (Time, error) {
 	cut := t.options.Cut
 	all := Binding{Parts: t.Parts, Periods: &Periods{Rows: cut.Rows}}
 	groups := all.groups()
 	if len(groups) == 0 {
-		return nil, fmt.Errorf("%s: no row has a time in %s (%s)", t.options.Path, diag.List(cut.By), whatGivesTime)
+		return "", fmt.Errorf("%s: no row has a time in %s (%s)", t.options.Path, diag.List(cut.By), whatGivesTime)
 	}
 	until := lastTime(all.Periods.cut(groups)[0])
 	if cut.FitUntil.compare(until) > 0 {
@@ -411,7 +452,18 @@ func (t *Table) bindFitted(ctx context.Context, files map[string]*source.File) (
 	if last := lastTime(groups); last.compare(until) <= 0 {
 		const text = "%s has no rows after %s yet, so the rows to which the preprocessing is fitted may still change " +
 			"(wait for later parts, or lower periods.fit_until or periods.rows)"
-		return nil, fmt.Errorf(text, t.options.Path, until)
+		return "", fmt.Errorf(text, t.options.Path, until)
+	}
+	return until, nil
+}
+
+// bindFitted returns the table of [Table.ForFit]. It ignores Cut.Exclude, so that a job can exclude a period that its
+// earlier nights have fitted, and still equal a run from scratch.
+func (t *Table) bindFitted(ctx context.Context, files map[string]*source.File) (*Table, error) {
+	cut := t.options.Cut
+	until, err := t.endOfFit()
+	if err != nil {
+		return nil, err
 	}
 	fitted := newTable(t.options)
 	fitted.store, fitted.versions, fitted.Partitions, fitted.footers = t.store, t.versions, t.Partitions, t.footers

@@ -46,6 +46,12 @@ func (v View) Representatives(ctx context.Context, wanted []int) ([]int, error) 
 		candidates = []stretch{{n: v.Len}}
 	}
 	drawn := int(float64(n) / (1 - s.layout.Unselected))
+	if s.Binding.History != nil {
+		candidates = lastWith(candidates, drawn)
+		for _, at := range candidates { // so that they are decoded in one pass
+			v.ReadAhead(at.start, at.start+at.n)
+		}
+	}
 	some, err := v.unskipped(ctx, firstOfEach(candidates, drawn))
 	if err == nil && len(some) == 0 && s.filter != nil {
 		some, err = v.firstSelected(ctx)
@@ -65,6 +71,15 @@ func (v View) stretches(isWanted func(stretch) bool) (all []stretch) {
 		}
 	}
 	return all
+}
+
+// lastWith returns the fewest last stretches that have n samples, or else all.
+func lastWith(stretches []stretch, n int) []stretch {
+	first := len(stretches) - 1
+	for ; first > 0 && n > stretches[first].n; first-- {
+		n -= stretches[first].n
+	}
+	return stretches[first:]
 }
 
 // firstOfEach returns about n samples: the first ones of each stretch, in proportion to its length.

@@ -80,7 +80,8 @@ func (c clock) mayBeMixed(f *footer, number int, bounds Interval) bool {
 	})
 }
 
-// divide completes the times of a part, which are those of its footer so far.
+// divide completes the times of a part, which are those of its footer so far. It stops at a row group that
+// checkSlices rejects.
 func (t *Table) divide(ctx context.Context, p *Part, f *footer, c clock) error {
 	for number, rows := range p.Rows {
 		if rows == 0 || !c.mayBeMixed(f, number, p.Times[number]) {
@@ -99,17 +100,21 @@ func (t *Table) divide(ctx context.Context, p *Part, f *footer, c clock) error {
 		if p.Mixed == nil {
 			p.Mixed, p.Clock = map[int][]Slice{}, c.partition
 		}
-		p.Mixed[number] = all
+		if p.Mixed[number] = all; len(all) > mostTimes {
+			break
+		}
 	}
 	return nil
 }
 
+const mostTimes = 20_000 // of a row group: the days of half a century
+
 // checkSlices returns an error if a part has so many times that their tallies would grow with its rows.
 func (t *Table) checkSlices(p *Part) error {
-	const mostTimes = 20_000 // the days of half a century
 	for _, mixed := range p.Mixed {
 		if len(mixed) > mostTimes {
-			const text = "a row group has more than %d times (periods.by needs dates, Unix times, or coarser integers)"
+			const text = "a row group has more than %d times (periods.by needs dates, Unix times, or coarser " +
+				"integers; with numerics: 11, a job takes whole row groups)"
 			return t.corrupt(p, fmt.Errorf(text, mostTimes))
 		}
 	}

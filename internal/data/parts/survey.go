@@ -49,14 +49,7 @@ func newSurvey(ctx context.Context, o Options, last *pastNight) (_ *survey, err 
 
 // isExcluded reports whether the partitions of a part show that the job excludes it. It then need not be readable.
 func (s *survey) isExcluded(f *source.File) bool {
-	cut := s.options.Cut
-	fields := make([]string, len(cut.By))
-	for key, value := range f.Values() {
-		if at := match.Column(cut.By, key); at >= 0 {
-			fields[at] = value
-		}
-	}
-	return cut.excludes(timeOf(fields...))
+	return s.options.Cut.excludes(s.options.Cut.partitionTime(f))
 }
 
 func (s *survey) timesOf(p *Part) tallies { return s.stock[p.passKey()].Times }
@@ -88,7 +81,7 @@ const recentDays = 31
 // recent parts. One that can no longer be read counts as unchanged, and fails only a night that needs it.
 // Ages count from the last time that was learned.
 func (s *survey) recognize(ctx context.Context, earlier stock, learned Time) error {
-	ages := agesOf(earlier.total().until(learned).times())
+	ages := earlier.total().until(learned).ages()
 	isRecent := func(at Time) bool { return ages[at] <= recentDays }
 	return parallel.Ahead(ctx, len(s.listed), requests, func(i int) (isSame bool, _ error) {
 		p := &s.listed[i]
@@ -104,7 +97,7 @@ func (s *survey) recognize(ctx context.Context, earlier stock, learned Time) err
 		return stamp == was.Stamp, err
 	}, func(i int, isSame bool) error {
 		if key := s.listed[i].passKey(); isSame {
-			s.stock[key] = stocked{earlier[key].Stamp, maps.Clone(earlier[key].Times)}
+			s.stock[key] = stocked{earlier[key].Stamp, maps.Clone(earlier[key].Times), earlier[key].Undated}
 		}
 		return nil
 	})

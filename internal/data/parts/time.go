@@ -19,9 +19,19 @@ type Time string
 
 // timeOf returns the Time of some fields, or "" unless each is an integer or a date that begins with its year.
 func timeOf(fields ...string) Time {
+	return joinPieces(fields, func(field string) string {
+		if day, ok := dayOfHour(field); ok {
+			return day
+		}
+		return dayOrInteger(field)
+	})
+}
+
+// joinPieces returns the Time with a piece for each field, or "" if one is empty.
+func joinPieces(fields []string, pieceOf func(field string) string) Time {
 	pieces := make([]string, len(fields))
 	for i, field := range fields {
-		if pieces[i] = dayOrInteger(strings.TrimSpace(field)); pieces[i] == "" {
+		if pieces[i] = pieceOf(strings.TrimSpace(field)); pieces[i] == "" {
 			return ""
 		}
 	}
@@ -35,9 +45,6 @@ func dayOrInteger(field string) string {
 	}
 	if v, err := strconv.ParseFloat(field, 64); err == nil {
 		return numberTime(v)
-	}
-	if day, ok := dayOfHour(field); ok {
-		return day
 	}
 	day, _, ok := column.ParseDate([]byte(field), column.DayFirst)
 	if !ok || !strings.HasPrefix(field, day.Format("2006")) { // the bounds of other texts are not in the order of time
@@ -121,7 +128,8 @@ func agesOf(times []Time) map[Time]int {
 
 // compare orders two times by the pieces that both have, so a day equals each of its hours.
 func (t Time) compare(other Time) int {
-	if t == other || t == "" || other == "" {
+	isDate := func(t Time) bool { return len(t) == len(time.DateOnly) && t[4] == '-' && t[7] == '-' }
+	if t == other || t == "" || other == "" || isDate(t) && isDate(other) {
 		return cmp.Compare(t, other)
 	}
 	a, b := strings.Split(string(t), "/"), strings.Split(string(other), "/")
@@ -164,16 +172,16 @@ func ParseInterval(text string) (i Interval, err error) {
 
 func (i Interval) has(t Time) bool { return i.From.compare(t) <= 0 && t.compare(i.To) <= 0 }
 
-// intervalsOf returns the earliest and the latest time in each row group of a part. by names partitions or columns,
-// and partition has the values of the former. An interval is empty if the footer does not tell.
-func intervalsOf(f *footer, partition map[string]string, by []string) []Interval {
+// intervalsOf returns the earliest and the latest time in each row group of a part. An interval is empty if the footer
+// does not tell.
+func (c clock) intervalsOf(f *footer, parse func(fields ...string) Time) []Interval {
 	all := make([]Interval, len(f.Rows()))
-	lows, highs := make([]string, len(by)), make([]string, len(by))
+	lows, highs := make([]string, len(c.by)), make([]string, len(c.by))
 	for number := range all {
-		for k, name := range by {
-			lows[k], highs[k] = boundsOf(f, partition, name, number)
+		for k, name := range c.by {
+			lows[k], highs[k] = boundsOf(f, c.partition, name, number)
 		}
-		all[number] = Interval{timeOf(lows...), timeOf(highs...)}
+		all[number] = Interval{parse(lows...), parse(highs...)}
 	}
 	return all
 }

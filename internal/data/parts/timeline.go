@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"regexp"
@@ -79,14 +80,15 @@ func (t *Table) Timeline(ctx context.Context, cut Cut, isExact bool) (line Timel
 	dated.store, dated.versions, dated.footers = t.store, t.versions, maps.Clone(t.footers)
 	dated.Parts, dated.Periods = slices.Clone(t.Parts), &Periods{Rows: cut.Rows}
 	err := dated.inspectFooters(ctx, func(p *Part, f *footer) (err error) {
-		p.Times = intervalsOf(f, p.Partition, cut.By)
+		c := clock{cut.By, p.Partition}
+		p.Times = c.intervalsOf(f, timeOf)
 		if isExact || slices.Contains(p.Times, Interval{}) {
-			err = dated.divide(ctx, p, f, clock{cut.By, p.Partition})
+			err = dated.divide(ctx, p, f, c)
 		}
 		if !isExact {
 			p.Mixed = nil
 		}
-		return err
+		return cmp.Or(err, dated.checkSlices(p))
 	}, func(int, *footer) {})
 	if err != nil {
 		return line, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
@@ -40,11 +41,20 @@ type Night struct {
 	// Reached is the First that the night would have if it did not go back. It is lower on a node that has missed
 	// nights, and 0 under numerics 11.
 	Reached int `json:"reached,omitempty"`
+
+	// MostRows is the greatest Rows of this night and those before it, and 0 under numerics 11. It orders the nights of
+	// nodes that have trained apart, and so have counted different revisions.
+	MostRows int `json:"most_rows,omitempty"`
 }
 
 // Compare orders the nights of one job, such that the model of a later night replaces that of an earlier one.
 func (n Night) Compare(other Night) int {
-	return cmp.Or(cmp.Compare(n.Revision, other.Revision), cmp.Compare(n.Rows, other.Rows), n.CompareStarts(other))
+	return cmp.Or(
+		cmp.Compare(n.MostRows, other.MostRows),
+		cmp.Compare(n.Revision, other.Revision),
+		cmp.Compare(n.Rows, other.Rows),
+		n.CompareStarts(other),
+	)
 }
 
 // CompareStarts orders the nights of one job by how much their plans have known, and then by their initial states.
@@ -69,6 +79,26 @@ var (
 	ErrNeedsFork = errors.New("the run keeps the rules of an earlier release, which do not allow that")
 	ErrOtherLog  = errors.New("the table is not the one that the run has learned") // only for a fork
 )
+
+// A MissingStartError reports that a night has to go back to a kept night whose checkpoint is not among the starts.
+type MissingStartError struct {
+	Period  int   // as in Start
+	Later   int   // the number of kept nights after the missing one
+	Reached int   // of the night that cannot begin
+	Latest  Night // as in Past
+}
+
+func (e *MissingStartError) Error() string {
+	const text = "the rows from period %d on must be learned again, but the checkpoint of the night that ended there " +
+		"is missing or corrupt (restore it, or start a node that has it; to do without it, set checkpoint.keep " +
+		"to %d for one night)"
+	return fmt.Sprintf(text, e.Period+1, max(1, e.Later))
+}
+
+// Allows reports whether the night of another node can take the place of the one that cannot begin.
+func (e *MissingStartError) Allows(other Night) bool {
+	return other.Reached >= e.Reached && other.Compare(e.Latest) > 0
+}
 
 // Past describes the earlier nights of a job.
 type Past struct {

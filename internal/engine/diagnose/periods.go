@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -54,11 +55,15 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 }
 
 // PeriodWarnings warns of periods that have scored far worse than those before them. It covers the periods from the
-// number first on, before which there is still a checkpoint. scalars has the names of the scores.
+// number first on, before which there is still a checkpoint. A run of a numerics version that learns bad periods also
+// repeats the warnings on the last few of earlier nights. scalars has the names of the scores.
 //
 // A faulty period harms the model, and so the scores of the next. Of several bad periods in a row, only the first is
 // therefore named. If the bad scores continue, the data has changed for good, and they count as usual.
-func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings []string) {
+func PeriodWarnings(all []report.Period, first int, scalars []string, version int) (warnings []string) {
+	if numerics.TimesOfRowGroups.In(version) {
+		first -= comparedPeriods - 1
+	}
 	var usual []report.Period
 	bad := 0 // periods in a row
 	for _, p := range scoredPeriods(all) {
@@ -86,31 +91,56 @@ func PeriodWarnings(all []report.Period, first int, scalars []string) (warnings 
 
 // CheckPeriod returns an error if a period has no valid rows, or scores far worse than those that were learned before
 // it. times are those of its new rows, as in a job.
-//
-// A bad period that was learned all the same marks a change of the data, so the periods before it no longer count.
 func CheckPeriod(p report.Period, times string, learned []report.Period, scalars []string) error {
-	var usual []report.Period
-	for _, e := range scoredPeriods(learned) {
-		if e.Samples < fewestToJudge {
-			continue
-		}
-		if compareScores(e, usual, scalars) != "" {
-			usual = nil
-		}
-		usual = append(usual[max(0, len(usual)-comparedPeriods+1):], e)
-	}
-	problem := "has no valid rows"
-	if p.Samples > 0 {
-		worse := compareScores(p, usual, scalars)
-		if worse == "" || p.Samples < fewestToJudge {
-			return nil
-		}
+	usual, bad := usualPeriods(learned, scalars)
+	var problem string
+	switch worse := compareScores(p, usual, scalars); {
+	case p.Samples == 0:
+		problem = "has no valid rows"
+	case p.Samples < fewestToJudge && lacksValidRows(p, usual):
+		problem = "has almost no valid rows"
+	case p.Samples < fewestToJudge || worse == "":
+		return nil
+	default:
 		problem = "scores far worse than the periods before it: " + worse
+		if bad != nil {
+			problem += fmt.Sprintf(" (the cause may be %s, which was learned with bad scores)", PeriodTimes(bad[0]))
+		}
 	}
 	const text = "period %d, %s, %s. It is not learned, and the model stays as it was. If its rows are faulty, " +
 		"correct them, or add %s to periods in the job. To learn them as they are, add %s. Then repeat the command"
 	list := []string{times}
 	return fmt.Errorf(text, p.Number, PeriodTimes(p), problem, advice.Set("exclude", list), advice.Set("accept", list))
+}
+
+// usualPeriods returns the periods with which the next one is compared, and the bad ones since the last of those.
+// A bad period that is accepted, or that follows several others, marks a change: those before it no longer count.
+func usualPeriods(learned []report.Period, scalars []string) (usual, bad []report.Period) {
+	for _, p := range scoredPeriods(learned) {
+		switch {
+		case p.Samples < fewestToJudge:
+			if p.Accepted && lacksValidRows(p, usual) {
+				usual, bad = nil, nil
+			}
+		case compareScores(p, usual, scalars) == "":
+			usual, bad = append(usual[max(0, len(usual)-comparedPeriods+1):], p), nil
+		case p.Accepted || len(bad) == mostBadInARow:
+			usual, bad = append(bad, p), nil
+		default:
+			bad = append(bad, p)
+		}
+	}
+	return usual, bad
+}
+
+// lacksValidRows reports whether a period has far fewer scored samples for its rows than each of some others.
+func lacksValidRows(p report.Period, others []report.Period) bool {
+	const factor = 10
+	isAlike := func(other report.Period) bool {
+		expected := other.Samples * uint64(min(p.Rows, countedRows)) / uint64(max(1, min(other.Rows, countedRows)))
+		return expected < max(fewestToJudge, factor*p.Samples)
+	}
+	return len(others) > 0 && !slices.ContainsFunc(others, isAlike)
 }
 
 // WeightedPeriods returns the periods that have weighted scores, with those as their Scores.

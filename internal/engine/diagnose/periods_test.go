@@ -44,11 +44,15 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 		"a high loss":       {[2]report.Number{0.9, 0.7}, 1000, 1, "loss 0.9000 instead of about 0.5000"},
 		"shuffled targets":  {[2]report.Number{0.6, 0.51}, 1000, 5, "auc 0.5100 instead of about 0.7000"},
 		"few samples":       {[2]report.Number{0.9, 0.5}, 100, 1, ""},
-		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, ""},
+		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, "period 5"},
+		"long ago":          {[2]report.Number{0.9, 0.5}, 1000, 15, ""},
 		"one class":         {[2]report.Number{0.3, report.Number(math.NaN())}, 1000, 5, "the same class"},
 	} {
 		all := periodsWith(c.samples, append(usual[:4:4], c.scores)...)
-		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}), "\n")
+		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}, 11), "\n")
+		if now := PeriodWarnings(all, c.first, []string{"loss", "auc"}, 12); (now != nil) != (got != "" && c.first <= 5) {
+			t.Errorf("%s: the warnings of numerics 12 are %q", name, now)
+		}
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: the warning is %q, want one with %q", name, got, c.want)
 		}
@@ -57,7 +61,7 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 
 func TestThePeriodAfterAFaultyOneIsNotBlamed(t *testing.T) {
 	scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, {1, 0.4}, {0.5, 0.7}}
-	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"})
+	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"}, 12)
 	if len(got) != 1 || !strings.HasPrefix(got[0], "period 4,") {
 		t.Errorf("the warnings are %q, want one of period 4", got)
 	}
@@ -68,11 +72,35 @@ func TestALastingChangeStopsOnlyItsFirstPeriod(t *testing.T) {
 	for _, changed := range [][2]report.Number{{1.2, 0.7}, {0.5, 0.5}, {0.5, nan}} {
 		scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, changed, changed, changed, changed, {9, 0.7}}
 		all := periodsWith(1000, scores...)
+		if CheckPeriod(all[4], "", all[:4], []string{"loss", "auc"}) == nil {
+			t.Errorf("a change to %v passes, although its first period was not accepted", changed)
+		}
+		all[3].Accepted = true
 		for i, p := range all {
 			err := CheckPeriod(p, p.From, all[:i], []string{"loss", "auc"})
 			if (err != nil) != (i == 3 || i == 7) {
 				t.Errorf("with a change to %v, period %d has the error %v", changed, p.Number, err)
 			}
+		}
+	}
+}
+
+func TestAPeriodWithAlmostNoValidRowsIsBad(t *testing.T) {
+	usual := report.Period{Number: 2, Rows: 100_000, Samples: 50_000}
+	sparse := report.Period{Number: 3, Rows: 100_000, Samples: 100}
+	accepted := sparse
+	accepted.Accepted = true
+	for name, c := range map[string]struct {
+		all   []report.Period
+		isBad bool
+	}{
+		"sparse":              {[]report.Period{usual, sparse}, true},
+		"small":               {[]report.Period{usual, {Number: 3, Rows: 150, Samples: 100}}, false},
+		"after an acceptance": {[]report.Period{usual, accepted, sparse}, false},
+	} {
+		last := len(c.all) - 1
+		if err := CheckPeriod(c.all[last], "", c.all[:last], nil); (err != nil) != c.isBad {
+			t.Errorf("%s: the error is %v", name, err)
 		}
 	}
 }

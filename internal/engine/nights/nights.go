@@ -87,8 +87,18 @@ func List(store *checkpoint.Store, runs []checkpoint.Run, skipped func(path stri
 }
 
 // SortFurthestFirst sorts checkpoints so that the next night has the least to learn again if it begins from the first.
+// Those of the nights that a finished one has replaced come last.
 func SortFurthestFirst(all []Checkpoint) {
+	var current supply.Night
+	for _, c := range all {
+		if c.Finished && c.Night.Compare(current) > 0 {
+			current = c.Night
+		}
+	}
 	slices.SortStableFunc(all, func(b, a Checkpoint) int {
+		if (a.Night.MostRows < current.MostRows) != (b.Night.MostRows < current.MostRows) {
+			return a.Night.Compare(b.Night)
+		}
 		byStart := cmp.Or(cmp.Compare(a.Night.Revision, b.Night.Revision), cmp.Compare(a.Period, b.Period))
 		return cmp.Or(byStart, a.Night.Compare(b.Night), cmp.Compare(a.Transition, b.Transition))
 	})
@@ -119,7 +129,8 @@ func Current(store *checkpoint.Store, runs []checkpoint.Run) *checkpoint.Run {
 }
 
 // Obsolete returns the checkpoints that are no longer needed once a night has finished. Of the nights before it, only
-// the final checkpoints of the latest keep-1 stay. A keep of 0 keeps all. The result is nil for a run without periods.
+// the final checkpoints of the latest keep-1 stay, and those of the latest keep-1 that its model descends from. These
+// differ after a night has gone back. A keep of 0 keeps all. The result is nil for a run without periods.
 func Obsolete(store *checkpoint.Store, finished [32]byte, keep int) (obsolete []Checkpoint, _ error) {
 	runs, err := store.Trajectories()
 	at := slices.IndexFunc(runs, func(r checkpoint.Run) bool { return r.ID == finished })
@@ -128,6 +139,10 @@ func Obsolete(store *checkpoint.Store, finished [32]byte, keep int) (obsolete []
 	}
 	own, err := describe(store, runs[at].Newest)
 	if err != nil || !own.Finished || own.Night == (supply.Night{}) {
+		return nil, err
+	}
+	ancestors, err := own.ancestors(keep - 1)
+	if err != nil {
 		return nil, err
 	}
 	job := runs[at].Job
@@ -139,11 +154,28 @@ func Obsolete(store *checkpoint.Store, finished [32]byte, keep int) (obsolete []
 		case c.Night.Compare(own.Night) >= 0:
 		case c.Finished && keep > 1:
 			keep--
+		case c.Finished && slices.Contains(ancestors, c.Night):
 		default:
 			obsolete = append(obsolete, c)
 		}
 	}
 	return obsolete, err
+}
+
+// ancestors returns the latest finished nights that the state of a checkpoint descends from, at most so many.
+func (c Checkpoint) ancestors(most int) (all []supply.Night, _ error) {
+	var binding struct { // as in package parts
+		History struct {
+			Ancestors []struct{ Night supply.Night }
+		}
+	}
+	if err := json.Unmarshal(c.Parts, &binding); err != nil {
+		return nil, fmt.Errorf("%s: meta.json: %w", c.Path, err)
+	}
+	for _, a := range binding.History.Ancestors {
+		all = append(all, a.Night)
+	}
+	return all[max(0, len(all)-most):], nil
 }
 
 // Prune removes the checkpoints that [Obsolete] returns.

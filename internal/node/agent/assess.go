@@ -55,7 +55,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 // assess assesses the model of a final state. The scores of periods are in the state, so they need no data.
 func (a *agent) assess(ctx context.Context, s *step.State) *report.Assessment {
 	if a.task.HasPeriods() {
-		warnings := diagnose.PeriodWarnings(s.Periods, a.task.Night().First+1, a.task.Scalars())
+		warnings := diagnose.PeriodWarnings(s.Periods, a.task.Night().First+1, a.task.Scalars(), a.task.Job.Numerics)
 		return &report.Assessment{Warnings: warnings}
 	}
 	limited, cancel := context.WithTimeout(ctx, assessTimeout)

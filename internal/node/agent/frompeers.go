@@ -203,6 +203,9 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, run *replica.
 			a.log.Debug("a peer's run does not match its advertised fingerprint", "peer", f.ID, "addr", f.Addr) // it may just have changed
 			continue
 		}
+		if shared := a.cfg.FromPeers.SharedFit; shared != nil && shared.Needs != nil && !shared.Needs(there) {
+			continue
+		}
 		own := a.cfg.FromPeers.Job.ExpandedAs(there.Job)
 		here := there // the data and the initial state are unknown here, so they make no difference
 		here.Numerics, here.Job = numerics.Of(a.cfg.FromPeers.Job.Numerics), own.Canonical()

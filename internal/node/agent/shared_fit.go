@@ -19,6 +19,9 @@ import (
 type SharedFit struct {
 	// Open builds the task from the node's own data. fit is nil if the node has to read the sample.
 	Open func(ctx context.Context, fit *Adopted) (*step.Task, error)
+	// Needs is set if the node lacks the checkpoint from which its night begins. It then claims nothing, and waits for
+	// a run that Needs accepts.
+	Needs func(step.Identity) bool
 	FitLimits
 }
 
@@ -32,7 +35,9 @@ type FitLimits struct {
 // openWithSharedFit builds the task of a node that has announced itself.
 func (a *agent) openWithSharedFit(ctx context.Context, shared *SharedFit) (err error) {
 	var fit *Adopted
-	if !a.isFounder() { // the data of a founder defines the run
+	if shared.Needs != nil {
+		fit = a.awaitNight(ctx, shared.Total)
+	} else if !a.isFounder() { // the data of a founder defines the run
 		fit = a.awaitFit(ctx, shared.FitLimits)
 	}
 	a.claimFit(fit == nil)
@@ -80,6 +85,26 @@ func (a *agent) awaitFit(ctx context.Context, limits FitLimits) *Adopted {
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		a.log.Warn("no other node has read the table's sample in time; this node reads it too")
+	}
+	return nil
+}
+
+// awaitNight returns the night of another node that SharedFit.Needs accepts, or nil if there is none in time.
+func (a *agent) awaitNight(ctx context.Context, limit time.Duration) *Adopted {
+	const text = "a node that has the checkpoint from before the changed rows"
+	a.claimFit(false)
+	a.setState("starting", text)
+	a.log.Info("waiting for "+text, "at_most", limit)
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for waiting.Err() == nil {
+		changed := a.peers.changed.Next()
+		if _, same, _ := a.compareJobs(waiting); same != nil {
+			if night := a.copyRun(ctx, same); night != nil {
+				return night
+			}
+		}
+		notify.Wait(waiting, changed, searchInterval)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -248,10 +249,14 @@ func (n *node) setTask(ctx context.Context) error {
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
 		if n.sharesFit(origin) {
-			n.shareFit(origin)
+			n.shareFit(origin, nil)
 			return nil
 		}
 		n.Task, err = n.openAlone(ctx, origin)
+		if missing, ok := errors.AsType[*supply.MissingStartError](err); ok && n.hasPeers() && !n.LabelByRun {
+			n.shareFit(origin, func(other step.Identity) bool { return missing.Allows(other.Night) })
+			return nil
+		}
 		return err
 	}
 	var fallback func(context.Context) *step.Task

@@ -24,8 +24,8 @@ func (n *node) sharesFit(origin run.Origin) bool {
 	return n.ShareFit && hasFit && isNew && n.hasPeers() && !n.LabelByRun
 }
 
-// shareFit sets FromPeers.
-func (n *node) shareFit(origin run.Origin) {
+// shareFit sets FromPeers. needs is as in agent.SharedFit.
+func (n *node) shareFit(origin run.Origin, needs func(step.Identity) bool) {
 	open := func(ctx context.Context, fit *agent.Adopted) (t *step.Task, err error) {
 		if fit != nil {
 			t = n.openWithFit(ctx, origin, fit)
@@ -36,13 +36,16 @@ func (n *node) shareFit(origin run.Origin) {
 		origin.From = nil // this function lasts for the whole run
 		return t, err
 	}
-	shared := &agent.SharedFit{Open: open, FitLimits: cmp.Or(n.fitLimits, defaultFitLimits)}
+	shared := &agent.SharedFit{Open: open, Needs: needs, FitLimits: cmp.Or(n.fitLimits, defaultFitLimits)}
 	n.FromPeers = &agent.FromPeers{Job: n.Job, OwnData: true, SharedFit: shared}
 }
 
 // openWithFit builds the task of another node's run from that node's fit. If it can't, it logs why and returns nil.
 func (n *node) openWithFit(ctx context.Context, origin run.Origin, fit *agent.Adopted) *step.Task {
 	origin.Parts, origin.From = fit.Parts, cmp.Or(fit.Start, origin.From)
+	if fit.Start != nil && fit.Other.Night.First > 0 { // the other node has planned the night after the fork
+		origin.Fork = ""
+	}
 	t, err := n.open(ctx, nil, origin)
 	if err == nil && t.Trajectory != fit.Other.Fingerprint() { // a fork has the preprocessing of its checkpoint
 		err = errors.New("its run has another initial state")
