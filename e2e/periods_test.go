@@ -252,7 +252,7 @@ func TestNodesGoBackTogetherIfOneHasTheCheckpoint(t *testing.T) {
 	writeFile(t, f.dayDir(2), "late.parquet", string(late))
 	f.addParts(2)
 	writeFile(t, f.dayDir(3), "late.parquet", string(late)) // the new node could go back to this day
-	f.wantModel(f.night("new", "old"), f.fromScratch(1))
+	f.wantModel(f.night("old", "new"), f.fromScratch(1))
 }
 
 func TestAStaleNodeDoesNotTakeTheOthersBack(t *testing.T) {

@@ -560,6 +560,10 @@ func TestNewDaysAreLearnedAfterRareChanges(t *testing.T) {
 			night(l)
 			l.correct(2, 0)
 		}, 0, ""},
+		"a part has no bytes": {func(l *changingLog) {
+			night(l)
+			logPart{"day=" + dateOf(5) + "/a.parquet", nil}.writeTo(l.t, l.cfg.Data.Dir)
+		}, 0, "a.parquet"},
 		"most rows of all days are deleted": {func(l *changingLog) {
 			night(l)
 			for name, rows := range l.parts {

@@ -122,11 +122,11 @@ func (f *File) remedies(c run.Changes, onlyBase bool) (all []Remedy) {
 		all = append(all, Remedy{"To start again, and keep the earlier run", f.againIn(suffix)})
 	}
 	if c.Forks {
-		purpose := "To train the run's weights further, for all epochs of the job"
-		if task.JobHasPeriods(&f.Job.Maths) {
-			purpose = "To continue the run with the changed job"
+		purpose, at := "To train the run's weights further, for all epochs of the job", len(all)
+		if task.JobHasPeriods(&f.Job.Maths) { // only a fork keeps the days that the log has lost
+			purpose, at = "To continue the run with the changed job, in another directory from now on", 0
 		}
-		all = append(all, Remedy{purpose, f.againIn("-fork", "--fork", f.Dir)})
+		all = slices.Insert(all, at, Remedy{purpose, f.againIn("-fork", "--fork", f.Dir)})
 	}
 	if onlyBase {
 		all = append(all, Remedy{"To finish the run on its earlier base", advice.Dlnode("run").Flag("dir", f.Dir).Arg(f.JobFile)})

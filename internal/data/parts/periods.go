@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -294,6 +295,7 @@ func (t *Table) listTraining(ctx context.Context, isKnown func(*Part) bool) (map
 	if err != nil {
 		return nil, err
 	}
+	t.noteEmpty(catalog)
 	files := map[string]*source.File{}
 	for _, f := range listed {
 		files[f.Name] = f
@@ -308,6 +310,19 @@ func (t *Table) listTraining(ctx context.Context, isKnown func(*Part) bool) (map
 	})
 	slices.SortFunc(t.Parts, compareNames)
 	return files, nil
+}
+
+// noteEmpty warns of Parquet files without a byte, which a failed writer leaves behind.
+func (t *Table) noteEmpty(catalog *source.Catalog) {
+	var names []string
+	for _, f := range catalog.Parts {
+		if f.Size == 0 && path.Ext(f.Name) == ".parquet" {
+			names = append(names, f.Name)
+		}
+	}
+	if names != nil {
+		t.Notes.Warn("parts that are empty, and are not learned: %s (write them again)", diag.List(names))
+	}
 }
 
 // date sets the times of the parts, and drops those in whose partitions the filter selects no row.

@@ -100,7 +100,8 @@ func (t *Table) divide(ctx context.Context, p *Part, f *footer, c clock) error {
 		if p.Mixed == nil {
 			p.Mixed, p.Clock = map[int][]Slice{}, c.partition
 		}
-		if p.Mixed[number] = all; len(all) > mostTimes {
+		p.Mixed[number] = all
+		if len(all) > mostTimes {
 			break
 		}
 	}

@@ -94,7 +94,7 @@ func PeriodWarnings(all []report.Period, first int, scalars []string, version in
 func CheckPeriod(p report.Period, times string, learned []report.Period, scalars []string) error {
 	usual, bad := usualPeriods(learned, scalars)
 	var problem string
-	switch worse := compareScores(p, usual, scalars); {
+	switch worse := findFault(p, usual, scalars); {
 	case p.Samples == 0:
 		problem = "has no valid rows"
 	case p.Samples < fewestToJudge && lacksValidRows(p, usual):
@@ -105,6 +105,8 @@ func CheckPeriod(p report.Period, times string, learned []report.Period, scalars
 		problem = "scores far worse than the periods before it: " + worse
 		if bad != nil {
 			problem += fmt.Sprintf(" (the cause may be %s, which was learned with bad scores)", PeriodTimes(bad[0]))
+		} else if last := len(usual) - 1; hasLowLoss(usual[last], usual[:last], scalars) {
+			problem += fmt.Sprintf(" (the cause may be %s, whose loss was unusually low)", PeriodTimes(usual[last]))
 		}
 	}
 	const text = "period %d, %s, %s. It is not learned, and the model stays as it was. If its rows are faulty, " +
@@ -122,7 +124,7 @@ func usualPeriods(learned []report.Period, scalars []string) (usual, bad []repor
 			if p.Accepted && lacksValidRows(p, usual) {
 				usual, bad = nil, nil
 			}
-		case compareScores(p, usual, scalars) == "":
+		case findFault(p, usual, scalars) == "":
 			usual, bad = append(usual[max(0, len(usual)-comparedPeriods+1):], p), nil
 		case p.Accepted || len(bad) == mostBadInARow:
 			usual, bad = append(bad, p), nil
@@ -131,6 +133,42 @@ func usualPeriods(learned []report.Period, scalars []string) (usual, bad []repor
 		}
 	}
 	return usual, bad
+}
+
+// findFault is like compareScores, and also finds two faults that it misses. An outage that leaves a few positive
+// labels lowers the loss and keeps the AUC, but the area under the precision-recall curve falls with their rate.
+// Inverted labels show even right after an acceptance, when there are too few periods to compare with.
+func findFault(p report.Period, usual []report.Period, scalars []string) string {
+	const keptShareOfArea, informativeArea, invertedAUC = 0.1, 0.1, 0.4
+	if worse := compareScores(p, usual, scalars); worse != "" || len(usual) == 0 {
+		return worse
+	}
+	area, usualArea := lowest("pr_auc", scalars, p), lowest("pr_auc", scalars, usual...)
+	if usualArea > informativeArea && area < keptShareOfArea*usualArea && hasLowLoss(p, usual, scalars) {
+		return fmt.Sprintf("pr_auc %.4f instead of at least %.4f, so it has almost no positive labels", area, usualArea)
+	}
+	auc, usualAUC := lowest("auc", scalars, p), lowest("auc", scalars, usual...)
+	if usual[0].Accepted && usualAUC > informativeAUC && auc < invertedAUC {
+		return fmt.Sprintf("auc %.4f instead of at least %.4f", auc, usualAUC)
+	}
+	return ""
+}
+
+// hasLowLoss reports whether the loss of a period is clearly below those of several others.
+func hasLowLoss(p report.Period, others []report.Period, scalars []string) bool {
+	const share = 0.8
+	return len(others) >= fewestCompared && lowest("loss", scalars, p) < share*lowest("loss", scalars, others...)
+}
+
+// lowest returns the lowest value that a score has in some periods, or NaN if it has none.
+func lowest(name string, scalars []string, all ...report.Period) float64 {
+	i, least := slices.Index(scalars, name), math.NaN()
+	for _, p := range all {
+		if i >= 0 && i < len(p.Scores) && (math.IsNaN(least) || float64(p.Scores[i]) < least) {
+			least = float64(p.Scores[i])
+		}
+	}
+	return least
 }
 
 // lacksValidRows reports whether a period has far fewer scored samples for its rows than each of some others.

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -101,6 +102,30 @@ func TestAPeriodWithAlmostNoValidRowsIsBad(t *testing.T) {
 		last := len(c.all) - 1
 		if err := CheckPeriod(c.all[last], "", c.all[:last], nil); (err != nil) != c.isBad {
 			t.Errorf("%s: the error is %v", name, err)
+		}
+	}
+}
+
+func TestAnOutageOrInvertedLabelsStopANight(t *testing.T) {
+	type scores = [][2]report.Number
+	for _, c := range []struct {
+		metric   string
+		last     scores
+		accepted bool // the first of them
+		want     string
+	}{
+		{"pr_auc", scores{{0.3, 0.02}}, false, "almost no positive labels"},
+		{"pr_auc", scores{{0.3, 0.2}}, false, "<nil>"},
+		{"pr_auc", scores{{0.3, 0.02}, {0.1, 0.02}, {0.1, 0.02}}, true, "<nil>"},
+		{"auc", scores{{0.3, 0.7}, {0.9, 0.7}}, false, "unusually low"},
+		{"auc", scores{{1.2, 0.7}, {1.3, 0.3}}, true, "auc 0.3000"},
+		{"auc", scores{{1.2, 0.3}, {1.3, 0.3}}, true, "<nil>"},
+	} {
+		all := periodsWith(1000, append(scores{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}}, c.last...)...)
+		all[3].Accepted = c.accepted
+		err := CheckPeriod(all[len(all)-1], "", all[:len(all)-1], []string{"loss", c.metric})
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("loss and %s of %v: the error is %v, want %q", c.metric, c.last, err, c.want)
 		}
 	}
 }
