@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,26 +27,22 @@ const newClicks = `user_id,ad_id,views,device
 
 var built = flag.String("dlnode", "", "absolute `path` of the program (default: build it)")
 
-// A guide runs the Python program of the manual beside dlnode.
+// A guide runs the Python program of the examples beside dlnode.
 type guide struct{ dlnode, program string }
 
 func newGuide(t *testing.T) guide {
 	if *python == "" {
 		t.Skip("needs -python")
 	}
-	page, err := os.ReadFile("../../docs/guides/tables-of-ids.md")
+	example, err := filepath.Abs("../../examples/onnx/predict.py")
 	if err != nil {
 		t.Fatal(err)
-	}
-	snippet := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
-	if snippet == nil {
-		t.Fatal("the guide has no Python program")
 	}
 	program := harness.Program(*built)
 	if err := program.Build(t.Context(), "dlnode"); err != nil {
 		t.Fatal(err)
 	}
-	return guide{string(program), string(snippet[1])}
+	return guide{string(program), example}
 }
 
 // compare trains runs/clicks with some arguments, in a directory with some files. The program must then predict for
@@ -62,7 +57,8 @@ func (g guide) compare(t *testing.T, files map[string]string, data string, train
 	linesOf(t, dir, g.dlnode, append([]string{"train", "--threads", "1", "--http", "off"}, train...)...)
 	linesOf(t, dir, g.dlnode, "export", "runs/clicks", "clicks.onnx")
 	want := linesOf(t, dir, g.dlnode, "predict", "runs/clicks", data, "--json")
-	comparePredictions(t, linesOf(t, dir, *python, "-c", g.program), want, strings.Count(files["new.csv"], "\n")-1)
+	got := linesOf(t, dir, *python, g.program, "clicks.onnx", "new.csv")
+	comparePredictions(t, got, want, strings.Count(files["new.csv"], "\n")-1)
 }
 
 func TestThePythonProgramForIDsAgreesWithPredict(t *testing.T) {
