@@ -53,6 +53,11 @@ type Hints struct {
 	// empty, a large table that is in the order of time gets periods. "off" prevents that.
 	Periods string
 
+	// Frame says that a program has written the table from a data frame, with the features of its choice and shuffled
+	// rows. Its strings are not read as numbers, no column is dropped for leaking the target, and there is no test set.
+	// The last rows are the validation set.
+	Frame bool
+
 	Embeds bool     // the model was published as an embedding model
 	Model  *Windows // the preprocessing of a published language model, or nil
 }

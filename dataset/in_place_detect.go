@@ -21,7 +21,7 @@ const inPlaceRows = 2_000_000
 // local data, also if it is invalid.
 func (p *probe) detectInPlace(ctx context.Context) (*Guess, error) {
 	inBucket := urls.IsBucket(p.path)
-	isPlain := p.Input == "" && p.Prompt == "" && p.Encoding == "" &&
+	isPlain := p.Input == "" && p.Prompt == "" && p.Encoding == "" && !p.Frame &&
 		(p.Task == "" || p.Task == guess.Classification || p.Task == guess.Regression)
 	switch {
 	case inBucket && !isPlain:

@@ -131,6 +131,7 @@ func (t *labeledRows) csvGuess() *Guess {
 		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
 	}
 	spec.Names, spec.Log1p = t.Categories, t.Log1p
+	spec.KeepOrder = t.keepOrder
 	spec.Cycles, spec.Trends = t.Cycles, t.Trends
 	spec.IDs, spec.Numeric, spec.IDBins = t.IDs, t.NumericIDs, t.IDBins
 	spec.NonNegative = t.NonNegative
@@ -156,6 +157,9 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 		f.Add("in_place", true, "each node reads its own row groups, and nothing is converted first")
 	}
 	c.Periods.addTo(&f)
+	if c.KeepOrder {
+		f.Add("keep_order", true, "the last rows are held out")
+	}
 	f.Add("targets", c.Targets, "the columns to predict")
 	f.Add("target", c.Target, "the column to predict")
 	if len(c.Pictures) > 0 {

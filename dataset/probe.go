@@ -161,6 +161,7 @@ type labeledRows struct {
 	rows Table
 	*guess.Task
 
+	keepOrder   bool // as in RowOrder
 	opened      bool // the table could be opened in this form
 	equalFields bool // it has no header, and two fields of its first row are equal
 }
@@ -225,8 +226,9 @@ func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error
 			}
 		}
 		known := guess.Known{Header: rows.Header, Target: p.Target, IDs: p.IDs, Input: p.Input, Task: p.Task}
+		known.Frame, t.keepOrder = p.Frame, p.Frame
 		t.Task, err = guess.Table(ctx, table, rows.Path, known)
-		if len(table.Test) == 0 {
+		if len(table.Test) == 0 && !p.Frame {
 			t.rows.TestSplit = guess.TestSplit(len(table.Train))
 		}
 		return err

@@ -78,7 +78,7 @@ func newRootCommand(m *Main) *cobra.Command {
 	section("Verify runs", newCheckpointCommand(m), newReplayCommand(m), newAuditCommand(m))
 	section("Operate a cluster", newSecretCommand(m), newServiceCommand(m), newBenchCommand(m))
 	section("About dlnode", withVersionFlag(root, newVersionCommand(m)))
-	root.AddCommand(newManualCommand(m), newHostCommand(m))
+	root.AddCommand(newManualCommand(m), newHostCommand(m), newFramesCommand(m))
 	root.Example = indented(examplesOf(root))
 	eachCommand(root, func(c *cobra.Command) {
 		c.Example = indented(examplesOf(c))

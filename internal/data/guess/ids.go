@@ -51,7 +51,10 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 		return err
 	}
 	named := l.unused(func(i int) bool { return !slices.Contains(ids, i) && l.isNamedID(i) })
-	group := l.largestGroup(named)
+	group := -1
+	if !l.isFrame {
+		group = l.largestGroup(named)
+	}
 	if l.input != "" {
 		l.splitByGroup(group)
 		return nil

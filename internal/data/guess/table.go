@@ -79,6 +79,7 @@ type evidence struct {
 	input       string // as in Known
 	task        string // likewise
 	randomSplit bool   // likewise
+	isFrame     bool   // likewise
 
 	periods []string // as in Known
 
@@ -104,6 +105,7 @@ type Known struct {
 
 	Rows        int  // of the whole table, if the records are only a sample of it
 	RandomSplit bool // the rows can be split neither by time nor by group
+	Frame       bool // as in dataset.Hints
 
 	Periods []string // the columns by whose time the table is learned in periods, if it is
 }
@@ -179,13 +181,9 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 		return err
 	}
 	l.guessWeights()
-	for _, at := range targets {
-		if err := l.ignoreLeaks(ctx, at); err != nil {
-			return err
-		}
-	}
-	l.guessImages()
-	if err := l.guessTime(ctx); err != nil {
+	if l.isFrame {
+		l.keepStrings()
+	} else if err := l.guessRoles(ctx, targets); err != nil {
 		return err
 	}
 	if err := l.guessIDs(ctx, known.IDs, targets[0]); err != nil {
@@ -205,7 +203,21 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 		return err
 	}
 	l.guessRanges(targets)
+	if l.isFrame {
+		return nil
+	}
 	return l.clues(targets).check(path)
+}
+
+// guessRoles finds the columns that leak a target, name images, or order the rows by time.
+func (l *evidence) guessRoles(ctx context.Context, targets []int) error {
+	for _, at := range targets {
+		if err := l.ignoreLeaks(ctx, at); err != nil {
+			return err
+		}
+	}
+	l.guessImages()
+	return l.guessTime(ctx)
 }
 
 // findTargets returns the columns that target names, alone or in a comma-separated list. If target is empty, it guesses one.
@@ -343,7 +355,7 @@ func (l *evidence) selectInput(texts, others []int) {
 		l.Texts, why = []string{l.Header[pair[0]], l.Header[pair[1]]}, "the model takes only a pair of texts"
 		unused = slices.DeleteFunc(unused, func(i int) bool { return slices.Contains(pair, i) })
 		l.ignore(unused)
-	case len(l.Targets) == 1 && (alone || l.takesTexts() && len(texts) > 0):
+	case len(l.Targets) == 1 && !l.isFrame && (alone || l.takesTexts() && len(texts) > 0):
 		longest := slices.MaxFunc(texts, shorter)
 		unused = slices.DeleteFunc(unused, func(i int) bool { return i == longest })
 		l.OnlyText, l.Texts, why = true, []string{l.Header[longest]}, "the model takes only one text"
@@ -551,7 +563,7 @@ func (l *evidence) probableTarget() int {
 // of the type known.Input, they are the only features.
 func Table(ctx context.Context, t *source.Records, path string, known Known) (*Task, error) {
 	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task, randomSplit: known.RandomSplit}
-	l.isSample, l.periods = known.Rows > 0, known.Periods
+	l.isSample, l.periods, l.isFrame = known.Rows > 0, known.Periods, known.Frame
 	l.growth = max(1, float64(known.Rows)/float64(len(t.Train)))
 	if err := l.look(ctx); err != nil {
 		return nil, err

@@ -113,6 +113,9 @@ func (v *Values) AddString(s string) {
 	}
 }
 
+// AddDouble adds a number to a column of the type Float64.
+func (v *Values) AddDouble(x float64) { v.add(parquet.DoubleValue(x)) }
+
 // AddNull adds a null.
 func (v *Values) AddNull() {
 	v.last = ""

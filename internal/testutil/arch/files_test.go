@@ -31,7 +31,7 @@ var outsideRuns = strings.Fields(`
 	cmd/dlnode/internal/bench/ internal/launch/access/secrets.go internal/net/mutualtls/files.go
 	internal/data/hub/settings.go internal/data/hub/repository.go internal/data/hub/ollama*.go
 	internal/launch/builds/ internal/launch/dispatch/manifests.go internal/launch/host/dir.go
-	internal/launch/host/keep_report.go internal/node/swarm/cache.go ` +
+	internal/launch/host/keep_report.go internal/node/swarm/cache.go cmd/dlnode/internal/frames/jobs.go ` +
 
 	// Generators.
 	`internal/compute/kernel/gen/ deploy/k8s/check/`)
