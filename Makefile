@@ -321,7 +321,7 @@ tensorboard: build ## event files of nodes that are killed, read by TensorBoard 
 	"$$env/bin/python" observe/tensorboard/check/check.py bin/dlnode
 
 .PHONY: onnx
-onnx: build ## the manual's Python program, run by ONNX Runtime and compared with predict (needs python3 with venv)
+onnx: build ## examples/onnx/predict.py, run by ONNX Runtime and compared with predict (needs python3 with venv)
 	@env=$$(mktemp -d); trap 'rm -rf "$$env"' EXIT; \
 	python3 -m venv "$$env"; \
 	"$$env/bin/pip" install --quiet --disable-pip-version-check --no-compile --no-deps \
@@ -331,18 +331,25 @@ onnx: build ## the manual's Python program, run by ONNX Runtime and compared wit
 	go test ./bench/onnx -count=1 -run '^TestThePythonProgram' -python "$$env/bin/python" -dlnode '$(CURDIR)/bin/dlnode'
 
 # The environment is kept, since it has more than 1 GB. The dot hides it from the go command.
-bin/.keras/installed: python/tests/requirements.txt
+bin/.keras/installed: python/tests/requirements.txt .ci/lint/requirements.txt
 	python3 -m venv --clear $(@D)
-	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile $(addprefix -r ,$^)
 	touch $@
 
 PYTEST = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
 	bin/.keras/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
 
 .PHONY: keras
-keras: build bin/.keras/installed ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
-	KERAS_BACKEND=jax $(PYTEST) python/tests $(PYTESTFLAGS)
+keras: build bin/.keras/installed sklearn ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py $(PYTESTFLAGS)
 	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_losses.py
+
+# These tests fork, so they cannot share a process with JAX. Unlike in lint-scripts, mypy sees the types of NumPy here.
+.PHONY: sklearn
+sklearn: build bin/.keras/installed ## the estimators for scikit-learn, with ruff and mypy (needs python3 with venv)
+	bin/.keras/bin/ruff check --no-cache --config .ci/lint/ruff.toml python/dlnode/sklearn python/tests/test_sklearn.py
+	bin/.keras/bin/mypy --config-file .ci/lint/mypy.ini --cache-dir bin/.keras/mypy python/dlnode/sklearn
+	$(PYTEST) python/tests/test_sklearn.py
 
 .PHONY: ways
 ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks

@@ -102,14 +102,17 @@ class Placement:
 class Training:
     """The process that trains the job.yaml of a run directory.
 
-    The end of its standard input ends the local nodes, so they never outlive Python.
+    The end of its standard input ends the local nodes, so they never outlive Python. `cache` replaces the user's
+    directory of decoded data.
     """
 
-    def __init__(self, run: Path, placement: Placement) -> None:
+    def __init__(self, run: Path, placement: Placement, cache: Path | None = None) -> None:
         command = [executable(), *placement.command(), f"--dir={run}", "--events", "--lifeline", "job.yaml"]
         pipe, env = subprocess.PIPE, dict(os.environ)
         for name in env.keys() & {"PATH", "KUBECONFIG"}:  # the program has another working directory
             env[name] = os.pathsep.join(os.path.abspath(path) for path in env[name].split(os.pathsep) if path)
+        if cache:
+            env["DLNODE_DATA"] = str(cache)
         self._messages = tempfile.TemporaryFile()
         self._process = subprocess.Popen(command, cwd=run, env=env, stdin=pipe, stdout=pipe, stderr=self._messages)
         self._lifeline = cast(IO[bytes], self._process.stdin)

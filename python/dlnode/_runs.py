@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import filecmp
+import glob
 import itertools
 import json
 import os
@@ -68,7 +69,8 @@ class Workspace:
         parent.mkdir(parents=True, exist_ok=True)
         self.path = Path(tempfile.mkdtemp(prefix="", dir=parent)) if self.is_private else parent
         prefix = f".scratch-{socket.gethostname()}@"
-        for old in parent.glob(f"*/{prefix}*" if self.is_private else f"{prefix}*"):
+        pattern = os.path.join(glob.escape(str(parent)), f"*/{prefix}*" if self.is_private else f"{prefix}*")
+        for old in map(Path, glob.glob(pattern)):  # Path.glob fails if another fit removes its directory meanwhile
             if _has_ended(int(old.name.split("@")[1])):
                 shutil.rmtree(old, ignore_errors=True)  # another fit may be removing it too
                 if self.is_private:

@@ -1,0 +1,127 @@
+"""The child process `dlnode frames`. The Go package cmd/dlnode/internal/frames describes its messages."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import subprocess
+import tempfile
+import threading
+import warnings
+import weakref
+from collections.abc import Sequence
+from typing import IO, cast
+
+from dlnode._program import Json, ProgramError, executable
+
+
+class DataWarning(UserWarning):
+    """dlnode has accepted some input that may degrade the model or a prediction."""
+
+
+class _Child:
+    """A running process, which ends with this object. Its pipes have no buffers, which a fork would copy."""
+
+    def __init__(self, flags: Sequence[str]) -> None:
+        self.flags = flags
+        self._messages = tempfile.TemporaryFile(buffering=0)
+        self.process = subprocess.Popen(
+            [executable(), "frames", *flags],
+            bufsize=0,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._messages,
+            start_new_session=True,  # Ctrl-C is meant for Python
+        )
+        self.close = weakref.finalize(self, _end, self.process, self._messages)
+        _children.add(self)
+
+    def exchange(self, request: Json, parts: Sequence[bytes]) -> tuple[Json, list[bytearray]]:
+        try:
+            self._write((1 + len(parts)).to_bytes(8, "little"))
+            for part in (json.dumps(request).encode(), *parts):
+                self._write(len(part).to_bytes(8, "little") + part)
+            head, *rest = (self._read(self._read_number()) for _ in range(self._read_number()))
+        except (BrokenPipeError, EOFError):
+            code = self.process.wait()
+            self._messages.seek(0)
+            raise ProgramError(self._messages.read().decode(errors="replace"), code) from None
+        return json.loads(head), rest
+
+    def _write(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[cast(io.FileIO, self.process.stdin).write(rest) :]
+
+    def _read(self, size: int) -> bytearray:
+        data = bytearray(size)
+        rest = memoryview(data)
+        while rest:
+            count = cast(io.FileIO, self.process.stdout).readinto(rest)
+            if not count:
+                raise EOFError
+            rest = rest[count:]
+        return data
+
+    def _read_number(self) -> int:
+        return int.from_bytes(self._read(8), "little")
+
+
+def _end(process: subprocess.Popen[bytes], messages: IO[bytes]) -> None:
+    with messages, process:
+        process.kill()
+
+
+class Client:
+    """Sends requests, one at a time, to a process that has some models. It starts one whenever there is none."""
+
+    def __init__(self, models: Sequence[bytes] = ()) -> None:
+        self._models = models
+        self._lock = threading.Lock()
+        self._child: _Child | None = None
+        _clients.add(self)
+
+    def ask(self, flags: Sequence[str], request: Json, parts: Sequence[bytes] = ()) -> tuple[Json, list[bytearray]]:
+        """Return the reply of a process with these flags. Raise ValueError if the request is invalid."""
+        with self._lock:
+            # The child is put back only after a whole exchange, so that no call reads the reply to an interrupted one.
+            child, self._child = self._child, None
+            try:
+                if not child or child.flags != flags or child.process.poll() is not None:
+                    child = _Child(flags)
+                    _check(child.exchange({"do": "load"}, self._models)[0])
+                reply, results = child.exchange(request, parts)
+            except BaseException:
+                if child:
+                    child.close()
+                raise
+            self._child = child
+        _check(reply)
+        return reply, results
+
+    def close(self) -> None:
+        if self._child:
+            self._child.close()
+
+
+def _check(reply: Json) -> None:
+    if "error" in reply:
+        raise (OSError if reply.get("is_system") else ValueError)(reply["error"])
+    for text in reply.get("warnings", ()):
+        warnings.warn(text, DataWarning, stacklevel=5)
+
+
+def _after_fork() -> None:
+    """Leave all processes to the parent. Its other threads, which may hold locks, do not exist here."""
+    for child in _children:
+        child.process.returncode = 0  # so that it is neither killed nor waited for
+        child.close()
+    for client in _clients:
+        client._lock = threading.Lock()
+
+
+_children: weakref.WeakSet[_Child] = weakref.WeakSet()
+_clients: weakref.WeakSet[Client] = weakref.WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,97 @@
+"""Trains the models of an estimator, one after the other."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import shlex
+import warnings
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from dlnode._program import Json, Placement, ProgramError, Training, say
+from dlnode._runs import Run, Workspace
+from dlnode.sklearn._process import Client, DataWarning
+
+
+class Models(NamedTuple):
+    blobs: list[bytes]
+    columns: list[str]  # the names by which the models know the features
+    classes: list[str]  # in the order of the outputs
+
+
+def read(client: Client, flags: Sequence[str], runs: Sequence[Path]) -> Models:
+    replies = [client.ask(flags, {"do": "read", "path": str(run)}) for run in runs]
+    about = replies[0][0]
+    return Models([bytes(blob) for _, (blob,) in replies], about["columns"], about.get("classes", []))
+
+
+def train(
+    request: Json, parts: list[bytes], flags: Sequence[str], workspace: Workspace, placement: Placement, verbose: bool
+) -> Models:
+    """Train the jobs of a request, and close the workspace. `flags` are for the process that writes the jobs."""
+    runs: list[Run] = []
+    try:
+        with contextlib.closing(Client()) as client:
+            jobs, _ = client.ask(flags, {"do": "jobs", "path": str(workspace.scratch), **request}, parts)
+            for note in jobs.get("notes", ()) if verbose else ():
+                say(note)
+            runs = _find_or_add(workspace, request, parts)
+            for run in runs:
+                _finish(run, placement, workspace.scratch, verbose)
+            models = read(client, flags, [run.path for run in runs])
+        for run in runs:  # until now, a repeated fit would have found them all
+            run.result = {}
+            run.save()
+    except BaseException:
+        has_work = any(run.has_work for run in runs)
+        workspace.close(has_work)
+        if has_work:
+            say(f"the runs are kept. To resume them, fit with the same random_state and dir={str(workspace.path)!r}")
+        raise
+    workspace.close(has_work=False)
+    return models._replace(columns=jobs["columns"])
+
+
+def _find_or_add(workspace: Workspace, request: Json, parts: list[bytes]) -> list[Run]:
+    digest = hashlib.sha256(json.dumps(request).encode())
+    for part in parts:
+        digest.update(part)
+    keys = [f"{digest.hexdigest()}-{k}" for k in range(len(request["seeds"]))]
+    found = [workspace.find(key) for key in keys]
+    return [run or workspace.add(workspace.scratch / str(k), keys[k], 0) for k, run in enumerate(found)]
+
+
+def _finish(run: Run, placement: Placement, cache: Path, verbose: bool) -> None:
+    if placement.is_remote:
+        stop = shlex.join(["dlnode", "stop", str(run.path)])
+        say(f"if Python is killed, the machines keep training. To stop them: {stop}")
+    with contextlib.closing(Training(run.path, placement, cache)) as training:
+        try:
+            result = _follow(training, verbose, placement.is_remote)
+        except BaseException:
+            training.stop()  # closing alone would leave other machines training
+            with contextlib.suppress(ProgramError):  # the caller gets the first error
+                list(training.reports())
+            raise
+    if not result.get("finished"):
+        raise ProgramError("the run was stopped before its end")
+
+
+def _follow(training: Training, verbose: bool, is_remote: bool) -> Json:
+    """Show the reports of a run, and return its result."""
+    result: Json = {}
+    for kind, report in training.reports():
+        if kind == "result":
+            result = report
+        elif kind == "event" and report["level"] == "warn":
+            warnings.warn(report["text"], DataWarning, stacklevel=5)
+        elif kind == "event" and (verbose or is_remote):
+            say(report["text"])
+        elif kind == "epoch" and verbose:
+            known = (value for value in report["values"] if value["value"] is not None)
+            values = ", ".join(f"{value['name']} {float(value['value']):.4g}" for value in known)
+            say(f"epoch {report['epoch']}/{report['epochs']}: {values}")
+    return result
