@@ -17,7 +17,10 @@ from dlnode._program import Json, ProgramError, executable
 
 
 class DataWarning(UserWarning):
-    """dlnode has accepted some input that may degrade the model or a prediction."""
+    """dlnode has accepted some input that may degrade the model or a prediction.
+
+    The texts are those of the command. If one suggests a field of a job, such as `ignore`, change the frame instead.
+    """
 
 
 class _Child:
