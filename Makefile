@@ -26,7 +26,7 @@ export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -
 RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./internal/compute/team ./internal/sys/samehost
 RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./exchange/transformers ./gonumblas ./infer \
-	$(addprefix ./internal/data/,access download httprange hub parallel parts source tabular) \
+	$(addprefix ./internal/data/,access download feed httprange hub parallel parts source tabular) \
 	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
 	$(addprefix ./internal/engine/,diagnose inference rowsum step) \
 	$(addprefix ./internal/format/,gguf pieces) \

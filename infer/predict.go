@@ -160,7 +160,7 @@ type FileOptions struct {
 	// BlankLines yields a [Prediction] with only File and Line for each line that holds no sample, so that predictions can be
 	// aligned with the input. Such lines are the blank lines in files of the kind lines, and the skipped lines before a table row.
 	BlankLines bool
-	// Stdin, if not nil, is read for the path "-".
+	// Stdin, if not nil, is read for the path "-". If it pauses after a line, the samples so far are predicted.
 	Stdin io.Reader
 	// Note, if not nil, is called with remarks on how a table was parsed, such as its detected encoding.
 	Note func(file, text string)
@@ -270,6 +270,9 @@ func (m *Model) predictPaths(
 ) error {
 	b := &promptBatcher{batcher: &batcher{model: m, topK: opts.TopK, reuse: opts.ReuseBatches, emit: emit}, options: opts}
 	r.Process = b.predictRows
+	if opts.Parquet == nil {
+		r.Flush = func() error { return b.flush(ctx) }
+	}
 	r.Use = func(s samples.Sample) error {
 		if s.Err != nil && ctx.Err() != nil { // the cancellation may have caused it
 			return context.Cause(ctx)

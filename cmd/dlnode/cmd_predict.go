@@ -32,6 +32,8 @@ type predictCommand struct {
 	infer.FileOptions
 	given func(flag string) bool
 
+	allRows bool // JSON has a line for an invalid sample too
+
 	progress *progressMeter
 	file     string // of the latest prediction
 	warnings warningSummary
@@ -66,7 +68,7 @@ func newPredictCommand(m *Main) *cobra.Command {
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
-	fl.StringVarP(&cmd.output, "output", "o", "", "`file` to write, with the extension .parquet, .csv or .jsonl")
+	fl.StringVarP(&cmd.output, "output", "o", "", "`file` to write, with the extension .parquet, .csv or .jsonl, or - for standard output")
 	fl.StringSliceVar(&cmd.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
 	fl.Float64Var(&cmd.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
 	fl.StringVar(&cmd.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
@@ -170,7 +172,7 @@ func (cmd *predictCommand) predict(ctx context.Context, model *infer.Model, file
 	if cmd.output != "" {
 		return cmd.writeOutput(ctx, model, files)
 	}
-	return cmd.writeAll(ctx, model, files, predictionWriters[cmd.format](cmd.stdout, cmd.Keep))
+	return cmd.writeAll(ctx, model, files, cmd.writerTo(cmd.stdout))
 }
 
 // writeAll writes the predictions to out, and prints their errors to standard error.

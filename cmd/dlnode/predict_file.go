@@ -25,7 +25,12 @@ var outputFormats = map[string]string{".parquet": "parquet", ".csv": "csv", ".js
 
 // checkOutput sets the format to that of the output file, if there is one.
 func (cmd *predictCommand) checkOutput(inputs []string) error {
-	if cmd.output == "" {
+	cmd.allRows = cmd.output != ""
+	if cmd.output == "-" && cmd.format == "table" {
+		return usage("--output - needs --json or --csv")
+	}
+	if cmd.output == "" || cmd.output == "-" {
+		cmd.output = ""
 		return nil
 	}
 	format, known := outputFormats[strings.ToLower(filepath.Ext(cmd.output))]
@@ -110,7 +115,7 @@ func (cmd *predictCommand) writeOutput(ctx context.Context, model *infer.Model, 
 	cmd.Progress = progress.set
 	stop := progress.showOn(cmd.progress)
 	err := files.Write(cmd.output, contentFunc(func(w io.Writer) error {
-		return cmd.writeAll(ctx, model, inputs, cmd.fileWriter(w))
+		return cmd.writeAll(ctx, model, inputs, cmd.writerTo(w))
 	}))
 	stop()
 	if err != nil && ctx.Err() != nil {
@@ -123,15 +128,17 @@ func (cmd *predictCommand) writeOutput(ctx context.Context, model *infer.Model, 
 	return nil
 }
 
-func (cmd *predictCommand) fileWriter(w io.Writer) predictionWriter {
+func (cmd *predictCommand) writerTo(w io.Writer) predictionWriter {
 	switch cmd.format {
 	case "parquet":
 		cmd.Parquet = w
 		return noWriter{}
 	case "json":
-		return newJSONWriter(w, cmd.Keep, true)
+		return newJSONWriter(w, cmd.Keep, cmd.allRows)
+	case "csv":
+		return &csvWriter{out: w, keep: cmd.Keep}
 	}
-	return predictionWriters[cmd.format](w, cmd.Keep)
+	return newTableWriter(w, cmd.Keep)
 }
 
 // noWriter is the predictionWriter of a format that package infer writes.

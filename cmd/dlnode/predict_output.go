@@ -135,16 +135,6 @@ type predictionWriter interface {
 	flush(last bool) error
 }
 
-// predictionWriters holds a constructor for each format. keep names the fields of Prediction.Kept.
-var predictionWriters = map[string]func(w io.Writer, keep []string) predictionWriter{
-	"table": func(w io.Writer, keep []string) predictionWriter {
-		out := bufio.NewWriter(w)
-		return &tableWriter{out: out, w: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), keep: keep}
-	},
-	"json": func(w io.Writer, keep []string) predictionWriter { return newJSONWriter(w, keep, false) },
-	"csv":  func(w io.Writer, keep []string) predictionWriter { return &csvWriter{out: w, keep: keep} },
-}
-
 type jsonWriter struct {
 	out     *bufio.Writer
 	keep    []string
@@ -172,6 +162,11 @@ type tableWriter struct {
 	started bool
 
 	head, line []string // the cells of the header and of the current line
+}
+
+func newTableWriter(w io.Writer, keep []string) *tableWriter {
+	out := bufio.NewWriter(w)
+	return &tableWriter{out: out, w: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), keep: keep}
 }
 
 func (w *tableWriter) write(p *infer.Prediction) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/columnar"
+	"github.com/dlnode/dlnode/internal/data/feed"
 )
 
 // streamBytes is the size of the blocks of a Stream.
@@ -27,6 +28,7 @@ const streamBytes = 4 << 20
 type Stream struct {
 	in      io.Reader
 	section *io.SectionReader // all of in, if it has random access
+	feed    *feed.Reader      // the source of in, if a block ends where its writer pauses
 	tmp     string
 	options Options
 	size    int // of a block, in bytes
@@ -44,7 +46,8 @@ type Stream struct {
 func NewStream(ctx context.Context, r io.Reader, tmp string, o Options) *Stream {
 	o.listAll = true
 	section, _ := r.(*io.SectionReader)
-	return &Stream{in: archive.Interruptible(ctx, r), section: section, tmp: tmp, options: o, size: streamBytes}
+	open, _ := r.(*feed.Reader)
+	return &Stream{in: archive.Interruptible(ctx, r), section: section, feed: open, tmp: tmp, options: o, size: streamBytes}
 }
 
 // Next returns the next block, or io.EOF after the last. A block may have no rows. Its line numbers refer to the whole input, and
@@ -84,8 +87,10 @@ func (s *Stream) firstBlock(ctx context.Context) (*Table, error) {
 	if !s.options.Released && s.options.typed() && isAtParquet(s.section) {
 		return s.openParquet(ctx)
 	}
-	if err := s.fill(); err != nil {
-		return nil, err
+	for !s.eof && len(s.rest) < s.size && !s.hasRow() {
+		if err := s.fill(); err != nil {
+			return nil, err
+		}
 	}
 	o, head := s.options, s.rest[:bytes.LastIndexByte(s.rest, '\n')+1]
 	switch {
@@ -110,6 +115,12 @@ func (s *Stream) firstBlock(ctx context.Context) (*Table, error) {
 	}
 	s.rest, s.eof = nil, true
 	return Read(ctx, in, "", s.tmp, o)
+}
+
+// hasRow reports whether s.rest has more than a header.
+func (s *Stream) hasRow() bool {
+	text := bytes.TrimSpace(bytes.TrimPrefix(s.rest, []byte("\ufeff")))
+	return bytes.ContainsRune(text, '\n') || jsonLinesStart.Match(text) || s.options.NoHeader && len(text) > 0
 }
 
 func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
@@ -148,12 +159,27 @@ func (s *Stream) keys() []string {
 	return keys
 }
 
-// fill appends a block of input to s.rest.
+// fill appends a block of input to s.rest, or the input up to the next pause.
 func (s *Stream) fill() (err error) {
-	block := &io.LimitedReader{R: s.in, N: int64(s.size)}
+	in := &untilPause{Stream: s}
+	block := &io.LimitedReader{R: in, N: int64(s.size)}
 	s.rest, err = buffer.AppendAll(s.rest, block)
-	s.eof = err == nil && block.N > 0
+	s.eof = err == nil && block.N > 0 && !in.paused
 	return err
+}
+
+// untilPause reads the input of a stream, and ends at the next pause.
+type untilPause struct {
+	*Stream
+	paused bool
+}
+
+func (u *untilPause) Read(p []byte) (int, error) {
+	n, err := u.in.Read(p)
+	if u.paused = err == nil && u.feed != nil && u.feed.Paused(); u.paused {
+		return n, io.EOF
+	}
+	return n, err
 }
 
 // cut removes the complete rows from s.rest and returns them. It reads more input until there is at least one.

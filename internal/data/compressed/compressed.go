@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/dlnode/dlnode/internal/data/feed"
 )
 
 // HeadBytes is the number of leading bytes that [Is] needs.
@@ -53,7 +55,7 @@ func isBzip2(head []byte) bool {
 
 // NewReader returns the decompressed content of b, or b itself if it is not compressed. The result needs no closing.
 func NewReader(b *bufio.Reader) (*bufio.Reader, error) {
-	head, _ := b.Peek(HeadBytes) // an error recurs when the content is read
+	head := feed.Head(b, HeadBytes)
 	var plain io.Reader
 	input := &counter{in: b}
 	switch {

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
@@ -30,6 +31,9 @@ type Query struct {
 
 	Kept       []string // further columns, which the caller copies
 	DecodeKept bool     // Block.Table has them in Parquet too
+
+	// Flush, if set, ends a block of text where its writer pauses, and is called before the scan waits for more.
+	Flush func() error
 }
 
 // A Block holds consecutive rows of a part. It is valid during the call that receives it.
@@ -267,12 +271,15 @@ func (s *scan) readStream(ctx context.Context, p *openPart, stored io.Reader) (e
 	if err != nil {
 		return err
 	}
-	if head, _ := in.Peek(len(parquetSignature)); string(head) == parquetSignature && !s.Format.Released { // errors recur
+	if string(feed.Head(in, len(parquetSignature))) == parquetSignature && !s.Format.Released {
 		return s.readCopy(ctx, p, in)
 	}
-	head, _ := in.Peek(256)
-	p.isArray = arrayStart.Match(head)
-	stream := reader.NewStream(ctx, in, os.TempDir(), s.Format)
+	p.isArray = arrayStart.Match(feed.Head(in, 256))
+	text := io.Reader(in)
+	if s.Flush != nil {
+		text = feed.NewReader(in, s.Flush)
+	}
+	stream := reader.NewStream(ctx, text, os.TempDir(), s.Format)
 	defer func() { err = errors.Join(err, stream.Close()) }()
 	for {
 		t, err := stream.Next(ctx)

@@ -9,9 +9,11 @@ import (
 	"io"
 	"math"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
@@ -21,12 +23,13 @@ import (
 const maxLine = 64 << 20
 
 // lines reads one text from each non-blank line.
-func (r *Reader) lines(path string, b *bufio.Reader) error {
-	b, err := dataset.UnicodeText(b, maxFile)
-	if err != nil {
-		return r.skipf(path, "%w", err)
+func (r *Reader) lines(path string, b *bufio.Reader) (err error) {
+	if head := feed.Head(b, b.Size()); !utf8.Valid(head) || slices.Contains(head, 0) { // detection waits for more text
+		if b, err = dataset.UnicodeText(b, maxFile); err != nil {
+			return r.skipf(path, "%w", err)
+		}
 	}
-	s := bufio.NewScanner(b)
+	s := bufio.NewScanner(r.flushing(path, b))
 	s.Buffer(nil, maxLine)
 	s.Split(source.ScanLines)
 	for n, line := 0, 1; s.Scan(); line++ {
@@ -133,7 +136,7 @@ func (r *Reader) inFormat(own trait.Format, path string) error {
 func (r *Reader) json(path string, b *bufio.Reader) error {
 	var first []int        // shape of the first sample
 	var unread pendingJSON // what the decoder has read beyond the previous value
-	dec := json.NewDecoder(io.TeeReader(b, &unread))
+	dec := json.NewDecoder(io.TeeReader(r.flushing(path, b), &unread))
 	for n, line := 0, 1; ; n++ {
 		var v any
 		from := dec.InputOffset()

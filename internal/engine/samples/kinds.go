@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/inference"
@@ -35,7 +36,7 @@ func directoryExtensions(kind string) []string {
 
 // sniff infers the kind of a file from its first bytes.
 func (r *Reader) sniff(b *bufio.Reader) string {
-	head, _ := b.Peek(dataset.PictureHead) // an error recurs when the file is read
+	head := feed.Head(b, dataset.PictureHead)
 	switch trained := trainedOn(r.Preprocessing); {
 	case bytes.HasPrefix(head, []byte("\x93NUMPY")):
 		return source.NPY
@@ -55,7 +56,7 @@ func (r *Reader) sniff(b *bufio.Reader) string {
 
 // startsWith reports whether the input starts with one of the prefixes, apart from whitespace and a byte order mark.
 func startsWith(b *bufio.Reader, prefixes ...string) bool {
-	head, _ := b.Peek(256) // an error recurs when the file is read
+	head := feed.Head(b, 256)
 	text := strings.Join(strings.Fields(strings.TrimPrefix(string(head), "\ufeff")), "")
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(text, p) })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/compressed"
+	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -99,6 +100,9 @@ type Reader struct {
 	Use  func(Sample) error      // receives each sample, and each record or file that can't be read; an error stops reading
 	Note func(file, text string) // receives notes on how a table was parsed
 
+	// Flush, if set, answers the samples that Use has received. It is called when the writer of a pipe may wait for that.
+	Flush func() error
+
 	// Process, if set, takes the place of Use for the rows of a table that the model was trained on. It is called
 	// concurrently. Its results are called in the order of the rows, which are valid until then.
 	Process func(context.Context, *Rows) (deliver func() error, err error)
@@ -149,6 +153,31 @@ func (r *Reader) bucket(ctx context.Context, path string) error {
 }
 
 func (r *Reader) isStdin(path string) bool { return path == "-" && r.Stdin != nil }
+
+// flushes reports whether Flush applies to a path. It does not to a stored file, however slowly that is read.
+func (r *Reader) flushes(path string) bool {
+	if r.Flush == nil {
+		return false
+	}
+	info, err := os.Stat(path)
+	if r.isStdin(path) {
+		file, isFile := r.Stdin.(fs.File)
+		if !isFile {
+			_, isStored := r.Stdin.(io.Seeker)
+			return !isStored
+		}
+		info, err = file.Stat()
+	}
+	return err != nil || !info.Mode().IsRegular()
+}
+
+// flushing returns a reader of the content of a path that calls Flush, if that applies.
+func (r *Reader) flushing(path string, in io.Reader) io.Reader {
+	if r.flushes(path) {
+		return feed.NewReader(in, r.Flush)
+	}
+	return in
+}
 
 // skip reports a file that can't be read to its end. Reading continues with the next file, unless Use fails.
 func (r *Reader) skip(path string, err error) error {

@@ -105,6 +105,9 @@ func (r *Reader) mayBeText(part *source.File) bool {
 func (r *Reader) tableFile(ctx context.Context, path, kind string, in io.Reader) error {
 	if info, err := os.Stat(path); r.isStdin(path) || err != nil || !info.Mode().IsRegular() {
 		return r.scan(ctx, kind, func(ctx context.Context, q source.Query, use func(*source.Block) error) error {
+			if r.flushes(path) {
+				q.Flush = r.Flush
+			}
 			return source.ScanReader(ctx, path, in, q, use)
 		})
 	}
