@@ -15,6 +15,7 @@ type Cell struct {
 	IsText bool
 
 	kind, layer, name string // the words of its column's name
+	classes           int    // for a predicted class, the number of probabilities that follow
 }
 
 // Column returns the name of the cell's column, such as predicted_class or probability_fraud.
@@ -46,7 +47,9 @@ func (o *Output) appendCells(cells []Cell) []Cell {
 	case o.Steps != nil:
 		return append(cells, o.textCell("classes", join(o.Steps, " ", Class.String)))
 	case o.Classes != nil:
-		return o.appendClasses(append(cells, o.textCell("class", o.Classes[0].String())))
+		class := o.textCell("class", o.Classes[0].String())
+		class.classes = len(o.Classes)
+		return o.appendClasses(append(cells, class))
 	case o.Labels != nil:
 		return o.appendValues(append(cells, o.textCell("labels", join(o.Labels, ";", Class.String))), "probability")
 	}

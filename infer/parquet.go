@@ -30,6 +30,32 @@ type parquetWriter struct {
 	results []Cell             // an example of each
 	held    []Prediction       // those without results that came before
 	cells   []Cell
+	labels  []labelColumn // the last columns
+}
+
+// A labelColumn repeats a predicted class as a number or a boolean, so that it can be compared with the target.
+type labelColumn struct {
+	parquetout.Column
+	cell   int               // the index of the class among the results
+	packed map[string]string // by the name of each class
+}
+
+// labelColumns returns a column for each of the results that needs one.
+func labelColumns(results []Cell) (all []labelColumn) {
+	for i, c := range results {
+		if c.classes == 0 {
+			continue
+		}
+		var names []string
+		for _, probability := range results[i+1:][:c.classes] {
+			names = append(names, probability.name)
+		}
+		if t, packed := parquetout.Labels(names); t != nil {
+			name := Cell{kind: c.kind, layer: results[i+1].layer, name: "label"}.Column()
+			all = append(all, labelColumn{parquetout.Column{Name: name, Type: t}, i, packed})
+		}
+	}
+	return all
 }
 
 // maxHeld is the number of predictions without results after which a parquetWriter no longer waits for one.
@@ -74,6 +100,7 @@ func (w *parquetWriter) start(ctx context.Context) error {
 		}
 		w.results = p.AppendCells(nil)
 	}
+	w.labels = labelColumns(w.results)
 	held := w.held
 	w.file, w.held = parquetout.NewWriter(w.out, w.columns()), nil
 	return w.writeRows(ctx, held)
@@ -107,6 +134,9 @@ func (w *parquetWriter) columns() []parquetout.Column {
 		}
 		results = append(results, column)
 	}
+	for _, l := range w.labels {
+		results = append(results, l.Column)
+	}
 	taken := map[string]bool{}
 	distinct := func(columns []parquetout.Column) (all []parquetout.Column) {
 		for _, c := range columns {
@@ -124,6 +154,8 @@ func (w *parquetWriter) columns() []parquetout.Column {
 
 func (w *parquetWriter) writeRows(ctx context.Context, batch []Prediction) error {
 	origin, rest := w.file.Batch[:len(originColumns)], w.file.Batch[len(originColumns):]
+	kept, rest := rest[:len(w.reader.Keep)], rest[len(w.reader.Keep):]
+	results, labels := rest[:len(w.results)], rest[len(w.results):]
 	for i := range batch {
 		p := &batch[i]
 		w.cells = p.AppendCells(w.cells[:0])
@@ -134,10 +166,21 @@ func (w *parquetWriter) writeRows(ctx context.Context, batch []Prediction) error
 		origin[0].AddString(p.File)
 		addIntIf(&origin[1], p.Index, len(w.cells) > 0)
 		addIntIf(&origin[2], p.Line, p.Line > 0)
-		addKept(rest[:len(w.reader.Keep)], p.Kept)
-		addCells(rest[len(w.reader.Keep):], w.cells)
+		addKept(kept, p.Kept)
+		addCells(results, w.cells)
+		w.addLabels(labels)
 	}
 	return w.file.WriteBatch(ctx, len(batch))
+}
+
+func (w *parquetWriter) addLabels(columns []parquetout.Values) {
+	for i, l := range w.labels {
+		if len(w.cells) == 0 {
+			columns[i].AddNull()
+		} else {
+			columns[i].AddPacked(l.packed[w.cells[l.cell].Text])
+		}
+	}
 }
 
 func haveSameTypes(a, b []Cell) bool {

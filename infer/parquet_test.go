@@ -3,10 +3,12 @@ package infer_test
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -168,5 +170,41 @@ func TestAFailedWriteEndsThePredictions(t *testing.T) {
 	}
 	if !errors.Is(last, io.ErrClosedPipe) {
 		t.Errorf("got %v", last)
+	}
+}
+
+func TestThePredictedLabelHasTheTypeOfTheClasses(t *testing.T) {
+	t.Parallel()
+	for i, c := range []struct{ low, high, want string }{
+		{"-1", "9007199254740993", "-1 null 9007199254740993"},
+		{"0.5", "2", "0.5 null 2"},
+		{"False", "True", "false null true"},
+		{"1", "more", ""},
+	} {
+		rows := "x,y\n" + strings.Repeat("-1.5,"+c.low+"\n1.5,"+c.high+"\n", 4)
+		dir := folderOf(t, map[string]string{"old.csv": rows, "new.csv": "x\n-1.5\nbad\n1.5\n"})
+		run := fmt.Sprint("labels", i, filepath.Base(filepath.Dir(dir)))
+		trainRun(run, "data: {csv: {path: '"+filepath.Join(dir, "old.csv")+"', target: y}}\n"+
+			"model: [dense: {units: 1, activation: sigmoid, kernel_initializer: zeros}]\nloss: binary_crossentropy\n")
+		_, columns := scoresOf(t, run, filepath.Join(dir, "new.csv"), infer.FileOptions{})
+		if got := strings.Join(columns["predicted_label"], " "); got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestIntegersWithNullsAreDeclaredToPandas(t *testing.T) {
+	t.Parallel()
+	var file bytes.Buffer
+	rows := strings.NewReader(parquetOf("id,rooms,town", "9007199254740993,1,Ulm", ",2,Ulm"))
+	o := infer.FileOptions{Keep: []string{"id", "rooms"}, Stdin: rows, Parquet: &file}
+	for _, err := range load("houses").PredictFiles(t.Context(), []string{"-"}, o) {
+		check(err)
+	}
+	want := []byte(`[{"field_name":"id","metadata":null,"name":"id","numpy_type":"Int64","pandas_type":"int64"}]`)
+	encoded := regexp.MustCompile(`/////[\w+/]+`).Find(file.Bytes())
+	arrow := must(base64.RawStdEncoding.AppendDecode(nil, encoded))
+	if !bytes.Contains(file.Bytes(), want) || !bytes.Contains(arrow, want) {
+		t.Errorf("the file or Arrow's schema lacks %s: %q", want, arrow)
 	}
 }

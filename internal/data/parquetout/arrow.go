@@ -27,10 +27,11 @@ const (
 )
 
 // Some members of Arrow's union Type.
-const intID, floatID, stringID, dateID, durationID = 2, 3, 5, 8, 18
+const intID, floatID, stringID, boolID, dateID, durationID = 2, 3, 5, 6, 8, 18
 
 var (
 	arrowString  = FlatTable{FieldTypeID: stringID, FieldType: FlatTable{}, FieldMetadata: nil}
+	arrowBool    = FlatTable{FieldTypeID: boolID, FieldType: FlatTable{}, FieldMetadata: nil}
 	arrowInt64   = FlatTable{FieldTypeID: intID, FieldType: FlatTable{64, 1}, FieldMetadata: nil} // 1 is signed
 	arrowFloat32 = FlatTable{FieldTypeID: floatID, FieldType: FlatTable{1}, FieldMetadata: nil}   // single precision
 	arrowFloat64 = FlatTable{FieldTypeID: floatID, FieldType: FlatTable{2}, FieldMetadata: nil}   // double precision
@@ -80,8 +81,8 @@ func loosened(field FlatTable) FlatTable {
 	return field
 }
 
-// arrowSchema returns the metadata for some columns, unless one has no Field.
-func arrowSchema(columns []Column) (metadata string, ok bool) {
+// arrowSchema returns the metadata for some columns, unless one has no Field. pairs holds keys with their values.
+func arrowSchema(columns []Column, pairs []FlatTable) (metadata string, ok bool) {
 	var fields []FlatTable
 	for _, c := range columns {
 		if c.Type.arrow == nil {
@@ -95,7 +96,7 @@ func arrowSchema(columns []Column) (metadata string, ok bool) {
 	const version5, schemaHeader, continuation, lengthAt, rootAt = 4, 1, -1, 4, 8
 	var b flatBuilder
 	b.add(continuation, 0, 0)
-	b.set(rootAt, FlatTable{version5, schemaHeader, FlatTable{nil, numbered(fields, new(int64))}})
+	b.set(rootAt, FlatTable{version5, schemaHeader, FlatTable{nil, numbered(fields, new(int64)), pairs}})
 	b.align(8)
 	b.set(lengthAt, len(b)-rootAt)
 	return base64.StdEncoding.EncodeToString(b), true

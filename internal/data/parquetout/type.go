@@ -32,6 +32,7 @@ var (
 	Float32  = leafType(parquet.Leaf(parquet.FloatType), &parquet.Plain, arrowFloat32)
 	Float64  = leafType(parquet.Leaf(parquet.DoubleType), &parquet.Plain, arrowFloat64)
 	Date     = leafType(parquet.Date(), &parquet.Plain, arrowDate)
+	boolean  = leafType(parquet.Leaf(parquet.BooleanType), &parquet.Plain, arrowBool)
 )
 
 func leafType(leaf parquet.Node, e encoding.Encoding, arrow FlatTable) *Type {
@@ -52,6 +53,14 @@ func TypeOf(c *parquet.Column, arrow FlatTable) *Type {
 
 // IsString reports whether each value is one string.
 func (t *Type) IsString() bool { return t.isFlat() && is[*format.StringType](t.root.typ) }
+
+// IsBinary reports whether each value is a sequence of bytes without a logical type.
+func (t *Type) IsBinary() bool {
+	if !t.isFlat() || annotation(t.root.typ) != nil {
+		return false
+	}
+	return t.root.typ.Kind() == parquet.ByteArray || t.root.typ.Kind() == parquet.FixedLenByteArray
+}
 
 func (t *Type) isFlat() bool { return t != nil && t.root.Leaf() && !t.root.Repeated() }
 

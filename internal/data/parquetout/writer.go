@@ -3,6 +3,7 @@ package parquetout
 import (
 	"context"
 	"io"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -22,16 +23,18 @@ type Column struct {
 type Writer struct {
 	Batch []Values // the next rows of each column
 
+	columns     []Column
 	file        *parquet.GenericWriter[any]
 	rows, bytes int // of the current row group
 }
 
 // Values holds some rows of a column. Each method adds one, which must fit the column's type.
 type Values struct {
-	leaves  [][]parquet.Value
-	writers []*parquet.ColumnWriter // one for each leaf
-	bytes   int                     // of the strings
-	last    string                  // of the last row, if that is one leaf value from AddString or AddPacked
+	leaves   [][]parquet.Value
+	writers  []*parquet.ColumnWriter // one for each leaf
+	bytes    int                     // of the strings
+	last     string                  // of the last row, if that is one leaf value from AddString or AddPacked
+	hasNulls bool                    // in the rows that have been written
 }
 
 // NewWriter returns a writer of columns, whose names must be distinct.
@@ -44,10 +47,7 @@ func NewWriter(out io.Writer, columns []Column) *Writer {
 	}
 	schema := parquet.NewSchema("schema", root)
 	file := parquet.NewGenericWriter[any](out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))
-	w := &Writer{file: file}
-	if metadata, ok := arrowSchema(columns); ok {
-		w.file.SetKeyValueMetadata("ARROW:schema", metadata)
-	}
+	w := &Writer{file: file, columns: columns}
 	writers := w.file.ColumnWriters()
 	for _, field := range root.fields {
 		n := countLeaves(field)
@@ -82,7 +82,17 @@ func (w *Writer) WriteBatch(ctx context.Context, rows int) error {
 }
 
 // Close completes the file.
-func (w *Writer) Close() error { return w.file.Close() }
+func (w *Writer) Close() error {
+	var pairs []FlatTable
+	if metadata, ok := w.pandasSchema(); ok {
+		w.file.SetKeyValueMetadata("pandas", metadata)
+		pairs = append(pairs, FlatTable{"pandas", metadata}) // pyarrow prefers the metadata within Arrow's schema
+	}
+	if metadata, ok := arrowSchema(w.columns, pairs); ok {
+		w.file.SetKeyValueMetadata("ARROW:schema", metadata)
+	}
+	return w.file.Close()
+}
 
 // write moves the rows to the row group, and estimates their size.
 func (v *Values) write() (bytes int, err error) {
@@ -91,6 +101,7 @@ func (v *Values) write() (bytes int, err error) {
 		if _, err := v.writers[i].WriteRowValues(values); err != nil {
 			return 0, err
 		}
+		v.hasNulls = v.hasNulls || slices.ContainsFunc(values, parquet.Value.IsNull)
 		bytes += 4 * len(values)
 		v.leaves[i] = values[:0]
 	}

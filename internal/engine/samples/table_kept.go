@@ -1,7 +1,10 @@
 package samples
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -146,6 +149,7 @@ func (p *partReader) textAppender(textOf func(*Row) ([]byte, error), as *parquet
 // textsOf returns a function that returns the text of a column in a row, or nil for null.
 func (p *partReader) textsOf(b *source.Block, c source.KeptColumn) func(*Row) ([]byte, error) {
 	constant := append([]byte(nil), c.Constant...)
+	isBinary := typeIn(b.Footer, c.GroupColumn).IsBinary()
 	var fields [][]byte
 	return func(row *Row) (_ []byte, err error) {
 		if c.At < 0 || row.record == noRecord {
@@ -155,6 +159,24 @@ func (p *partReader) textsOf(b *source.Block, c source.KeptColumn) func(*Row) ([
 		if field, fields, err = b.Table.Verbatim(row.record, c.At, fields); field == nil {
 			return nil, err
 		}
+		if isBinary {
+			return binaryKey(p.plain(field)), err
+		}
 		return p.plain(field), err
 	}
+}
+
+// binaryKey converts the data URL of a short binary value to hexadecimal, since its media type is an accident of its
+// bytes. It leaves files such as images as they are, and text, which older writers store as binary.
+func binaryKey(field []byte) []byte {
+	const longestKey = 64 // bytes, as of SHA-512
+	_, encoded, found := bytes.Cut(field, []byte(";base64,"))
+	if !found || !bytes.HasPrefix(field, []byte("data:")) || len(encoded) > base64.StdEncoding.EncodedLen(longestKey) {
+		return field
+	}
+	key, err := base64.StdEncoding.AppendDecode(nil, encoded)
+	if err != nil { // a text that only resembles a data URL
+		return field
+	}
+	return hex.AppendEncode(nil, key)
 }
