@@ -76,7 +76,7 @@ func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.T
 func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
 	filter, err := schema.ParseFilter(t.Where)
 	o := parts.Options{
-		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
+		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.optionsIn(env),
 		Kept: env.sampled, Log: env.Log, SampleRows: env.sampleRows, Filter: filter,
 	}
 	switch {

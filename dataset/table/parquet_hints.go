@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // Parquet has no types for time zones, categories and most durations. Arrow, pandas and Spark record them in schemas of
@@ -28,16 +30,16 @@ const month = 30 * 24 * time.Hour
 // writerSchemas holds these schemas.
 type writerSchemas struct {
 	arrow  flatBuffer
-	pandas map[string]hint                       // by column; nil if there is Arrow's schema, which says the same
+	pandas map[string]hint                       // by column
 	spark  map[string][]time.Duration            // by column, the unit of each leaf
 	geo    struct{ Columns map[string]struct{} } // of GeoParquet
 }
 
-func writerSchemasOf(f *parquet.File) writerSchemas {
+func writerSchemasOf(f *parquet.File, version int) writerSchemas {
 	arrow, _ := f.Lookup("ARROW:schema")
 	spark, _ := f.Lookup("org.apache.spark.sql.parquet.row.metadata")
 	s := writerSchemas{arrow: arrowSchemaOf(arrow), spark: sparkUnits(spark)}
-	if pandas, ok := f.Lookup("pandas"); ok && s.arrow == nil {
+	if pandas, ok := f.Lookup("pandas"); ok && (s.arrow == nil || !numerics.ArrowHidesPandas.In(version)) {
 		s.pandas = pandasHints(pandas)
 	}
 	if geo, _ := f.Lookup("geo"); !decodeSchema(geo, &s.geo) {
@@ -49,8 +51,10 @@ func writerSchemasOf(f *parquet.File) writerSchemas {
 // hints returns a hint for each of the n leaves of top-level column i.
 func (s *writerSchemas) hints(i int, name string, n int) []hint {
 	hints := s.arrow.hints(i, n)
-	if h, ok := s.pandas[name]; ok && n == 1 {
+	if h, ok := s.pandas[name]; ok && n == 1 && s.arrow == nil {
 		hints[0] = h
+	} else if ok && n == 1 { // Arrow's schema lacks only this, in a file of fastparquet that was rewritten
+		hints[0].elapsed = h.elapsed
 	}
 	if _, ok := s.geo.Columns[name]; ok && n == 1 {
 		hints[0].geometry = true

@@ -20,7 +20,7 @@ import (
 
 func newParquetFile(f *parquet.File, o Options) (_ *parquetFile, err error) {
 	features, _ := f.Lookup("huggingface")
-	s := parquetSchema{o, f.Metadata().Schema[1:], writerSchemasOf(f), featuresOf(features)}
+	s := parquetSchema{o, f.Metadata().Schema[1:], writerSchemasOf(f, o.valueNumerics()), featuresOf(features)}
 	p := &parquetFile{file: f}
 	var head [][]byte
 	for i, c := range f.Root().Columns() {
@@ -54,7 +54,7 @@ type parquetSchema struct {
 }
 
 // literal reports whether the rule numerics.LiteralParquet applies.
-func (s *parquetSchema) literal() bool { return numerics.LiteralParquet.In(s.Numerics) }
+func (s *parquetSchema) literal() bool { return numerics.LiteralParquet.In(s.valueNumerics()) }
 
 // column returns the reader and the type of the next top-level column, which has the index i.
 func (s *parquetSchema) column(i int, c *parquet.Column) (*parquetColumn, columnar.Type) {
@@ -127,7 +127,7 @@ func (s *parquetSchema) writer(c *parquetNode, h hint, topLevel bool) (valueWrit
 	t := c.Type()
 	decimal, isDecimal := logical[*types.DecimalType](t)
 	switch perSecond, _ := timestampOf(t); {
-	case isDecimal && !numerics.RoundedDecimals.In(s.Numerics):
+	case isDecimal && !numerics.RoundedDecimals.In(s.valueNumerics()):
 		return decimalWriter(int(decimal.Scale)), nil
 	case topLevel && !s.typed():
 		return valueWriterOf(t), nil

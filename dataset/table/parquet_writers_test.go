@@ -140,3 +140,19 @@ func editFooter(t *testing.T, file, from, to string) string {
 	}
 	return file[:begin] + footer + string(binary.LittleEndian.AppendUint32(nil, uint32(len(footer)))) + parquetMagic
 }
+
+func TestADurationOfPandasKeepsItsDaysBesideASchemaOfArrow(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		Stay int64 `parquet:"stay,time(microsecond)"`
+	}
+	pandas := parquet.KeyValueMetadata("pandas", `{"columns": [{"field_name": "stay", "pandas_type": "timedelta64"}]}`)
+	withoutHints := parquet.KeyValueMetadata("ARROW:schema", "AAAAAAAAAAAA")
+	var file strings.Builder
+	check(t, parquet.Write(&file, []row{{2 * 86400e6}}, pandas, withoutHints))
+	for version, want := range map[int]string{11: "00:00:00", 12: "172800"} {
+		if _, rows := read(t, file.String(), Options{Numerics: version}); byColumn(rows)["stay"][0] != want {
+			t.Errorf("numerics %d: got %q, want %s", version, rows, want)
+		}
+	}
+}

@@ -27,6 +27,9 @@ type Options struct {
 	Released  bool   // parse by the rule PlainTables of numerics version 2: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files, and find totals; 0 means the newest
 
+	// ValueNumerics, unless it is 0, takes the place of Numerics in converting the values of workbooks and Parquet files.
+	ValueNumerics int
+
 	// JSONFields returns each field as JSON text, which preserves types and line breaks. A missing value is an empty field. The other
 	// fields of delimited text and of workbooks are strings.
 	JSONFields bool
@@ -38,7 +41,9 @@ type Options struct {
 }
 
 // typed reports whether values are converted according to their declared types, as they are since numerics version 4.
-func (o Options) typed() bool { return !numerics.UntypedCells.In(o.Numerics) }
+func (o Options) typed() bool { return !numerics.UntypedCells.In(o.valueNumerics()) }
+
+func (o Options) valueNumerics() int { return cmp.Or(o.ValueNumerics, o.Numerics) }
 
 // Note reports how a file was interpreted, for the user to check.
 type Note struct {

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -47,7 +48,19 @@ func sourceOf(j *job.Job, from *checkpoint.Snapshot) (_ *source, err error) {
 		return nil, nil
 	}
 	s.pre = withDataLabels(s.pre)
+	s.keepValueNumerics(j.Numerics)
 	return s, nil
+}
+
+// keepValueNumerics makes a job of a later version convert the values of a table as the source did.
+func (s *source) keepValueNumerics(version int) {
+	steps := s.pre.Preprocess
+	if steps == nil || steps.Table == nil || len(s.job) == 0 || numerics.ValuesOfJob.In(version) {
+		return
+	}
+	if own := job.NumericsOf(s.job); own < numerics.Of(version) {
+		steps.Table.ValueNumerics = cmp.Or(steps.Table.ValueNumerics, own)
+	}
 }
 
 // describeFile returns the job and the preprocessing of a weights file. An exported file has them in its metadata, and the model file

@@ -41,6 +41,10 @@ type Transform struct {
 	// Classes holds, by column, the names that the training files declare for its values 0, 1, 2 and so on.
 	Classes map[string][]string `json:"classes,omitempty"`
 
+	// ValueNumerics is the numerics version with which the transform was fitted, if a job of a later version has
+	// inherited it. That version still converts the values of workbooks and Parquet files, such as the units of durations.
+	ValueNumerics int `json:"value_numerics,omitempty"`
+
 	Impute bool `json:"-"` // set by Preprocessing.Imputing
 }
 

@@ -153,6 +153,7 @@ func (r *Reader) query(kind string) source.Query {
 	q := source.Query{Format: r.format(kind), Kept: r.Keep, DecodeKept: r.packing == nil || r.packing.needsText}
 	switch trainedOn(r.Preprocessing) {
 	case source.CSV:
+		q.Format.ValueNumerics = r.Preprocessing.Preprocess.Table.ValueNumerics
 		q.Needs = tabular.Needs(r.Preprocessing.Preprocess.Table)
 	case source.Text:
 		q.Columns = []string{r.textColumn()}

@@ -15,6 +15,7 @@ func SameInputs(model, own *dataset.Preprocessing) bool {
 func inputCoding(m *dataset.Preprocessing) any {
 	switch p := m.WithoutLabels().Preprocess; {
 	case p.Table != nil:
+		p.Table.ValueNumerics = 0 // data that was packed for the model by its own version has none
 		return p.Table
 	case p.Array.Normalizes():
 		return p.Array.Features

@@ -23,6 +23,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/meanings", "ZonesOfFiles FirstClassNames NumericStrings"},
 	{"dataset", "ZoneDatabaseOfTheHost", "ZonesOfHost"},
 	{"dataset/table", "ReadsParquetLiterally", "LiteralParquet"},
+	{"dataset/table", "DurationOfPandas", "ArrowHidesPandas"},
+	{"internal/run", "OlderModelKeepsItsUnits", "ValuesOfJob"},
 	{"dataset/table", "DecimalsKeepTheirDigits", "RoundedDecimals"},
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
 	{"internal/data/source", "OnlyCommittedFilesAreParts", "UncommittedFiles"},
