@@ -102,7 +102,7 @@ var exampleRecords = map[string]string{
 	pairs.Similarity: `{"text1": "…", "text2": "…", "score": 0.8}`,
 	entitiesTask:     `{"tokens": ["…", "…"], "tags": ["B-PER", "O"]}`,
 	languageInput:    `{"prompt": "…", "completion": "…"} or {"messages": [{"role": "user", "content": "…"}, …]}`,
-	"text":           `{"text": "…", "label": "…"}`,
+	"text":           `{"text": "…", "label": "…"} or, for retrieval, {"query": "…", "document": "…"}`,
 	"pair":           `{"query": "…", "passage": "…", "label": 1}`,
 	"image":          `{"image": "photos/1.jpg", "label": "…"}`,
 }

@@ -139,9 +139,6 @@ func (t *labeledRows) csvGuess() *Guess {
 		spec.Normalize = tabular.Robust
 	}
 	spec.IDLists = mapped(t.IDLists, listOf)
-	if t.LogTarget {
-		spec.NormalizeTarget = "log"
-	}
 	if t.Impute {
 		spec.Missing = "median"
 	}

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -13,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
 // regression predicts one or more numbers.
@@ -114,16 +116,64 @@ func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error
 		}
 		return float64(float64(values[i])*columns[i].Scale) + columns[i].Center
 	}
-	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
+	results, err := scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		var given []string
 		values, targets := make([]float64, len(measures)), len(truth)/len(measures)
+		amounts := make([]amount, len(measures))
 		for i := range truth {
 			want, got := original(truth, i), original(predicted, i)
 			given = append(given, fmt.Sprintf("%.6g", got))
 			values[i/targets] += errorValue(math.Abs(got-want)) / float64(targets)
+			amounts[i/targets].observed += want / float64(targets)
+			amounts[i/targets].predicted += got / float64(targets)
 		}
-		return listed(nil, given, values...)
+		result := listed(nil, given, values...)
+		result.amounts = amounts
+		return result
 	}, measures...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range measures {
+		name := ""
+		if len(columns) == len(measures) {
+			name = columns[i].Name
+		}
+		results.targets = append(results.targets, cmp.Or(name, o.Name, "target"))
+	}
+	return results, nil
+}
+
+// An amount is the value of a regression target in a record.
+type amount struct{ observed, predicted float64 }
+
+// addMeans adds the mean of each regression target to a card. The errors do not show whether predictions add up.
+func (t tally) addMeans(card *scorecard.Card) {
+	for k, target := range t.own.targets[:min(len(t.own.targets), len(t.other.targets))] {
+		own, base := t.meanOf(t.own, k), t.meanOf(t.other, k)
+		if sum := own.observed + own.predicted + base.predicted; math.IsNaN(sum) || math.IsInf(sum, 0) {
+			continue
+		}
+		mean := scorecard.Mean{Target: target, Observed: own.observed, Predicted: own.predicted}
+		note := fmt.Sprintf("%s of %s: observed %.6g, mean prediction %.6g",
+			t.named(Measure{Title: "mean"}).Title, target, own.observed, own.predicted)
+		if t.base != nil {
+			mean.Base = &base.predicted
+			note += fmt.Sprintf(" (%s: %.6g)", t.base.name(), base.predicted)
+		}
+		card.Means, card.Notes = append(card.Means, mean), append(card.Notes, note)
+	}
+}
+
+func (t tally) meanOf(s *Results, target int) amount {
+	var observed, predicted, total float64
+	for i := range s.Records {
+		a, weight := s.Records[i].amounts[target], t.weights.At(i)
+		observed += float64(weight * a.observed)
+		predicted += float64(weight * a.predicted)
+		total += weight
+	}
+	return amount{observed / total, predicted / total}
 }
 
 // ExpectsNumbers reports whether the results of Score leave their Expected texts to [Output.Numbers].

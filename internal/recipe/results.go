@@ -38,6 +38,7 @@ func (s *Results) Card(base *Results) *scorecard.Card {
 	}
 	weighted := t.card()
 	card.WeightedScores, card.WeightedRates, card.Notes = weighted.Scores, weighted.Rates, weighted.Notes
+	card.WeightedMeans = weighted.Means
 	if !slices.Equal(s.weights, t.other.weights) {
 		whose := "this model"
 		if t.owner != s {
@@ -90,6 +91,7 @@ func (t tally) card() *scorecard.Card {
 	}
 	answers := len(card.Scores)
 	t.addProbabilities(card)
+	t.addMeans(card)
 	t.conclude(card)
 	card.Notes = append(s.baselineNotes(card.Baseline, card.Scores[:answers], card.Scores[answers:]), card.Notes...)
 	return card
@@ -272,6 +274,7 @@ func (s *Results) Join(output string, part *Results) {
 		s.Statistics = append(s.Statistics, statistic)
 	}
 	s.probabilities, s.weights = append(s.probabilities, part.probabilities...), part.weights
+	s.targets = append(s.targets, part.targets...)
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	if part.Baseline != "" {
 		s.Baseline, s.weightedBaseline = join(s.Baseline, part.Baseline), join(s.weightedBaseline, part.weightedBaseline)
@@ -289,6 +292,7 @@ func (s *Results) Join(output string, part *Results) {
 			Input: p.Input, Expected: join(m.Expected, p.Expected), Given: join(m.Given, p.Given),
 			Values: append(m.Values, p.Values...), Trivial: append(m.Trivial, p.Trivial...),
 			weightedTrivial: append(m.weightedTrivial, p.weightedTrivial...),
+			amounts:         append(m.amounts, p.amounts...),
 		}
 	}
 }

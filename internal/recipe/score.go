@@ -73,6 +73,7 @@ type Results struct {
 	weightedBaseline string             // like Baseline, for RecordResult.weightedTrivial
 
 	probabilities []*Probabilities   // one for each output of a classifier
+	targets       []string           // the names of RecordResult.amounts
 	tagger        *tagger            // nil for other tasks
 	excluded      scorecard.Excluded // set by Reconcile
 }
@@ -104,6 +105,7 @@ type RecordResult struct {
 	Trivial         []float64 // the Values of the baseline; nil if there is none
 
 	weightedTrivial []float64 // like Trivial, for the baseline that is best with the sample weights
+	amounts         []amount  // one for each regression target
 
 	Turn      int  // which of the record's answers is scored
 	Cut       bool // Given has reached its limit of tokens

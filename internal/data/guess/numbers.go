@@ -3,10 +3,8 @@ package guess
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -56,35 +54,31 @@ func (l *evidence) guessLongTails() {
 	}
 }
 
-// longTail is the ratio of the 95th percentile to the median from which a squared error would ignore most rows.
-const longTail = 8
-
-// guessLogarithm selects the logarithm of a single target that has a long tail, and is positive in all rows.
-func (l *evidence) guessLogarithm(ctx context.Context, targets []int) error {
-	at := targets[0]
-	s := &l.surveys[at]
-	if len(targets) > 1 || l.input != "" || l.OnlyText || l.hasClasses(at) || l.task == Classification {
-		return nil
-	}
-	read := column.Reading{Comma: s.Seen(column.Comma).N > 0, Unit: strings.Join(s.Units(), "")}
-	if stats := s.Stats(read.Comma); stats.Low <= 0 || stats.High < longTail*stats.Low {
-		return nil
-	}
-	var values []float64
-	rows := source.InFileOrder(slices.Concat(l.Train, l.Test))
-	err := l.EachOf(ctx, rows, targets, func(_ int, fields [][]byte) error {
-		if v, _, err := read.Number(fields[at]); err == nil { // the reader reports the other rows
-			values = append(values, v)
+// guessIntegerClasses finds the targets whose integers are classes, and says so if they may as well be counts.
+func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error {
+	l.integerClasses = map[int]bool{}
+	for _, at := range targets {
+		s := &l.surveys[at]
+		if s.Kind() != column.Number || s.Parts(s.Seen(column.Comma).N > 0).N > 0 || l.Type(at).Categorical {
+			continue
 		}
-		return nil
-	})
-	slices.Sort(values)
-	n := len(values)
-	if n > 0 && values[0] > 0 && values[(n-1)*95/100] >= longTail*values[n/2] && len(slices.Compact(values)) > tabular.MaxIntegerClasses {
-		l.LogTarget = true
-		l.note("Column %s is positive and has a long tail, so the model learns its logarithm", l.Header[at])
+		values := map[string]bool{}
+		err := l.EachOf(ctx, l.Train, []int{at}, func(_ int, fields [][]byte) error {
+			if field := column.Trim(fields[at]); len(values) <= tabular.MaxIntegerClasses && !column.IsMissing(field) {
+				values[string(field)] = true
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		l.integerClasses[at] = tabular.AreClasses(len(values), s.Rows)
+		if l.integerClasses[at] && len(values) > 2 && len(targets) == 1 && l.task == "" {
+			const text = "The %d integers in column %s are assumed to be classes (for counts or amounts, use --task regression)"
+			l.note(text, len(values), l.Header[at])
+		}
 	}
-	return err
+	return nil
 }
 
 // guessRanges finds the regression targets that are never negative, and whether there are numeric features to scale.
@@ -95,7 +89,7 @@ func (l *evidence) guessRanges(targets []int) {
 	l.HasNumbers = l.input == "" && (len(l.unused(isNumeric)) > 0 || l.NumericIDs != nil || l.Trends != nil)
 	for _, i := range targets {
 		s := &l.surveys[i]
-		if l.isAmount(i) && !l.LogTarget && s.Kind() == column.Number && s.Stats(s.Seen(column.Comma).N > 0).Low >= 0 {
+		if l.isAmount(i) && s.Kind() == column.Number && s.Stats(s.Seen(column.Comma).N > 0).Low >= 0 {
 			l.NonNegative = append(l.NonNegative, l.Header[i])
 		}
 	}

@@ -32,7 +32,6 @@ type Task struct {
 	Loss       string            // "class" or "number" if the model has one output; "" leaves that to the reader
 	Losses     map[string]string // the same for each target, if each needs an output of its own
 	MultiLabel string            // separator of the labels, if the target has several in a row
-	LogTarget  bool              // the only target is positive and has a long tail
 
 	NonNegative []string // regression targets without a negative value
 	HasNumbers  bool     // some features are numeric
@@ -86,7 +85,8 @@ type evidence struct {
 	growth   float64 // how many times as many rows as the records the whole table has; at least 1
 	isSample bool    // the records are a sample of a table that is read in place
 
-	nested map[int]bool // the features that are vectors or objects; nil until the targets are known
+	nested         map[int]bool // the features that are vectors or objects; nil until the targets are known
+	integerClasses map[int]bool // the targets whose integers are classes
 }
 
 // The tasks that a user can ask for if the type of a target is ambiguous, as that of a few integers is.
@@ -198,10 +198,10 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	if err := l.groupPairs(ctx); err != nil {
 		return err
 	}
-	l.guessLosses(targets)
-	if err := l.guessLogarithm(ctx, targets); err != nil {
+	if err := l.guessIntegerClasses(ctx, targets); err != nil {
 		return err
 	}
+	l.guessLosses(targets)
 	l.guessRanges(targets)
 	if l.isFrame {
 		return nil
@@ -269,7 +269,7 @@ func (l *evidence) guessLosses(targets []int) {
 func (l *evidence) isCategoricalOrBinary(i int) bool {
 	s := &l.surveys[i]
 	stats := s.Stats(false)
-	return s.Kind() != column.Number || l.hasClasses(i) && stats.High-stats.Low == 1
+	return s.Kind() != column.Number || s.Parts(false).N == 0 && stats.High-stats.Low == 1
 }
 
 // multiHot matches a vector of zeros and ones, which a survey may have truncated.
@@ -490,14 +490,9 @@ func (l *evidence) hasValues(i int) bool {
 	return l.nested[i]
 }
 
-// hasClasses reports whether a column holds categories or a few integers, such as star ratings.
+// hasClasses reports whether a target holds categories or a few integers, such as star ratings.
 func (l *evidence) hasClasses(i int) bool {
-	s := &l.surveys[i]
-	stats := s.Stats(false)
-	if l.Type(i).Categorical {
-		return true
-	}
-	return s.Kind() != column.Number || s.Parts(false).N == 0 && stats.High-stats.Low < tabular.MaxIntegerClasses
+	return l.Type(i).Categorical || l.surveys[i].Kind() != column.Number || l.integerClasses[i]
 }
 
 // describe returns the type of a column, for the user.

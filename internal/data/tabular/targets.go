@@ -156,6 +156,11 @@ const (
 	rowsPerDecimal = 10
 )
 
+// AreClasses reports whether a target with so many distinct integers has classes, if no loss or task decides that.
+func AreClasses(distinct, rows int) bool {
+	return distinct <= MaxIntegerClasses && RowsPerClass*distinct <= rows
+}
+
 // lossFor returns the type of a target's loss: "number", "class", or "" if it is unknown.
 func (r *Fitted) lossFor(name string) string {
 	if r.Losses == nil {
@@ -247,7 +252,7 @@ func (r *Fitted) isRegression(l *labelColumn) (bool, error) {
 		return false, fmt.Errorf("target: column %s has %d distinct values in %d rows, such as %s, which is free text rather than class labels", name, different, s.Rows, r.example(s.Others))
 	case kind != column.Number, wanted == "" && r.Type(l.at).Categorical:
 		return false, nil
-	case wanted == "" && (parts.N > 0 || different > MaxIntegerClasses || fewRowsEach):
+	case wanted == "" && (parts.N > 0 || !AreClasses(different, s.Rows)):
 		return true, nil
 	case wanted == "class" && parts.N > 0 && continuous:
 		return false, fmt.Errorf("target: column %s has continuous values such as %s, but the loss is a classification loss (for regression, use mean_squared_error)",

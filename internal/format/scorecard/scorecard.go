@@ -23,10 +23,12 @@ type Card struct {
 	Scores   []Score  `json:"scores"`          // the most important one first
 	Notes    []string `json:"notes,omitempty"` // what limits the Shown scores, such as cut answers
 	Rates    []Rate   `json:"rates,omitempty"` // of each binary classifier
+	Means    []Mean   `json:"means,omitempty"` // of each regression target
 
-	// If the records have sample weights, these are Scores and Rates with them.
+	// If the records have sample weights, these are Scores, Rates and Means with them.
 	WeightedScores []Score `json:"weighted_scores,omitempty"`
 	WeightedRates  []Rate  `json:"weighted_rates,omitempty"`
+	WeightedMeans  []Mean  `json:"weighted_means,omitempty"`
 
 	Cut       int `json:"cut_answers,omitempty"` // generated answers that reached their limit of tokens
 	BaseCut   int `json:"base_cut_answers,omitempty"`
@@ -59,6 +61,14 @@ func (c *Card) Shown() []Score {
 type Rate struct {
 	Output    string   `json:"output,omitempty"` // the layer, if the model has several outputs
 	Class     string   `json:"class"`
+	Observed  float64  `json:"observed"`
+	Predicted float64  `json:"model"`
+	Base      *float64 `json:"base,omitempty"` // Predicted for the model that is compared against
+}
+
+// A Mean compares the mean of a regression target with that of its predictions.
+type Mean struct {
+	Target    string   `json:"target"`
 	Observed  float64  `json:"observed"`
 	Predicted float64  `json:"model"`
 	Base      *float64 `json:"base,omitempty"` // Predicted for the model that is compared against
