@@ -38,6 +38,7 @@ func (e *evaluation) openReference(ctx context.Context) (err error) {
 	if r.set, err = e.openAgain(ctx); err != nil {
 		return err
 	}
+	r.set.openTraining = e.dataOf(e.Against)
 	known, err := e.Against.Ledger()
 	if err != nil {
 		return err

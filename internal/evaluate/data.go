@@ -128,6 +128,7 @@ func (e *evaluation) openOtherData(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	e.set.openTraining = e.dataOf(e.Model)
 	known, err := e.Model.Ledger()
 	if err != nil {
 		e.warn(err.Error())
@@ -142,6 +143,15 @@ func (e *evaluation) openOtherData(ctx context.Context) (err error) {
 		return e.set.countTrained(ctx, known)
 	}
 	return nil
+}
+
+// A dataOpener opens the data of a model's job.
+type dataOpener func(context.Context) (*run.JobData, error)
+
+// dataOf returns an opener that downloads nothing.
+func (e *evaluation) dataOf(model *run.Run) dataOpener {
+	local := run.Loader{Env: dataset.Env{CacheDir: e.Loader.Env.CacheDir, Offline: true}}
+	return func(ctx context.Context) (*run.JobData, error) { return local.OpenJobData(ctx, model, "") }
 }
 
 // open opens other data for a model.

@@ -32,6 +32,8 @@ type set struct {
 	leftOut int             // samples of the split that were removed from data because the model was trained on them
 	removed map[uint64]bool // the IDs of the samples that removeTrained has removed
 
+	openTraining dataOpener // of the model; nil if data is a split of the same job
+
 	joinsWindows bool // the windows of a tagged text are one record
 
 	*meter // nil until load is called
@@ -80,7 +82,29 @@ func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error
 		const text = "it is unknown whether the model was trained on %d of these samples: %s"
 		s.notes = append(s.notes, dataset.Note{Topic: onUncertain, Text: fmt.Sprintf(text, n, ledger.WhyUncertain)})
 	}
-	return known.Trained(own), nil
+	trained := known.Trained(own)
+	if trained == nil || s.openTraining == nil || !known.MayCoincide(own) {
+		return trained, nil
+	}
+	return s.unlessByChance(ctx, trained)
+}
+
+// unlessByChance returns the samples that a ledger lists, or none if their labels show that they are new.
+func (s *set) unlessByChance(ctx context.Context, listed []int) ([]int, error) {
+	own, openErr := s.openTraining(ctx)
+	if openErr != nil {
+		const text = "features may be equal by chance, but the training data is needed to tell, and cannot be opened"
+		s.notes = append(s.notes, dataset.Note{Topic: onUncertain, Text: text})
+		return listed, ctx.Err()
+	}
+	defer dataset.Close(own.Task.Train, own.Task.Test) // they are only read
+	if byChance, err := diagnose.Coincide(ctx, own.Task.Train, s.data); err != nil || !byChance {
+		return listed, err
+	}
+	const text = "%d of these samples have the features of training rows, but their labels differ as by chance, " +
+		"so they count as new"
+	s.notes = append(s.notes, dataset.Note{Topic: onUncertain, Text: fmt.Sprintf(text, len(listed))})
+	return nil, nil
 }
 
 // countTrained counts the samples that the model was trained on in s.trained, and warns of them.

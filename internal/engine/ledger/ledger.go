@@ -97,6 +97,22 @@ func (l *Ledger) Trained(records record.List) (indices []int) {
 	return indices
 }
 
+// MayCoincide reports whether some records may have the keys of the run's training records by chance: they are rows
+// whose features repeat in the run's table, and are not just that table. The rows of earlier runs cannot be examined.
+func (l *Ledger) MayCoincide(records record.List) bool {
+	if records.Scheme.Kind() != "table" || records.Kin.Forms != nil || l.Source != "" || len(l.Inherited) > 0 {
+		return false
+	}
+	if added, removed, _ := l.Compare(&Ledger{Train: records.Keys}); added+removed == 0 {
+		return false
+	}
+	seconds := make([]record.Key, len(records.Keys))
+	for i, k := range records.Keys {
+		seconds[i] = k.With(1) // see record.Number
+	}
+	return len(record.Among(seconds, l.Train)) > 0
+}
+
 // Uncertain counts the records of which the spans cannot tell whether the model was trained on them. They are in other
 // parts, to which its rows may have been copied, or were selected by other conditions.
 func (l *Ledger) Uncertain(records record.List) (n int) {
