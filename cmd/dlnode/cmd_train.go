@@ -250,6 +250,11 @@ func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (runner
 	if cmd.elsewhere != nil {
 		return cmd.trainElsewhere(ctx, request)
 	}
+	if cmd.group == nil && cmd.node.Fork == "" {
+		if err := file.MoveShorterRun(ctx); err != nil {
+			return runner.Result{}, err
+		}
+	}
 	return cmd.train(ctx, request)
 }
 
