@@ -51,6 +51,15 @@ func allIf(accepts func(*Preprocess) bool) func(*Preprocessing) *Preprocessing {
 // steps returns m.Preprocess, or no steps if that is nil.
 func (m *Preprocessing) steps() *Preprocess { return cmp.Or(m.Preprocess, &Preprocess{}) }
 
+// valueNumerics returns that field of the table preprocessing that is inherited or evaluated, or 0. other may be nil.
+func valueNumerics(env Env, other *Other) int {
+	steps := cmp.Or(env.Fitted, &Preprocessing{}).steps()
+	if other != nil {
+		steps = other.steps()
+	}
+	return cmp.Or(steps.Table, &Columns{}).ValueNumerics
+}
+
 // forTexts returns the part of m that applies to texts with the given options, or nil if there is none.
 func (m *Preprocessing) forTexts(o text.Options) *Preprocessing {
 	steps := m.steps()

@@ -76,7 +76,7 @@ func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.T
 func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
 	filter, err := schema.ParseFilter(t.Where)
 	o := parts.Options{
-		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.optionsIn(env),
+		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
 		Kept: env.sampled, Log: env.Log, SampleRows: env.sampleRows, Filter: filter,
 	}
 	switch {
@@ -120,6 +120,7 @@ func (c *CSV) optionsFor(env Env, other *Other) (parts.Options, error) {
 	}
 	o, err := rows.partsOptions(env, c.ToPredict()[0])
 	o.Needs, o.Format.Select, o.Format.Lenient = c.needs(env, other), c.selection(env, other, o.Filter), other != nil
+	o.Format.ValueNumerics = valueNumerics(env, other)
 	return o, err
 }
 

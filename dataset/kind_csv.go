@@ -373,9 +373,7 @@ func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
 	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names, c.IDs, mapped(c.IDLists, IDList.name))
 	src, err := c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
 	src.Needs, src.Format.Select = c.needs(env, other), c.selection(env, other, src.Filter)
-	if other != nil {
-		src.Format.ValueNumerics = valueNumerics(other.steps())
-	}
+	src.Format.ValueNumerics = valueNumerics(env, other)
 	return src, err
 }
 

@@ -80,7 +80,7 @@ func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
 	filter, invalid := schema.ParseFilter(t.Where)
 	src := &source.Table{
-		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.optionsIn(env), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
+		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
 		Partitions: t.Partitions, Filter: filter, Kept: env.kept, Announce: env.announce,
 	}
 	if !numerics.SplitByPosition.In(env.Numerics) {
@@ -104,14 +104,3 @@ func (t *Table) options(version int) reader.Options {
 		Released: numerics.PlainTables.In(version), Numerics: version,
 	}
 }
-
-// optionsIn is like options, for the version and the inherited preprocessing of env.
-func (t *Table) optionsIn(env Env) reader.Options {
-	o := t.options(env.Numerics)
-	if env.Fitted != nil {
-		o.ValueNumerics = valueNumerics(env.Fitted.steps())
-	}
-	return o
-}
-
-func valueNumerics(steps *Preprocess) int { return cmp.Or(steps.Table, &Columns{}).ValueNumerics }

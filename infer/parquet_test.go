@@ -196,9 +196,10 @@ func TestThePredictedLabelHasTheTypeOfTheClasses(t *testing.T) {
 func TestIntegersWithNullsAreDeclaredToPandas(t *testing.T) {
 	t.Parallel()
 	var file bytes.Buffer
-	rows := strings.NewReader(parquetOf("id,rooms,town", "9007199254740993,1,Ulm", ",2,Ulm"))
-	o := infer.FileOptions{Keep: []string{"id", "rooms"}, Stdin: rows, Parquet: &file}
-	for _, err := range load("houses").PredictFiles(t.Context(), []string{"-"}, o) {
+	rows := parquetOf("rooms,town", "1,Ulm")
+	dir := folderOf(t, map[string]string{"day=1/id=7/a.parquet": rows, "day=1/id=NULL/a.parquet": rows})
+	o := infer.FileOptions{Keep: []string{"id", "day"}, Parquet: &file}
+	for _, err := range load("houses").PredictFiles(t.Context(), []string{dir}, o) {
 		check(err)
 	}
 	want := []byte(`[{"field_name":"id","metadata":null,"name":"id","numpy_type":"Int64","pandas_type":"int64"}]`)
@@ -206,5 +207,26 @@ func TestIntegersWithNullsAreDeclaredToPandas(t *testing.T) {
 	arrow := must(base64.RawStdEncoding.AppendDecode(nil, encoded))
 	if !bytes.Contains(file.Bytes(), want) || !bytes.Contains(arrow, want) {
 		t.Errorf("the file or Arrow's schema lacks %s: %q", want, arrow)
+	}
+}
+
+func TestBinaryKeysAreKeptInHexadecimal(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		Key   []byte
+		Rooms int
+		Town  string
+	}
+	file := must(parquetfile.Of([]row{{[]byte{0, 1}, 1, "Ulm"}, {[]byte("\xffa"), 1, "Ulm"}, {[]byte("text"), 1, "Ulm"}}))
+	o := infer.FileOptions{Keep: []string{"Key"}, Stdin: bytes.NewReader(file)}
+	var got []string
+	for batch, err := range load("houses").PredictFiles(t.Context(), []string{"-"}, o) {
+		check(err)
+		for _, p := range batch {
+			got = append(got, p.Kept...)
+		}
+	}
+	if want := []string{"0001", "ff61", "text"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -68,7 +68,7 @@ func newPredictCommand(m *Main) *cobra.Command {
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
-	fl.StringVarP(&cmd.output, "output", "o", "", "`file` to write, with the extension .parquet, .csv or .jsonl, or - for standard output")
+	fl.StringVarP(&cmd.output, "output", "o", "", "`file` to write, ending in .parquet, .csv or .jsonl; - prints it")
 	fl.StringSliceVar(&cmd.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
 	fl.Float64Var(&cmd.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
 	fl.StringVar(&cmd.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")

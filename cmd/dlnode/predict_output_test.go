@@ -79,7 +79,8 @@ func TestCSVRowsWithoutAPredictionHaveAllColumns(t *testing.T) {
 // written returns the output for predictions that keep a column named line.
 func written(t *testing.T, format string, all ...infer.Prediction) string {
 	var out strings.Builder
-	w := predictionWriters[format](&out, []string{"line"})
+	cmd := &predictCommand{format: format, FileOptions: infer.FileOptions{Keep: []string{"line"}}}
+	w := cmd.writerTo(&out)
 	for _, p := range all {
 		check(t, errors.Join(w.write(&p), w.flush(false)))
 	}

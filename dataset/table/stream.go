@@ -47,7 +47,8 @@ func NewStream(ctx context.Context, r io.Reader, tmp string, o Options) *Stream 
 	o.listAll = true
 	section, _ := r.(*io.SectionReader)
 	open, _ := r.(*feed.Reader)
-	return &Stream{in: archive.Interruptible(ctx, r), section: section, feed: open, tmp: tmp, options: o, size: streamBytes}
+	in := archive.Interruptible(ctx, r)
+	return &Stream{in: in, section: section, feed: open, tmp: tmp, options: o, size: streamBytes}
 }
 
 // Next returns the next block, or io.EOF after the last. A block may have no rows. Its line numbers refer to the whole input, and

@@ -243,3 +243,18 @@ func TestBalancedAccuracyAveragesTheClassesThatOccur(t *testing.T) {
 		t.Errorf("got %v and %v, want 0.5 and 0.625", all, some)
 	}
 }
+
+func TestTheMeansOfARegressionFollowItsWeights(t *testing.T) {
+	results := func(first, second float64) *Results {
+		records := []RecordResult{{amounts: []amount{{2, first}}}, {amounts: []amount{{10, second}}}}
+		return &Results{Records: records, targets: []string{"cost"}, weights: []float64{3, 1}}
+	}
+	card := results(1, 5).Card(results(0, 4))
+	if m := card.Means[0]; m.Observed != 6 || m.Predicted != 3 || *m.Base != 2 || card.WeightedMeans[0].Observed != 4 {
+		t.Errorf("got the means %v and %v", card.Means, card.WeightedMeans)
+	}
+	const want = "[weighted mean of cost: observed 4, mean prediction 2 (other model: 1)]"
+	if got := fmt.Sprint(card.Notes); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -279,4 +280,22 @@ func TestAForkThatWouldIgnoreAFieldWarnsAndIsNotOffered(t *testing.T) {
 			t.Errorf("%s: a fork is offered: %v", field, c.Forks)
 		}
 	}
+}
+
+func TestAnOlderModelKeepsItsUnits(t *testing.T) {
+	w := newWorkspace(t, nil)
+	file, err := parquetfile.Visits(2, 5)
+	w.must(err)
+	w.write("a.parquet", file)
+	const text = "data: {csv: {path: a.parquet, target: y, normalize: none, normalize_target: none}}\n" +
+		"model: [dense: {units: 1}]\nloss: mean_squared_error"
+	first := w.trained(text, "numerics: 10")
+	microseconds, seconds := []string{"[2e+06] [2]", "[5e+06] [5]"}, []string{"[2] [2]", "[5] [5]"}
+	second := w.task(first, text)
+	w.wantSamples(second, microseconds...)
+	w.wantSamples(w.task(laterState(second), text), microseconds...)
+	w.wantSamples(w.task(nil, text, "weights: $/first"), microseconds...)
+	w.wantRemark("")
+	w.wantSamples(w.task(first, text, "weights: {refit: true}"), seconds...)
+	w.wantSamples(w.task(first, text, "numerics: 11"), seconds...)
 }

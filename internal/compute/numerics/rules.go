@@ -134,6 +134,6 @@ const (
 	ForkRepeatsLog    Rule = 11 // A fork of a run with periods learns the whole table again.
 	UnweightedPeriods Rule = 11 // Periods have no weighted scores.
 
-	ValuesOfJob      Rule = 11 // A job converts typed values by its own version, not by that of the model that it starts from.
+	ValuesOfJob      Rule = 11 // A job converts typed values by its own version, not by that of its initial weights.
 	ArrowHidesPandas Rule = 11 // A duration of pandas is a time of day if Arrow's schema calls it so.
 )

@@ -41,6 +41,31 @@ func Encode(rows [][]string, groupRows int) ([]byte, error) {
 	return file.Bytes(), err
 }
 
+// Of returns a file with a row for each struct. metadata holds keys, each followed by its value.
+func Of[T any](rows []T, metadata ...string) ([]byte, error) {
+	var options []parquet.WriterOption
+	for pair := range slices.Chunk(metadata, 2) {
+		options = append(options, parquet.KeyValueMetadata(pair[0], pair[1]))
+	}
+	var file bytes.Buffer
+	err := parquet.Write(&file, rows, options...)
+	return file.Bytes(), err
+}
+
+// Visits returns a file of Spark with the columns length, an interval of so many seconds, and y, their number.
+func Visits(seconds ...int64) ([]byte, error) {
+	type visit struct {
+		Length int64 `parquet:"length"`
+		Y      int64 `parquet:"y"`
+	}
+	var rows []visit
+	for _, n := range seconds {
+		rows = append(rows, visit{n * 1e6, n})
+	}
+	const schema = `{"fields": [{"name": "length", "type": "interval day to second"}]}`
+	return Of(rows, "org.apache.spark.sql.parquet.row.metadata", schema)
+}
+
 // A kind is the type of a column.
 type kind struct {
 	node  parquet.Node
