@@ -162,6 +162,8 @@ type FileOptions struct {
 	BlankLines bool
 	// Stdin, if not nil, is read for the path "-". If it pauses after a line, the samples so far are predicted.
 	Stdin io.Reader
+	// IgnorePauses reads a pipe like a file, so that its format is detected in a whole block, however slowly that comes.
+	IgnorePauses bool
 	// Note, if not nil, is called with remarks on how a table was parsed, such as its detected encoding.
 	Note func(file, text string)
 	// Sampling configures a language model's answers. Here, a MaxTokens of 0 means 256.
@@ -270,7 +272,7 @@ func (m *Model) predictPaths(
 ) error {
 	b := &promptBatcher{batcher: &batcher{model: m, topK: opts.TopK, reuse: opts.ReuseBatches, emit: emit}, options: opts}
 	r.Process = b.predictRows
-	if opts.Parquet == nil {
+	if opts.Parquet == nil && !opts.IgnorePauses {
 		r.Flush = func() error { return b.flush(ctx) }
 	}
 	r.Use = func(s samples.Sample) error {

@@ -112,7 +112,7 @@ func (f contentFunc) WriteTo(w io.Writer) (int64, error) { return 0, f(w) }
 // writeOutput writes all predictions to the output file, or leaves it as it is.
 func (cmd *predictCommand) writeOutput(ctx context.Context, model *infer.Model, inputs []string) error {
 	var progress rowProgress
-	cmd.Progress = progress.set
+	cmd.Progress, cmd.IgnorePauses = progress.set, true
 	stop := progress.showOn(cmd.progress)
 	err := files.Write(cmd.output, contentFunc(func(w io.Writer) error {
 		return cmd.writeAll(ctx, model, inputs, cmd.writerTo(w))

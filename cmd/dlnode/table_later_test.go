@@ -54,9 +54,10 @@ func TestRowsThatAreEqualByChanceAreNotCalledTrained(t *testing.T) {
 	s.train("other", job+"seed: 7")
 	for name, c := range map[string]struct{ rows, want string }{
 		"fewer":     {customers(100), "count as new"},
-		"more":      {customers(900), "count as new"},
+		"more":      {customers(500), "count as new"},
 		"reordered": {late + early, "was trained on 400 of these 400"},
 		"grown":     {early + late + customers(100), "was trained on 400 of these 500"},
+		"doubled":   {customers(400) + early + late, "was trained on 400 of these 800"},
 		"begun":     {early, "was trained on 200 of these 200"},
 	} {
 		_, said := s.run("eval", "runs/one", "--on", writeFile(t, s.dir, name+".csv", header+c.rows))
@@ -65,7 +66,7 @@ func TestRowsThatAreEqualByChanceAreNotCalledTrained(t *testing.T) {
 		}
 	}
 	out, _ := s.run("eval", "runs/one", "--on", "more.csv", "--against", "runs/other", "--json")
-	if !strings.Contains(out, `"records":900`) {
+	if !strings.Contains(out, `"records":500`) {
 		t.Errorf("the comparison leaves rows out: %s", out)
 	}
 }

@@ -54,7 +54,7 @@ func (l *evidence) guessLongTails() {
 	}
 }
 
-// guessIntegerClasses finds the targets whose integers are classes, and says so if they may as well be counts.
+// guessIntegerClasses finds the targets whose integers are classes, and names a choice that is in doubt.
 func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error {
 	l.integerClasses = map[int]bool{}
 	for _, at := range targets {
@@ -73,7 +73,11 @@ func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error
 			return err
 		}
 		l.integerClasses[at] = tabular.AreClasses(len(values), s.Rows)
-		if l.integerClasses[at] && len(values) > 2 && len(targets) == 1 && l.task == "" {
+		switch n := len(values); {
+		case len(targets) > 1, l.task != "", n > tabular.MaxIntegerClasses:
+		case !l.integerClasses[at] && 2*n <= s.Rows: // they repeat, but too rarely
+			l.note("The integers in column %s are assumed to be amounts (for classes, use --task classification)", l.Header[at])
+		case l.integerClasses[at] && n > 2:
 			const text = "The %d integers in column %s are assumed to be classes (for counts or amounts, use --task regression)"
 			l.note(text, len(values), l.Header[at])
 		}

@@ -11,14 +11,16 @@ import (
 // A key covers only the inputs, so new rows with a few coarse features have the keys of old ones.
 //
 // The training set shows how often chance gives a record the inputs of another, and how often their labels then differ.
-// Copies match more often than that, or differ less often.
+// Copies match more often than that, or differ less often. Data that has every training sample may be a grown table.
 func Coincide(ctx context.Context, train, d dataset.Dataset) (bool, error) {
 	var within, across matches
 	byKey, byInput := map[record.Key]uint64{}, map[uint64]uint64{} // of labels
+	absent := map[sampleHash]int{}                                 // counts the training samples that d lacks
 	err := eachRecord(ctx, train, func(key record.Key, h sampleHash) {
 		label, found := byInput[h.input]
 		within.add(found, label != h.label)
 		byKey[key], byInput[h.input] = h.label, h.label
+		absent[h]++
 	})
 	if err != nil || within.different == 0 {
 		return false, err
@@ -26,6 +28,9 @@ func Coincide(ctx context.Context, train, d dataset.Dataset) (bool, error) {
 	err = eachRecord(ctx, d, func(key record.Key, h sampleHash) {
 		label, found := byKey[key]
 		across.add(found, label != h.label)
+		if absent[h]--; absent[h] <= 0 {
+			delete(absent, h)
+		}
 	})
 	const (
 		mostMatches       = 4   // 2 is expected, since a training record was compared with half of the others on average
@@ -33,7 +38,7 @@ func Coincide(ctx context.Context, train, d dataset.Dataset) (bool, error) {
 	)
 	isRareEnough := across.found/across.records <= mostMatches*within.found/within.records
 	differs := across.found > 0 && across.different/across.found >= fewestDifferences*within.different/within.found
-	return isRareEnough && differs, err
+	return isRareEnough && differs && len(absent) > 0, err
 }
 
 // matches counts records, those for which an equal one was found, and those of them whose label differs from its.
