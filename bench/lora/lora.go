@@ -1,5 +1,7 @@
 // Package lora fine-tunes a published language model with LoRA adapters, in dlnode and in transformers with PEFT, and compares losses,
 // speed and memory. The programs take turns, each in a new process.
+//
+// The adapters have rank 8, and are on all attention projections. A batch has eight chats.
 package lora
 
 import (

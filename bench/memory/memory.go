@@ -1,5 +1,7 @@
 // Package memory measures the peak memory of nodes that train a large model with Adam, and the disk space of a LoRA run. Each node is a
 // process with one thread, and a step has two microbatches.
+//
+// Such a step leaves pages untouched that the estimate has to count. The LoRA job does not set checkpoint.shared_base.
 package memory
 
 import (

@@ -3,6 +3,9 @@
 // Each of these is a side. A turn is a new process of a side that trains one net for some seconds: this program, or a Python that runs
 // peer.py or peer_jax.py. The processes of a row exist at the same time, and train one after the other, window by window.
 // Each process reports when its first step was complete, its speed in each window, and its memory. dlnode also reports where its time went.
+//
+// Each of dlnode's threads computes one microbatch. torch.compile needs a C++ compiler. All rows take about 40 minutes,
+// mostly to start and compile the other frameworks.
 package training
 
 import (

@@ -2,6 +2,9 @@
 
 All methods are set up and warmed up first. Then the first node creates the file "ready" in the directory, all wait for the file
 "limited", which says that quotas and rates apply, and at the end the first node writes "result.json". Samples are random.
+
+The job must be named mnist-cnn, imdb-lstm, cats-vs-dogs or shakespeare. The method "apart" is the computation alone.
+torchft 0.2.0 requires opentelemetry-sdk==1.39.* and opentelemetry-exporter-otlp-proto-http==1.39.*.
 """
 import argparse
 import contextlib
