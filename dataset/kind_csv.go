@@ -48,7 +48,7 @@ type CSV struct {
 	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // categorical feature columns; if this or numeric is set, only the listed columns are used
 	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
 	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
-	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "robust" (median 0, interquartile range 1), "minmax" (0 to 1) or "none"
+	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "robust" (median 0, interquartile range 1), "asinh" (the same, with logarithmic tails and without isolated outliers), "minmax" (0 to 1) or "none"
 	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets: "standard", "minmax", "none", or "log" to standardize the logarithm of a single positive target; predictions and mean errors are reported in the original units, but the loss is not
 	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case missing categorical values are treated as a separate category
 	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // additional missing-value markers, for all columns ([-999, unknown]) or per column ({age: [99], income: [-1, declined]})
@@ -135,9 +135,7 @@ func (t *labeledRows) csvGuess() *Guess {
 	spec.Cycles, spec.Trends = t.Cycles, t.Trends
 	spec.IDs, spec.Numeric, spec.IDBins = t.IDs, t.NumericIDs, t.IDBins
 	spec.NonNegative = t.NonNegative
-	if t.HasNumbers {
-		spec.Normalize = tabular.Robust
-	}
+	spec.Normalize = cmp.Or(t.Normalize, spec.Normalize)
 	spec.IDLists = mapped(t.IDLists, listOf)
 	if t.Impute {
 		spec.Missing = "median"
@@ -176,7 +174,11 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 	}
 	f.Add("id_lists", mapped(c.IDLists, IDList.fields), "the last maxlen IDs of a list are hashed to bins rows")
 	f.Add("log1p", c.Log1p, "columns with a long tail, of which the model gets log(1 + x)")
-	f.Add("normalize", unless(c.Normalize, "standard"), "each numeric column gets median 0 and interquartile range 1")
+	scaling := "each numeric column gets median 0 and interquartile range 1"
+	if c.Normalize == tabular.Asinh {
+		scaling = "numbers are scaled robustly, with logarithmic tails, and level off beyond the training range"
+	}
+	f.Add("normalize", unless(c.Normalize, "standard"), scaling)
 	f.Add("non_negative", c.NonNegative, "targets whose predictions are at least 0")
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
@@ -211,7 +213,7 @@ func (c *CSV) Validate() error {
 		c.check(), c.checkInPlace(), c.checkPeriods(), c.RowRoles.validate(o.TargetNames()),
 		field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
-		field.OneOf("normalize", c.Normalize, "standard", tabular.Robust, "minmax", "none"),
+		field.OneOf("normalize", c.Normalize, "standard", tabular.Robust, tabular.Asinh, "minmax", "none"),
 		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none", "log"),
 		field.Check(o.NormalizeTarget != "log" || len(c.Targets) < 2, "normalize_target", o.NormalizeTarget, "standard, minmax or none with several targets"),
 		field.OneOf("missing", o.Missing, "error", "drop", "mean", "median"),
@@ -315,8 +317,9 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
 		return nil, nil, err
 	}
-	if (c.Normalize == tabular.Robust || len(c.NonNegative) > 0) && numerics.NoColumnRanges.In(env.Numerics) {
-		const text = "normalize: robust and non_negative are not supported by runs with numerics: %d (start a new run)"
+	if (tabular.UsesQuantiles(c.Normalize) || len(c.NonNegative) > 0) && numerics.NoColumnRanges.In(env.Numerics) {
+		const text = "normalize: robust or asinh, and non_negative, are not supported by runs with numerics: %d " +
+			"(start a new run)"
 		return nil, nil, fmt.Errorf(text, env.Numerics)
 	}
 	if len(c.Log1p) > 0 && numerics.NoColumnRanges.In(env.Numerics) {

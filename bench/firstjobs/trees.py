@@ -29,7 +29,7 @@ EDITS: dict[str, dict[str, str]] = {
     "dlnode": {},
     "no-embedding": {r"numeric_embedding: .*(name: \w+)": r"activation: {kind: linear, \1", r".*\[frequency.*\n": ""},
     "no-average": {"use_ema: true": "use_ema: false"},
-    "no-robust": {"normalize: robust": "normalize: standard", "soft_clip": "linear"},
+    "no-robust": {"normalize: asinh": "normalize: standard"},
 }
 
 

@@ -39,6 +39,7 @@ func TestThePythonProgramAgreesWithPredictOnGeneratedTables(t *testing.T) {
 	for settings, storage := range map[string]testtables.Storage{
 		"dates: parts, partitions: true, in_place: true": {Format: "parquet", Partitioned: true},
 		"dates: days, log1p: [price]":                    {Format: "parquet"},
+		"dates: days, normalize: asinh":                  {Format: "csv"},
 		"dates: parts, indicator: true":                  {Format: "jsonl"},
 		"dates: parts, partitions: true":                 {Format: "csv", Partitioned: true},
 	} {

@@ -205,11 +205,12 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 	in.Content = "a number for each column that metadata lists; for a name its place in the list there, from 0; NaN for a missing value"
 	x := e.node("Gather", []string{in.Name, e.ints(from...)}, integer("axis", 1))
 	x = e.on("Where", e.on("IsNaN", x), e.doubles("input/fill", fill...), x)
-	x = e.cycles(e.trends(x, t.Columns, from), t.Columns, from)
+	x = e.cycles(e.clamped(x, t.Columns, from), t.Columns, from)
 	if slices.Contains(logarithm, 1) {
 		x = e.on("Where", e.cast(e.doubles("input/log1p", logarithm...), onnxpb.Bool), e.log1p(x), x)
 	}
 	numbers := e.on("Div", e.on("Sub", x, e.doubles("input/center", center...)), e.doubles("input/scale", scale...))
+	numbers = e.asinh(numbers, t.Columns, from)
 	if slices.Contains(named, 1) {
 		is := e.cast(e.on("Equal", x, e.doubles("input/name", name...)), onnxpb.Double)
 		numbers = e.on("Where", e.cast(e.doubles("input/named", named...), onnxpb.Bool), is, numbers)
@@ -218,17 +219,14 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataTyp
 	return onnxpb.Double
 }
 
-// trends clamps the features of x that are trends. from holds the index of the column of each feature.
-func (e *exporter) trends(x string, columns []dataset.Column, from []int) string {
-	if !slices.ContainsFunc(columns, func(c dataset.Column) bool { return c.Clamp }) {
+// clamped limits the features of x to their bounds. from holds the index of the column of each feature.
+func (e *exporter) clamped(x string, columns []dataset.Column, from []int) string {
+	if !slices.ContainsFunc(columns, func(c dataset.Column) bool { return c.Clamp || c.Limits != nil }) {
 		return x
 	}
 	lows, highs := make([]float64, len(from)), make([]float64, len(from))
 	for k, i := range from {
-		lows[k], highs[k] = -math.MaxFloat64, math.MaxFloat64
-		if c := &columns[i]; c.Clamp {
-			lows[k], highs[k] = c.Seen.Low, c.Seen.High
-		}
+		lows[k], highs[k], _ = tabular.Bounds(&columns[i])
 	}
 	// Unlike Min and Max, comparisons keep a NaN in every runtime.
 	low, high := e.doubles("input/low", lows...), e.doubles("input/high", highs...)
@@ -236,7 +234,7 @@ func (e *exporter) trends(x string, columns []dataset.Column, from []int) string
 	return e.on("Where", e.on("Less", high, x), high, x)
 }
 
-// cycles replaces the features of x that are cycles by their sines. from is as for trends.
+// cycles replaces the features of x that are cycles by their sines. from is as for clamped.
 func (e *exporter) cycles(x string, columns []dataset.Column, from []int) string {
 	if !slices.ContainsFunc(columns, func(c dataset.Column) bool { return c.Period > 0 }) {
 		return x
@@ -250,6 +248,24 @@ func (e *exporter) cycles(x string, columns []dataset.Column, from []int) string
 	frequency := e.doubles("input/frequency", frequencies...)
 	angle := e.on("Mul", e.on("Add", x, e.doubles("input/phase", phases...)), frequency)
 	return e.on("Where", e.cast(frequency, onnxpb.Bool), e.on("Sin", angle), x)
+}
+
+// asinh takes the inverse hyperbolic sine of the features of x that have one. from is as for clamped. ONNX Runtime
+// lacks the operator Asinh in double precision.
+func (e *exporter) asinh(x string, columns []dataset.Column, from []int) string {
+	selected := make([]float64, len(from))
+	for k, i := range from {
+		if columns[i].Asinh {
+			selected[k] = 1
+		}
+	}
+	if !slices.Contains(selected, 1) {
+		return x
+	}
+	ones := e.doubles("input/asinh", selected...)
+	root := e.on("Sqrt", e.on("Add", e.on("Mul", x, x), ones))
+	size := e.on("Log", e.on("Add", e.on("Abs", x), root))
+	return e.on("Where", e.cast(ones, onnxpb.Bool), e.on("Mul", e.on("Sign", x), size), x)
 }
 
 // log1p appends log(1 + |x|) with the sign of x, in double precision.

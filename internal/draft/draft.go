@@ -38,7 +38,7 @@ type firstJob struct {
 	From string      // the name or directory of a published model; "" trains from scratch
 	Plan recipe.Plan // for that model
 
-	Table   *tablePlan // nil unless the network is for a table without texts and images
+	Table   *tablePlan // nil unless the network is for a table with numbers, categories or IDs, and no images
 	Batch   job.Batch
 	Shared  bool    // the microbatch is enlarged, since its samples share a prefix
 	Layout  *layout // for several machines; it replaces Batch
@@ -52,7 +52,7 @@ func fromScratch(d subject) firstJob {
 	if d.isCorpus() {
 		return firstJob{subject: d, Batch: job.Batch{Global: 16, Microbatch: 4}}
 	}
-	if isPlainTable(kindOf(d)) {
+	if k := kindOf(d); isPlainTable(k) || k == texts && hasTable(d, k) && !d.hasPeriods() {
 		p := planTable(d)
 		return firstJob{subject: d, Table: &p, Batch: p.batch}
 	}
@@ -111,7 +111,7 @@ func (b *writer) networkJob(f firstJob) {
 	d := f.subject
 	b.header(f, summary(d), "To test:     "+advice.Dlnode("eval", d.runDir()).String())
 	kind := kindOf(d)
-	isSparse := hasIDs(d)
+	isSparse := hasIDs(d) || f.hasSparseWords()
 	if d.Earlier != nil {
 		b.WriteString(d.Earlier.text)
 		isSparse = d.Earlier.isSparse()
@@ -138,15 +138,20 @@ func (b *writer) networkJob(f firstJob) {
 		b.tableRun(f)
 		return
 	}
-	monitor := "loss"
-	if kind == texts && d.Info.Classes > 2 { // the loss of an overconfident model rises while its accuracy still improves
-		monitor = "accuracy"
-	}
+	monitor := monitorOf(d)
 	b.line("# Early stopping ends training when the validation %s stops improving, and restores the best weights.", monitor)
 	epochs, patience := lengthFor(d.Split(validationFor(d.Samples)).Train, f.Batch.Global, kind)
 	b.line("epochs: %d", epochs)
 	b.validation(d, validationFor(d.Samples))
 	b.line("early_stopping: {monitor: val_%s, patience: %d, restore_best: true}", monitor, patience)
+}
+
+// monitorOf returns the validation score that early stopping follows.
+func monitorOf(d subject) string {
+	if kindOf(d) == texts && d.Info.Classes > 2 {
+		return "accuracy" // the loss of an overconfident model rises while its accuracy still improves
+	}
+	return "loss"
 }
 
 // newModel writes the data section, the augmentation and the model.

@@ -73,6 +73,12 @@ func embeddingWidth(columns, samples int) int {
 	return width
 }
 
+// hasSparseWords reports whether the embeddings of a table's texts get the sparse optimizer. They learn slowly at the
+// rate of the dense layers, but a job has only one sparse optimizer, and IDs would overfit at the rate of words.
+func (f firstJob) hasSparseWords() bool {
+	return f.Table != nil && kindOf(f.subject) == texts && !hasIDs(f.subject)
+}
+
 // tableOptimizer writes the optimizer of the embedding.
 //
 // Adagrad's epsilon keeps a rare ID from fitting its few samples at once. The loss is a mean, so the squared gradient
@@ -81,14 +87,22 @@ func (b *writer) tableOptimizer(f firstJob) {
 	const largestEpsilon = 1e-7
 	batch := float64(cmp.Or(f.Settings.count(BatchSize), f.globalBatch()))
 	epsilon := twoDigits(min(largestEpsilon, 1/(batch*batch)))
-	rate := 0.1
-	if f.Table != nil { // the rows have no weight decay, so many passes need smaller steps
+	rate, key := 0.1, "ID"
+	if f.hasSparseWords() { // the average over a text, and its dropout, damp each word
+		rate, epsilon, key = 0.3, twoDigits(0.04/(batch*batch)), "word"
+	} else if f.Table != nil { // the rows have no weight decay, so many passes need smaller steps
 		rate /= math.Sqrt(float64(f.Table.passes))
 	}
 	if f.Earlier != nil {
 		rate /= continuedSlowdown
 	}
-	b.line("# The optimizer of the embedding. With Adagrad, a rare ID takes large steps, and a frequent one small steps.")
+	schedule := decimal(twoDigits(rate))
+	if !f.hasSparseWords() {
+		schedule = f.schedule(schedule)
+	}
+	const text = "# The optimizer of the embedding. With Adagrad, a rare %s takes large steps, and a frequent one " +
+		"small steps."
+	b.line(text, key)
 	const adagrad = "{adagrad: {learning_rate: %s, initial_accumulator_value: 0, epsilon: %g}}"
-	b.line("sparse_optimizer: "+adagrad, f.schedule(decimal(twoDigits(rate))), epsilon)
+	b.line("sparse_optimizer: "+adagrad, schedule, epsilon)
 }

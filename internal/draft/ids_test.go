@@ -41,8 +41,9 @@ func TestTheJobForClicksLearnsTheRateOfEachAd(t *testing.T) {
 		return fmt.Sprintf("%d,%d,%.2f,%d", random.IntN(500), ads[ad], 99*random.Float64(), click)
 	})
 	text, task := draftFor(t, map[string]string{"log.csv": table}, "click")
-	if !strings.Contains(text, "ids: [user_id, ad_id]") || strings.Contains(text, "numeric: [") {
-		t.Errorf("want both IDs, and neither as a number, in\n%s", text)
+	hasOnlyAd := strings.Contains(text, "ids: [ad_id]") && strings.Contains(text, "ignore: [user_id]")
+	if !hasOnlyAd || strings.Contains(text, "numeric: [") {
+		t.Errorf("want only the ad as an ID, and neither as a number, in\n%s", text)
 	}
 	if auc := bestFigure(t, task, 3); auc < 0.75 {
 		t.Errorf("the validation AUC is %v, want about 0.8", auc)
@@ -102,7 +103,7 @@ func TestTheJobForRatingsLearnsUsersAndMovies(t *testing.T) {
 func TestIDsCombineWithTextsAndSeveralTargets(t *testing.T) {
 	t.Parallel()
 	table := rows("user_id,item_id,review,stars,kept", 240, func(i int) string {
-		return fmt.Sprintf("%d,%d,%s,%d.5,%d", i%23, i%29, sentence(i), i%5, i%2)
+		return fmt.Sprintf("%d,%d,%s,%d.5,%d", i%23, i%29, sentence(i), i%23+i%29, i%7%2)
 	})
 	text, _ := draftFor(t, map[string]string{"table.csv": table}, "stars,kept")
 	if !strings.Contains(text, "concat: {inputs: [from_review, from_ids]}") || !strings.Contains(text, "sparse_optimizer") {

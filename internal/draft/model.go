@@ -62,7 +62,11 @@ func features(f firstJob, k kind) (n network) {
 		case isIDs(d, p):
 			n = append(n, idLayers(d, p)...)
 		case o != nil && !isTable(p):
-			n.add("embedding: {input_dim: %d, output_dim: 32, mask_zero: true} # one vector per word; the padding is masked", o.NumWords)
+			fields := fmt.Sprintf("input_dim: %d, output_dim: 32, mask_zero: true", o.NumWords)
+			if f.hasSparseWords() {
+				fields += ", sparse: true"
+			}
+			n.add("embedding: {%s} # one vector per word; the padding is masked", fields)
 			n.add("global_average_pooling1d # to model word order, replace this layer with gru: {units: 32}")
 			n.add("dropout: {rate: 0.5}")
 		case len(p.Shape) > 1:

@@ -37,7 +37,7 @@ func (p tablePlan) hiddenLayers() (n network) {
 	return n
 }
 
-// besideOtherInputs has the dense layers for a table beside texts or images, whose training follows those.
+// besideOtherInputs has the dense layers for a table beside images, or a log beside texts.
 var besideOtherInputs = tablePlan{layers: 2, units: 64, dropout: 0.2}
 
 // denseOptimizer writes the optimizer of the dense layers of a table.
@@ -91,14 +91,14 @@ func (f firstJob) stepsPerEpoch() int {
 // tableRun writes the length and the validation of the run on a table.
 func (b *writer) tableRun(f firstJob) {
 	const leastPatience = 8
-	epochs := f.Table.passes * f.Table.parts
-	b.line("# Early stopping ends training when the validation loss stops improving, and restores the best weights.")
+	epochs, monitor := f.Table.passes*f.Table.parts, monitorOf(f.subject)
+	b.line("# Early stopping ends training when the validation %s stops improving, and restores the best weights.", monitor)
 	b.line("epochs: %d", epochs)
 	if steps := f.stepsPerEpoch(); steps > 0 {
 		b.line("steps_per_epoch: %d # a pass over the data is %d epochs, for frequent validation", steps, f.Table.parts)
 	}
 	b.validation(f.subject, validationSplit(f.subject))
-	b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", max(leastPatience, epochs/2))
+	b.line("early_stopping: {monitor: val_%s, patience: %d, restore_best: true}", monitor, max(leastPatience, epochs/2))
 }
 
 // passesNote says how long the run on a table is, if its epochs don't show that.

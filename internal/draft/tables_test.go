@@ -77,7 +77,8 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 		want, not            []string
 	}{
 		{"a text beside numbers", "review,age,label", "", func(i int) []any { return []any{sentence(i), i % 11, i % 2} },
-			[]string{"texts: [review]", "num_words: 20 ", "maxlen: 5 ", "concat: {inputs: [from_review, from_table]}"}, nil},
+			[]string{"texts: [review]", "num_words: 20 ", "maxlen: 5 ", "concat: {inputs: [from_review, from_table]}",
+				"numeric_embedding:", "use_ema: true", "sparse: true", "sparse_optimizer:"}, nil},
 		{"two texts", "input,第二,label", "", func(i int) []any { return []any{sentence(i), sentence(3 * i), i % 2} },
 			[]string{"texts: [input, 第二]", "concat: {inputs: [from_input, column_2]}"}, []string{"deep"}},
 		{"a text and an ID", "id,review,label", "", func(i int) []any { return []any{i, sentence(i), i % 2} },

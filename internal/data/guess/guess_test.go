@@ -66,7 +66,7 @@ func guessTable(t *testing.T, columns, target string) (*Task, error) {
 func TestTheTaskOfATableIsGuessed(t *testing.T) {
 	y, day := []string{"y"}, []string{"day"}
 	options := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions")}
-	options = append(options, cmpopts.IgnoreFields(Task{}, "NonNegative", "HasNumbers")) // see TestRangesAreGuessed
+	options = append(options, cmpopts.IgnoreFields(Task{}, "NonNegative", "Normalize")) // see TestRangesAreGuessed
 	for _, c := range []struct {
 		name, columns, target string
 		want                  Task
@@ -205,8 +205,8 @@ func TestRangesAreGuessed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !cmp.Equal(got.NonNegative, c.nonNegative) || got.HasNumbers != c.hasNumbers {
-			t.Errorf("%+v: got %v and %v", c, got.NonNegative, got.HasNumbers)
+		if !cmp.Equal(got.NonNegative, c.nonNegative) || (got.Normalize == "asinh") != c.hasNumbers {
+			t.Errorf("%+v: got %v and %v", c, got.NonNegative, got.Normalize)
 		}
 	}
 }

@@ -36,8 +36,8 @@ var (
 )
 
 // guessIDs selects the ID columns that are features, and the one that splits the rows instead. given has the names of
-// columns that the user wants as features. target is the first target.
-func (l *evidence) guessIDs(ctx context.Context, given string, target int) error {
+// columns that the user wants as features.
+func (l *evidence) guessIDs(ctx context.Context, given string, targets []int) error {
 	ids, err := l.givenIDs(given)
 	if err != nil {
 		return err
@@ -59,13 +59,13 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 		l.splitByGroup(group)
 		return nil
 	}
-	isGiven := len(ids) > 0
+	wanted := ids
 	if err := l.keepFromQuantities(ctx, slices.Concat(ids, named)); err != nil {
 		return err
 	}
 	ids = slices.Concat(ids, named, l.unused(l.hasManyCategories))
 	rest := l.unused(func(i int) bool { return !slices.Contains(ids, i) && !l.hasCategories(i) })
-	sure, integers, err := l.integerIDs(ctx, target, rest)
+	sure, integers, err := l.integerIDs(ctx, targets[0], rest)
 	if err != nil {
 		return err
 	}
@@ -87,10 +87,13 @@ func (l *evidence) guessIDs(ctx context.Context, given string, target int) error
 			return err
 		}
 		isAlone := len(l.Images)+len(lists) == 0 && len(l.unused(func(int) bool { return true })) == 1
-		if l.isSubject(group) || !(isGiven || crossed || isAlone) {
+		if l.isSubject(group) || !(len(wanted) > 0 || crossed || isAlone) {
 			l.splitByGroup(group)
 			ids = others
 		}
+	}
+	if ids, err = l.ignoreUnrelated(ctx, ids, slices.Concat(wanted, sure), targets); err != nil {
+		return err
 	}
 	if len(ids) > 0 {
 		l.embed(append(ids, integers...), integers)

@@ -34,7 +34,7 @@ func visit(random *rand.Rand, row int) map[string]any {
 		"town":   fmt.Sprint("t", user%120), // describes the user
 		"code":   fmt.Sprint("x", item),
 		"title":  fmt.Sprintf("Part %d Returns", item),
-		"zip":    fmt.Sprintf("%05d", random.IntN(200)),
+		"zip":    fmt.Sprintf("%05d", user+150*random.IntN(2)),
 		"thirty": fmt.Sprint("c", random.IntN(30)),
 		"three":  fmt.Sprint("c", random.IntN(3)),
 		"unique": fmt.Sprint("u", row),
@@ -51,7 +51,7 @@ func visit(random *rand.Rand, row int) map[string]any {
 		"rare":   max(row, 50),
 		"time":   random.IntN(1e9),
 		"date":   time.Unix(int64(row)*9000, 0).UTC().Format(time.DateOnly),
-		"text":   fmt.Sprintf("this is what reader %d wrote about the book", row),
+		"text":   fmt.Sprintf("this is what reader %d wrote about book b%d", row, item),
 	}
 }
 
@@ -87,7 +87,7 @@ func guessLog(t *testing.T, columns string, known Known) (*Task, error) {
 func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
 	t.Parallel()
 	list := strings.Fields
-	ignored := cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions", "Targets", "IDBins", "HasNumbers")
+	ignored := cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions", "Targets", "IDBins", "Normalize")
 	for _, c := range []struct {
 		name, columns, ids string
 		want               Task
@@ -238,7 +238,7 @@ func TestIDsThatAreStoredAsFractionsAreCounted(t *testing.T) {
 	t.Parallel()
 	rows := [][]string{{"a", "ad_id", "y"}}
 	for i := range 300 {
-		rows = append(rows, []string{fmt.Sprint(i%30, ".5"), fmt.Sprint(i%47, ".25"), fmt.Sprint(i % 7)})
+		rows = append(rows, []string{fmt.Sprint(i%30, ".5"), fmt.Sprint(i%47, ".25"), fmt.Sprint(i % 47 % 7)})
 	}
 	file, err := parquetfile.Encode(rows, 100)
 	if err != nil {

@@ -85,12 +85,17 @@ func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error
 	return nil
 }
 
-// guessRanges finds the regression targets that are never negative, and whether there are numeric features to scale.
+// guessRanges finds the regression targets that are never negative, and how the numeric features are scaled.
 func (l *evidence) guessRanges(targets []int) {
 	isNumeric := func(i int) bool {
 		return l.surveys[i].Kind() == column.Number && l.isFeature(i) && !l.hasCategories(i)
 	}
-	l.HasNumbers = l.input == "" && (len(l.unused(isNumeric)) > 0 || l.NumericIDs != nil || l.Trends != nil)
+	if l.input == "" && (len(l.unused(isNumeric)) > 0 || l.NumericIDs != nil || l.Trends != nil) {
+		l.Normalize = tabular.Asinh
+		if l.isSample || l.periods != nil { // the range of all rows is unknown, so it cannot give the limits
+			l.Normalize = tabular.Robust
+		}
+	}
 	for _, i := range targets {
 		s := &l.surveys[i]
 		if l.isAmount(i) && s.Kind() == column.Number && s.Stats(s.Seen(column.Comma).N > 0).Low >= 0 {

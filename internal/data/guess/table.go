@@ -34,7 +34,7 @@ type Task struct {
 	MultiLabel string            // separator of the labels, if the target has several in a row
 
 	NonNegative []string // regression targets without a negative value
-	HasNumbers  bool     // some features are numeric
+	Normalize   string   // of the numeric features; "" if there are none
 
 	Texts       []string // columns of free text
 	TextOptions text.Options
@@ -186,7 +186,7 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	} else if err := l.guessRoles(ctx, targets); err != nil {
 		return err
 	}
-	if err := l.guessIDs(ctx, known.IDs, targets[0]); err != nil {
+	if err := l.guessIDs(ctx, known.IDs, targets); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	l.guessFeatures()
@@ -315,7 +315,7 @@ func (l *evidence) guessFeatures() {
 			continue
 		case audioFile.MatchString(s.Others.Field):
 			l.note("Column %s contains audio, which dlnode cannot read", name)
-		case (l.hasTexts(i) || l.repeatsTexts(i)) && l.words[i] >= phrase && !imagefile.IsPath(s.Others.Field):
+		case l.isFreeText(i):
 			texts, l.Texts, l.used[i] = append(texts, i), append(l.Texts, name), true
 			continue
 		case s.Kind() == column.Date:

@@ -76,13 +76,13 @@ func (r *Fitted) checkTimes(plans []featurePlan) error {
 	return errors.Join(errs...)
 }
 
-// bounded returns the value of a cycle or a trend before it is normalized. Any other value is returned as it is.
+// bounded returns the value of a feature before it is normalized: the sine of a cycle, or v within its [Bounds].
 func (c *Column) bounded(v float64) float64 {
-	switch {
-	case c.Period > 0:
+	if c.Period > 0 {
 		return fmath.Sin((v + c.Phase) * Frequency(c))
-	case c.Clamp:
-		return min(max(v, c.Seen.Low), c.Seen.High)
+	}
+	if low, high, ok := Bounds(c); ok {
+		return min(max(v, low), high)
 	}
 	return v
 }
@@ -91,7 +91,21 @@ func (c *Column) bounded(v float64) float64 {
 func Frequency(c *Column) float64 { return 2 * math.Pi / c.Period }
 
 // isFar reports whether the model gets a number that is far outside the range of the training rows.
-func (c *Column) isFar(v float64) bool { return c.Seen != nil && !c.Clamp && c.Seen.Far(v) }
+func (c *Column) isFar(v float64) bool {
+	if c.Seen == nil || c.Clamp || v == c.Seen.Low || v == c.Seen.High { // fitting warns of an absurd end
+		return false
+	}
+	usual := c.usualRange()
+	return usual.Far(v)
+}
+
+// usualRange returns the range of the training rows, in which isolated outliers are clamped to the Limits.
+func (c *Column) usualRange() column.Range {
+	if c.Limits == nil {
+		return *c.Seen
+	}
+	return column.Range{Low: max(c.Seen.Low, c.Limits[0]), High: min(c.Seen.High, c.Limits[1])}
+}
 
 // cycleValue returns the value of a cycle whose two features are sine and cosine.
 func (c *Column) cycleValue(sine, cosine float32) int {

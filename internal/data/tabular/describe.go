@@ -45,7 +45,11 @@ func (c *Column) Input() string {
 	if c.Clamp {
 		value = "clamped " + value
 	}
-	return fmt.Sprintf("(%s - %.6g) / %.6g", value, c.Center, c.Scale)
+	value = fmt.Sprintf("(%s - %.6g) / %.6g", value, c.Center, c.Scale)
+	if c.Asinh {
+		return "asinh(" + value + ")"
+	}
+	return value
 }
 
 // maxListedColumns is the number of columns of each type that a summary lists.
@@ -182,6 +186,9 @@ func (c *Column) field(x []float32, previous float32) (value string, absent bool
 	v := float64(Restore(c, x[0]))
 	if !c.Log && math.Abs(v) < 1e-7*math.Abs(c.Center) { // the rounding error of a centered 0
 		v = 0
+	}
+	if whole := math.Round(v) + 0; c.Asinh && c.bounded(whole) == whole && Normalizes(c, whole, x[0]) {
+		v = whole // sinh enlarges the rounding error
 	}
 	switch r := c.Read; {
 	case r == nil:

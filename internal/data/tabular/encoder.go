@@ -163,7 +163,9 @@ func (c *Column) check(v float64, field []byte) *column.Warning {
 		return nil
 	}
 	if c.isFar(v) {
-		return warning(column.OutOfRange, "%q is far outside the range of the training rows, %.6g to %.6g", column.Short(field), c.Seen.Low, c.Seen.High)
+		const text = "%q is far outside the range of the training rows, %.6g to %.6g"
+		usual := c.usualRange()
+		return warning(column.OutOfRange, text, column.Short(field), usual.Low, usual.High)
 	}
 	if c.Read.Open && bytes.ContainsAny(field, ".,") {
 		if n, ok := column.Parse(column.Trim(field)); ok && (n.Mark == column.PointOrGroup || n.Mark == column.CommaOrGroup) {

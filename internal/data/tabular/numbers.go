@@ -122,7 +122,8 @@ func (c *Column) linearRange() (low, high float64) {
 		_, err := c.normalized(v, nil)
 		return err == nil
 	}
-	if c.Seen == nil || c.Log || c.Log1p || c.Read.Absent || !isValid(c.Seen.Low) || !isValid(c.Seen.High) {
+	isCurved := c.Log || c.Log1p || c.Asinh || c.Limits != nil
+	if c.Seen == nil || isCurved || c.Read.Absent || !isValid(c.Seen.Low) || !isValid(c.Seen.High) {
 		return 1, 0
 	}
 	return c.Seen.Low, c.Seen.High

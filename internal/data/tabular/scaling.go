@@ -13,16 +13,26 @@ import (
 // Robust is the normalization by the median and the interquartile range, which outliers do not change.
 const Robust = "robust"
 
-// normalizeFrom sets Center and Scale from some values of a feature, if it has Log1p or how is Robust. It changes the
-// values.
+// UsesQuantiles reports whether a normalization is Robust, or builds on it.
+func UsesQuantiles(how string) bool { return how == Robust || how == Asinh }
+
+// normalizeFrom sets Center and Scale from some values of a feature, if it has Log1p or how uses quantiles. It changes
+// the values.
 func (c *Column) normalizeFrom(how string, values frequencies) {
-	if !c.Log1p && how != Robust || c.Period != 0 {
+	if !c.Log1p && !UsesQuantiles(how) || c.Period != 0 {
 		return
 	}
 	if len(values) == 0 { // the sample has missed the few rows that have a value
 		values = frequencies{{c.Seen.Low, 1}, {c.Seen.High, 1}}
 	}
 	low, high := c.Seen.Low, c.Seen.High
+	if how == Asinh {
+		c.Asinh, c.Limits = true, c.limitsOf(values)
+		low, high = c.bounded(low), c.bounded(high)
+		for i := range values {
+			values[i].value = c.bounded(values[i].value)
+		}
+	}
 	if c.Log1p {
 		low, high = log1p(low), log1p(high)
 		for i := range values {
@@ -34,7 +44,7 @@ func (c *Column) normalizeFrom(how string, values frequencies) {
 		stats.AddCopies(f.value, f.rows)
 	}
 	stats.Low, stats.High = low, high
-	if how == Robust {
+	if UsesQuantiles(how) {
 		c.normalizeRobustly(values, &stats)
 	} else {
 		c.normalize(how, &stats)
@@ -49,6 +59,8 @@ func (c *Column) normalizeRobustly(values frequencies, stats *column.Stats) {
 	c.Center = values.quantile(0.5) + 0 // the sign of a zero would depend on the order of the values
 	if spread := values.quantile(0.75) - values.quantile(0.25); spread > smallest*(stats.High-stats.Low) {
 		c.Scale = spread
+	} else if c.Asinh {
+		c.limitScale(values)
 	}
 }
 

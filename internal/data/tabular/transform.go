@@ -65,6 +65,10 @@ type Column struct {
 	NonNegative bool `json:"non_negative,omitempty"`
 	// Clamp marks a trend: the value is limited to the range of Seen before it is normalized.
 	Clamp bool `json:"clamp,omitempty"`
+	// Limits holds the least and the greatest value; any other is clamped before it is normalized. It may be nil.
+	Limits *[2]float64 `json:"limits,omitempty"`
+	// Asinh marks a feature that is the inverse hyperbolic sine of (value − Center) / Scale.
+	Asinh bool `json:"asinh,omitempty"`
 	// If Period is not 0, the feature is sin(2π (value + Phase) / Period). A cycle, such as the hour of a date,
 	// has two adjacent features: its sine, and its cosine, whose Phase is a quarter of the Period.
 	Period float64 `json:"period,omitempty"`
@@ -163,7 +167,7 @@ func ValidateColumns(all []Column) error {
 		finite := math.Abs(col.Center) <= math.MaxFloat64 && math.Abs(col.Scale) <= math.MaxFloat64
 		badScale := len(col.Names) == 0 && (!finite || col.Scale == 0)
 		badOrder := !slices.IsSorted(col.Names) && !MultiLabel(&col)
-		if badScale || badOrder {
+		if badScale || badOrder || col.Limits != nil && col.Limits[0] > col.Limits[1] {
 			return fmt.Errorf("column %s: invalid preprocessing (center %v, scale %v, %d categories)", diag.Short(col.Name), col.Center, col.Scale, len(col.Names))
 		}
 		if err := col.validateTime(); err != nil {
@@ -206,7 +210,11 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 	if c.Log1p {
 		v = log1p(v)
 	}
-	x := float32((v - c.Center) / c.Scale)
+	v = (v - c.Center) / c.Scale
+	if c.Asinh {
+		v = asinh(v)
+	}
+	x := float32(v)
 	if !(math.Abs(float64(x)) <= math.MaxFloat32) {
 		return 0, fmt.Errorf("%q is out of range for float32 after normalization (center %v, scale %v)", column.Short(field), c.Center, c.Scale)
 	}
@@ -226,7 +234,11 @@ func Restore(c *Column, y float32) float32 {
 	if c.NonNegative && y == c.Floor() { // the rounding error could be negative
 		return 0
 	}
-	v := float64(float64(y)*c.Scale) + c.Center
+	v := float64(y)
+	if c.Asinh {
+		v = sinh(v)
+	}
+	v = float64(v*c.Scale) + c.Center
 	if c.Log {
 		v = fmath.Exp(v)
 	}
