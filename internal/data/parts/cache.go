@@ -188,7 +188,7 @@ func (c *cache) write(name string, digest record.Key, records []byte, unreserve 
 		return err
 	}
 	path := filepath.Join(c.dir, name)
-	temp, release, err := files.Temp(path)
+	temp, release, err := files.TempUnswept(path) // each survey sweeps the directory
 	if err != nil {
 		return err
 	}

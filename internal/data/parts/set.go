@@ -383,6 +383,9 @@ func (s *Set) load(l *load, at stretch, held bool) error {
 	g := &s.groups[l.group]
 	if !g.isWhole() && s.table != nil {
 		defer s.shared.awaitTurn(g)()
+		if s.cached(at) != "" { // it was decoded with a neighbor
+			return nil
+		}
 	}
 	share := s.shareOf(g)
 	if err := s.memory.Acquire(s.life, share); err != nil {

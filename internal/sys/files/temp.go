@@ -39,6 +39,11 @@ const staleAfter = 24 * time.Hour
 // removes whatever still has that name. If the process is killed before, the next Temp or Sweep for path removes it.
 func Temp(path string) (name string, release func() error, err error) {
 	_ = Sweep(path) // leftovers only cost space, and may belong to another user
+	return TempUnswept(path)
+}
+
+// TempUnswept is like Temp, but does not list the directory. It is for one with many files, whose owner calls SweepDir.
+func TempUnswept(path string) (name string, release func() error, err error) {
 	for {
 		f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"."+hostTag()+"*.part"+lockSuffix)
 		if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
