@@ -319,3 +319,12 @@ def test_the_program_of_the_guide(monkeypatch, capsys):
     monkeypatch.chdir(ROOT)
     exec(re.search("(?s)```python\n(.*?)```", Path("docs/guides/notebook.md").read_text())[1], {})
     assert capsys.readouterr().out == "['bike' 'truck']\n"
+
+
+def test_a_fit_names_the_columns_that_it_ignores(capsys):
+    random = np.random.default_rng(1)
+    amounts = random.normal(size=1000)
+    frame = pd.DataFrame({"amount": amounts, "post code": [f"P{code}" for code in random.integers(300, size=1000)]})
+    with pytest.warns(DataWarning, match=re.escape("ignores the columns ['post code']")):
+        Classifier(n_estimators=1, epochs=2, n_jobs=1, verbose=True).fit(frame, amounts > 0)
+    assert "post_code" in "".join(capsys.readouterr())

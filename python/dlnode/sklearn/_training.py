@@ -49,9 +49,15 @@ def train(
         has_work = any(run.has_work for run in runs)
         workspace.close(has_work)
         if has_work:
-            say(f"the runs are kept. To resume them, fit with the same random_state and dir={str(workspace.path)!r}")
+            say(
+                "the runs are kept, with a copy of the data. "
+                f"To resume them, fit with the same integer as random_state and dir={str(workspace.path)!r}"
+            )
         raise
     workspace.close(has_work=False)
+    given = [column["name"] for column in request["frame"]["columns"]]
+    if ignored := [str(name) for name, known_as in zip(given, jobs["columns"]) if known_as not in models.columns]:
+        warnings.warn(f"the model ignores the columns {ignored}; verbose=True shows why", DataWarning, stacklevel=3)
     return models._replace(columns=jobs["columns"])
 
 
