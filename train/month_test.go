@@ -340,7 +340,7 @@ func lastDay(r train.Result) string { return r.Periods[len(r.Periods)-1].To }
 var months = flag.Int("months", 0, "the number of months of a changing log to play")
 
 func TestAMonthOfChangesIsLearnedOnceOrCounted(t *testing.T) {
-	for seed := range uint64(cmp.Or(*months, longtest.Or(4, 7))) {
+	for seed := range uint64(cmp.Or(*months, longtest.Or(4, 16))) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			l := newChangingLog(t, seed, seed%2 == 0, []int{5, 5, 12}[seed%3])
