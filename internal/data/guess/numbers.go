@@ -72,7 +72,9 @@ func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error
 		if err != nil {
 			return err
 		}
-		l.integerClasses[at] = tabular.AreClasses(len(values), s.Rows)
+		stats := s.Stats(false)
+		labelsTexts := l.OnlyText && stats.High-stats.Low < tabular.MaxIntegerClasses // fine-tuning needs few examples
+		l.integerClasses[at] = labelsTexts || tabular.AreClasses(len(values), s.Rows)
 		switch n := len(values); {
 		case len(targets) > 1, l.task != "", n > tabular.MaxIntegerClasses:
 		case !l.integerClasses[at] && 2*n <= s.Rows: // they repeat, but too rarely
