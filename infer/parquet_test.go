@@ -210,14 +210,15 @@ func TestIntegersWithNullsAreDeclaredToPandas(t *testing.T) {
 	}
 }
 
-func TestBinaryKeysAreKeptInHexadecimal(t *testing.T) {
+func TestBinaryKeysAreKeptWithOneMediaType(t *testing.T) {
 	t.Parallel()
 	type row struct {
 		Key   []byte
 		Rooms int
 		Town  string
 	}
-	file := must(parquetfile.Of([]row{{[]byte{0, 1}, 1, "Ulm"}, {[]byte("\xffa"), 1, "Ulm"}, {[]byte("text"), 1, "Ulm"}}))
+	rows := []row{{[]byte{0, 1}, 1, "Ulm"}, {[]byte("\xffa"), 1, "Ulm"}, {[]byte("text"), 1, "Ulm"}}
+	file := must(parquetfile.Of(rows))
 	o := infer.FileOptions{Keep: []string{"Key"}, Stdin: bytes.NewReader(file)}
 	var got []string
 	for batch, err := range load("houses").PredictFiles(t.Context(), []string{"-"}, o) {
@@ -226,7 +227,8 @@ func TestBinaryKeysAreKeptInHexadecimal(t *testing.T) {
 			got = append(got, p.Kept...)
 		}
 	}
-	if want := []string{"0001", "ff61", "text"}; !slices.Equal(got, want) {
+	const url = "data:application/octet-stream;base64,"
+	if want := []string{url + "AAE=", url + "/2E=", "text"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

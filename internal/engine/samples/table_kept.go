@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -166,17 +165,16 @@ func (p *partReader) textsOf(b *source.Block, c source.KeptColumn) func(*Row) ([
 	}
 }
 
-// binaryKey converts the data URL of a short binary value to hexadecimal, since its media type is an accident of its
-// bytes. It leaves files such as images as they are, and text, which older writers store as binary.
+// binaryKey gives the data URLs of short binary values one media type, since the detected type is an accident of a
+// key's bytes. It leaves files such as images as they are, and text, which older writers store as binary.
 func binaryKey(field []byte) []byte {
 	const longestKey = 64 // bytes, as of SHA-512
 	_, encoded, found := bytes.Cut(field, []byte(";base64,"))
 	if !found || !bytes.HasPrefix(field, []byte("data:")) || len(encoded) > base64.StdEncoding.EncodedLen(longestKey) {
 		return field
 	}
-	key, err := base64.StdEncoding.AppendDecode(nil, encoded)
-	if err != nil { // a text that only resembles a data URL
+	if _, err := base64.StdEncoding.AppendDecode(nil, encoded); err != nil { // a text that only resembles a data URL
 		return field
 	}
-	return hex.AppendEncode(nil, key)
+	return append([]byte("data:application/octet-stream;base64,"), encoded...)
 }
