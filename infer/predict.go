@@ -162,7 +162,8 @@ type FileOptions struct {
 	BlankLines bool
 	// Stdin, if not nil, is read for the path "-". If it pauses after a line, the samples so far are predicted.
 	Stdin io.Reader
-	// IgnorePauses reads a pipe like a file, so that its format is detected in a whole block, however slowly that comes.
+	// IgnorePauses reads a pipe like a file, so that its format is detected in a whole block, even if the writer
+	// is slow.
 	IgnorePauses bool
 	// Note, if not nil, is called with remarks on how a table was parsed, such as its detected encoding.
 	Note func(file, text string)

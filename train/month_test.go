@@ -201,7 +201,8 @@ func (l *changingLog) wantScratch(r train.Result) {
 	l.t.Helper()
 	cfg := l.cfg
 	cfg.Dir = l.t.TempDir()
-	if whole := run(l.t, cfg); whole.ModelSHA256 != r.ModelSHA256 || fmt.Sprint(whole.Periods) != fmt.Sprint(r.Periods) {
+	whole := run(l.t, cfg)
+	if whole.ModelSHA256 != r.ModelSHA256 || fmt.Sprint(whole.Periods) != fmt.Sprint(r.Periods) {
 		l.t.Fatalf("a run from scratch differs; the periods are\n%v\nand\n%v", r.Periods, whole.Periods)
 	}
 }

@@ -27,7 +27,7 @@ type Options struct {
 	Released  bool   // parse by the rule PlainTables of numerics version 2: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files, and find totals; 0 means the newest
 
-	// ValueNumerics, unless it is 0, takes the place of Numerics in converting the values of workbooks and Parquet files.
+	// ValueNumerics, unless it is 0, replaces Numerics in converting the values of workbooks and Parquet files.
 	ValueNumerics int
 
 	// JSONFields returns each field as JSON text, which preserves types and line breaks. A missing value is an empty field. The other

@@ -58,7 +58,8 @@ func TestOnlyUnrelatedTextsAndIDsAreIgnored(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !slices.Equal(got.Ignore, strings.Fields(c.ignored)) || len(got.Ignore)+len(got.IDs)+len(got.Texts) != 3 {
+			columns := len(got.Ignore) + len(got.IDs) + len(got.Texts)
+			if !slices.Equal(got.Ignore, strings.Fields(c.ignored)) || columns != 3 {
 				t.Errorf("ignored %v, and kept %v and %v; want %s ignored", got.Ignore, got.IDs, got.Texts, c.ignored)
 			}
 		})

@@ -24,7 +24,7 @@ type History struct {
 	MostRows int  `json:"most_rows,omitempty"` // likewise, of the nights before this one
 	Nights   int  `json:"nights,omitempty"`    // that have finished before this one
 	Forked   bool `json:"forked,omitempty"`    // the job alone does not give the state before the first period
-	Changed  int  `json:"changed,omitempty"`   // the age of the oldest recent time that has changed since the last night
+	Changed  int  `json:"changed,omitempty"`   // the age of the oldest recent time that changed since the last night
 
 	Learned tallies `json:"learned,omitempty"` // the rows of the earlier periods
 	Fresh   []Time  `json:"fresh,omitempty"`   // the times of a later night whose rows no night has judged, sorted

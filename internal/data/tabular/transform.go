@@ -42,7 +42,8 @@ type Transform struct {
 	Classes map[string][]string `json:"classes,omitempty"`
 
 	// ValueNumerics is the numerics version with which the transform was fitted, if a job of a later version has
-	// inherited it. That version still converts the values of workbooks and Parquet files, such as the units of durations.
+	// inherited it. That version still converts the values of workbooks and Parquet files, such as the units of
+	// durations.
 	ValueNumerics int `json:"value_numerics,omitempty"`
 
 	Impute bool `json:"-"` // set by Preprocessing.Imputing

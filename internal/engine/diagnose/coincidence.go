@@ -33,7 +33,7 @@ func Coincide(ctx context.Context, train, d dataset.Dataset) (bool, error) {
 		}
 	})
 	const (
-		mostMatches       = 4   // 2 is expected, since a training record was compared with half of the others on average
+		mostMatches       = 4   // 2 is expected, since a training record was compared with half the others on average
 		fewestDifferences = 0.5 // 1 is expected
 	)
 	isRareEnough := across.found/across.records <= mostMatches*within.found/within.records

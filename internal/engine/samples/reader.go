@@ -100,7 +100,8 @@ type Reader struct {
 	Use  func(Sample) error      // receives each sample, and each record or file that can't be read; an error stops reading
 	Note func(file, text string) // receives notes on how a table was parsed
 
-	// Flush, if set, answers the samples that Use has received. It is called when the writer of a pipe may wait for that.
+	// Flush, if set, answers the samples that Use has received. It is called when the writer of a pipe may be
+	// waiting for those answers.
 	Flush func() error
 
 	// Process, if set, takes the place of Use for the rows of a table that the model was trained on. It is called
