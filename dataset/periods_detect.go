@@ -75,7 +75,7 @@ func (p *probe) findPeriods(ctx context.Context, table *parts.Table) (*Periods, 
 		obstacle := obstacleTo(line, table.Len(split.Train))
 		switch {
 		case obstacle == "":
-			return &Periods{By: by, Rows: rows, Since: string(line.First), FitUntil: string(line.LastClosed)}, nil
+			return &Periods{By: by, Rows: rows, FitUntil: string(line.LastClosed)}, nil
 		case p.wantsPeriods():
 			return nil, fmt.Errorf("periods: %s cannot be cut by %s: %s", p.path, diag.List(by), obstacle)
 		case line.Periods > 1: // a column whose row groups all begin together is no time of the rows
@@ -135,6 +135,7 @@ func obstacleTo(line parts.Timeline, rows int) string {
 }
 
 // surveyPeriods guesses the task from the periods that are fitted, and estimates how many of all rows where selects.
+// It also sets periods.Since, which the footers alone do not show.
 func (p *probe) surveyPeriods(ctx context.Context, rows Table, periods *Periods, all int) (*labeledRows, int, error) {
 	o, err := rows.partsOptions(p.env, p.Target)
 	if err != nil {
@@ -150,6 +151,7 @@ func (p *probe) surveyPeriods(ctx context.Context, rows Table, periods *Periods,
 	if err != nil {
 		return nil, 0, err
 	}
+	periods.Since = string(table.Beginning())
 	t, selected, err := p.surveyParts(ctx, rows, table, guess.Known{Periods: periods.By})
 	return t, int(float64(selected) / float64(table.Len(split.Train)) * float64(all)), err
 }

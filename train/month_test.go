@@ -475,6 +475,18 @@ func TestARunFromScratchNamesALostBeginning(t *testing.T) {
 	}
 }
 
+func TestALateRowDoesNotHideALostBeginning(t *testing.T) {
+	t.Parallel()
+	l := newChangingLog(t, 1, false, 100)
+	l.write("log-001.parquet", l.newRows(1, 1))
+	l.add(l.newRows(4, 100))
+	l.add(l.newRows(5, 6))
+	l.periods().Since = dateOf(1)
+	if r := run(t, l.cfg); !warns(r, "rows before "+dateOf(2)+" are gone") {
+		t.Errorf("the warnings are %q", r.Warnings)
+	}
+}
+
 func TestAForkIsTheNextNight(t *testing.T) {
 	t.Parallel()
 	for version, wantCount := range map[int]int{11: 2, 12: 1} {

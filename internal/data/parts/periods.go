@@ -442,12 +442,27 @@ func (t *Table) withoutStrays(all tallies) []Time {
 	return times[:end]
 }
 
+// Beginning returns the time at which a table with periods has over a hundredth of the rows of a period. Fewer rows
+// do not show that a log still has its beginning: they may have arrived late, in parts that retention has kept.
+func (t *Table) Beginning() Time {
+	const share = 100
+	groups, rows := t.groups(), 0
+	for _, g := range groups {
+		rows += g.rows
+		if rows > t.Periods.Rows/share {
+			return g.time()
+		}
+	}
+	return lastTime(groups)
+}
+
 // noteLostBeginning warns a run from scratch if the table begins later than it did when the job was written.
 func (t *Table) noteLostBeginning() {
-	first, cut := t.fitted.groups()[0].time(), t.options.Cut
+	first, cut := t.fitted.Beginning(), t.options.Cut
 	if was := cmp.Or(cut.Since, cut.FitUntil); was != "" && first.compare(was) > 0 {
-		const text = "this run starts from scratch, but the rows before %s are gone, although the job names %s. " +
-			"Its model lacks what earlier nights have learned from them (restore their checkpoints, or else set %s)"
+		const text = "this run starts from scratch, but all or nearly all rows before %s are gone, " +
+			"although the job names %s. Its model lacks what earlier nights have learned from them " +
+			"(restore their checkpoints, or else set %s)"
 		t.Notes.Warn(text, first, was, advice.Set("since", string(first)))
 	}
 }

@@ -67,7 +67,6 @@ func (t *Table) TimeCandidates(ctx context.Context) (all [][]string, _ error) {
 // A Timeline describes the periods of a table.
 type Timeline struct {
 	Periods     int
-	First       Time // of the oldest row
 	LastClosed  Time // the end of the last period but one; "" if there is only one
 	Rows        int  // that have a time
 	Overlapping int  // the rows that are stored among many of other periods
@@ -96,7 +95,7 @@ func (t *Table) Timeline(ctx context.Context, cut Cut, isExact bool) (line Timel
 	periods := dated.Periods.cut(dated.groups())
 	line.Periods = len(periods)
 	for i, groups := range periods {
-		line.First, line.Rows = periods[0][0].time(), line.Rows+rowsIn(groups)
+		line.Rows += rowsIn(groups)
 		if i == len(periods)-1 {
 			break
 		}
