@@ -247,6 +247,12 @@ def test_a_pickle_has_no_path_host_secret_or_row(fitted):
     assert pickle.loads(pickle.dumps(Classifier(**place))).hosts == "private-host"
 
 
+def test_a_deep_copy_keeps_its_hosts(fitted):
+    other = copy.deepcopy(copy.copy(fitted).set_params(hosts=["a", "b"]))
+    assert other.hosts == ["a", "b"]
+    assert_array_equal(other.predict_proba(X), fitted.predict_proba(X))
+
+
 def test_the_pickle_of_the_first_release_predicts_the_same():
     """Never write this file again. If pickles change, add another."""
     columns, classifier, probabilities, labels, regressor, values = pickle.loads(

@@ -12,6 +12,7 @@ Pickles name the classes of this module and hold their attributes, so later rele
 from __future__ import annotations
 
 import contextlib
+import copy
 import numbers
 import os
 from collections.abc import Sequence
@@ -183,6 +184,12 @@ class _Estimator(BaseEstimator):
             return dict(vars(self))
         local = ("_client", "nodes", "hosts", "kubernetes", "image", "flags", "dir")
         return {name: value for name, value in vars(self).items() if name not in local}
+
+    def __deepcopy__(self: _Self, memo: dict[int, Any]) -> _Self:
+        """Unlike a pickle, a copy stays in this process, so it keeps the arguments that say where it trains."""
+        other = type(self).__new__(type(self))
+        other.__setstate__(copy.deepcopy({k: v for k, v in vars(self).items() if k != "_client"}, memo))
+        return other
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         _Estimator.__init__(self)  # for the arguments that were omitted, or are newer than the pickle
