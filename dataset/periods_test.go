@@ -104,3 +104,33 @@ func TestPartitionsAreTheLikeliestTime(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFirstJobOfALogKeepsLargeAndLaterValuesApart(t *testing.T) {
+	const rows = 9000
+	path := filepath.Join(t.TempDir(), "log.parquet")
+	writeLogPart(t, path, rows, func(n int) int { return 1 + (n+995)/1000 }) // the first day has only five rows
+	env := Env{CacheDir: t.TempDir()}
+	g, err := GuessSpec(t.Context(), path, Hints{Target: "y", Periods: "at"}, env)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec := g.Spec.(*CSV)
+	if spec.Normalize != "asinh" || spec.Periods.Since != "2026-03-02" {
+		t.Errorf("the job has normalize: %s, and since: %s", spec.Normalize, spec.Periods.Since)
+	}
+	spec.Ignore, spec.Numeric, spec.Periods.FitUntil = []string{"at"}, []string{"n"}, "2026-03-03"
+	d, _, err := spec.openTable(t.Context(), env, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := make([]float32, rows)
+	for i := 0; i < rows && err == nil; i++ {
+		_, err = d.Read(i, values[i:i+1], make([]float32, 1))
+	}
+	if err := errors.Join(err, Close(d)); err != nil {
+		t.Fatal(err)
+	}
+	if distinct := slices.Compact(slices.Sorted(slices.Values(values))); len(distinct) != rows {
+		t.Errorf("%d distinct numbers become %d inputs", rows, len(distinct))
+	}
+}

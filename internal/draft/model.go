@@ -72,10 +72,11 @@ func features(f firstJob, k kind) (n network) {
 		case len(p.Shape) > 1:
 			n.add("flatten: {name: flat}")
 			vectors = append(vectors, "flat")
+		case f.Table != nil && f.Table.vectorSize > 0:
+			const text = "numeric_embedding: {output_dim: %d, max_frequency: %s} # a learned vector for each number"
+			n.add(text, f.Table.vectorSize, decimal(f.Table.maxFrequency))
 		default:
-			if n = append(n, numericLayers(d, f.Table)...); len(n) == first {
-				vectors = append(vectors, p.Name)
-			}
+			vectors = append(vectors, p.Name)
 		}
 		if (len(parts) > 1 || hasTable(d, k) && len(p.Shape) == 1) && len(n) > first {
 			n.set(first, "inputs", p.Name)

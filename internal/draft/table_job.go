@@ -5,23 +5,10 @@ import (
 	"math"
 
 	"github.com/dlnode/dlnode/dataset"
-	table "github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/job"
 )
 
 // This file prints a tablePlan.
-
-// numericLayers returns the layers that prepare the numeric features of a table. p may be nil.
-func numericLayers(d subject, p *tablePlan) (n network) {
-	if spec, isTable := d.Spec.(*dataset.CSV); isTable && spec.Normalize == table.Robust {
-		n.add("activation: {kind: soft_clip} # limits outliers")
-	}
-	if p != nil && p.vectorSize > 0 {
-		const text = "numeric_embedding: {output_dim: %d, max_frequency: %s} # a learned vector for each number"
-		n.add(text, p.vectorSize, decimal(p.maxFrequency))
-	}
-	return n
-}
 
 // hiddenLayers returns the dense layers.
 func (p tablePlan) hiddenLayers() (n network) {

@@ -94,9 +94,6 @@ func (l *evidence) guessRanges(targets []int) {
 	}
 	if l.input == "" && (len(l.unused(isNumeric)) > 0 || l.NumericIDs != nil || l.Trends != nil) {
 		l.Normalize = tabular.Asinh
-		if l.isSample || l.periods != nil { // the range of all rows is unknown, so it cannot give the limits
-			l.Normalize = tabular.Robust
-		}
 	}
 	for _, i := range targets {
 		s := &l.surveys[i]

@@ -436,6 +436,9 @@ func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int
 			c.Seen.Median, err = r.median(ctx, usable, plans[k], values[k])
 		}
 		c.normalizeFrom(r.Normalize, values[k])
+		if r.Grows {
+			c.Limits = nil
+		}
 	}
 	return err
 }
