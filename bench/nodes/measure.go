@@ -35,7 +35,7 @@ func (g *growth) train(ctx context.Context, r *Row) (err error) {
 		n := rig.Node{
 			Name: nodeName(i), Dir: dir, Program: string(g.dlnode), Job: g.Path("job.yaml"), Place: network.Place(i), Expect: r.Nodes,
 			Through: []string{"nice"}, // so that this process sees their progress in time
-			Secret:  "a secret for this benchmark only",
+			Secret:  secret,
 		}
 		if i > 0 {
 			n.Join = []string{network.Place(0).Gossip}

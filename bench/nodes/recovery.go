@@ -16,6 +16,9 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
+// secret makes the nodes use TLS, as those of a real cluster do.
+const secret = "a secret for this benchmark only"
+
 // Recovery measures the time from a fault until the remaining nodes complete a step, on the loopback interface. Each fault has a new cluster.
 var Recovery = harness.Command[Recoveries]{
 	Name: "recovery", Summary: "the time from a killed or frozen node to the next step",
@@ -78,6 +81,7 @@ func (f fault) measure(ctx context.Context, env *harness.Env, dlnode harness.Pro
 	var join []string
 	for i := range f.nodes {
 		n := rig.Node{Name: nodeName(i), Dir: dir, Program: string(dlnode), Job: env.Path("job.yaml"), Expect: f.nodes, Join: join}
+		n.Secret = secret
 		p, gossip, err := harness.OnLoopback(ctx, n, &open)
 		if err != nil {
 			return 0, err
