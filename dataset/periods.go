@@ -34,7 +34,7 @@ type Periods struct {
 	// A day is learned only when the table has rows that are so many days newer, so that late labels have arrived.
 	// Times that are not dates count as one day each.
 	Wait int `yaml:"wait,omitempty" json:"-"`
-	// The time at which the log begins. A run from scratch warns if the table has almost no rows up to it.
+	// A time at the beginning of the log. A run from scratch warns if the table has almost no rows up to it.
 	Since string `yaml:"since,omitempty" json:"-"`
 }
 

@@ -469,7 +469,7 @@ func TestARunFromScratchNamesALostBeginning(t *testing.T) {
 	l := newChangingLog(t, 1, true, 5)
 	for since, want := range map[int]bool{0: true, 1: false} {
 		l.periods().Since, l.cfg.Dir = dateOf(since), t.TempDir()
-		if r := run(t, l.cfg); warns(r, "rows before "+dateOf(1)+" are gone") != want {
+		if r := run(t, l.cfg); warns(r, "rows up to "+dateOf(since)+" are gone") != want {
 			t.Errorf("since %s, the warnings are %q", dateOf(since), r.Warnings)
 		}
 	}
@@ -481,9 +481,12 @@ func TestALateRowDoesNotHideALostBeginning(t *testing.T) {
 	l.write("log-001.parquet", l.newRows(1, 1))
 	l.add(l.newRows(4, 100))
 	l.add(l.newRows(5, 6))
-	l.periods().Since = dateOf(1)
-	if r := run(t, l.cfg); !warns(r, "rows before "+dateOf(2)+" are gone") {
-		t.Errorf("the warnings are %q", r.Warnings)
+	l.periods().FitUntil = dateOf(1)
+	for since, want := range map[string]bool{dateOf(1): true, dateOf(2): false, "": false} {
+		l.periods().Since, l.cfg.Dir = since, t.TempDir()
+		if r := run(t, l.cfg); warns(r, "starts from scratch") != want {
+			t.Errorf("since %q, the warnings are %q", since, r.Warnings)
+		}
 	}
 }
 

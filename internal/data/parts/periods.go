@@ -458,12 +458,19 @@ func (t *Table) Beginning() Time {
 
 // noteLostBeginning warns a run from scratch if the table begins later than it did when the job was written.
 func (t *Table) noteLostBeginning() {
-	first, cut := t.fitted.Beginning(), t.options.Cut
-	if was := cmp.Or(cut.Since, cut.FitUntil); was != "" && first.compare(was) > 0 {
-		const text = "this run starts from scratch, but all or nearly all rows before %s are gone, " +
-			"although the job names %s. Its model lacks what earlier nights have learned from them " +
-			"(restore their checkpoints, or else set %s)"
-		t.Notes.Warn(text, first, was, advice.Set("since", string(first)))
+	cut, groups, beginning := t.options.Cut, t.fitted.groups(), t.fitted.Beginning()
+	named := cmp.Or(cut.Since, cut.FitUntil)
+	rows := rowsIn(slices.DeleteFunc(groups, func(g group) bool { return g.time().compare(named) > 0 }))
+	remedy := fmt.Sprintf("restore their checkpoints, or else set %s", advice.Set("since", string(beginning)))
+	switch {
+	case named != "" && rows == 0:
+		const text = "this run starts from scratch, but the rows up to %s are gone, although the job names that " +
+			"time. Its model lacks what earlier nights have learned from them (%s)"
+		t.Notes.Warn(text, named, remedy)
+	case cut.Since != "" && beginning.compare(named) > 0:
+		const text = "this run starts from scratch, but the table has few rows up to %s, which the job names: " +
+			"only %d. If the others are gone, its model lacks what earlier nights have learned from them (%s)"
+		t.Notes.Warn(text, named, rows, remedy)
 	}
 }
 
