@@ -176,10 +176,7 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 	f.Add("log1p", c.Log1p, "columns with a long tail, of which the model gets log(1 + x)")
 	scaling := "each numeric column gets median 0 and interquartile range 1"
 	if c.Normalize == tabular.Asinh {
-		scaling = "numbers are scaled robustly, with logarithmic tails"
-		if c.Periods == nil {
-			scaling += ", and level off beyond the training range"
-		}
+		scaling = "numbers are scaled robustly, with logarithmic tails, and level off beyond the training range"
 	}
 	f.Add("normalize", unless(c.Normalize, "standard"), scaling)
 	f.Add("non_negative", c.NonNegative, "targets whose predictions are at least 0")

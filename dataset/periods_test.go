@@ -123,6 +123,9 @@ func TestTheFirstJobOfALogKeepsLargeAndLaterValuesApart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if limits := d.Info().Preprocess.Table.Columns[0].Limits; limits == nil || limits[1] > 2*rows {
+		t.Errorf("the limits are %v, so an absurd value would reach the model", limits)
+	}
 	values := make([]float32, rows)
 	for i := 0; i < rows && err == nil; i++ {
 		_, err = d.Read(i, values[i:i+1], make([]float32, 1))

@@ -49,6 +49,16 @@ func (c *Column) limitsOf(values frequencies) *[2]float64 {
 	return &[2]float64{low - room + 0, high + room + 0} // the sign of a zero would depend on the order of the values
 }
 
+// widenLimits leaves room for the values of later rows. Some limit must remain, or a single absurd value would harm the
+// model and the scores of its period.
+func (c *Column) widenLimits() {
+	const widths = 3 // at each end
+	if c.Limits != nil {
+		room := float64(widths * cmp.Or(c.Limits[1]-c.Limits[0], 1)) // a constant feature may begin to vary
+		c.Limits = &[2]float64{c.Limits[0] - room, c.Limits[1] + room}
+	}
+}
+
 // limitScale keeps the Scale of a mostly constant feature near the usual distance of its other values. A repeated
 // placeholder, such as 999999999, is not isolated, and would inflate the standard deviation.
 func (c *Column) limitScale(values frequencies) {

@@ -437,7 +437,7 @@ func (r *Fitted) estimateMedians(ctx context.Context, all []Column, usable []int
 		}
 		c.normalizeFrom(r.Normalize, values[k])
 		if r.Grows {
-			c.Limits = nil
+			c.widenLimits()
 		}
 	}
 	return err

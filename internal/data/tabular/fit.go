@@ -41,7 +41,7 @@ type Options struct {
 	Grouping   Grouping
 	Given      Given
 	Numerics   int               // version of the rules, at least 3
-	Grows      bool              // later rows are trained on too, so the fitted ones cannot give the limits of a feature
+	Grows      bool              // later rows are trained on too, and may exceed the range of the fitted ones
 	OnlyText   bool              // the job has no fields for missing values, so messages must not suggest them
 	ImageSteps picture.Steps     // preprocessing of the image columns
 	Loss       string            // "number" for a regression loss, "class" for a classification loss, empty if unknown
