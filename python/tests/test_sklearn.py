@@ -334,3 +334,12 @@ def test_a_fit_names_the_columns_that_it_ignores(capsys):
     with pytest.warns(DataWarning, match=re.escape("ignores the columns ['post code']")):
         Classifier(n_estimators=1, epochs=2, n_jobs=1, verbose=True).fit(frame, amounts > 0)
     assert "post_code" in "".join(capsys.readouterr())
+
+
+def test_a_stray_word_costs_only_its_row():
+    amounts = np.random.default_rng(1).lognormal(3, 1, 600)
+    frame = pd.DataFrame({"amount": amounts.astype(object), "shop": ["a", "b"] * 300})
+    frame.loc[5, "amount"] = "unknown"
+    with pytest.warns(DataWarning, match='the first: column amount.*"unknown"'):
+        model = Classifier(n_estimators=1, epochs=20).fit(frame, amounts > 20)
+    assert model.score(frame[6:], amounts[6:] > 20) > 0.9

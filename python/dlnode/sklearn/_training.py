@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
+import re
 import shlex
 import warnings
 from collections.abc import Sequence
@@ -14,6 +15,9 @@ from typing import NamedTuple
 from dlnode._program import Json, Placement, ProgramError, Training, say
 from dlnode._runs import Run, Workspace
 from dlnode.sklearn._process import Client, DataWarning
+
+# Where a skipped row is in the shuffled copy of the frame, which tells the user nothing.
+_PLACE = re.compile(r"(?<=the first: ).*?table\.parquet:\d+: ")
 
 
 class Models(NamedTuple):
@@ -93,7 +97,7 @@ def _follow(training: Training, verbose: bool, is_remote: bool) -> Json:
         if kind == "result":
             result = report
         elif kind == "event" and report["level"] == "warn":
-            warnings.warn(report["text"], DataWarning, stacklevel=5)
+            warnings.warn(_PLACE.sub("", report["text"]), DataWarning, stacklevel=5)
         elif kind == "event" and (verbose or is_remote):
             say(report["text"])
         elif kind == "epoch" and verbose:
