@@ -4,10 +4,11 @@
 
 DIRECTORY has NAME.csv.gz for each of sets.BESIDE_TREES, with a header. A random fifth of each table is the test set.
 The error is the log loss, or the RMSE of a regression. All programs have one thread, and dlnode's time is that of its
-whole commands. The models are lightgbm, catboost, dlnode, and the first job without one of its parts: no-embedding,
-no-average and no-robust. The last lines divide the figures of the first model by those of each other.
+whole commands. The models are lightgbm, catboost, dlnode, estimator (dlnode.sklearn), and the first job without one of
+its parts: no-embedding, no-average and no-robust. The last lines divide the figures of the first model by those of each
+other.
 
-Needs catboost, lightgbm, pandas and scikit-learn.
+Needs catboost, lightgbm, pandas and scikit-learn. The estimator needs the package dlnode, and runs its own program.
 """
 import argparse
 import io
@@ -72,6 +73,16 @@ def trees(model: str, train: pd.DataFrame, test: pd.DataFrame, task: str) -> np.
     return np.asarray(peer.predict(x_test) if task == "regression" else peer.predict_proba(x_test)[:, 1])
 
 
+def estimator(seed: int, train: pd.DataFrame, test: pd.DataFrame, task: str) -> np.ndarray:
+    """Is like first_job for dlnode.sklearn."""
+    from dlnode.sklearn import Classifier, Regressor
+
+    x, x_test = train.drop(columns="target"), test.drop(columns="target")
+    if task == "regression":
+        return np.asarray(Regressor(n_jobs=1, random_state=seed).fit(x, train.target).predict(x_test))
+    return np.asarray(Classifier(n_jobs=1, random_state=seed).fit(x, train.target).predict_proba(x_test)[:, 1])
+
+
 def measure(args: argparse.Namespace, table: sets.Table, model: str) -> tuple[float, float]:
     """Returns the test error of a model, and its CPU seconds."""
     rows = pd.read_csv(args.directory / f"{table.name}.csv.gz").sample(frac=1, random_state=0)
@@ -81,6 +92,8 @@ def measure(args: argparse.Namespace, table: sets.Table, model: str) -> tuple[fl
     before = sum(os.times()[:4])
     if model in EDITS:
         predicted = first_job(args, model, train, test, table.task)
+    elif model == "estimator":
+        predicted = estimator(args.seed, train, test, table.task)
     else:
         predicted = trees(model, train, test, table.task)
     seconds = sum(os.times()[:4]) - before
@@ -96,7 +109,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1, help="of dlnode's job")
     parser.add_argument("--sets", default="", metavar="REGEXP", help="select tables by name")
     args = parser.parse_args()
-    if unknown := set(args.models) - {*EDITS, "lightgbm", "catboost"}:
+    if unknown := set(args.models) - {*EDITS, "estimator", "lightgbm", "catboost"}:
         parser.error(f"unknown models: {', '.join(sorted(unknown))}")
     print(f"| table | {' | '.join(args.models)} |\n|---|{'--:|' * len(args.models)}")
     figures = []
