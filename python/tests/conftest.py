@@ -1,6 +1,7 @@
 """The tests compare dlnode.keras.fit with model.fit. They need the dlnode program on PATH: see `make keras`."""
 
 import os
+import signal
 
 import pytest
 
@@ -23,6 +24,14 @@ def cache(tmp_path, monkeypatch):
     """The directory of private runs."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     return tmp_path / "cache" / "dlnode" / "fits"
+
+
+@pytest.fixture(autouse=True)
+def interruptible():
+    """Lets SIGINT raise KeyboardInterrupt. A shell starts a background job with that signal ignored."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
 
 
 @pytest.fixture(autouse=True)

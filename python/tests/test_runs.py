@@ -55,15 +55,6 @@ def test_a_repeated_cell_overwrites_no_run(tmp_path):
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["data-1", "fit-1", "fit-2", "fit-3"]
 
 
-@pytest.fixture
-def interruptible():
-    """A shell starts a background job with SIGINT ignored."""
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield
-    signal.signal(signal.SIGINT, before)
-
-
-@pytest.mark.usefixtures("interruptible")
 def test_after_ctrl_c_the_model_has_the_saved_weights_and_the_run_resumes(cache, tmp_path, capsys):
     wanted = fit(*regression(), epochs=12)
     model, x, y = regression()
