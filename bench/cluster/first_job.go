@@ -81,7 +81,10 @@ func (f *firstJobs) measure(ctx context.Context, env *harness.Env) (r FirstJobs,
 		return r, err
 	}
 	f.env, r.Model = env, f.model.String()
-	planned := []string{"--machines", strconv.Itoa(f.machines), "--link", fmt.Sprintf("%gmbit", f.link/1e6)}
+	var planned []string
+	if f.machines > 1 { // dlnode init rejects a link for one machine
+		planned = []string{"--machines", strconv.Itoa(f.machines), "--link", fmt.Sprintf("%gmbit", f.link/1e6)}
+	}
 	if r.Cluster, err = f.run(ctx, trial{model: f.model}, planned); err != nil || f.together {
 		return r, err
 	}
