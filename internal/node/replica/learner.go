@@ -51,6 +51,8 @@ type learner struct {
 	behind   uint64    // by how many versions it was then behind the donors
 	entries  int       // log entries applied
 	bytes    int64
+
+	entrySenders names // the donors that have sent the applied log entries
 }
 
 // donor is a member that the learner copies from.
@@ -136,13 +138,19 @@ func (n *Node) Learn(now time.Time) (more bool) {
 	case l.stalled():
 		n.learningFailed(now, errors.New("the missing data is no longer available from any peer"))
 	case len(l.transfers) > 0 && l.transfers[0].complete() && n.mayAdvance():
+		senders := l.transfers[0].senders
 		if err := l.apply(now); err != nil {
-			n.report(now, report.EventCopyInvalid, "", fmt.Sprintf("the data copied from %s is invalid: %v", l.donorNames(), err), 0)
+			text := fmt.Sprintf("the data copied from %s is invalid: %v", senders, err)
+			n.report(now, report.EventCopyInvalid, "", text, 0)
 			n.learningFailed(now, err)
 		}
 	case l.caughtUp():
 		l.caughtUpOnce, n.learning.tries = true, 0
-		n.report(now, report.EventCaughtUp, l.donors[l.stateDonor].ID, fmt.Sprintf("caught up at step %d (%d log entries from %s)", n.state.Step, l.entries, l.donorNames()), now.Sub(l.began))
+		text := fmt.Sprintf("caught up at step %d", n.state.Step)
+		if l.entries > 0 {
+			text += fmt.Sprintf(" (%d log entries from %s)", l.entries, l.entrySenders)
+		}
+		n.report(now, report.EventCaughtUp, l.donors[l.stateDonor].ID, text, now.Sub(l.began))
 		n.askToJoin(now, 0)
 	default:
 		return false
@@ -322,8 +330,8 @@ func (l *learner) apply(now time.Time) error {
 				n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: true})
 			}
 		}
-		from := l.donors[l.stateDonor].ID
-		n.report(now, report.EventCopied, from, fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, from, how, l.bytes), now.Sub(l.began))
+		text := fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, t.senders, how, l.bytes)
+		n.report(now, report.EventCopied, t.senders[0], text, now.Sub(l.began))
 		if !l.inView && n.state.Next == step.Done { // only a confirmed state is served
 			n.stopLearning()
 			n.endWith(now, sumsOf(t.head.State))
@@ -337,6 +345,7 @@ func (l *learner) apply(now time.Time) error {
 		}
 		n.reportEpoch(e.Attempt.Kind)
 		l.entries++
+		l.entrySenders.add(t.senders...)
 		l.memory = append(l.memory, t.mean)
 	}
 	n.donor.current = nil
@@ -367,7 +376,7 @@ func (n *Node) catchUpInView() bool {
 			l.drop(i)
 		}
 	}
-	if l.donorNames() == "" {
+	if !l.hasDonor() {
 		return false
 	}
 	beyond := func(t *transfer) bool { return t == nil || t.version >= start.Transition }

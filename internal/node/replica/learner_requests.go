@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
@@ -138,15 +137,9 @@ func (l *learner) cancel(match func(r request) bool) {
 	}
 }
 
-// donorNames lists the donors that are still asked.
-func (l *learner) donorNames() string {
-	var names []string
-	for _, d := range l.donors {
-		if !d.gone() {
-			names = append(names, d.ID)
-		}
-	}
-	return strings.Join(names, ", ")
+// hasDonor reports whether any donor is still asked.
+func (l *learner) hasDonor() bool {
+	return slices.ContainsFunc(l.donors, func(d donor) bool { return !d.gone() })
 }
 
 // Followed receives the answer to a Follow. An empty piece means that the donor had nothing new for a while, or no longer has the requested
@@ -245,6 +238,7 @@ func (l *learner) use(now time.Time, r request, p wire.Piece) error {
 		t.release(r.span)
 		return nil
 	case r.span == span{}:
+		t.senders.add(l.donors[r.donor].ID)
 		return l.useHead(now, t, p)
 	}
 	v, ok := catchup.Window(t.body, uint64(r.span.lo), uint64(r.span.hi))
@@ -262,6 +256,7 @@ func (l *learner) use(now time.Time, r request, p wire.Piece) error {
 		t.early = append(t.early, earlyPart{r.span, p.Attempt})
 	}
 	t.remaining -= len(v)
+	t.senders.add(l.donors[r.donor].ID)
 	return nil
 }
 

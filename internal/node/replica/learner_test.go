@@ -1,13 +1,16 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // If another donor answers, it gives the state or the log entry instead. Otherwise the silent one is asked again, with a
@@ -102,5 +105,41 @@ func TestANewIncarnationReplacesADonor(t *testing.T) {
 	n.Up(time.Now(), member("lost", 7, 4, 3)) // an old fact arrives late
 	if l.donors[2].gone() {
 		t.Error("an old fact has removed the new incarnation")
+	}
+}
+
+// Gossip may still list a node that has exited. If the learner has chosen that node first, the others send the state.
+func TestTheReportOfACopyNamesTheNodesThatSentIt(t *testing.T) {
+	t.Parallel()
+	task := simTask(t)
+	source := newFitter(t, task, 1)
+	source.node.stays = true
+	for !source.node.Ended() {
+		source.turn()
+	}
+	n, now := newNode(task, "joining", 9), time.Now()
+	l := newLearner(n, view.Fact{ID: "exited", Finished: true}, 0, now)
+	l.donors = append(l.donors, donor{Fact: view.Fact{ID: "stays", Finished: true}})
+	n.learner = l
+	var copies []report.Event
+	for more := true; more; {
+		more = n.Learn(now)
+		for _, effect := range n.Take() {
+			switch e := effect.(type) {
+			case Follow:
+				piece, err := wire.Piece{}, errors.New("connection refused")
+				if e.Donor.ID == "stays" {
+					piece, err = source.ask("joining", e.Request)
+				}
+				n.Followed(now, e.Number, piece, err)
+			case Report:
+				if e.Event.EventKind() == report.EventCopied {
+					copies = append(copies, e.Event)
+				}
+			}
+		}
+	}
+	if len(copies) != 1 || copies[0].Node != "stays" || !strings.Contains(copies[0].Text, " from stays after ") {
+		t.Errorf("the reports are %+v, want one copy from stays", copies)
 	}
 }

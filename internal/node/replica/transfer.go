@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -21,7 +22,21 @@ type transfer struct {
 	missing       []span      // elements that no donor is asked for
 	remaining     int         // number of elements that have not arrived
 	early         []earlyPart // elements that came before the head
+	senders       names       // the donors that have sent a piece
 }
+
+// names is a set of node names, in the order in which they were added.
+type names []string
+
+func (s *names) add(more ...string) {
+	for _, name := range more {
+		if !slices.Contains(*s, name) {
+			*s = append(*s, name)
+		}
+	}
+}
+
+func (s names) String() string { return strings.Join(s, ", ") }
 
 // span is the elements [lo, hi) of an item's vectors, as if these were one. The empty span stands for the head.
 type span struct{ lo, hi int }
@@ -57,6 +72,7 @@ func (t *transfer) resume(earlier *transfer, h *catchup.StateHead) bool {
 	}
 	t.state, t.body, t.missing, t.remaining = earlier.state, earlier.body, earlier.missing, earlier.remaining
 	t.state.Meta = h.Meta.Clone()
+	t.senders.add(earlier.senders...)
 	return true
 }
 
