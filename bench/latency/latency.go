@@ -1,7 +1,7 @@
 // Package latency measures how long package infer takes to predict some rows of a table, beside ONNX Runtime.
 //
 // Both run on one thread, and get the same rows as strings. ONNX Runtime is called from Python. It is timed on prepared
-// tensors, and with the manual's program that prepares them.
+// tensors, and with examples/onnx/predict.py, which prepares them.
 package latency
 
 import (
@@ -106,7 +106,7 @@ func (c *config) runPeer(ctx context.Context, env *harness.Env) (peer peerResult
 	if _, err := env.Run(ctx, c.program.Command("export", run, env.Path("clicks.onnx")), nil); err != nil {
 		return peer, err
 	}
-	args := []string{filepath.Join(root, "docs/guides/tables-of-ids.md"), env.Dir, data, strconv.Itoa(c.calls)}
+	args := []string{filepath.Join(root, "examples/onnx/predict.py"), env.Dir, data, strconv.Itoa(c.calls)}
 	for _, size := range c.sizes {
 		args = append(args, strconv.Itoa(size))
 	}

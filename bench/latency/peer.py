@@ -1,6 +1,6 @@
-"""Times ONNX Runtime on one thread, with and without the preprocessing of the manual's program.
+"""Times ONNX Runtime on one thread, with and without the preprocessing of examples/onnx/predict.py.
 
-Arguments: the manual's page, a directory with clicks.onnx, a Parquet table, the number of calls, and the batch sizes.
+Arguments: that program, a directory with clicks.onnx, a Parquet table, the number of calls, and the batch sizes.
 It prints the first rows of the table, their predictions, and the median nanoseconds for each size, as JSON.
 """
 import contextlib
@@ -9,7 +9,7 @@ import functools
 import io
 import json
 import os
-import pathlib
+import runpy
 import statistics
 import sys
 import time
@@ -30,24 +30,24 @@ def median_time(call: Callable[[], object], calls: int) -> int:
 
 
 def main() -> None:
-    page, directory, table = sys.argv[1:4]
+    program, directory, table = sys.argv[1:4]
     calls, *sizes = map(int, sys.argv[4:])
     os.chdir(directory)
     pyarrow.csv.write_csv(pyarrow.dataset.dataset(table, partitioning="hive").head(max(sizes)), "new.csv")
     with open("new.csv", newline="", encoding="utf-8") as file:
         rows = list(csv.DictReader(file))
-    manual: dict[str, Any] = {}
+    sys.argv = [program, "clicks.onnx", "new.csv"]
     with contextlib.redirect_stdout(io.StringIO()):
-        exec(pathlib.Path(page).read_text("utf-8").split("```python")[1].split("```")[0], manual)
+        inputs = runpy.run_path(program)["inputs"]
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
     session = onnxruntime.InferenceSession("clicks.onnx", options)
 
     def predict(size: int) -> Any:
-        return session.run(None, manual["inputs"](rows[:size]))[0]
+        return session.run(None, inputs(rows[:size]))[0]
 
     times = [{
-        "Runtime": median_time(functools.partial(session.run, None, manual["inputs"](rows[:size])), calls),
+        "Runtime": median_time(functools.partial(session.run, None, inputs(rows[:size])), calls),
         "Program": median_time(functools.partial(predict, size), calls),
     } for size in sizes]
     json.dump({"Rows": rows, "Outputs": predict(len(rows)).tolist(), "Times": times}, sys.stdout)
