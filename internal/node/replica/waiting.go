@@ -8,7 +8,8 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// Waiting returns what keeps the node from training or from exiting, or "". docs/design/reliability.md lists all waits and their limits.
+// Waiting returns what keeps the node from training or from exiting, or "".
+// docs/design/reliability.md lists the waits that have no limit.
 func (n *Node) Waiting(now time.Time) string {
 	g := n.gen
 	_, forView := n.views.Status(now)
