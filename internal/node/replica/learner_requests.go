@@ -238,8 +238,11 @@ func (l *learner) use(now time.Time, r request, p wire.Piece) error {
 		t.release(r.span)
 		return nil
 	case r.span == span{}:
-		t.senders.add(l.donors[r.donor].ID)
-		return l.useHead(now, t, p)
+		err := l.useHead(now, t, p)
+		if err == nil {
+			t.senders.add(l.donors[r.donor].ID)
+		}
+		return err
 	}
 	v, ok := catchup.Window(t.body, uint64(r.span.lo), uint64(r.span.hi))
 	if !ok { // the log entry has turned out to have no gradient
