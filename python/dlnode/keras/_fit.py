@@ -200,7 +200,7 @@ def _plan(
     if placement.size > plan["nodes"] and machines == 1:
         say(
             f"a step has work for only {plan['nodes']} of the {placement.size} nodes, because {plan['limit']}. "
-            f"machines={placement.size} plans a larger batch, and forecasts whether that pays"
+            f"machines={placement.size} plans the batch for them, which changes the model, and forecasts the gain"
         )
 
 
