@@ -98,6 +98,36 @@ func TestLinksAndTestNamesInTheDocsExist(t *testing.T) {
 	}
 }
 
+// Messages and comments name pages by their paths from the root of the repository.
+func TestPagesThatSourceFilesNameExist(t *testing.T) {
+	pageName := regexp.MustCompile(`[\s("'](docs/[\w/-]+\.md(?:#[\w-]+)?)`)
+	source := regexp.MustCompile(`(\.(go|py|sh|yaml|proto|js)|Makefile)$`)
+	named := 0
+	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && (strings.HasPrefix(d.Name(), ".") && path != ".." || d.Name() == "node_modules"):
+			return filepath.SkipDir
+		case d.IsDir() || !source.MatchString(path):
+			return nil
+		}
+		for _, name := range pageName.FindAllStringSubmatch(read(t, path), -1) {
+			named++
+			if problem := follow(t, "../README.md", name[1]); problem != "" {
+				t.Errorf("%s names %s: %s", path, name[1], problem)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if named == 0 {
+		t.Error("no source file names a page")
+	}
+}
+
 // follow returns what is wrong with a relative link of a page.
 func follow(t *testing.T, page, target string) string {
 	if strings.Contains(target, "://") {
