@@ -1,4 +1,4 @@
-# A training run as a Job: it ends as Complete, and its pods stay with their logs.
+# A training run as a Job: it ends as Complete, and a finished pod stays with its log.
 #
 #	kubectl create secret generic dlnode --from-literal=secret="$(openssl rand -hex 32)"
 #	kubectl apply -k deploy/k8s/job
