@@ -13,7 +13,10 @@ import (
 // has a fixed slope of 0.2.
 type LeakyReLU struct {
 	NegativeSlope float64 `yaml:"negative_slope" json:"negative_slope"` // slope for negative inputs, at least 0
-	Place         `yaml:",inline"`
+	// Whether the gradient at an input of exactly 0 is 1, as in JAX, instead of the negative slope, as in PyTorch and
+	// TensorFlow.
+	UnitSlopeAtZero bool `yaml:"unit_slope_at_zero,later,omitempty" json:"unit_slope_at_zero,omitempty"`
+	Place           `yaml:",inline"`
 }
 
 // PReLU is a leaky ReLU with learned slopes (He et al. 2015). It returns x if x > 0, and alpha·x otherwise. By default,
@@ -49,6 +52,9 @@ func (p *PReLU) Validate() error {
 }
 
 func (l *LeakyReLU) add(b *builder) error {
+	if l.UnitSlopeAtZero {
+		return b.pointwise(b.kind, leakyWithUnitSlope(float32(l.NegativeSlope)))
+	}
 	return b.pointwise(b.kind, leaky(float32(l.NegativeSlope)))
 }
 
@@ -58,6 +64,17 @@ func leaky(slope float32) activation {
 		func(y, x []float32) { kernel.LeakyReLU(y, x, slope) },
 		func(dx, dy, y []float32) { kernel.LeakyReLUGrad(dx, dy, y, slope) },
 	)
+}
+
+// leakyWithUnitSlope returns the leaky relu whose derivative at 0 is 1.
+//
+// Its gradient uses the output, so that it can run in place, unless the slope is so small that a normal negative input
+// may result in -0. A subnormal input that does counts as 0, as it does in JAX.
+func leakyWithUnitSlope(slope float32) activation {
+	a := leaky(slope)
+	a.gradient = func(dx, dy, v []float32) { kernel.LeakyReLUUnitGrad(dx, dy, v, slope) }
+	a.ofInput = slope < 0x1p-23
+	return a
 }
 
 func (p *PReLU) add(b *builder) error {

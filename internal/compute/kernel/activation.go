@@ -2,6 +2,7 @@ package kernel
 
 var (
 	leakyKernel       = define("leaky", leakyGeneric)
+	leakyUnitKernel   = define("leakyUnit", leakyUnitGeneric)
 	eluKernel         = define("elu", eluGeneric)
 	eluGradKernel     = define("eluGrad", eluGradGeneric)
 	swishKernel       = define("swish", swishGeneric)
@@ -25,6 +26,16 @@ func LeakyReLUGrad(dx, dy, y []float32, slope float32) {
 	same("LeakyReLUGrad: y", len(y), len(dx))
 	for lo, hi := piece(0, len(y)); lo < hi; lo, hi = piece(hi, len(y)) {
 		leakyKernel.run(dx[lo:hi], dy[lo:hi], y[lo:hi], slope)
+	}
+}
+
+// LeakyReLUUnitGrad sets dx[i] to dy[i] if x[i] >= 0 and to dy[i]*slope otherwise. Unlike with [LeakyReLUGrad], the
+// derivative at ±0 is 1. dx may be dy.
+func LeakyReLUUnitGrad(dx, dy, x []float32, slope float32) {
+	same("LeakyReLUUnitGrad: dy", len(dy), len(dx))
+	same("LeakyReLUUnitGrad: x", len(x), len(dx))
+	for lo, hi := piece(0, len(x)); lo < hi; lo, hi = piece(hi, len(x)) {
+		leakyUnitKernel.run(dx[lo:hi], dy[lo:hi], x[lo:hi], slope)
 	}
 }
 
@@ -60,6 +71,15 @@ func leakyGeneric(dst, x, y []float32, slope float32) {
 			e = float32(e * slope)
 		}
 		dst[i] = quiet32(e)
+	}
+}
+
+func leakyUnitGeneric(dx, dy, x []float32, slope float32) {
+	for i, e := range dy {
+		if !(x[i] >= 0) {
+			e = float32(e * slope)
+		}
+		dx[i] = quiet32(e)
 	}
 }
 

@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"math"
+	"slices"
 	"testing"
 )
 
@@ -12,6 +13,18 @@ func (s *source) everyKind(n int) []float32 {
 		x[i] = math.Float32frombits(uint32(i)<<23 | uint32(s.next())&0x7fffff)
 	}
 	return x
+}
+
+func TestTheUnitSlopeAppliesAtBothZeros(t *testing.T) {
+	each(t, func(t *testing.T) {
+		const tiny = math.SmallestNonzeroFloat32
+		x := []float32{-1, -tiny, float32(math.Copysign(0, -1)), 0, tiny, float32(math.NaN())}
+		d := []float32{4, 4, 4, 4, 4, 4}
+		LeakyReLUUnitGrad(d, d, x, 0.25)
+		if want := []float32{1, 1, 4, 4, 4, 1}; !slices.Equal(d, want) {
+			t.Errorf("the gradient at %v is %v, want %v", x, d, want)
+		}
+	})
 }
 
 func TestGradientsOfActivationsAreClose(t *testing.T) {

@@ -20430,6 +20430,54 @@ done:
 	VZEROUPPER
 	RET
 
+// func leakyUnitVec256(dx []float32, dy []float32, x []float32, slope float32)
+// Requires: AVX
+TEXT ·leakyUnitVec256(SB), $0-76
+	MOVQ         dx_base+0(FP), AX
+	MOVQ         dy_base+24(FP), CX
+	MOVQ         x_base+48(FP), DX
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VBROADCASTSS slope+72(FP), Y0
+	MOVQ         x_len+56(FP), BX
+
+loop:
+	CMPQ      BX, $0x00000008
+	JL        underloop
+	VMOVUPS   (CX), Y2
+	VMULPS    Y0, Y2, Y3
+	VMOVUPS   (DX), Y4
+	VXORPD    Y5, Y5, Y5
+	VCMPPS    $0x1d, Y5, Y4, Y5
+	VBLENDVPS Y5, Y2, Y3, Y3
+	VCMPPS    $0x03, Y3, Y3, Y2
+	VBLENDVPS Y2, Y1, Y3, Y3
+	VMOVUPS   Y3, (AX)
+	ADDQ      $0x00000020, AX
+	ADDQ      $0x00000020, CX
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x00000008, BX
+	JMP       loop
+
+underloop:
+	TESTQ      BX, BX
+	JZ         done
+	LEAQ       masks<>+0(SB), SI
+	NEGQ       BX
+	VMOVDQU    32(SI)(BX*4), Y3
+	VMASKMOVPS (CX), Y3, Y2
+	VMULPS     Y0, Y2, Y0
+	VMASKMOVPS (DX), Y3, Y4
+	VXORPD     Y5, Y5, Y5
+	VCMPPS     $0x1d, Y5, Y4, Y5
+	VBLENDVPS  Y5, Y2, Y0, Y0
+	VCMPPS     $0x03, Y0, Y0, Y2
+	VBLENDVPS  Y2, Y1, Y0, Y0
+	VMASKMOVPS Y0, Y3, (AX)
+
+done:
+	VZEROUPPER
+	RET
+
 // func preluVec256(dst []float32, x []float32, slope []float32)
 // Requires: AVX
 TEXT ·preluVec256(SB), $0-72

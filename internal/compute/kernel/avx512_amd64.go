@@ -73,6 +73,7 @@ var avx512Functions = map[string]any{
 	"wave":               waveAVX512,
 	"waveGrad":           waveGradAVX512,
 	"leaky":              leakyAVX512,
+	"leakyUnit":          leakyUnitAVX512,
 	"prelu":              preluAVX512,
 	"preluGrad":          preluGradAVX512,
 	"preluSlope":         preluSlopeAVX512,
@@ -202,6 +203,7 @@ func softClipGradAVX512(dx, dy, x []float32)
 func waveAVX512(dst, x []float32)
 func waveGradAVX512(dx, dy, x []float32)
 func leakyAVX512(dst, x, y []float32, slope float32)
+func leakyUnitAVX512(dx, dy, x []float32, slope float32)
 func preluAVX512(dst, x, slope []float32)
 func preluGradAVX512(dx, dy, x, slope []float32)
 func preluSlopeAVX512(sum, dy, x []float32)

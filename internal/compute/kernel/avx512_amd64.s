@@ -32217,6 +32217,54 @@ done:
 	VZEROUPPER
 	RET
 
+// func leakyUnitAVX512(dx []float32, dy []float32, x []float32, slope float32)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2
+TEXT ·leakyUnitAVX512(SB), $0-76
+	MOVQ         dx_base+0(FP), AX
+	MOVQ         dy_base+24(FP), CX
+	MOVQ         x_base+48(FP), DX
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z1
+	VBROADCASTSS slope+72(FP), Z0
+	MOVQ         x_len+56(FP), BX
+
+loop:
+	CMPQ    BX, $0x00000010
+	JL      underloop
+	VMOVUPS (CX), Z2
+	VMULPS  Z0, Z2, Z3
+	VMOVUPS (DX), Z4
+	VXORPD  Z5, Z5, Z5
+	VCMPPS  $0x1d, Z5, Z4, K1
+	VMOVAPS Z2, K1, Z3
+	VCMPPS  $0x03, Z3, Z3, K1
+	VMOVAPS Z1, K1, Z3
+	VMOVUPS Z3, (AX)
+	ADDQ    $0x00000040, AX
+	ADDQ    $0x00000040, CX
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x00000010, BX
+	JMP     loop
+
+underloop:
+	TESTQ     BX, BX
+	JZ        done
+	MOVL      $-1, SI
+	BZHIL     BX, SI, SI
+	KMOVW     SI, K1
+	VMOVUPS.Z (CX), K1, Z2
+	VMULPS    Z0, Z2, Z0
+	VMOVUPS.Z (DX), K1, Z3
+	VXORPD    Z4, Z4, Z4
+	VCMPPS    $0x1d, Z4, Z3, K2
+	VMOVAPS   Z2, K2, Z0
+	VCMPPS    $0x03, Z0, Z0, K2
+	VMOVAPS   Z1, K2, Z0
+	VMOVUPS   Z0, K1, (AX)
+
+done:
+	VZEROUPPER
+	RET
+
 // func preluAVX512(dst []float32, x []float32, slope []float32)
 // Requires: AVX, AVX512DQ, AVX512F, BMI2
 TEXT ·preluAVX512(SB), $0-72

@@ -33382,6 +33382,72 @@ underloop:
 done:
 	RET
 
+TEXT ·leakyUnitVec256(SB), $0-76
+	MOVD $constants<>(SB), R0
+	MOVD dx_base+0(FP), R1
+	MOVD dy_base+24(FP), R25
+	MOVD x_base+48(FP), R2
+	FMOVQ 64(R0), F0
+	FMOVS slope+72(FP), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	MOVD x_len+56(FP), R3
+
+loop:
+	CMP $8, R3
+	BLT underloop
+	FLDPQ 0(R25), (F2, F3)
+	WORD $0x6e21dc44 // fmul v4.4s, v2.4s, v1.4s
+	WORD $0x6e21dc65 // fmul v5.4s, v3.4s, v1.4s
+	FLDPQ 0(R2), (F6, F7)
+	WORD $0x6f00e408 // movi v8.2d, #0x0
+	WORD $0x6e28e4c6 // fcmge v6.4s, v6.4s, v8.4s
+	WORD $0x6e28e4e7 // fcmge v7.4s, v7.4s, v8.4s
+	WORD $0x6ea61c44 // bit v4.16b, v2.16b, v6.16b
+	WORD $0x6ea71c65 // bit v5.16b, v3.16b, v7.16b
+	WORD $0x4e24e482 // fcmeq v2.4s, v4.4s, v4.4s
+	WORD $0x4e25e4a3 // fcmeq v3.4s, v5.4s, v5.4s
+	WORD $0x6ee21c04 // bif v4.16b, v0.16b, v2.16b
+	WORD $0x6ee31c05 // bif v5.16b, v0.16b, v3.16b
+	FSTPQ (F4, F5), 0(R1)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	ADD $32, R2, R2
+	SUB $8, R3, R3
+	JMP loop
+
+underloop:
+	CBZ R3, done
+	NEG R3, R3
+	ADD R3<<2, R0, R0
+	FLDPQ 32(R0), (F2, F3)
+	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
+	WORD $0x4eb1b842 // addv s2, v2.4s
+	FMOVS F2, R0
+	NEGW R0, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V2.B16
+	VMOV V31.B16, V3.B16
+	WORD $0x6e21dc44 // fmul v4.4s, v2.4s, v1.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x6f00e405 // movi v5.2d, #0x0
+	WORD $0x6e25e7c6 // fcmge v6.4s, v30.4s, v5.4s
+	WORD $0x6e25e7e5 // fcmge v5.4s, v31.4s, v5.4s
+	WORD $0x6ea61c44 // bit v4.16b, v2.16b, v6.16b
+	WORD $0x6ea51c61 // bit v1.16b, v3.16b, v5.16b
+	WORD $0x4e24e482 // fcmeq v2.4s, v4.4s, v4.4s
+	WORD $0x4e21e423 // fcmeq v3.4s, v1.4s, v1.4s
+	WORD $0x6ee21c04 // bif v4.16b, v0.16b, v2.16b
+	WORD $0x6ee31c01 // bif v1.16b, v0.16b, v3.16b
+	MOVD R1, R25
+	VMOV V4.B16, V30.B16
+	VMOV V1.B16, V31.B16
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
 TEXT ·preluVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1

@@ -73,6 +73,7 @@ var vec256Functions = map[string]any{
 	"wave":               waveVec256,
 	"waveGrad":           waveGradVec256,
 	"leaky":              leakyVec256,
+	"leakyUnit":          leakyUnitVec256,
 	"prelu":              preluVec256,
 	"preluGrad":          preluGradVec256,
 	"preluSlope":         preluSlopeVec256,
@@ -211,6 +212,7 @@ func softClipGradVec256(dx, dy, x []float32)
 func waveVec256(dst, x []float32)
 func waveGradVec256(dx, dy, x []float32)
 func leakyVec256(dst, x, y []float32, slope float32)
+func leakyUnitVec256(dx, dy, x []float32, slope float32)
 func preluVec256(dst, x, slope []float32)
 func preluGradVec256(dx, dy, x, slope []float32)
 func preluSlopeVec256(sum, dy, x []float32)

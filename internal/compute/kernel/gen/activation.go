@@ -213,6 +213,17 @@ func leaky(s isa) {
 	})
 }
 
+// leakyUnit scales dy where x is not at least 0.
+func leakyUnit(s isa) {
+	s.formula("leakyUnit", "x", func(arg argument) VecVirtual {
+		d, low := arg("dy"), s.vec()
+		VMULPS(arg("slope"), d, low)
+		x, zero := arg("x"), s.zero()
+		s.where(4, atLeast, x, zero, d, low, zero)
+		return low
+	})
+}
+
 func prelu(s isa) {
 	s.binary("prelu", func(x, slope VecVirtual) VecVirtual {
 		VMULPS(slope, x, slope)

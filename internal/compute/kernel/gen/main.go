@@ -111,6 +111,7 @@ func functions(s isa) {
 	wave(s)
 	waveGrad(s)
 	leaky(s)
+	leakyUnit(s)
 	prelu(s)
 	preluGrad(s)
 	preluSlope(s)
