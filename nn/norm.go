@@ -79,7 +79,7 @@ func (l *LayerNormalization) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	if n.c == 1 {
+	if n.c == 1 && !b.keras { // the output would always be beta, which Keras allows
 		return fmt.Errorf("the last axis must have at least 2 values to normalize, got input shape %s", shapeString(b.shape))
 	}
 	return b.push(operation{plan: layerNorm{norm: n}, name: "layer_normalization", reusable: true, packed: true, flops: 8 * int64(b.width)})

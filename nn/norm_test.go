@@ -130,3 +130,18 @@ func evaluateAndLearn(t *testing.T, spec Spec, size int, train bool) (out, grads
 	w.Backward(params, grads, nil)
 	return out, grads
 }
+
+// Keras returns beta, so no other tensor before it has a gradient.
+func TestKerasDefinitionsAllowNormalizingOneFeature(t *testing.T) {
+	layers := []LayerSpec{NewDense(1, "linear"), NewLayerNormalization()}
+	m := mustBuild(t, Spec{Layers: layers, Loss: "mean_absolute_error", Keras: true}, []int{1}, Target{Len: 1})
+	params := []float32{0.7, 0.2, 1.3, 0.25} // kernel, bias, gamma, beta
+	x := []float32{3}
+	out := m.NewWorkspace(1).Forward(params, &Batch{N: 1, X: x, Y: []float32{0}, IDs: []uint64{0}}, Key{}, false)
+	if want := []float32{0.25}; !slices.Equal(out, want) {
+		t.Errorf("the output is %v, want %v", out, want)
+	}
+	if got, want := gradientAbove(m, params, x), []float32{0, 0, 0, 1}; !slices.Equal(got, want) {
+		t.Errorf("the gradient is %v, want %v", got, want)
+	}
+}
