@@ -55,6 +55,9 @@ type Spec struct {
 	FillMode string `yaml:"fill_mode"`
 	// The fill value for cutout, and for points outside the image if FillMode is "constant". Pixel values range from 0 to 1.
 	Cval float64 `yaml:"cval"`
+	// Whether points within one pixel of the edge are interpolated between the image and Cval if FillMode is "constant",
+	// as in Keras' RandomRotation, RandomTranslation and RandomZoom. Otherwise they are Cval, as in ImageDataGenerator.
+	BlendEdges bool `yaml:"blend_edges,later,omitempty"`
 	// The range of the brightness factor that multiplies all values. The results are clipped to [0, 1].
 	BrightnessRange Range `yaml:"brightness_range"`
 	// The side length of a square that is masked out, in pixels. Its center is anywhere in the image, so it may extend past the
@@ -126,6 +129,7 @@ type Augmenter struct {
 	spec    Spec
 	mode    mode
 	cval    float32
+	blank   []float32 // [c] a pixel of cval
 	h, w, c int
 }
 
@@ -145,6 +149,7 @@ func New(s Spec, shape []int) (*Augmenter, error) {
 	if min(a.h, a.w, a.c) < 1 || max(a.h, a.w) > maxSide {
 		return nil, fmt.Errorf("augment: invalid image shape %v (height and width must be 1 to %d, channels at least 1)", shape, maxSide)
 	}
+	a.blank = slices.Repeat([]float32{a.cval}, a.c)
 	return a, nil
 }
 

@@ -26,19 +26,20 @@ func TestImagesAreThoseOfSciPyAndKeras(t *testing.T) {
 		Source, FillMode string
 		Shape, Image     []int
 		Cval             float64
+		BlendEdges       bool
 		Transform        Transform
 		Want             []float64
 	}
 	if err := json.Unmarshal(b, &cases); err != nil {
 		t.Fatal(err)
 	}
-	if len(cases) != 30 {
-		t.Fatalf("%d cases, want 30", len(cases))
+	if len(cases) != 42 {
+		t.Fatalf("%d cases, want 42", len(cases))
 	}
 	worst := 0.0
 	for i, c := range cases {
 		spec := Default()
-		spec.FillMode, spec.Cval = c.FillMode, c.Cval
+		spec.FillMode, spec.Cval, spec.BlendEdges = c.FillMode, c.Cval, c.BlendEdges
 		a := must(New(spec, c.Shape))
 		src, got := make([]float32, a.Len()), make([]float32, a.Len())
 		for j, v := range c.Image {
@@ -80,6 +81,24 @@ func TestPixelsAreTheRecordedOnes(t *testing.T) {
 	}
 	if got := hex.EncodeToString(hash.Sum(nil)); got != recorded {
 		t.Errorf("the pixels' SHA-256 is %s, want %s", got, recorded)
+	}
+}
+
+func TestBlendedEdgesAreTheRecordedOnesAndAllocateNothing(t *testing.T) {
+	spec := everything()
+	spec.FillMode, spec.BlendEdges = "constant", true
+	a := must(New(spec, []int{31, 40, 3}))
+	src, dst := testImage(a), make([]float32, a.Len())
+	if n := testing.AllocsPerRun(1, func() { a.Image(dst, src, Key{Seed: 7}) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+	hash := sha256.New()
+	if err := binary.Write(hash, binary.LittleEndian, dst); err != nil {
+		t.Fatal(err)
+	}
+	const want = "534a7d418f5b101420a2b76d14ca5b5b5f187ef51df04a75820ac0ef84ca65f1"
+	if got := hex.EncodeToString(hash.Sum(nil)); got != want {
+		t.Errorf("the pixels' SHA-256 is %s, want %s", got, want)
 	}
 }
 

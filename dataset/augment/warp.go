@@ -164,9 +164,14 @@ func blend(dst, p, q, r, s []float32, t, down float32) {
 // border fills dst from any positions.
 func (a *Augmenter) border(dst, src []float32, u, du, v, dv int64) {
 	for ; len(dst) >= a.c; dst = dst[a.c:] {
-		if a.mode == constant && (outside(u, a.w) || outside(v, a.h)) {
+		switch {
+		case a.mode == constant && a.spec.BlendEdges:
+			at := func(y, x int64) []float32 { return a.pixelOrCval(src, y, x) }
+			x, y := u>>point, v>>point
+			blend(dst[:a.c], at(y, x), at(y, x+1), at(y+1, x), at(y+1, x+1), weight(u), weight(v))
+		case a.mode == constant && (outside(u, a.w) || outside(v, a.h)):
 			fill(dst[:a.c], a.cval)
-		} else {
+		default:
 			x0, x1 := a.mode.pair(u, a.w)
 			y0, y1 := a.mode.pair(v, a.h)
 			at := func(y, x int) []float32 { return src[(y*a.w+x)*a.c:] }
@@ -174,6 +179,14 @@ func (a *Augmenter) border(dst, src []float32, u, du, v, dv int64) {
 		}
 		u, v = u+du, v+dv
 	}
+}
+
+// pixelOrCval returns a slice that starts with a pixel of src, or with one of cval if the pixel is outside the image.
+func (a *Augmenter) pixelOrCval(src []float32, y, x int64) []float32 {
+	if y < 0 || y >= int64(a.h) || x < 0 || x >= int64(a.w) {
+		return a.blank
+	}
+	return src[(int(y)*a.w+int(x))*a.c:]
 }
 
 // outside reports whether a position is beyond the centers of the outermost pixels.
