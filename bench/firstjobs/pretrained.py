@@ -31,7 +31,6 @@ import pandas as pd
 import sets
 import timm
 import torch
-from compare import kept
 from PIL import Image
 from sentence_transformers import SentenceTransformer
 from sklearn.linear_model import LogisticRegression
@@ -66,22 +65,18 @@ def intents(texts: pathlib.Path, labels: pathlib.Path) -> pd.DataFrame:
     return pd.DataFrame({"text": texts.read_text("utf-8").splitlines(), "label": labels.read_text("utf-8").splitlines()})
 
 
-def banking(*paths: pathlib.Path) -> list[pd.DataFrame]:
-    return [pd.read_csv(path).rename(columns={"category": "label"}) for path in paths]
-
-
 def photos(*folders: pathlib.Path) -> pd.DataFrame | list[pd.DataFrame]:
     tables = [pd.DataFrame([(str(f), f.parent.name) for f in sorted(folder.glob("*/*.jpg"))], columns=["file", "label"]) for folder in folders]
     return tables if len(tables) > 1 else tables[0]
 
 
-def known(name: str, read: Callable[..., Any] | None = None) -> Set:
-    s = next(s for s in sets.DEVELOPMENT + sets.HELD_OUT if s.name == name)
-    return Set(name, s.credit, TEXTS, s.urls, read or s.read)
+def known(name: str) -> Set:
+    s = next(s for s in sets.TEXTS if s.name == name)
+    return Set(name, s.credit, TEXTS, s.urls, s.read)
 
 
 SETS = [
-    known("banking77", banking),
+    known("banking77"),
     known("clinc150"),
     known("trec"),
     Set("snips", "Coucke et al. 2018", TEXTS,
@@ -142,6 +137,13 @@ def dlnode(kind: Kind, train: pd.DataFrame, test: pd.DataFrame, work: pathlib.Pa
         shutil.rmtree(work / large)
     method = "LoRA" if re.search("^lora:", (work / "samples.yaml").read_text(), re.MULTILINE) else "head"
     return {"accuracy": float(np.mean(test.label.astype(str) == predicted)), "seconds": seconds, "method": method}
+
+
+def kept(path: pathlib.Path, compute: Callable[[], Any]) -> Any:
+    """Returns the result in a file, which is computed first if the file does not exist."""
+    if not path.exists():
+        path.write_text(json.dumps(compute()))
+    return json.loads(path.read_text())
 
 
 def compare(s: Set, size: str, args: argparse.Namespace, vectors: dict[str, Any]) -> float:

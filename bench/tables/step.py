@@ -1,11 +1,11 @@
-"""Times a training step with a sparse embedding, beside PyTorch, and prints a Markdown table.
+"""Times a training step with a sparse embedding, and prints a Markdown table.
 
-    python step.py DLNODE one [--fbgemm PYTHON]     one thread, for tables of 65,000 to 16 million rows
-    sudo python step.py DLNODE two                  two nodes of one thread over TCP, beside DistributedDataParallel
+    python step.py DLNODE one           one thread, for tables of 65,000 to 16 million rows
+    sudo python step.py DLNODE two      two nodes of one thread over TCP
 
 A sample has the 26 IDs of clicks.py, in a table of width 16. Hidden layers of 256 and 128 units follow, and Adagrad
-updates all weights. Each figure is the median over some rounds, in which the programs take turns, of the median step.
-Needs numpy, pyarrow and torch, and a quiet machine. PYTHON has fbgemm-gpu-cpu, with the torch that it was built for.
+updates all weights. Each figure is the median over some rounds, in which the variants take turns, of the median step.
+Needs numpy and pyarrow, and a quiet machine.
 """
 import argparse
 import contextlib
@@ -25,7 +25,6 @@ import clicks
 import numpy as np
 
 STEPS, WARM_UP, BATCHES = 50, 5, (512, 4096)
-PEER = str(pathlib.Path(__file__).resolve().with_name("step_torch.py"))
 JOB = """
 data: {{npz: {{path: ids.npz, x: x, y: y, classes: 2}}}}
 model:
@@ -52,25 +51,22 @@ class Case:
     rows: int
     batch: int
 
-    def together(self, commands: Sequence[Sequence[str]]) -> str:
-        """Runs some commands at the same time, and returns the output of the first."""
-        environment = os.environ | {"DLNODE_DATA": str(self.work / "cache"), "GLOO_SOCKET_IFNAME": "link"}
+    def together(self, commands: Sequence[Sequence[str]]) -> None:
+        """Runs some commands at the same time."""
+        environment = os.environ | {"DLNODE_DATA": str(self.work / "cache")}
         with contextlib.ExitStack() as stack:
             logs = [stack.enter_context(tempfile.TemporaryFile("w+")) for _ in commands]
             processes = [
-                subprocess.Popen(command, cwd=self.work, env=environment, stdout=subprocess.PIPE, stderr=log, text=True)
+                subprocess.Popen(command, cwd=self.work, env=environment, stdout=subprocess.DEVNULL, stderr=log)
                 for command, log in zip(commands, logs)]
             for process in processes:
                 stack.callback(process.kill)
-            outputs = []
             for command, process, log in zip(commands, processes, logs):
-                outputs.append(process.communicate()[0])
-                if process.returncode != 0:
+                if process.wait() != 0:
                     log.seek(0)
                     sys.exit(f"{' '.join(command)}: {log.read()}")
-        return outputs[0]
 
-    def of_dlnode(self, fields: str = "", nodes: Sequence[Sequence[str]] = ()) -> float:
+    def median_step(self, fields: str = "", nodes: Sequence[Sequence[str]] = ()) -> float:
         """Returns the median step of the job with more fields. nodes has the prefix of each node's command."""
         (self.work / "job.yaml").write_text(JOB.format(rows=self.rows, batch=self.batch, steps=STEPS) + fields)
         shutil.rmtree(self.work / "runs", ignore_errors=True)
@@ -85,18 +81,6 @@ class Case:
         lines = map(json.loads, (self.work / "runs/0/journal.jsonl").read_text().splitlines())
         times = [datetime.fromisoformat(line["time"]).timestamp() for line in lines if line.get("kind") == "update"]
         return float(np.median(np.diff(times)[WARM_UP:]))
-
-    def peer(self, python: str, *flags: str) -> list[str]:
-        return [python, PEER, "ids.npz", str(self.rows), str(self.batch), str(STEPS), *flags]
-
-    def of_peer(self, python: str, *flags: str) -> float:
-        return float(self.together([self.peer(python, *flags)]))
-
-    def of_ddp(self, nodes: Sequence[Sequence[str]]) -> float:
-        master = f"{address(0)}:29500"
-        return float(self.together([
-            [*prefix, *self.peer(sys.executable, "--rank", str(rank), "--master", master)]
-            for rank, prefix in enumerate(nodes)]))
 
 
 def address(rank: int) -> str:
@@ -124,47 +108,40 @@ def two_machines() -> Iterator[list[list[str]]]:
         yield [["ip", "netns", "exec", name, "taskset", "-c", str(cpu)] for name, cpu in zip(names, cpus)]
 
 
-def compare(args: argparse.Namespace, sizes: Sequence[int], programs: dict[str, Callable[[Case], float]]) -> None:
-    """Prints the milliseconds of each program's step, and the speed of the first program as a multiple of the last's."""
+def tabulate(args: argparse.Namespace, sizes: Sequence[int], variants: dict[str, Callable[[Case], float]]) -> None:
+    """Prints the milliseconds of each variant's step."""
     log = clicks.part(0, STEPS * max(BATCHES))
     ids = np.array([[int(name, 16) for name in log[f"C{i + 1}"].to_pylist()] for i in range(26)]).T
-    print(f"| rows | batch | {' | '.join(programs)} | speedup |\n{'|--:' * (len(programs) + 3)}|")
+    print(f"| rows | batch | {' | '.join(variants)} |\n{'|--:' * (len(variants) + 2)}|")
     for rows in sizes:
         with tempfile.TemporaryDirectory() as name:
             work = pathlib.Path(name)
             np.savez(work / "ids.npz", x=np.ascontiguousarray(ids % rows, np.int32), y=log["clicked"].to_numpy())
             for batch in BATCHES:
                 case = Case(os.path.abspath(args.dlnode), work, rows, batch)
-                rounds = [[measure(case) for measure in programs.values()] for _ in range(args.rounds)]
+                rounds = [[measure(case) for measure in variants.values()] for _ in range(args.rounds)]
                 cells = [f"{statistics.median(times) * 1e3:.1f}" for times in zip(*rounds)]
-                speedup = statistics.median(times[-1] / times[0] for times in rounds)
-                print(f"| {rows:,} | {batch:,} | {' | '.join(cells)} | {speedup:.2f} |", flush=True)
+                print(f"| {rows:,} | {batch:,} | {' | '.join(cells)} |", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("dlnode")
     parser.add_argument("nodes", choices=["one", "two"])
-    parser.add_argument("--fbgemm", metavar="PYTHON")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
     if args.nodes == "two":
         with two_machines() as nodes:
-            compare(args, [1 << 22], {
-                "dlnode": lambda case: case.of_dlnode(nodes=nodes),
-                "quantized": lambda case: case.of_dlnode("sync: {virtual_workers: 2}", nodes),
-                "one node": lambda case: case.of_dlnode(),
-                "DistributedDataParallel": lambda case: case.of_ddp(nodes),
+            tabulate(args, [1 << 22], {
+                "exact": lambda case: case.median_step(nodes=nodes),
+                "quantized": lambda case: case.median_step("sync: {virtual_workers: 2}", nodes),
+                "one node": lambda case: case.median_step(),
             })
         return
-    programs: dict[str, Callable[[Case], float]] = {
-        "dlnode": lambda case: case.of_dlnode(),
-        "`int8`": lambda case: case.of_dlnode("precision: int8"),
-    }
-    if args.fbgemm:
-        programs["FBGEMM"] = lambda case: case.of_peer(args.fbgemm, "--fbgemm")
-    programs["PyTorch"] = lambda case: case.of_peer(sys.executable)
-    compare(args, [1 << 16, 1 << 20, 1 << 22, 1 << 24], programs)
+    tabulate(args, [1 << 16, 1 << 20, 1 << 22, 1 << 24], {
+        "exact": lambda case: case.median_step(),
+        "`int8`": lambda case: case.median_step("precision: int8"),
+    })
 
 
 if __name__ == "__main__":
