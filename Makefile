@@ -46,6 +46,10 @@ STRESSED ?= $(RACED) . ./allreduce/exact ./e2e ./examples ./nn ./observe/metrics
 CLUSTER = . ./allreduce/rpc ./cluster ./e2e ./internal/launch/runner ./train \
 	$(addprefix ./internal/node/,agent pull rendezvous startup swarm)
 
+# The part of RACED in which nodes talk to each other, for make race-cluster.
+RACED_CLUSTER := $(sort $(RACED_CORE) ./internal/net/gate ./internal/net/mutualtls \
+	$(filter $(CLUSTER) ./internal/node/%,$(RACED)))
+
 # make race skips the tests of single threads, of texts, of file formats, and of numeric results.
 UNRACED := ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$
 UNRACED := $(UNRACED)|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
@@ -99,8 +103,8 @@ test-all: test
 test-long: ## all tests, long ones too; takes PACKAGES and TESTFLAGS as test does
 	DLNODE_LONG_TESTS=1 go test -timeout 20m $(TESTFLAGS) $(PACKAGES)
 
-# The long tests that compile for other processors or systems.
-CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound|EachPackageCompilesOn.*)$$
+# The long tests that compile for other processors.
+CROSS = ^Test(OtherProcessorsComputeOneModel|NoCompilerFuses.*|FusedInstructionsAreFound)$$
 
 # The command list prints a pattern of tests, and then their packages.
 .PHONY: test-rest
@@ -109,13 +113,17 @@ test-rest: ## what test-long runs beyond test and test-cross
 	DLNODE_LONG_TESTS=only go test -timeout 30m -skip '$(CROSS)' $(TESTFLAGS) -run $$selection
 
 .PHONY: test-cross
-test-cross: ## the long tests that compile for other processors or systems (needs qemu-user-static)
+test-cross: ## the long tests that compile for other processors (needs qemu-user-static)
 	DLNODE_LONG_TESTS=1 go test -count=1 -timeout 20m -run '$(CROSS)' -v ./e2e ./internal/testutil/arch
 
 # The race detector needs a compilation of its own, which is faster if third-party libraries are not inlined.
 .PHONY: race
 race: ## tests under the race detector
 	CGO_ENABLED=1 go test -race '-gcflags=all=-dwarf=false -l' -gcflags={std,work}=-dwarf=false -short -timeout 20m -skip '$(UNRACED)' $(RACED)
+
+.PHONY: race-cluster
+race-cluster: RACED = $(RACED_CLUSTER)
+race-cluster: race ## the part of race in which nodes talk to each other
 
 .PHONY: race-core
 race-core: RACED = $(RACED_CORE)
@@ -174,6 +182,10 @@ RECORDED_JOBS = -run 'RecordedBits/^(cnn|lstm)$$|NamesTheseBits' ./internal/engi
 .PHONY: arm64-core
 arm64-core: ## the part of arm64 that checks the golden results of the kernels and optimizers
 	$(ON_ARM) -skip './^generic$$' $(RECORDED)
+
+.PHONY: arm64-bits
+arm64-bits: arm64-core ## the part of arm64 that checks recorded bits, those of the test jobs too
+	$(ON_ARM) -run 'Recorded|NamesTheseBits' ./shard ./dataset ./tune ./nn ./internal/engine/step
 
 .PHONY: oldcpus
 oldcpus: ## check the golden results on older amd64 processors, emulated (needs qemu-user-static)

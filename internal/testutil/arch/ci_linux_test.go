@@ -95,12 +95,16 @@ func stagesWith(result, output string) (stages []string) {
 // The tests of .ci/run are not parallel: a file cannot be executed while a child of another test has inherited it for writing.
 func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
 	for _, c := range []struct{ env, args, passed, failed, says string }{
-		{"", "quick", "tools build lint test demo race-core arm64-core data", "", "ok  \ta/package"},
-		{"", "arm64 race lint race", "tools lint race arm64 data", "", "all stages passed"},
-		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64 data", "lint amd64", "trouble in oldcpus"},
+		{"", "quick", "tools build test demo race-core arm64-core lint data", "", "ok  \ta/package"},
+		{"", "", "tools build test test-rest demo chaos tensorboard onnx keras race-cluster arm64-bits amd64 lint data",
+			"", "all stages passed"},
+		{"", "arm64 race lint race", "tools race arm64 lint data", "", "all stages passed"},
+		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64 data", "amd64 lint", "trouble in oldcpus"},
 		{"FAIL=build", "build demo bench", "tools bench data", "build demo", "trouble in build"}, // not their last step
 		{"FAIL=test-rest", "test test-rest race", "tools test race data", "test-rest", "trouble in test-rest"},
 		{"FAIL=apt-get", "wine", "wine data", "tools", "bin/ci/tools.log"},
+		{"FAIL=apt-get", "keras wine", "keras wine data", "tools", "bin/ci/tools.log"},
+		{"FAIL=bin/.keras/installed", "keras", "keras data", "tools", "trouble in bin/.keras/installed"},
 		{"HASH=2", "demo", "tools data", "demo", "the demo's models differ"},
 		{"SAY=[no tests to run]", "arm64", "tools data", "arm64", "matches no test"},
 		{"SAY=x_test.go:1: needs data: photos.tar (a file)", "test", "tools data", "test", "although it exists"},
@@ -150,7 +154,7 @@ func TestCIRejectsAnUnknownStage(t *testing.T) {
 }
 
 func TestCIInstallsOnlyTheToolsOfItsStages(t *testing.T) {
-	for args, want := range map[string]bool{"quick": false, "lint wine": true} {
+	for args, want := range map[string]bool{"quick": false, "": false, "lint wine": true, "all": true} {
 		if _, calls, _ := runCI(t, "", args); strings.Contains(calls, "apt-get") != want || strings.Contains(calls, "wine64") != want {
 			t.Errorf(".ci/run %s calls:\n%s", args, calls)
 		}
@@ -158,7 +162,7 @@ func TestCIInstallsOnlyTheToolsOfItsStages(t *testing.T) {
 }
 
 func TestTheWorkflowAndTheManualHaveEveryStage(t *testing.T) {
-	output, _, code := runCI(t, "", "")
+	output, _, code := runCI(t, "", "release")
 	if code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, output)
 	}
@@ -166,7 +170,7 @@ func TestTheWorkflowAndTheManualHaveEveryStage(t *testing.T) {
 	want := slices.Sorted(slices.Values(passed[1 : len(passed)-1])) // without tools and data
 	_, jobs, _ := strings.Cut(readText(t, ".github/workflows/ci.yml"), "stages:")
 	jobs, _, _ = strings.Cut(jobs, "runs-on:")
-	_, table, _ := strings.Cut(readText(t, "CONTRIBUTING.md"), "| stage |")
+	_, table, _ := strings.Cut(readText(t, "CONTRIBUTING.md"), "| stage of `release` |")
 	for name, lists := range map[string][][]string{
 		"the workflow":    regexp.MustCompile(`(?m)^ +- (.*)`).FindAllStringSubmatch(jobs, -1),
 		"CONTRIBUTING.md": regexp.MustCompile("(?m)^\\| `(\\S+)` \\|").FindAllStringSubmatch(table, -1),
