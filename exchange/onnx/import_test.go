@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -50,6 +51,7 @@ var oneWay = regexp.MustCompile("attention|bidirectional|lora|transformer|positi
 
 // What is exported and imported again computes the same. That also tests both without another framework.
 func TestModelsRoundTrip(t *testing.T) {
+	longtest.Only(t)
 	same := 0
 	for _, f := range append(testjobs.Layers(), testjobs.Whole()...) {
 		if strings.Contains(string(f.Text), "gated_delta_rule") { // see TestTheLayersOfQwen35AreRejectedByName

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -62,6 +63,7 @@ func TestAFewMoreRowsChangeThePlanLittle(t *testing.T) {
 }
 
 func TestTheJobForATableOfAnySizeIsTheStartOfASearch(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	for rows := 100; rows < 1e8; rows *= 3 {
 		for _, hasIDs := range []bool{false, true} {
@@ -118,6 +120,7 @@ func TestLaterSettingsKeepThePasses(t *testing.T) {
 
 // The target has six periods in one column, and another column has wild outliers.
 func TestTheJobForATableLearnsASteepCurveBesideOutliers(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	const seed = 4
 	t.Log("seed", seed)

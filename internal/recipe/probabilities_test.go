@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/confidence"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -121,6 +122,7 @@ func (c classifier) weighted() classifier {
 // The values are those of scikit-learn 1.9.1 with sample_weight: log_loss, roc_auc_score, accuracy_score,
 // balanced_accuracy_score, and log_loss for the weighted rate. The rate and the mean prediction follow.
 func TestWeightedScoresEqualThoseOfScikitLearn(t *testing.T) {
+	longtest.Only(t)
 	for _, c := range []struct {
 		n, every int
 		want     []float64

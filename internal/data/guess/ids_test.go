@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 )
 
@@ -85,6 +86,7 @@ func guessLog(t *testing.T, columns string, known Known) (*Task, error) {
 }
 
 func TestIDsAreFeaturesOrSplitTheRows(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	list := strings.Fields
 	ignored := cmpopts.IgnoreFields(Task{}, "Columns", "Notes", "TextOptions", "Targets", "IDBins", "Normalize")

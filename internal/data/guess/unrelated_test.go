@@ -10,9 +10,11 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 func TestOnlyUnrelatedTextsAndIDsAreIgnored(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	type row struct {
 		a, b, word int

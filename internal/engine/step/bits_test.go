@@ -206,6 +206,7 @@ func seeLayer(seen map[string]bool, l nn.LayerSpec) {
 }
 
 func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	for _, f := range testJobs() {
 		task := testTask(t, f)
 		e, s := NewEngine(task, 1), task.Start()

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/shard"
 )
 
 // Package sim tests the same jobs on several nodes.
 func TestFusingChangesNoBit(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	for _, name := range testjobs.FusedJobs {
 		j, data, err := testjobs.Fused(name)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
@@ -42,6 +43,7 @@ func lendFrom(t *testing.T, lender *Task, change func(encoded []byte) []byte) Bo
 
 // A Solo owns no shards, so it borrows every microbatch.
 func TestBorrowedSamplesGiveTheSameBits(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	for _, f := range testjobs.Whole() {
 		t.Run(f.Name, func(t *testing.T) {
 			j := must(job.Parse(f.Name, f.Text))(t)

@@ -47,6 +47,7 @@ validation: {split: 0.2}
 }
 
 func TestWithAdagradSparseAndDenseEmbeddingsGiveTheSameModel(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		text, threads := drawEmbeddingJob(rt), rapid.IntRange(1, 3).Draw(rt, "threads")

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -61,6 +62,7 @@ func copyOf(t *testing.T, dir Dir) Dir {
 }
 
 func TestAnEditedSearchKeepsItsTrialsOrIsRejected(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	first := Dir(t.TempDir())
 	before, _, err := runIn(t, first, edited())

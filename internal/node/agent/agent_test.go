@@ -80,6 +80,7 @@ func TestANodeWithoutTheCheckpointJoinsAFork(t *testing.T) {
 }
 
 func TestCopyingTheStartOfAForkReportsProgress(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	plain := changedTask(t, testjobs.Stopping, func(j *job.Job) {
 		j.Model = append([]job.Section{nn.NewDense(1024, "relu"), nn.NewDense(1024, "relu")}, j.Model...) // several pieces

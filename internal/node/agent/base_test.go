@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // forkedTask returns a task that starts trained.
@@ -32,6 +33,7 @@ func (f *testCluster) baseRecords(name string) []journal.Record {
 }
 
 func TestNodesValidateTheBaseTogether(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	f := newCluster(t, forkedTask(t))
 	f.run(t.Context(), f.config("a", "", 2), f.config("b", "", 2))
@@ -46,6 +48,7 @@ func TestNodesValidateTheBaseTogether(t *testing.T) {
 }
 
 func TestANodeThatComesLaterCopiesTheResultsOfTheBase(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	f := newCluster(t, olderForkedTask(t))
 	ctx, leave := context.WithCancel(t.Context())

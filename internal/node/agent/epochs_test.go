@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -50,6 +51,7 @@ func counting(n int) (all []int) {
 }
 
 func TestEveryNodeSeesEachEpochAsOneProcessDoes(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	task := smallTask(t)
 	alone := &watched{}

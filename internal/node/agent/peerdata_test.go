@@ -109,6 +109,7 @@ func get(ctx context.Context, p *peerData, off int64) error {
 }
 
 func TestNodeWithoutUsableDataIsSkipped(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		part func(context.Context, rpc.PartRequest) ([]byte, error)

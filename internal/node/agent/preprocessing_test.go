@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
@@ -21,6 +22,7 @@ func (n withClassNames) Info() dataset.Info {
 }
 
 func TestCheckpointsHaveTheNamesOfTheClasses(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	j, train, test, err := testjobs.Stopping()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // crowdedFS is full for as long as a file exists.
@@ -51,6 +52,7 @@ func TestUnusedRowsGiveWayToACheckpoint(t *testing.T) {
 }
 
 func TestANodeKnowsHowManyShardsOfPackedDataItsCacheHolds(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	table := newPackedTable(t, 20_000)
 	uncached := func(cache int64) int { return (&agent{task: table.served(new(downloads), cache)}).uncachedUnits() }

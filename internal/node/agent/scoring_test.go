@@ -7,10 +7,12 @@ import (
 
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // The first node needs an answer of the second, whose own computation never ends.
 func TestNodesExchangeAnswersAndEndWithTheFirstScores(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	f := newCluster(t, smallTask(t))
 	scorers := []chan *Scoring{make(chan *Scoring, 1), make(chan *Scoring, 1)}

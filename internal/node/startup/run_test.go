@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -32,6 +33,7 @@ func (w *workspace) node(name string, join []string, lines ...string) Config {
 }
 
 func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	for name, weights := range map[string][2]string{"fork": {}, "weights": {"weights: $/first", "weights: $/absent"}} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorkspace(t, reviews)

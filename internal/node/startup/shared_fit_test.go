@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -181,6 +182,7 @@ func TestANodeReadsTheSampleOfARunWithNumerics10(t *testing.T) {
 }
 
 func TestANodeThatSharesTheFitIsRefusedIfItDiffers(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(n *tableNode)
