@@ -231,7 +231,7 @@ func (c *client) begin(now time.Time, goal steer.Goal) {
 	c.began = now
 	cfg := steer.Config{
 		Goal: goal, Seeded: c.rec.Seeded, Spread: kinds[c.rec.Kind].spread, Steps: c.steps, Firewall: c.firewallAdvice(),
-		RemovesUnseen: c.ownsObjects(), Access: c.accessAdvice(),
+		RemovesUnseen: c.ownsObjects(), Access: c.accessAdvice(), Waits: c.outbox != nil,
 	}
 	if c.rec.Pods == nil {
 		cfg.Vanished = ". If the name has led to another computer or account before, the run may continue there; see:\n  " +

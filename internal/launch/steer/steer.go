@@ -36,6 +36,7 @@ type Config struct {
 	Seeded   bool   // a machine has received the whole run, and may have trained
 	Spread   bool   // the machines are no replicas: each is seeded by the client, and has its own part of the state
 	Steps    uint64 // of the whole run; 0 if unknown
+	Waits    bool   // training waits for the client after each epoch
 	Firewall string // advice for machines that cannot reach each other
 	Vanished string // appended to the warning that a machine has lost its files
 	Access   string // advice for machines that are Denied; "" if the run reads no bucket

@@ -269,6 +269,8 @@ func (s *State) sayIfNeeded() {
 	s.needed, s.untrueAt = &needed, time.Time{}
 	text := "this computer is needed until two machines have the run"
 	switch {
+	case !needed && s.cfg.Waits:
+		text = "the run has been copied to " + names(holders) + ", but waits for this computer to read each epoch"
 	case !needed:
 		text = "the run now continues without this computer, since it has been copied to " + names(holders) +
 			"; the same command attaches to it again, and Ctrl-C stops it"
