@@ -183,6 +183,7 @@ func (f *nodeFlags) options() (o runner.Options, err error) {
 	o.Stay = f.end.after == afterStay
 	o.Background = f.background
 	o.AwaitsDisk = f.stderr.interactive()
+	o.UntilGivenUp = f.lifeline.untilGivenUp
 	o.Version = release()
 	o.NoCurves = f.noCurves
 	o.ReserveProc = f.getenv("GOMAXPROCS") == "" // launch sets it for nodes that share a machine

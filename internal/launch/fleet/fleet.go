@@ -64,6 +64,9 @@ type Config struct {
 	// Unsaved runs while a node waits for disk space, and gives up the unsaved steps if it returns before ctx ends.
 	// If it is nil, a signal to this process gives them up.
 	Unsaved func(ctx context.Context, reason string)
+	// UntilGivenUp, which may be nil, is called when a node begins to wait for disk space. The end of its result gives
+	// up the unsaved steps, like a signal.
+	UntilGivenUp func() context.Context
 	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool
 	// Watch is called with each progress that is shown. It may call the methods of Fleet, but must

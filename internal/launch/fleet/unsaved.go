@@ -38,11 +38,24 @@ func (f *Fleet) keepUnsaved(id, reason string) {
 		})
 		f.endWait = func() { cancel(); waiting.Wait() }
 	default:
-		f.endWait = interrupt.Watch(func(os.Signal) { f.sup.Close() })
+		f.endWait = f.giveUpOnRequest()
 		f.out.Print("Ctrl-C or SIGTERM gives up the unsaved steps")
 		reason += "; Ctrl-C or SIGTERM gives it up"
 	}
 	if f.cfg.Warn != nil { // otherwise Display shows the event
 		f.cfg.Warn(reason)
+	}
+}
+
+// giveUpOnRequest kills the nodes at the next request to stop, unless end is called before.
+func (f *Fleet) giveUpOnRequest() (end func()) {
+	unwatch := interrupt.Watch(func(os.Signal) { f.sup.Close() })
+	if f.cfg.UntilGivenUp == nil {
+		return unwatch
+	}
+	forget := context.AfterFunc(f.cfg.UntilGivenUp(), f.sup.Close)
+	return func() {
+		forget()
+		unwatch()
 	}
 }

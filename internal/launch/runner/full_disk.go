@@ -106,7 +106,11 @@ func (n *node) awaitDisk(result *train.Result, err error) error {
 	if lock, err := rundir.Share(n.Dir, "a node that waits for disk space"); err == nil {
 		defer lock.Release()
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx := context.Background() // that of the node may have ended, with the request to save and to leave
+	if n.UntilGivenUp != nil {
+		ctx = n.UntilGivenUp()
+	}
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	text := fmt.Sprintf("step %d is only in memory, and is saved as soon as the disk has space", result.Step)
 	if n.Mode != Supervised { // the signal of a supervisor only asks the node to save and to leave

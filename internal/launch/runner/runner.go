@@ -62,6 +62,9 @@ type Options struct {
 	Background  bool // the node goes on standby while the computer is busy
 	AwaitsDisk  bool // the node retries its last checkpoint after any error of the disk, not only if that is full
 
+	// UntilGivenUp returns the context of a wait for the disk, which a signal also ends. It may be nil.
+	UntilGivenUp func() context.Context
+
 	Shared *bool // nil if Slurm decides
 	Slurm  slurm.Task
 
