@@ -102,8 +102,12 @@ func (cmd *jobPlanCommand) run(ctx context.Context, path string) (err error) {
 
 func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 	if cmd.asJSON {
-		notes := append([]string{}, p.Notes...)
-		cmd.stdout.json(jobPlan{plannedBatch(p.Batch), (*plannedSync)(p.Sync), p.Nodes, p.Limit, notes})
+		notes := []string{}
+		for _, note := range p.Notes {
+			notes = append(notes, cmd.client.reword(note))
+		}
+		limit := cmd.client.reword(p.Limit)
+		cmd.stdout.json(jobPlan{plannedBatch(p.Batch), (*plannedSync)(p.Sync), p.Nodes, limit, notes})
 		return
 	}
 	for _, note := range p.Notes {

@@ -107,6 +107,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	cmd.client.trains(j)
 	if err := cmd.check(j); err != nil {
 		return err
 	}
@@ -238,7 +239,7 @@ func (cmd *launchCommand) train(ctx context.Context, j *job.Job, path string, d 
 	if err != nil {
 		return fleet.Outcome{}, err
 	}
-	cfg.Watch = watch
+	cfg.Watch, cfg.UntilGivenUp = watch, cmd.lifeline.untilGivenUp
 	if cmd.stream != nil {
 		cfg.Stream, cfg.Args = cmd.stream, append(cfg.Args, "--no-scores")
 	}

@@ -19,7 +19,8 @@ import (
 
 // An eventStream is the output of train and launch with --events. It is a runner.Reporter, and safe for concurrent use.
 type eventStream struct {
-	queue lineQueue
+	queue  lineQueue
+	client *client // for whom the events are worded; may be nil
 
 	mu          sync.Mutex
 	fingerprint *[32]byte      // of the run, once a local node is ready
@@ -107,7 +108,9 @@ func (s *eventStream) Event(e report.Event) {
 	if warningMark.MatchString(e.Text) || journal.Warns(kind) || slices.Contains(troubles, kind) {
 		e.Level, e.Text = report.LevelWarn, warningMark.ReplaceAllString(e.Text, "$1")
 	}
-	s.queue.add(report.Line{Event: &e})
+	if e.Text = s.client.reword(e.Text); e.Text != "" || s.client == nil {
+		s.queue.add(report.Line{Event: &e})
+	}
 }
 
 func (s *eventStream) omits(kind report.EventKind) bool {

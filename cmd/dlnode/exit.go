@@ -130,7 +130,11 @@ func (m *Main) fail(err error) int {
 	} else if is[*job.Error](err) {
 		prefix = ""
 	}
-	if !errors.Is(err, runner.ErrLeft) {
+	switch {
+	case errors.Is(err, runner.ErrLeft):
+	case m.client != nil: // the text becomes an exception
+		m.stderr.messagef("%s\n", cmp.Or(m.client.reword(err.Error()), err.Error()))
+	default:
 		m.stderr.messagef("%s%v\n", prefix, err)
 	}
 	if files.IsRefusal(err) { // a restart would find the same file

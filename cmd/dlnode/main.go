@@ -10,6 +10,7 @@
 //	DLNODE_SECRET        cluster secret, unless --secret-file is given
 //	DLNODE_CPU           kernels to use: avx512, avx2, neon or generic (default the fastest; all are bit-identical)
 //	DLNODE_TRUSTED_DIRS  directories to whose files a model or a run may link, separated as in PATH
+//	DLNODE_CLIENT        set to python by the Python package, and not meant for users; see client.go
 //	NO_COLOR             disables color on terminals
 //	SLURM_*              the tasks, CPUs and memory of a Slurm job, for train and run
 //
@@ -74,6 +75,7 @@ type Main struct {
 	brake           brake.File // of the node that this process runs; only tests have one
 	noCurves        bool       // set by --events, and by tests, whose runs take less time than drawing their curves
 
+	client   *client      // nil unless the Python package has started the command
 	lifeline *lifeline    // nil without programFlags
 	stream   *eventStream // receives stdout and stderr; nil unless train or launch has --events
 }
@@ -99,6 +101,7 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 		run := c.RunE
 		c.RunE = func(c *cobra.Command, args []string) error {
 			started = true
+			m.serveClient(c.Flags())
 			if err := m.prepare(); err != nil {
 				return err
 			}
@@ -122,6 +125,9 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 		return codeDone
 	}
 	if !started { // cobra rejected an argument or a flag
+		if m.hasClient() {
+			m.client = &client{flags: c.Flags()}
+		}
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
 	}
 	if i := slices.IndexFunc(args, dispatch.IsDispatched); i >= 0 && codeOf(err) == codeData {

@@ -32,6 +32,7 @@ func (f programFlags) serve(ctx context.Context, process *Main, command func(con
 	if f.events {
 		interrupt.SurviveBrokenPipes()
 		m.printTo(newEventStream(process.stdout, m.lifeline.cut))
+		m.stream.client = m.client
 	}
 	if f.lifeline {
 		go m.lifeline.read(m.stdin, m.notef) // a read of standard input can't be interrupted

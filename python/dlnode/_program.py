@@ -1,8 +1,13 @@
-"""Runs the dlnode program, and reads its JSON output."""
+"""Runs the dlnode program, and reads its JSON output.
+
+The variable DLNODE_CLIENT tells the program that it serves Python. It then words its messages for the caller of `fit`,
+leaves the signals of the terminal to Python, and ends when its standard input does, so that it never outlives Python.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import io
 import json
 import os
 import queue
@@ -11,17 +16,22 @@ import subprocess
 import sys
 import tempfile
 import threading
+import weakref
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
-from typing import IO, Any, cast
+from typing import Any
 
 from dlnode import find_dlnode_bin
 
 Json = dict[str, Any]
 
 INVALID_JOB = 2  # an exit code
+
+# How long a program may take to end after its input has, before the wait is announced, and before it is killed.
+_QUIET_SECONDS = 3.0
+_GRACE_SECONDS = 60.0
 
 
 class ProgramError(RuntimeError):
@@ -46,13 +56,100 @@ def executable() -> str:
         raise FileNotFoundError("the dlnode program is not on PATH; install this package with pip") from None
 
 
+class _Pipes:
+    """Holds Python's ends of the pipes to all programs, and closes them in each child that Python forks.
+
+    Such a child, like a worker of multiprocessing, would otherwise hide the end of Python from the programs.
+    """
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()  # excludes a fork while a pipe is opened or closed
+        self._open: weakref.WeakSet[io.FileIO] = weakref.WeakSet()
+        if sys.platform != "win32":
+            os.register_at_fork(
+                before=self.lock.acquire, after_in_parent=self.lock.release, after_in_child=self._disconnect
+            )
+
+    def add(self, pipe: Any) -> io.FileIO:
+        """Register an unbuffered pipe. The caller has held the lock since before it was opened."""
+        assert isinstance(pipe, io.FileIO)
+        self._open.add(pipe)
+        return pipe
+
+    def close(self, pipe: io.FileIO) -> None:
+        with self.lock:
+            pipe.close()
+
+    def _disconnect(self) -> None:
+        try:
+            for pipe in self._open:
+                pipe.close()
+        finally:
+            self.lock.release()
+
+
+_pipes = _Pipes()
+
+
+class _Process:
+    """A running program. It starts outside Python's process group, so that Ctrl-C cannot kill it while it loads.
+
+    A program that `needs_terminal` stays in Python's session. It joins Python's group once it ignores Ctrl-C, so that
+    ssh can ask for a password, and Ctrl-Z suspends it.
+    """
+
+    def __init__(self, arguments: Sequence[str], directory: Path, env: dict[str, str], needs_terminal: bool) -> None:
+        command = [executable(), *arguments]
+        group: dict[str, Any] = {}
+        if sys.platform == "win32":
+            group["creationflags"] = subprocess.CREATE_NEW_PROCESS_GROUP
+        elif not needs_terminal:
+            group["start_new_session"] = True
+        elif sys.version_info >= (3, 11):
+            group["process_group"] = 0
+        env, pipe = {**env, "DLNODE_CLIENT": "python"}, subprocess.PIPE
+        self._messages = tempfile.TemporaryFile()
+        with _pipes.lock:
+            self._child = subprocess.Popen(
+                command, bufsize=0, cwd=directory, env=env, stdin=pipe, stdout=pipe, stderr=self._messages, **group
+            )
+            self.lifeline, self.output = _pipes.add(self._child.stdin), _pipes.add(self._child.stdout)
+
+    def check(self) -> None:
+        """Wait for the end of the program. Raise ProgramError if it has failed."""
+        if code := self._child.wait():
+            self._messages.seek(0)
+            raise ProgramError(self._messages.read().decode(errors="replace"), code)
+
+    def end(self) -> None:
+        """Ask the program to end. Kill it if that takes too long, or if the wait is interrupted."""
+        try:
+            _pipes.close(self.lifeline)
+            if not self._ends_within(_QUIET_SECONDS):
+                say("waiting for the program to end; Ctrl-C kills it")
+                if not self._ends_within(_GRACE_SECONDS):
+                    say("killing the program; the run keeps its last checkpoint")
+        finally:
+            self._child.kill()  # unless it has ended
+            self._child.wait()
+            self._messages.close()
+
+    def _ends_within(self, seconds: float) -> bool:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._child.wait(seconds)
+        return self._child.returncode is not None
+
+
 def query(directory: Path, *arguments: str) -> Json:
     """Run a command in a directory, and return what it prints with --json."""
-    command = [executable(), *arguments, "--json"]
-    done = subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-    if done.returncode:
-        raise ProgramError(done.stderr.decode(errors="replace"), done.returncode)
-    return dict(json.loads(done.stdout))
+    process = _Process([*arguments, "--json"], directory, dict(os.environ), needs_terminal=False)
+    try:
+        answer = process.output.readall()
+        process.check()
+    finally:
+        _pipes.close(process.output)
+        process.end()
+    return dict(json.loads(answer))
 
 
 @dataclass
@@ -107,43 +204,40 @@ class Training:
     """
 
     def __init__(self, run: Path, placement: Placement, cache: Path | None = None) -> None:
-        command = [executable(), *placement.command(), f"--dir={run}", "--events", "--lifeline", "job.yaml"]
-        pipe, env = subprocess.PIPE, dict(os.environ)
+        arguments = [*placement.command(), f"--dir={run}", "--events", "--lifeline", "job.yaml"]
+        env = dict(os.environ)
         for name in env.keys() & {"PATH", "KUBECONFIG"}:  # the program has another working directory
             env[name] = os.pathsep.join(os.path.abspath(path) for path in env[name].split(os.pathsep) if path)
         if cache:
             env["DLNODE_DATA"] = str(cache)
-        self._messages = tempfile.TemporaryFile()
-        self._process = subprocess.Popen(command, cwd=run, env=env, stdin=pipe, stdout=pipe, stderr=self._messages)
-        self._lifeline = cast(IO[bytes], self._process.stdin)
+        self._process = _Process(arguments, run, env, needs_terminal=True)
         self._lines: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
 
     def _read(self) -> None:
         """Empty the pipe, so that a slow caller of `reports` does not make the program drop lines."""
-        with cast(IO[bytes], self._process.stdout) as output:
-            for line in output:
+        lines = io.BufferedReader(self._process.output)
+        try:
+            for line in lines:
                 self._lines.put(line)
-        self._lines.put(b"")
+        finally:
+            _pipes.close(self._process.output)
+            self._lines.put(b"")
 
     def reports(self) -> Iterator[tuple[str, Json]]:
         """Yield the kind and the content of each unread report. Raise ProgramError if the program fails."""
         while (line := self._lines.get()).endswith(b"\n"):
             yield from json.loads(line).items()
         self._lines.put(b"")  # for the next call
-        if code := self._process.wait():
-            self._messages.seek(0)
-            raise ProgramError(self._messages.read().decode(errors="replace"), code)
+        self._process.check()
 
     def stop(self) -> None:
-        """Ask the nodes to save their state and end."""
+        """Ask the nodes to save their state and end. Nodes that wait for disk space give up."""
         with contextlib.suppress(OSError):  # the program has ended, and `reports` says why
-            os.write(self._lifeline.fileno(), b"stop\n")
+            os.write(self._process.lifeline.fileno(), b"stop\n")
 
     def close(self) -> None:
         """End the local nodes, or detach from remote ones."""
-        self._lifeline.close()
-        self._process.wait()
+        self._process.end()
         self._reader.join()
-        self._messages.close()

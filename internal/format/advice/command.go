@@ -10,6 +10,8 @@
 //
 // Give the names of commands, flags and fields as string literals. Tests find them in the source, and check them
 // against the real commands and the schema of a job.
+//
+// A caller of the Python package has no command line and no job. [Python] rewords whole messages for that reader.
 package advice
 
 import (

@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -53,6 +54,27 @@ func Watch(f func(os.Signal)) (stop func()) {
 		}
 		signal.Stop(incoming)
 	})
+}
+
+// isLeftToParent is set by LeaveToParent.
+var isLeftToParent atomic.Bool
+
+// Signals returns the signals that ask the program to stop.
+func Signals() []os.Signal {
+	if isLeftToParent.Load() {
+		return slices.DeleteFunc(systemSignals(), isCtrlC)
+	}
+	return systemSignals()
+}
+
+// LeaveToParent makes the process ignore Ctrl-C and, on Unix, the closing of its terminal. It is for a process that
+// learns in another way what its parent has decided about them. Call it before any Watch.
+//
+// On Unix, the process then joins the process group of its parent, which may have started it in a new one to shield it
+// until now. Only in that group does Ctrl-Z suspend it, and can its children prompt on the terminal.
+func LeaveToParent() {
+	isLeftToParent.Store(true)
+	leaveToParent()
 }
 
 // SurviveBrokenPipes makes a write to standard output or standard error fail if its reader has gone. By default it ends the program.
