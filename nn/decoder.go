@@ -63,7 +63,8 @@ const DecoderSteps = 64
 var stepwise = []string{
 	"activation", "add", "average", "concat", "dense", "dot_product_attention", "dropout", "embedding", "layer_normalization", "layer_scale",
 	"leaky_relu", "maximum", "multiply", "normalization", "position_embedding", "projection", "rescaling", "rms_normalization",
-	"rotary_embedding", "shared", "sine_position_encoding", "slice", "subtract", "token_and_position_embedding",
+	"rotary_embedding", "shared", "sine_position_encoding", "slice", "spatial_dropout1d", "subtract",
+	"token_and_position_embedding",
 }
 
 // NewDecoder returns a decoder for a causal model with inputs of shape [timesteps, ...]. batch is the number of sequences decoded

@@ -14,6 +14,13 @@ type Dropout struct {
 	Place `yaml:",inline"`
 }
 
+// SpatialDropout1D is a variant of [Dropout] for sequences that drops entire channels instead of individual elements.
+// All timesteps of a sample lose the same channels. The layer keeps a padding mask.
+type SpatialDropout1D struct {
+	Rate  float64 `yaml:"rate" json:"rate"` // fraction of the channels to drop, in [0, 1)
+	Place `yaml:",inline"`
+}
+
 // SpatialDropout2D is a variant of [Dropout] that drops entire channels (feature maps) instead of individual elements.
 type SpatialDropout2D struct {
 	Rate  float64 `yaml:"rate" json:"rate"` // fraction of the channels to drop, in [0, 1)
@@ -24,10 +31,14 @@ type SpatialDropout2D struct {
 func NewDropout(rate float64) *Dropout { return &Dropout{Rate: rate} }
 
 func (*Dropout) Kind() string          { return "dropout" }
+func (*SpatialDropout1D) Kind() string { return "spatial_dropout1d" }
 func (*SpatialDropout2D) Kind() string { return "spatial_dropout2d" }
 
 // Validate implements [LayerSpec].
 func (d *Dropout) Validate() error { return checkFraction("rate", d.Rate) }
+
+// Validate implements [LayerSpec].
+func (d *SpatialDropout1D) Validate() error { return checkFraction("rate", d.Rate) }
 
 // Validate implements [LayerSpec].
 func (d *SpatialDropout2D) Validate() error { return checkFraction("rate", d.Rate) }
@@ -42,14 +53,18 @@ func (d *Dropout) add(b *builder) error {
 	return b.push(operation{plan: p, name: "dropout", packed: true})
 }
 
-func (d *SpatialDropout2D) add(b *builder) error {
-	_, _, c, err := b.image(2)
-	if err != nil || d.Rate == 0 {
+func (d *SpatialDropout1D) add(b *builder) error { return b.dropChannels(d.Kind(), 1, d.Rate) }
+func (d *SpatialDropout2D) add(b *builder) error { return b.dropChannels(d.Kind(), 2, d.Rate) }
+
+// dropChannels appends spatial dropout for samples that have the given number of axes before their channels.
+func (b *builder) dropChannels(name string, axes int, rate float64) error {
+	_, _, c, err := b.image(axes)
+	if err != nil || rate == 0 {
 		return err
 	}
 	b.deterministic = false
-	p := spatialDropout{dropout: newDropout(d.Rate, c, b.draw()), width: b.width}
-	return b.push(operation{plan: p, name: "spatial_dropout2d"})
+	p := spatialDropout{dropout: newDropout(rate, c, b.draw()), width: b.width, time: b.time()}
+	return b.push(operation{plan: p, name: name, packed: axes == 1})
 }
 
 // dropout is y = x·mask in training, where mask is 0 with probability rate and
@@ -137,11 +152,12 @@ func (d *dropout) fillMask(w *Workspace) {
 	}
 }
 
-// spatialDropout is [dropout] with one mask of the channels for all pixels of a
+// spatialDropout is [dropout] with one mask of the channels for all pixels or timesteps of a
 // sample: word j of the sample's stream decides about channel j.
 type spatialDropout struct {
-	dropout     // of one pixel
-	width   int // values of a sample
+	dropout          // of one pixel
+	width   int      // values of a sample
+	time    timeAxis // of a sample
 }
 
 func (d spatialDropout) bind(mem *arena, maxBatch int) op {
@@ -171,8 +187,10 @@ func (d *spatialDropout) backward(w *Workspace, dy []float32) []float32 {
 // pixels multiplies every pixel by its sample's mask.
 func (d *spatialDropout) pixels(w *Workspace, dst, x []float32) {
 	pass(w, w.n, d, dst, x, func(d *spatialDropout, p part) {
+		width := d.width / d.time.steps
 		for i := p.lo; i < p.hi; i++ {
-			kernel.MulRows(row(p.dst, i, d.width), row(p.src, i, d.width), row(d.mask, i, d.dropout.width))
+			to, from := d.time.sample(p.w, p.dst, i, width), d.time.sample(p.w, p.src, i, width)
+			kernel.MulRows(to, from, row(d.mask, i, d.dropout.width))
 		}
 	})
 }

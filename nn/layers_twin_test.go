@@ -202,15 +202,10 @@ func (tw *batchTwin) layer(l LayerSpec, x [][]float64, shape []int) ([][]float64
 			}
 			return y
 		}), shape
+	case *SpatialDropout1D:
+		return tw.dropChannels(l.Rate, x, shape[1]), shape
 	case *SpatialDropout2D:
-		m := tw.masks(l.Rate, shape[2])
-		return each(func(i int, v []float64) []float64 {
-			y := make([]float64, len(v))
-			for j := range v {
-				y[j] = v[j] * m[i][j%shape[2]]
-			}
-			return y
-		}), shape
+		return tw.dropChannels(l.Rate, x, shape[2]), shape
 	case *Conv2D:
 		return tw.conv(l, x, shape)
 	case *DepthwiseConv2D:
@@ -518,6 +513,17 @@ func (tw *batchTwin) recur(l cell, reverse bool, x [][]float64, shape []int) ([]
 	return y, []int{u}
 }
 
+// dropChannels multiplies all positions of a sample by one dropout mask.
+func (tw *batchTwin) dropChannels(rate float64, x [][]float64, channels int) [][]float64 {
+	masks, y := tw.masks(rate, channels), make([][]float64, len(x))
+	for i, sample := range x {
+		for j, v := range sample {
+			y[i] = append(y[i], v*masks[i][j%channels])
+		}
+	}
+	return y
+}
+
 // drawnLayers draws the part of a model that comes before flatten, and the shape of its input.
 func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 	size := func(name string) Pair {
@@ -581,6 +587,9 @@ func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 			vocabulary = 4
 			width = small.Draw(t, "width")
 			layers, input = append(layers, drawnEmbedding(t, vocabulary, steps, width)), []int{steps}
+		}
+		if yes.Draw(t, "spatial dropout") {
+			layers = append(layers, &SpatialDropout1D{Rate: rate.Draw(t, "rate")})
 		}
 		if yes.Draw(t, "two") {
 			layers = append(layers, cell(true))

@@ -27,6 +27,7 @@ func TestMasksThatDifferFromKerasAreRejected(t *testing.T) {
 	}{
 		{afterMask(attention, pool), 2, "<nil>"},
 		{afterMask(attention, NewGRU(2)), 2, "<nil>"},
+		{afterMask(attention, &SpatialDropout1D{Rate: 0.5}, pool), 2, "<nil>"},
 		{afterMask(attention, NewDense(1, "relu"), NewFlatten()), 3, "layer flatten reads the masked timesteps of a/"},
 		{afterMask(attention, &GlobalMaxPooling1D{}), 2, "layer global_max_pooling1d reads the masked timesteps"},
 		{afterMask(NewResidual(attention), NewDense(1, "linear")), 3, "layer dense has a masked loss after a/"},

@@ -41,6 +41,7 @@ func TestPackingChangesNoResult(t *testing.T) {
 		"first token":     {[]LayerSpec{encoder, crop(0, 1), NewFlatten()}, true},
 		"middle tokens":   {[]LayerSpec{NewBidirectional(lstm), crop(9, 12), NewFlatten()}, true},
 		"recurrent":       {[]LayerSpec{NewBidirectional(lstm), NewLayerNormalization(), gru}, true},
+		"spatial dropout": {[]LayerSpec{&SpatialDropout1D{Rate: 0.4}, gru}, true},
 		"product":         {[]LayerSpec{encoder, &Multiply{Place{Inputs: "tokens, encoded"}}, mean}, true},
 		"maximum":         {[]LayerSpec{encoder, &Maximum{Place{Inputs: "tokens, encoded"}}, mean}, true},
 		"flatten":         {[]LayerSpec{encoder, NewFlatten()}, false},

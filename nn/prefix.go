@@ -41,6 +41,8 @@ func dependsOnlyOnPrefix(l LayerSpec) bool {
 		return l.UseCausalMask && l.Dropout == 0 && len(l.Inputs.List()) < 4 // the fourth is a bias
 	case *Dropout:
 		return l.Rate == 0
+	case *SpatialDropout1D:
+		return l.Rate == 0
 	}
 	return slices.Contains(stepwise, l.Kind())
 }

@@ -149,7 +149,8 @@ func TestOnlyCausalModelsWithoutDropoutSharePrefixes(t *testing.T) {
 	t.Parallel()
 	lstm := NewLSTM(4)
 	lstm.ReturnSequences = true
-	for _, l := range []LayerSpec{NewTransformerEncoder(8, 2), NewDropout(0.1), normalizedAttention(), lstm} {
+	spatial := &SpatialDropout1D{Rate: 0.1}
+	for _, l := range []LayerSpec{NewTransformerEncoder(8, 2), NewDropout(0.1), spatial, normalizedAttention(), lstm} {
 		if promptedModel(t, Spec{Layers: languageLayers(l)}).SharesPrefixes() {
 			t.Errorf("a model with %s shares prefixes", l.Kind())
 		}

@@ -70,6 +70,7 @@ var layerKinds = map[string]func() LayerSpec{
 	"simple_rnn":                   func() LayerSpec { return NewSimpleRNN(0) },
 	"sine_position_encoding":       func() LayerSpec { return &SinePositionEncoding{MaxWavelength: 10000} },
 	"slice":                        func() LayerSpec { return &Slice{} },
+	"spatial_dropout1d":            func() LayerSpec { return &SpatialDropout1D{Rate: 0.5} },
 	"spatial_dropout2d":            func() LayerSpec { return &SpatialDropout2D{Rate: 0.5} },
 	"subtract":                     func() LayerSpec { return &Subtract{} },
 	"token_and_position_embedding": func() LayerSpec { return NewTokenAndPositionEmbedding(0, 0, 0) },

@@ -38,7 +38,7 @@ var everyLayer = []struct {
 	{[]int{12}, `embedding: {input_dim: 9, output_dim: 4}, position_embedding: {sequence_length: 12}, sine_position_encoding, zero_padding1d: {padding: 1},
 		cropping1d: {cropping: 1}, conv1d: {filters: 4, kernel_size: 2, dilation_rate: 2}, separable_conv1d: {filters: 4, kernel_size: 2},
 		max_pooling1d, up_sampling1d, average_pooling1d, lstm: {units: 2, return_sequences: true}, gru: {units: 2, return_sequences: true},
-		simple_rnn: {units: 2, return_sequences: true},
+		simple_rnn: {units: 2, return_sequences: true}, spatial_dropout1d: {rate: 0.1},
 		bidirectional: {layer: {lstm: {units: 2, return_sequences: true}}}, dropout: {rate: 0.1}, gelu, global_average_pooling1d`},
 	{[]int{5}, `token_and_position_embedding: {vocabulary_size: 9, sequence_length: 8, embedding_dim: 4, position_offset: 2, mask_zero: true, name: a},
 		transformer_decoder: {intermediate_dim: 8, num_heads: 2, rotary: 10000, normalization: rms_normalization}, shared: {layer: a, reverse: true},

@@ -17,7 +17,7 @@ func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
 		v = e.numericEmbedding(l, at)
 	case *nn.Shared:
 		v = e.reversed(l, at)
-	case *nn.Dropout, *nn.SpatialDropout2D: // the identity during inference
+	case *nn.Dropout, *nn.SpatialDropout1D, *nn.SpatialDropout2D: // the identity during inference
 		v = in
 
 	// Activations and normalizations.

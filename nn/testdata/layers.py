@@ -81,6 +81,7 @@ def keras_layer(kind, arg):
         "zero_padding1d": K.ZeroPadding1D, "cropping1d": K.Cropping1D, "up_sampling1d": K.UpSampling1D,
         "leaky_relu": K.LeakyReLU, "prelu": K.PReLU, "rescaling": K.Rescaling, "normalization": K.Normalization,
         "permute": K.Permute, "repeat_vector": K.RepeatVector,
+        "spatial_dropout1d": K.SpatialDropout1D,
         "spatial_dropout2d": K.SpatialDropout2D, "dropout": K.Dropout, "dense": K.Dense, "flatten": K.Flatten,
         "embedding": K.Embedding, "lstm": K.LSTM, "gru": K.GRU, "batch_normalization": K.BatchNormalization,
         "layer_normalization": K.LayerNormalization, "reshape": K.Reshape,
@@ -330,6 +331,9 @@ def keras_cases():
     yield case("lstm of lstm, no bias", (4, 3), [L("lstm", units=4, return_sequences=True, use_bias=False, unit_forget_bias=False), L("lstm", units=3), L("dense", units=2)], MSE, randn(3, 2))
     yield case("embedding with padding, lstm, ten steps", (6,), [L("embedding", input_dim=8, output_dim=4, mask_zero=True), L("lstm", units=4, return_sequences=True), L("lstm", units=3), softmax],
                SPARSE, ids(5, 3), x=tokens(5, 6, 8), steps=0.5)
+    yield case("spatial dropout asleep keeps the mask", (6,),
+               [L("embedding", input_dim=8, output_dim=4, mask_zero=True), L("spatial_dropout1d", rate=0.5),
+                L("lstm", units=3), softmax], SPARSE, ids(5, 3), x=tokens(5, 6, 8))
     yield case("gru", (4, 3), [L("gru", units=5), softmax], SPARSE, ids(3, 3))
     yield case("gru with padding, sequences, no bias", (5,), [L("embedding", input_dim=8, output_dim=4, mask_zero=True), L("gru", units=4, return_sequences=True, use_bias=False), L("gru", units=3), softmax],
                SPARSE, ids(4, 3), x=tokens(4, 5, 8), steps=0.5)
