@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // The members neither pause nor serve the node, probe it less and less often, and admit it when the firewall is gone.
 func TestAnUnreachableNodeDoesNotDisturbTheRun(t *testing.T) {
+	longtest.Only(t)
 	for name, w := range map[string]struct{ late, member *firewall }{
 		"drop, or NAT":            {late: &firewall{}},
 		"reject":                  {late: &firewall{reject: true}},

@@ -69,6 +69,7 @@ func TestTheFlipOfASumSparesTheMeanOfALoneNode(t *testing.T) {
 
 // The check "shards" allows a read of another node's shard only after a refused loan.
 func TestWithoutFailuresANodeReadsOnlyItsShards(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for _, w := range shardedWorkloads(t) {
 		for _, nodes := range []int{2, 3, 8} {
@@ -89,6 +90,7 @@ func TestWithoutFailuresANodeReadsOnlyItsShards(t *testing.T) {
 }
 
 func TestBorrowedSamplesIdentifyAFaultyNode(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for name, wrong := range map[string]float32{"finite": 0.01, "overflowing": 1e30, "NaN": float32(math.NaN())} {
 		for _, w := range shardedWorkloads(t) {
@@ -118,6 +120,7 @@ func TestANodeOnStandbyBorrowsItsRehearsal(t *testing.T) {
 }
 
 func TestOnlyALargeAndLastingChangeOfSpeedMovesShards(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for _, c := range []struct {
 		slowdown float64
@@ -226,6 +229,7 @@ func (c *Cluster) sharesOf() (shares []int) {
 
 // Without data that costs anything, one node would train alone on these links.
 func TestStandbyAndSharesKnowWhatDataCosts(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	w := longShards(t)
 	units := step.MostUnits(w.Task)

@@ -31,6 +31,7 @@ func TestSparseTablesSurviveRandomFaults(t *testing.T) {
 }
 
 func TestSparseTablesEndTheSameOnAnyNodesWithAKill(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for _, w := range sparseWorkloads(t) {
 		for _, nodes := range []int{1, 3, 8} {

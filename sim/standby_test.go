@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -351,6 +352,7 @@ func TestALoneNodeThatHangsIsReplacedByAStandby(t *testing.T) {
 
 // Both runs start with the same short rounds, which the link slows down. Only in the longer run do they grow.
 func TestFutureRoundsDecideWhichNodesTrain(t *testing.T) {
+	longtest.Only(t)
 	for epochs, trainers := range map[int]int{16: 1, 1000: 2} {
 		t.Run(fmt.Sprint(epochs), func(t *testing.T) {
 			t.Parallel()

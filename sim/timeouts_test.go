@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -143,6 +144,7 @@ func TestLeavingAbandonsASlowStepAndKeepsTheCompletedOnes(t *testing.T) {
 
 // The first checkpoint is written at the end of the step in which five minutes pass, unless the job asks for none.
 func TestCheckpointsFollowTime(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		nodes, everySteps, minutes int

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -123,6 +124,7 @@ func (r literals) job() *job.Job {
 }
 
 func TestARandomLiteralIsRejectedByFieldOrSurvivesSaving(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	data := []*dataset.Memory{points(4), points(4, 4), points(4, 4, 3)}
 	var trained uint64

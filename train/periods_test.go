@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -114,6 +115,7 @@ func stopAtAnEpoch(t *testing.T, cfg train.Config) {
 }
 
 func TestNightlyRunsEndWithTheModelAndTheScoresOfOneRun(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()

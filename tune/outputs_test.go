@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -19,6 +20,7 @@ tune: {objective: OBJECTIVE}
 `
 
 func TestAnOutputMayBeTheObjective(t *testing.T) {
+	longtest.Only(t)
 	for _, c := range []struct{ objective, weight, want string }{
 		{"val_kind_accuracy", "{min: 0.1, max: 1}", ""},
 		{"val_price_loss", "{min: 0.1, max: 1}", ""},

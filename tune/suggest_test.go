@@ -167,6 +167,7 @@ func TestModelsLearnFromResults(t *testing.T) {
 }
 
 func TestTrialsThatRunAtOnceAreNotAlike(t *testing.T) {
+	longtest.Only(t)
 	for seed := range uint64(4) {
 		s := &Search{
 			Method: "gp", Trials: 30, Lag: 4, Seed: seed, Epochs: 1, Objective: Objective{Name: "val_loss"},
