@@ -271,10 +271,10 @@ var mutants = []mutant{
 	}}},
 	// Names decide between two runs that train. A node at a reused address ends a healthy run.
 	{"trained-node-gives-way", "internal/node/adoption/adoption.go", []edit{{
-		`	case m.Belongs, `,
+		`	case own.Stage >= Trained:`,
 		`	case own.Stage >= Member && other.Stage >= Member && other.Name < own.Name:
-		return Refuse
-	case m.Belongs, `,
+		return Refuse, IsNew
+	case own.Stage >= Trained:`,
 	}}},
 	// A learner mixes pieces of two attempts. The background copy fails.
 	{"piece-of-a-repeated-attempt", "internal/node/replica/transfer.go", []edit{{

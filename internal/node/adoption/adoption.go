@@ -6,7 +6,8 @@
 //
 // Each node calls [Decide] by itself, and no message settles the outcome. These properties hold for every pair:
 //
-//   - A node with a step never yields, and one with earlier nights never to a run of its job without them.
+//   - A node with a step never yields, and one with earlier nights never to a run of its job without them. The first
+//     night is no earlier night until it has finished.
 //   - Two nodes never both yield, even if gossip is late: a node knows its own [Stage], and can only underestimate that
 //     of the other.
 //   - A node whose run was founded or has begun never refuses, nor yields to a numerics version that it cannot use.
@@ -68,6 +69,10 @@ type Meeting struct {
 	Gone     bool  // the other node has left, or seems dead
 	Overdue  bool  // the time for an answer, and for other nodes to restart, is over
 
+	// Interrupted has the fingerprints of the nights from whose checkpoints the own night was planned, as long as none
+	// of them has finished. Such a node has restarted in its first night, which the others may still be training.
+	Interrupted [][32]byte
+
 	CanResume func(numerics int) bool // whether the own node can restart with another version; nil means never
 }
 
@@ -91,20 +96,54 @@ type Take struct {
 	Start    bool // the initial state, with its preprocessing; that of a night also has the parts
 }
 
+// A Reason is the rule that has decided a meeting. Its text completes a sentence of the own node's log.
+type Reason string
+
+// The reasons for Ask and Wait.
+const (
+	Undescribed Reason = "the other node has not described its run"
+	OtherIsGone Reason = "the other node is gone"
+	OtherYields Reason = "the other node is the one that should join this run"
+	ThirdRun    Reason = "both nodes may still join a third run"
+)
+
+// The reasons for Stay.
+const (
+	HasTrained    Reason = "this node has already trained, and would lose its steps"
+	KeepsHistory  Reason = "that run lacks the earlier nights of this node"
+	OtherIsOver   Reason = "that run is an earlier night, which has finished"
+	OwnNightWins  Reason = "the night of this node has begun, or is the more current one"
+	LacksNumerics Reason = "this node cannot use the numerics version of that run"
+	Belongs       Reason = "the run of this node was founded or has begun"
+	FirstName     Reason = "both nodes are new, and the one with the later name yields"
+)
+
+// The reasons for Adopt and Refuse.
+const (
+	HasNoRun        Reason = "this node has no run yet"
+	OtherIsFork     Reason = "that run is a fork, and this node has not begun"
+	OtherHasHistory Reason = "that run has earlier nights, which this node lacks"
+	OtherNightWins  Reason = "that night has begun, or is the more current one"
+	OtherHasBegun   Reason = "that run has begun with other parts"
+	IsNew           Reason = "this node is new, and was told to join others"
+)
+
 // A Decision is the result of a meeting.
 type Decision struct {
 	Verdict Verdict
+	Reason  Reason
 	Take    Take // zero unless the verdict is Adopt
 }
 
 // Yields reports whether the node gives up its run.
 func (d Decision) Yields() bool { return d.Verdict == Refuse || d.Verdict == Adopt }
 
-// Decide returns what the own node does.
+// Decide returns what the own node does, and why.
 func Decide(m Meeting) Decision {
-	d := Decision{Verdict: m.verdict()}
+	var d Decision
+	d.Verdict, d.Reason = m.verdict()
 	if m.Gone && (d.Yields() || !m.Other.isDescribed()) {
-		return Decision{Verdict: Wait}
+		return Decision{Verdict: Wait, Reason: OtherIsGone}
 	}
 	if d.Verdict == Adopt {
 		d.Take = m.Own.takeFrom(m.Other)
@@ -112,38 +151,49 @@ func Decide(m Meeting) Decision {
 	return d
 }
 
-func (m Meeting) verdict() Verdict {
+func (m Meeting) verdict() (Verdict, Reason) {
 	own, other := m.Own, m.Other
 	stage := max(own.Stage, m.Peers)
 	hasOtherParts := own.Run.HasOtherParts(other.Run)
+	follows, byStart := own.follows(other, stage, m.returnsToFirstNight())
+	isFollowed, _ := other.follows(own, other.Stage, false)
 	switch {
 	case !other.isDescribed() && !m.Overdue:
-		return Ask
+		return Ask, Undescribed
 	case own.Stage == Opening:
-		return adoptIf(own.hasJobOf(other) || own.hasOtherNumerics(other))
+		return adoptIf(own.hasJobOf(other) || own.hasOtherNumerics(other)), HasNoRun
 
 	// Forks and nights are ordered by their initial states.
-	case own.follows(other, stage):
-		if (m.Belongs || stage > Joining) && m.lacksNumerics() {
-			return Stay
-		}
-		return Adopt
-	case other.follows(own, other.Stage):
-		return Wait
+	case follows && (m.Belongs || stage > Joining) && m.lacksNumerics():
+		return Stay, LacksNumerics
+	case follows:
+		return Adopt, byStart
+	case isFollowed:
+		return Wait, OtherYields
 	case own.isOtherNight(other):
-		return Stay
+		return Stay, byStart
 	case own.hasHistory() && !other.hasHistory() && (other.Stage < Trained || own.sharesLog(other)):
-		return Stay
+		return Stay, KeepsHistory
 
 	// All other runs are ordered by the stages and names of their nodes.
-	case m.ThirdRun && !m.Overdue && own.Stage < Trained && other.Stage < Member: // both may adopt that run
-		return Wait
+	case m.ThirdRun && !m.Overdue && own.Stage < Trained && other.Stage < Member:
+		return Wait, ThirdRun
 	case hasOtherParts && other.Stage >= Member && stage < min(other.Stage, Trained):
-		return Adopt
-	case m.Belongs, stage > Joining, other.Stage == Joining && other.Name >= own.Name:
-		return Stay
+		return Adopt, OtherHasBegun
+	case own.Stage >= Trained:
+		return Stay, HasTrained
+	case m.Belongs, stage > Joining:
+		return Stay, Belongs
+	case other.Stage == Joining && other.Name >= own.Name:
+		return Stay, FirstName
 	}
-	return adoptIf(hasOtherParts || own.hasOtherNumerics(other))
+	return adoptIf(hasOtherParts || own.hasOtherNumerics(other)), IsNew
+}
+
+// returnsToFirstNight reports whether the other node trains the night in which the own one was interrupted. Before its
+// first step, the other node is the one that yields.
+func (m Meeting) returnsToFirstNight() bool {
+	return m.Other.Stage >= Trained && slices.Contains(m.Interrupted, m.Other.Run.Fingerprint())
 }
 
 // lacksNumerics reports whether the other run has a numerics version that the own node cannot use.
@@ -159,27 +209,38 @@ func adoptIf(isPossible bool) Verdict {
 }
 
 // follows reports whether n gives up its initial state for that of another node. stage is the highest in the run of n.
-func (n Node) follows(other Node, stage Stage) bool {
+// returns means that all the history of n is from the run of the other node.
+func (n Node) follows(other Node, stage Stage, returns bool) (bool, Reason) {
 	own, theirs := n.Run.Night, other.Run.Night
 	switch {
 	case n.Stage >= Trained:
-		return false
+		return false, HasTrained
+	case !n.sharesLog(other) && stage < Trained && n.Run.MayAdopt(other.Run):
+		return true, OtherIsFork
 	case !n.sharesLog(other):
-		return stage < Trained && n.Run.MayAdopt(other.Run)
-	case other.Stage == Finished && theirs.Compare(own) < 0: // it is left over from an earlier night
-		return false
-	case n.hasHistory() != other.hasHistory(): // the log may have lost its first parts, however many rows it has now
-		return other.hasHistory()
+		return false, Belongs
+	case other.Stage == Finished && theirs.Compare(own) < 0:
+		return false, OtherIsOver
+
+	// The log may have lost its first parts, however many rows it has now.
+	case other.hasHistory() && !n.hasHistory():
+		return true, OtherHasHistory
+	case n.hasHistory() && !other.hasHistory() && !returns:
+		return false, KeepsHistory
 	case n.hasOtherNumerics(other):
-		return false
+		return false, LacksNumerics
 	}
 	ownRun, otherRun := n.Run.Fingerprint(), other.Run.Fingerprint()
-	return cmp.Or(
+	order := cmp.Or(
 		cmp.Compare(max(other.Stage, Founding), max(stage, Founding)), // a founder's night is no better than another
 		theirs.CompareStarts(own),
 		theirs.Compare(own),
 		bytes.Compare(otherRun[:], ownRun[:]),
-	) > 0
+	)
+	if order > 0 {
+		return true, OtherNightWins
+	}
+	return false, OwnNightWins
 }
 
 // takeFrom returns what n needs in order to build the run of another node.

@@ -127,44 +127,75 @@ func TestDecisions(t *testing.T) {
 		change(&m)
 		return m
 	}
-	stay, wait, refuse := Decision{Verdict: Stay}, Decision{Verdict: Wait}, Decision{Verdict: Refuse}
-	numerics, parts := Decision{Adopt, Take{Numerics: true}}, Decision{Adopt, Take{Parts: true}}
-	start, both := Decision{Adopt, Take{Start: true}}, Decision{Adopt, Take{Parts: true, Start: true}}
+	restarted := func(otherAt Stage, in run) Meeting {
+		m := meet(current, Founding, scratch, otherAt)
+		m.Interrupted = [][32]byte{in.at("", Joining).Run.Fingerprint()}
+		return m
+	}
+	neverAnswers := func(m *Meeting) { m.Other.Run, m.Overdue = step.Identity{}, true }
+	ask, stay := Decision{Verdict: Ask}, Decision{Verdict: Stay}
+	wait, refuse := Decision{Verdict: Wait}, Decision{Verdict: Refuse}
+	adopt := func(take Take) Decision { return Decision{Verdict: Adopt, Take: take} }
+	numerics, parts := adopt(Take{Numerics: true}), adopt(Take{Parts: true})
+	start, both := adopt(Take{Start: true}), adopt(Take{Parts: true, Start: true})
+	newerScratch := run{newer: 1, night: scratch.night}
 	for name, c := range map[string]struct {
 		Meeting
-		want Decision
+		want   Decision
+		reason Reason
 	}{
-		"wrong job":       {wrongJob(func(*Meeting) {}), refuse},
-		"its run is gone": {wrongJob(func(m *Meeting) { m.Belongs = true }), stay},
-		"with a member":   {wrongJob(func(m *Meeting) { m.Peers = Member }), stay},
-		"other is gone":   {wrongJob(func(m *Meeting) { m.Gone = true }), wait},
-		"third run":       {wrongJob(func(m *Meeting) { m.ThirdRun = true }), wait},
-		"third run stays": {wrongJob(func(m *Meeting) { m.ThirdRun, m.Overdue = true, true }), refuse},
-		"no answer yet":   {wrongJob(func(m *Meeting) { m.Other.Run = step.Identity{} }), Decision{Verdict: Ask}},
-		"no answer":       {wrongJob(func(m *Meeting) { m.Other.Run, m.Overdue = step.Identity{}, true }), refuse},
+		"wrong job":       {wrongJob(func(*Meeting) {}), refuse, IsNew},
+		"its run is gone": {wrongJob(func(m *Meeting) { m.Belongs = true }), stay, Belongs},
+		"with a member":   {wrongJob(func(m *Meeting) { m.Peers = Member }), stay, Belongs},
+		"with a step":     {wrongJob(func(m *Meeting) { m.Own.Stage = Trained }), stay, HasTrained},
+		"both are new":    {wrongJob(func(m *Meeting) { m.Other.Name, m.Other.Stage = "c", Joining }), stay, FirstName},
+		"other is gone":   {wrongJob(func(m *Meeting) { m.Gone = true }), wait, OtherIsGone},
+		"third run":       {wrongJob(func(m *Meeting) { m.ThirdRun = true }), wait, ThirdRun},
+		"third run stays": {wrongJob(func(m *Meeting) { m.ThirdRun, m.Overdue = true, true }), refuse, IsNew},
+		"no answer yet":   {wrongJob(func(m *Meeting) { m.Other.Run = step.Identity{} }), ask, Undescribed},
+		"no answer":       {wrongJob(neverAnswers), refuse, IsNew},
 
-		"numerics come first":  {meet(run{newer: 1}, Joining, fork, Trained), numerics},
-		"a founder's numerics": {meet(run{newer: 1}, Founding, plain, Trained), stay},
-		"parts":                {meet(run{parts: 1}, Founding, plain, Trained), parts},
-		"fork":                 {meet(plain, Founding, fork, Joining), start},
-		"fork of other parts":  {meet(run{parts: 1}, Joining, fork, Joining), both},
-		"has the fork":         {meet(fork, Joining, plain, Founding), wait},
-		"too late to fork":     {meet(fork, Joining, plain, Trained), refuse},
+		"numerics come first":  {meet(run{newer: 1}, Joining, fork, Trained), numerics, IsNew},
+		"a founder's numerics": {meet(run{newer: 1}, Founding, plain, Trained), stay, Belongs},
+		"parts":                {meet(run{parts: 1}, Founding, plain, Trained), parts, OtherHasBegun},
+		"fork":                 {meet(plain, Founding, fork, Joining), start, OtherIsFork},
+		"fork of other parts":  {meet(run{parts: 1}, Joining, fork, Joining), both, OtherIsFork},
+		"has the fork":         {meet(fork, Joining, plain, Founding), wait, OtherYields},
+		"too late to fork":     {meet(fork, Joining, plain, Trained), refuse, IsNew},
 
-		"later start":       {meet(stale, Founding, current, Joining), start},
-		"night has begun":   {meet(current, Joining, stale, Member), start},
-		"night is outdated": {meet(stale, Joining, current, Finished), stay},
-		"lost history":      {meet(current, Joining, scratch, Trained), stay},
-		"excluded rows":     {meet(current, Joining, revised, Trained), parts},
-		"history's version": {meet(run{newer: 1, night: scratch.night}, Founding, current, Joining), numerics},
+		"later start":       {meet(stale, Founding, current, Joining), start, OtherNightWins},
+		"night has begun":   {meet(current, Joining, stale, Member), start, OtherNightWins},
+		"night is outdated": {meet(stale, Joining, current, Finished), stay, OtherIsOver},
+		"both have trained": {meet(stale, Trained, current, Trained), stay, HasTrained},
+		"lost history":      {meet(current, Joining, scratch, Trained), stay, KeepsHistory},
+		"excluded rows":     {meet(current, Joining, revised, Trained), parts, OtherNightWins},
+		"history's version": {meet(newerScratch, Founding, current, Joining), numerics, OtherHasHistory},
 
-		"fit":             {meet(plain, Opening, plain, Joining), parts},
-		"fit of a night":  {meet(scratch, Opening, current, Joining), both},
-		"fit of numerics": {meet(run{newer: 1}, Opening, plain, Joining), numerics},
-		"fit of a job":    {meet(run{seed: 1}, Opening, plain, Joining), refuse},
+		"first night continues": {restarted(Trained, scratch), parts, OtherNightWins},
+		"it begins again":       {restarted(Member, scratch), wait, OtherYields},
+		"another first night":   {restarted(Trained, run{parts: 5, night: scratch.night}), stay, KeepsHistory},
+
+		"fit":             {meet(plain, Opening, plain, Joining), parts, HasNoRun},
+		"fit of a night":  {meet(scratch, Opening, current, Joining), both, HasNoRun},
+		"fit of numerics": {meet(run{newer: 1}, Opening, plain, Joining), numerics, HasNoRun},
+		"fit of a job":    {meet(run{seed: 1}, Opening, plain, Joining), refuse, HasNoRun},
 	} {
+		c.want.Reason = c.reason
 		if got := Decide(c.Meeting); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
+}
+
+func TestAnInterruptedNightChangesOnlyTheMeetingWithItsTrainedNodes(t *testing.T) {
+	forAllPairs(func(x, y run, a, b Node) {
+		m := Meeting{Own: a, Other: b}
+		usual := Decide(m)
+		m.Interrupted = [][32]byte{b.Run.Fingerprint()}
+		got := Decide(m)
+		mayReturn := a.Stage < Trained && b.Stage >= Trained && a.isOtherNight(b)
+		if got.Reason == "" || got != usual && !mayReturn {
+			t.Fatalf("%+v at stage %d meets %+v at stage %d: %+v instead of %+v", x, a.Stage, y, b.Stage, got, usual)
+		}
+	})
 }

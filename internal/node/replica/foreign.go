@@ -39,16 +39,22 @@ func (e *AdoptError) Unwrap() error { return e.IncompatibleError }
 
 // Incompatibility returns the error for a decision about the node at addr.
 func Incompatibility(m adoption.Meeting, d adoption.Decision, addr string) error {
+	e := Adoption(m, d, addr)
+	if d.Verdict != adoption.Adopt {
+		return e.IncompatibleError
+	}
+	return e
+}
+
+// Adoption describes the run that a node adopts from the node at addr.
+func Adoption(m adoption.Meeting, d adoption.Decision, addr string) *AdoptError {
 	own, other := m.Own.Run, m.Other.Run
 	e := &IncompatibleError{Node: m.Other.Name, Addr: addr, Numerics: other.Numerics, Fork: d.Take.Start}
 	e.Differences = []string{"it did not report the differences"}
 	if other.Job != nil {
 		e.Differences = own.Differences("this node", e.Node, other)
 	}
-	if d.Verdict == adoption.Adopt {
-		return &AdoptError{e, d.Take, own, other}
-	}
-	return e
+	return &AdoptError{e, d.Take, own, other}
 }
 
 // meetings is what a Host knows for its decisions about other runs.
@@ -57,6 +63,7 @@ type meetings struct {
 	run         step.Identity  // of this node; zero before the first meeting
 	stage       adoption.Stage // the highest that this node has announced; its fact forgets a view that has excluded it
 	belongs     bool           // as in adoption.Meeting
+	interrupted [][32]byte     // as in adoption.Meeting
 	canResume   func(int) bool // as in adoption.Meeting
 	holdsJoined bool           // Host.Joined has not reached the node yet
 }
@@ -148,26 +155,25 @@ func (h *Host) decide(now time.Time, m *meeting) (over bool) {
 		if known.Overdue && known.Gone {
 			views.Ignore(m.fact.Node())
 		} else if known.Overdue {
-			h.ignore(now, m, known)
+			h.ignore(now, m, known, d)
 		}
 		return known.Overdue && known.Own.Stage >= adoption.Trained // until then, news can make this node yield
 	case adoption.Stay:
-		h.ignore(now, m, known)
+		h.ignore(now, m, known, d)
 	default:
 		h.node.Abort(now, Incompatibility(known, d, m.fact.Addr))
 	}
 	return true
 }
 
-// ignore continues without a node of another run, and reports that once.
-func (h *Host) ignore(now time.Time, m *meeting, known adoption.Meeting) {
+// ignore continues without a node of another run, and reports once why.
+func (h *Host) ignore(now time.Time, m *meeting, known adoption.Meeting, d adoption.Decision) {
 	if m.reported {
 		return
 	}
 	m.reported = true
 	h.node.Views().Ignore(m.fact.Node())
-	err := Incompatibility(known, adoption.Decision{Verdict: adoption.Stay}, m.fact.Addr)
-	text := err.Error() + "; this node ignores it"
+	text := fmt.Sprintf("%v; this node ignores it, because %s", Incompatibility(known, d, m.fact.Addr), d.Reason)
 	h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: m.fact.ID, Text: text})
 }
 
@@ -179,6 +185,7 @@ func (h *Host) knowledge(now time.Time, m *meeting) adoption.Meeting {
 		Own:     adoption.Node{Name: self.ID, Stage: max(ms.stage, adoption.StageOf(self)), Run: ms.run},
 		Other:   adoption.Node{Name: m.fact.ID, Stage: adoption.StageOf(m.fact), Run: m.run},
 		Belongs: ms.belongs, Gone: m.gone, Overdue: now.Sub(m.since) >= askTimeout, CanResume: ms.canResume,
+		Interrupted: ms.interrupted,
 	}
 	for _, f := range h.node.Views().Peers() {
 		if f.Trajectory == self.Trajectory {

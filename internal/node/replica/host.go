@@ -66,6 +66,8 @@ type HostConfig struct {
 	Standby   bool // this node allows stragglers to go on standby
 	Stay      bool // after the run is finished, the node serves the final state until Leave
 
+	Interrupted [][32]byte // as in adoption.Meeting
+
 	// Large treats the state as large, whatever its size: see large.go. Store has the checkpoints to which such a state rolls back.
 	Large bool
 	Store *checkpoint.Store
@@ -122,6 +124,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 		stopWork: func() {}, cancelPieces: map[uint64]func(){},
 	}
 	h.meetings.belongs, h.meetings.canResume = cfg.Returned, cfg.CanResume
+	h.meetings.interrupted = cfg.Interrupted
 	h.hear(cfg.Self, false)
 	n.snapshots.reload = func(upTo uint64) *checkpoint.Snapshot { return h.reload(cfg.Store, upTo) }
 	return h
