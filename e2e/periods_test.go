@@ -215,6 +215,22 @@ func TestAPartThatArrivesBetweenTwoStartsDoesNotDivideTheNodes(t *testing.T) {
 	f.wantModel(f.night("late", "early"), f.fromScratch(1))
 }
 
+func TestANodeThatRestartsAfterANewPartReturnsToTheFirstNight(t *testing.T) {
+	inParallel(t)
+	f := newNightlyFleet(t)
+	f.addParts(2)
+	want := f.fromScratch(1)
+	const inSecondPeriod = 20
+	f.haltAt(inSecondPeriod)
+	nodes := f.begin([]string{"stays", "restarts"}, "--min-nodes", "2")
+	f.reach(inSecondPeriod)
+	nodes[1].kill()
+	f.addParts(1)
+	nodes[1].exit()
+	check(t, f.brakeFile().Release())
+	f.wantModel(f.commonModel(nodes[0], nodes[1].restart()), want)
+}
+
 func TestNodesThatMissedNightsCatchUp(t *testing.T) {
 	inParallel(t)
 	for _, order := range []string{"current stale empty", "stale empty current", "empty stale current"} {
@@ -284,7 +300,9 @@ func TestANodeDoesNotJoinARunThatLacksItsHistory(t *testing.T) {
 	empty := f.start("empty", rig.Node{})
 	f.reach(2)
 	current := f.start("current", rig.Node{})
-	current.event(string(report.EventIncompatible))
+	if e := current.event(string(report.EventIncompatible)); !strings.Contains(e.Text, "lacks the earlier nights") {
+		t.Errorf("the node does not say why it stays apart: %s", e.Text)
+	}
 	check(t, f.brakeFile().Release())
 	f.wantModel(current.outcome().Model, want)
 	empty.outcome()

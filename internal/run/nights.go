@@ -74,6 +74,20 @@ func (l Loader) listNights(
 // where the run begins.
 func (o Origin) HasNights() bool { return o.nights != nil }
 
+// InterruptedNights returns the fingerprints of the job's nights, unless one has finished. There can be several, since
+// a node that restarts after new parts have arrived plans another night.
+func (o Origin) InterruptedNights() (runs [][32]byte) {
+	for _, c := range o.nights {
+		if c.Finished {
+			return nil
+		}
+		if run := [32]byte(c.Manifest.Trajectory); !slices.Contains(runs, run) {
+			runs = append(runs, run)
+		}
+	}
+	return runs
+}
+
 // ofNight sets From and Parts for a job that has nights. If the parts are given, it only finds their initial state.
 func (l Loader) ofNight(ctx context.Context, j *job.Job, o Origin) (_ Origin, notes []dataset.Note, err error) {
 	if o.From != nil || l.Env.Peers != nil { // other nodes have decided

@@ -142,6 +142,7 @@ func (n *node) configure() error {
 	n.cfg.GRPC, n.cfg.AdvertiseGRPC = n.GRPC, n.AdvertiseGRPC
 	n.cfg.DataFromPeers = n.Data.From == Peers
 	n.cfg.ShareFit = n.Mode == Operated
+	n.cfg.Supervised = n.Mode == Supervised
 	n.cfg.LabelByRun = n.Listen && n.Label == ""
 	n.cfg.Past = agent.NewPast()
 	n.cfg.Log = n.log

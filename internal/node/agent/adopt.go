@@ -26,19 +26,32 @@ type Adopted struct {
 	reported bool
 }
 
-// planRestart decides whether the node restarts after an error. It must still be able to call other nodes.
-func (a *agent) planRestart(ctx context.Context, ended error) {
+// planRestart decides whether the node restarts after an error, and returns the error of this incarnation. It must
+// still be able to call other nodes.
+func (a *agent) planRestart(ctx context.Context, ended error) error {
 	if ctx.Err() != nil || a.server.stopped.Load() != nil {
-		return
+		return ended
 	}
-	a.renames = a.cfg.BaseName != "" && errors.As(ended, new(*NameTakenError))
-	a.startsAgain = a.renames || a.restarts.After(ended, func(e *replica.AdoptError) bool {
+	take := func(e *replica.AdoptError) bool {
 		if !a.cfg.canAdopt(e) {
 			return false
 		}
-		a.adopted = a.copyRun(ctx, e)
+		var err error
+		if a.adopted, err = a.copyRun(ctx, e); err != nil {
+			a.restarts.CopyFailed(e, err)
+		}
 		return true
-	})
+	}
+	a.renames = a.cfg.BaseName != "" && errors.As(ended, new(*NameTakenError))
+	a.startsAgain = a.renames || errors.Is(ended, errAdoptedRunGone) || a.restarts.After(ended, take)
+	if a.startsAgain {
+		return ended
+	}
+	ended = a.restarts.Final(ended)
+	if errors.As(ended, new(*replica.CopyError)) {
+		return retry.Transient(ended)
+	}
+	return ended
 }
 
 func (cfg Config) canAdopt(e *replica.AdoptError) bool {
@@ -52,8 +65,8 @@ func (cfg Config) canResume(version int) bool {
 	return cfg.Rebuild != nil && cfg.job().CanResume(version)
 }
 
-// copyRun copies what this node takes from another. If it can't, it logs why and returns nil.
-func (a *agent) copyRun(ctx context.Context, e *replica.AdoptError) *Adopted {
+// copyRun copies what this node takes from another. It logs its error.
+func (a *agent) copyRun(ctx context.Context, e *replica.AdoptError) (*Adopted, error) {
 	run := &Adopted{AdoptError: e}
 	var err error
 	if e.Take.Parts {
@@ -64,14 +77,14 @@ func (a *agent) copyRun(ctx context.Context, e *replica.AdoptError) *Adopted {
 	}
 	switch {
 	case err == nil:
-		return run
+		return run, nil
 	case e.Take.Start && !run.isNight():
 		const text = "cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork"
 		a.log.Warn(text, "from", e.Node, "error", err)
 	default:
 		a.log.Info("cannot copy the start of the other node's run", "from", e.Node, "error", err)
 	}
-	return nil
+	return nil, err
 }
 
 // partsOf returns the dataset.Env.Parts of another node's run.
@@ -102,11 +115,20 @@ func (cfg *Config) adopt(ctx context.Context, run *Adopted) (err error) {
 		cfg.Task, err = run.check(cfg.Task, err)
 	case cfg.Task != nil:
 		cfg.Task, err = run.check(cfg.Task.WithStart(run.Start))
-	case rereads && cfg.FromPeers.Forget != nil: // openPeerData builds the task
-		cfg.FromPeers = new(*cfg.FromPeers)
-		cfg.FromPeers.Kept, err = false, cfg.FromPeers.Forget()
+	case rereads: // openPeerData builds the task
+		err = cfg.forgetPeerData()
 	}
 	return err
+}
+
+// forgetPeerData deletes what FromPeers has cached of a run.
+func (cfg *Config) forgetPeerData() error {
+	if cfg.FromPeers.Forget == nil {
+		return nil
+	}
+	cfg.FromPeers = new(*cfg.FromPeers)
+	cfg.FromPeers.Kept = false
+	return cfg.FromPeers.Forget()
 }
 
 // rebuild calls Rebuild. A node that lacks the parts of the run is incompatible with it.

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net"
 	"testing"
 
+	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/adoption"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 func adoptError(take adoption.Take) *replica.AdoptError {
@@ -58,6 +61,36 @@ func TestANodeThatLacksTheAdoptedPartsIsIncompatible(t *testing.T) {
 		run := &Adopted{AdoptError: adoptError(adoption.Take{Parts: true, Start: start != nil}), Start: start}
 		if err := cfg.adopt(t.Context(), run); !errors.As(err, new(*replica.IncompatibleError)) {
 			t.Errorf("%+v: %v", run.Take, err)
+		}
+	}
+}
+
+func TestOnlyCopiesThatTheNetworkEndsAreTransient(t *testing.T) {
+	t.Parallel()
+	lacking := rpc.Serve(rpc.ServerConfig{
+		Listener: must(net.Listen("tcp", "127.0.0.1:0"))(t),
+		Handlers: rpc.Handlers{
+			Part: func(context.Context, rpc.PartRequest) ([]byte, error) { return nil, fs.ErrNotExist },
+		},
+	})
+	defer lacking.Close()
+	f := newCluster(t, smallTask(t))
+	for addr, isTransient := range map[string]bool{closingAddr(t): true, lacking.Addr(): false} {
+		yielded := adoptError(adoption.Take{Start: true})
+		yielded.Addr = addr
+		var restarts replica.Restarts
+		var err error
+		for again := true; again; {
+			a := must(newAgent(f.fromPeers("b", "", 0, f.task.Job), restarts))(t)
+			if err := a.listen(); err != nil {
+				t.Fatal(err)
+			}
+			_, err = a.endWithoutData(t.Context(), yielded)
+			a.report.close()
+			again, restarts = a.startsAgain, a.restarts
+		}
+		if retry.IsTransient(err) != isTransient || errors.As(err, new(*replica.IncompatibleError)) == isTransient {
+			t.Errorf("the node ends with %v; want a transient error: %t", err, isTransient)
 		}
 	}
 }

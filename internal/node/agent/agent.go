@@ -28,8 +28,8 @@ import (
 // Run trains until the run is finished, ctx is canceled (the node leaves after the current step), or this node fails, which is the error.
 // The other nodes continue without it.
 //
-// Run restarts the node with a new incarnation if it adopts another run, if its default name is taken, or if it is
-// expelled for incorrect results. replica.Restarts has the limits.
+// Run restarts the node with a new incarnation if it adopts another run, if that run is gone before the node has its
+// data, if its default name is taken, or if it is expelled for incorrect results. replica.Restarts has the limits.
 func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
 		return report.Result{}, err
@@ -73,10 +73,14 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 			cfg.Gossip.Name = rundir.Numbered(cfg.BaseName, number)
 			checked.Log.Info("another node has the same name; restarting with a numbered name", "name", cfg.Gossip.Name)
 		}
+		var failed error
 		if a.adopted != nil {
-			if err := cfg.adopt(ctx, a.adopted); err != nil {
-				return cfg.abandonRestart(r, err)
-			}
+			failed = cfg.adopt(ctx, a.adopted)
+		} else if errors.Is(err, errAdoptedRunGone) {
+			failed = cfg.forgetPeerData()
+		}
+		if failed != nil {
+			return cfg.abandonRestart(r, failed)
 		}
 	}
 }
@@ -91,7 +95,8 @@ func (cfg *Config) carryOver(a *agent, ended error, seeds []string) {
 	if a.usesFallback { // the others depend on this node's data
 		cfg.Task, cfg.FromPeers = a.task, nil
 	}
-	if errors.As(ended, new(*replica.AdoptError)) { // even if the copy has failed, the others leave that run too
+	yields := errors.As(ended, new(*replica.AdoptError)) // even if the copy has failed, the others leave that run too
+	if yields || errors.Is(ended, errAdoptedRunGone) {
 		cfg.fork = nil
 	}
 }

@@ -102,6 +102,9 @@ type Config struct {
 	Locked           bool // the caller has locked Dir
 	Mirror           *mirror.Mirror
 
+	Interrupted [][32]byte // as in adoption.Meeting
+	Supervised  bool       // another dlnode process starts this node together with the others
+
 	WithoutGradient bool
 	AllLosses       bool
 	HTTP            string
@@ -118,6 +121,7 @@ type Config struct {
 	brake          brake.Wait    // replaces Brake
 	quickHashBytes int64         // 0 is the constant
 	outageLimit    time.Duration // likewise
+	adoptedRunWait time.Duration // likewise
 	patience       time.Duration // the least time for which a call or a group waits for a silent node
 
 	journalWriter func(file io.Writer) io.Writer // see journal.OpenThrough
@@ -136,6 +140,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.quickHashBytes = cmp.Or(cfg.quickHashBytes, quickHashBytes)
 	cfg.outageLimit = cmp.Or(cfg.outageLimit, outageLimit)
+	cfg.adoptedRunWait = cmp.Or(cfg.adoptedRunWait, adoptedRunWait)
 	cfg.Past = cmp.Or(cfg.Past, NewPast())
 	cfg.Health = cmp.Or(cfg.Health, NewHealth())
 	cfg.Gossip.Incarnation = cmp.Or(cfg.Gossip.Incarnation, cluster.NewIncarnation())

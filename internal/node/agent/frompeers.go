@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
@@ -62,6 +64,8 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	if from.SharedFit != nil {
 		return a.openWithSharedFit(ctx, from.SharedFit)
 	}
+	ctx, stopWatching := a.whileAdoptedRunLasts(ctx)
+	defer stopWatching()
 	var err error
 	if !from.Kept {
 		err = a.findData(ctx)
@@ -86,6 +90,10 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		}
 		opened()
 	}
+	stopWatching()
+	if context.Cause(ctx) == errAdoptedRunGone {
+		return errAdoptedRunGone
+	}
 	if err == nil && !from.OwnData {
 		err = a.checkData(a.task.Identity().Data)
 	}
@@ -96,6 +104,49 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		return errStopped
 	}
 	return err
+}
+
+// errAdoptedRunGone makes a node without data restart, and look for any run of its job.
+var errAdoptedRunGone = errors.New("the run that this node has adopted is gone, and other nodes train its job")
+
+// adoptedRunWait is how long a node without data waits for an adopted run that no live node has.
+const adoptedRunWait = 10 * time.Second
+
+// whileAdoptedRunLasts returns a context that ends with errAdoptedRunGone if another run replaces the adopted one, as
+// the next night does. stop ends only that check, since the opened data keeps the context.
+func (a *agent) whileAdoptedRunLasts(ctx context.Context) (_ context.Context, stop func()) {
+	if a.cfg.fork == nil {
+		return ctx, func() {}
+	}
+	lasting, end := context.WithCancelCause(ctx)
+	watching, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		if a.awaitReplacement(watching) {
+			a.log.Info(errAdoptedRunGone.Error() + "; restarting to join them")
+			end(errAdoptedRunGone)
+		}
+	})
+	return lasting, func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+// awaitReplacement waits until no live node has had the adopted run for some time, and one has another run that this
+// node would adopt. It returns false if ctx ends first.
+func (a *agent) awaitReplacement(ctx context.Context) bool {
+	for seen := time.Now(); ctx.Err() == nil; notify.Wait(ctx, nil, searchInterval) {
+		if len(a.dataSources()) > 0 {
+			seen = time.Now()
+		} else if time.Since(seen) >= a.cfg.adoptedRunWait {
+			same, _, different := a.compareJobsOf(ctx, a.peers.training())
+			if same != nil || errors.As(different, new(*replica.AdoptError)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkData compares the opened dataset with that of the run, since a node may have sent the index of a different one.
@@ -115,7 +166,7 @@ const searchInterval = 250 * time.Millisecond
 
 // findData waits for a node that trains the same job, or until FromPeers.Fallback has built the task. It fails if all nodes that answer train a different job.
 func (a *agent) findData(ctx context.Context) error {
-	started, reportAfter := time.Now(), 3*time.Second
+	started, reportAfter := time.Now(), a.firstReportAfter(3*time.Second)
 	var reach reachCheck
 	mayFallBack := a.cfg.FromPeers.Fallback != nil && a.cfg.fork == nil
 	for {
@@ -183,13 +234,24 @@ func (a *agent) noDataReason(ctx context.Context) error {
 	return errors.New("none of the nodes found so far has the dataset")
 }
 
-// compareJobs asks the training nodes for their jobs. It returns a node with the same job and its run, or else an error
-// about a node with a different job or numerics version, or nil if no node answers.
+// dataSources returns the training nodes. After an adoption, it returns only those of the adopted run, since the data
+// of the others may have another preprocessing.
+func (a *agent) dataSources() []view.Fact {
+	isOfOtherRun := func(f view.Fact) bool { return a.cfg.fork != nil && f.Trajectory != a.cfg.fork.Start.Trajectory }
+	return slices.DeleteFunc(a.peers.training(), isOfOtherRun)
+}
+
+// compareJobs is compareJobsOf for all sources of data.
 func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, run *replica.AdoptError, different error) {
-	for _, f := range a.peers.training() {
-		if fork := a.cfg.fork; fork != nil && f.Trajectory != fork.Start.Trajectory {
-			continue // until it has adopted the fork too, its data may have another preprocessing
-		}
+	return a.compareJobsOf(ctx, a.dataSources())
+}
+
+// compareJobsOf asks some nodes for their jobs. It returns a node with the same job and its run, or else an error
+// about a node with a different job or numerics version, or nil if no node answers.
+func (a *agent) compareJobsOf(
+	ctx context.Context, nodes []view.Fact,
+) (same *view.Fact, run *replica.AdoptError, different error) {
+	for _, f := range nodes {
 		answer, err := a.client.Describe(ctx, f.Addr)
 		if err != nil {
 			continue // it is starting or has ended; the next round asks again
@@ -213,10 +275,11 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, run *replica.
 			Own:   adoption.Node{Stage: adoption.Opening, Run: here},
 			Other: adoption.Node{Name: f.ID, Stage: adoption.StageOf(f), Run: there},
 		}
-		different = replica.Incompatibility(m, adoption.Decide(m), f.Addr)
-		if errors.As(different, &run) && !run.Take.Numerics {
-			return &f, run, nil
+		d := adoption.Decide(m)
+		if d.Verdict == adoption.Adopt && !d.Take.Numerics {
+			return &f, replica.Adoption(m, d, f.Addr), nil
 		}
+		different = replica.Incompatibility(m, d, f.Addr)
 	}
 	return nil, nil, different
 }
@@ -224,7 +287,10 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, run *replica.
 // endWithoutData stops a node that has no task and returns how its run ended.
 func (a *agent) endWithoutData(ctx context.Context, err error) (report.Result, error) {
 	a.server.exited.Store(true)
-	a.planRestart(ctx, err)
+	err = a.planRestart(ctx, err)
+	if errors.Is(err, errAdoptedRunGone) { // the nodes of the new run may be at none of the addresses that it was given
+		a.lastPeers = a.gossip.Others()
+	}
 	a.stop()
 	r := report.Result{Node: a.cfg.Gossip.Name}
 	if errors.Is(err, errStopped) {

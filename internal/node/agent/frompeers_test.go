@@ -4,16 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/node/adoption"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -123,5 +126,31 @@ func TestANodeThatJoinsAForkTakesOnlyItsData(t *testing.T) {
 	a.cfg.FromPeers, a.cfg.fork = &FromPeers{Job: plain.Job}, &Adopted{Start: fork.ForkStart()}
 	if same, _, err := a.compareJobs(t.Context()); same == nil || same.ID != "b" {
 		t.Errorf("it takes the data of %v (error %v), want b", same, err)
+	}
+}
+
+func TestANodeWithoutDataLeavesAnAdoptedRunThatIsGone(t *testing.T) {
+	t.Parallel()
+	for _, isCopying := range []bool{false, true} {
+		t.Run(fmt.Sprint("while it copies: ", isCopying), func(t *testing.T) {
+			t.Parallel()
+			f := newCluster(t, smallTask(t))
+			c := f.fromPeers("b", f.startWaiting(), 0, f.task.Job)
+			gone := withOtherStart(t, f.task).ForkStart()
+			c.fork = &Adopted{AdoptError: adoptError(adoption.Take{Start: true}), Start: gone}
+			c.adoptedRunWait = time.Millisecond
+			open, forgotten := c.FromPeers.Open, false
+			c.FromPeers.Kept, c.FromPeers.Forget = isCopying, func() error { forgotten = true; return nil }
+			c.FromPeers.Open = func(ctx context.Context, others dataset.Source) (*step.Task, error) {
+				if forgotten {
+					return open(ctx, others)
+				}
+				<-ctx.Done() // no node serves the data of the adopted run
+				return nil, ctx.Err()
+			}
+			f.start(t.Context(), c)
+			f.wg.Wait()
+			f.checkFinished(fitted(t, f.task), "a", "b")
+		})
 	}
 }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // SharedFit builds the task of a new node that reads a table in place. One node fits the preprocessing to the table's
@@ -36,7 +38,9 @@ type FitLimits struct {
 func (a *agent) openWithSharedFit(ctx context.Context, shared *SharedFit) (err error) {
 	var fit *Adopted
 	if shared.Needs != nil {
-		fit = a.awaitNight(ctx, shared.Total)
+		if fit, err = a.awaitNight(ctx, shared.Total); err != nil {
+			return err
+		}
 	} else if !a.isFounder() { // the data of a founder defines the run
 		fit = a.awaitFit(ctx, shared.FitLimits)
 	}
@@ -64,7 +68,8 @@ func (a *agent) awaitFit(ctx context.Context, limits FitLimits) *Adopted {
 		fitter := a.otherFitter() // before the jobs, since a claim ends when its node begins to train
 		switch _, same, different := a.compareJobs(ctx); {
 		case same != nil:
-			return a.copyRun(ctx, same)
+			fit, _ := a.copyRun(ctx, same) // it logs its error, after which the sample gives the same fit
+			return fit
 		case different != nil:
 			return nil
 		case !fitter.IsZero():
@@ -89,8 +94,9 @@ func (a *agent) awaitFit(ctx context.Context, limits FitLimits) *Adopted {
 	return nil
 }
 
-// awaitNight returns the night of another node that SharedFit.Needs accepts, or nil if there is none in time.
-func (a *agent) awaitNight(ctx context.Context, limit time.Duration) *Adopted {
+// awaitNight returns the night of another node that SharedFit.Needs accepts, or nil if there is none in time. It fails
+// if there was one, and only the network has kept this node from copying it.
+func (a *agent) awaitNight(ctx context.Context, limit time.Duration) (_ *Adopted, failed error) {
 	const text = "a node that has the checkpoint from before the changed rows"
 	a.claimFit(false)
 	a.setState("starting", text)
@@ -100,13 +106,20 @@ func (a *agent) awaitNight(ctx context.Context, limit time.Duration) *Adopted {
 	for waiting.Err() == nil {
 		changed := a.peers.changed.Next()
 		if _, same, _ := a.compareJobs(waiting); same != nil {
-			if night := a.copyRun(ctx, same); night != nil {
-				return night
+			night, err := a.copyRun(ctx, same)
+			if err == nil {
+				return night, nil
+			}
+			if failed = nil; replica.MayPass(err) {
+				failed = retry.Transient(&replica.CopyError{Node: same.Node, Err: err})
 			}
 		}
 		notify.Wait(waiting, changed, searchInterval)
 	}
-	return nil
+	if ctx.Err() != nil { // the node was asked to leave
+		return nil, nil
+	}
+	return nil, failed
 }
 
 // awaitContact waits until gossip has found the other nodes.

@@ -169,7 +169,7 @@ func (a *agent) start(s *step.State) error {
 		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory, Returned: a.returns > 0,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
-		OfferEpoch: a.epochOfferer(), CanResume: a.cfg.canResume,
+		OfferEpoch: a.epochOfferer(), CanResume: a.cfg.canResume, Interrupted: a.cfg.Interrupted,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host, a.group) // from now on, the server handles calls
@@ -343,7 +343,7 @@ func (a *agent) onGossip(e cluster.Event) {
 // awaitJoined waits until gossip has found another node or there is none to find, and then lets the Host begin. From time to
 // time it reports which addresses were tried. isNew means that the node has no step yet.
 func (a *agent) awaitJoined(isNew bool) {
-	for wait := time.Second; ; wait = min(3*wait, time.Minute) {
+	for wait := a.firstReportAfter(time.Second); ; wait = min(3*wait, time.Minute) {
 		ctx, cancel := context.WithTimeout(a.ctx, wait)
 		err := a.gossip.Joined(ctx)
 		cancel()
@@ -369,6 +369,18 @@ func (a *agent) awaitJoined(isNew bool) {
 	}
 }
 
+// supervisedStart is the time that nodes which are started together may need until all of them answer.
+const supervisedStart = 10 * time.Second
+
+// firstReportAfter returns how long this node waits before it warns that others are missing. usual is that time for a
+// node whose user may have forgotten to start them.
+func (a *agent) firstReportAfter(usual time.Duration) time.Duration {
+	if a.cfg.Supervised {
+		return supervisedStart
+	}
+	return usual
+}
+
 // isPermanent reports whether another attempt to join would fail in the same way.
 func isPermanent(err error) bool {
 	return errors.Is(err, cluster.ErrSecret) || errors.Is(err, cluster.ErrLoopback)
@@ -389,6 +401,8 @@ func (a *agent) reportUnanswered(err error) {
 				return // the first attempts are still running
 			}
 			text = "no other node answers at its published address: " + a.unanswered + ". If this lasts, allow connections between the hosts, or choose a network with --bind"
+		} else if a.cfg.Supervised { // its user has not given the flags that the usual text names
+			text = "no other node answers yet: " + a.unanswered + ". They may still be loading, and can join later"
 		}
 		text += adviceOn(failed.Tries)
 	}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestOnlyARunThatHasNotStartedWaitsForOthersWithoutALimit(t *testing.T) {
@@ -55,18 +57,54 @@ func TestANodeWithoutAnswersSaysWhatItDoes(t *testing.T) {
 	}
 }
 
-// With a limit, a node whose only seed is dead begins alone.
-func TestANodeBeginsAloneAfterItsLimit(t *testing.T) {
-	t.Parallel()
+// closingAddr returns an address that closes each connection, until the test ends.
+func closingAddr(t *testing.T) string {
 	dead := must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	defer dead.Close()
+	t.Cleanup(func() { dead.Close() })
 	go func() {
 		for c, err := dead.Accept(); err == nil; c, err = dead.Accept() {
 			c.Close()
 		}
 	}()
+	return dead.Addr().String()
+}
+
+// The node that its user has started is the clock: it warns after a second, and a second time after four.
+func TestASupervisedNodeGivesTheOthersTimeToStart(t *testing.T) {
+	t.Parallel()
+	f, seed, began := newCluster(t, smallTask(t)), closingAddr(t), time.Now()
+	var warnings atomic.Int32
+	count := func(l report.Line) {
+		if l.Event != nil && l.Event.EventKind() == report.EventUnreachable {
+			warnings.Add(1)
+		}
+	}
+	forbid := func(l report.Line) {
+		isWarning := l.Event != nil && l.Event.EventKind() == report.EventUnreachable
+		if isWarning && (l.Event.Time.Sub(began) < supervisedStart || strings.Contains(l.Event.Text, "--join")) {
+			t.Errorf("after %v: %s", l.Event.Time.Sub(began), l.Event.Text)
+		}
+	}
+	operated, supervised := f.config("a", seed, 0), f.config("b", seed, 0)
+	withoutData := f.fromPeers("c", seed, 0, f.task.Job)
+	operated.Line = count
+	supervised.Line, supervised.Supervised = forbid, true
+	withoutData.Line, withoutData.Supervised = forbid, true
+	for _, c := range []Config{supervised, withoutData, operated} {
+		f.wg.Go(func() {
+			if _, err := f.runHere(t.Context(), c); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	f.until("the warnings of the other node", func() bool { return warnings.Load() >= 2 })
+}
+
+// With a limit, a node whose only seed is dead begins alone.
+func TestANodeBeginsAloneAfterItsLimit(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, smallTask(t))
-	c := f.config("a", dead.Addr().String(), 0)
+	c := f.config("a", closingAddr(t), 0)
 	c.ExpectFor = 100 * time.Millisecond
 	<-f.start(t.Context(), c)
 	if o := f.out["a"]; o.err != nil || !o.Finished {

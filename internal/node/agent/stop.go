@@ -45,7 +45,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	if exit.Finished && exit.Err == nil {
 		exit.Err = checkSkipped(a.task, a.host.Node().State())
 	}
-	a.planRestart(ctx, exit.Err)
+	exit.Err = a.planRestart(ctx, exit.Err)
 	a.updateStatus(time.Now()) // the last one, for those who watch
 	r := a.result(exit)
 	a.lastPeers = a.gossip.Others()

@@ -229,7 +229,7 @@ func (n *node) setTask(ctx context.Context) error {
 		return err
 	}
 	n.found = run.Origin{Existing: origin.Existing, Parts: origin.Parts} // origin.From must not stay in memory
-	n.Rebuild = n.rebuild
+	n.Rebuild, n.Interrupted = n.rebuild, origin.InterruptedNights()
 	awaits := n.mayJoinFork(origin) && run.LacksWeightsFile(n.Job)
 	mayBeOutdated := n.DataFromPeers && task.JobHasPeriods(&n.Job.Maths) // the cached index may be of an earlier night
 	open := func(ctx context.Context, others dataset.Source) (_ *step.Task, err error) {
