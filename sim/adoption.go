@@ -8,18 +8,24 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // Relatives are runs that nodes build from one job file. If the second run is a relative of the first, new nodes of
 // either may adopt the other. Such a node restarts in the other cluster, whose checks then apply to it.
+//
+// The checks make no exception for adoption that is not a rule of package adoption. Each names its adoption.Reason.
 
 // withRelative makes the second run a relative.
+//
+// A member may yield until its first step (OtherIsFork, OtherHasHistory, OtherNightWins). It then leaves its group as a
+// failed node does, so schedules that promise unbroken groups get no relatives.
 func (o *Options) withRelative() {
 	all := o.Workload.relatives
 	o.OtherWorkload = all[newRand(o.Seed, 0xad07).IntN(len(all))]
-	if !o.Flip && !o.OnlyUnreachable && !o.NoFailures { // a member that yields before its first step breaks its group
-		o.Faults.Weights["relative"], o.Faults.Weights["wrong-job"] = 25, 0
+	if promisesUnbrokenGroups := o.Flip || o.OnlyUnreachable || o.NoFailures; !promisesUnbrokenGroups {
+		o.Faults.Weights["relative"], o.Faults.Weights["wrong-job"] = 25, 0 // a relative has the right job
 	}
 }
 
@@ -39,20 +45,28 @@ func (c *Cluster) startRelative(id string) *process {
 	return c.other.start(id, everyNode)
 }
 
-// joinAsRelative is startRelative as an incident. Without faults, a lone node must yield to a run that trains, unless
-// it would lose its history. Only a fork may refuse that run.
+// joinAsRelative is startRelative as an incident. Without faults, the node must yield to a run that trains.
 func (c *Cluster) joinAsRelative() {
 	p := c.startRelative(fmt.Sprintf("%c-%d", "az"[c.rnd.IntN(2)], c.events))
-	if c.opt.MaxPause == 0 || !c.trains() || len(p.others()) > 0 || losesHistory(p.task, c.workload.Task) {
+	switch {
+	case c.opt.MaxPause == 0: // faults may hide the run until the node has a step: HasTrained
+		return
+	case !c.trains(): // the run may be the one that yields: OtherYields
+		return
+	case len(p.others()) > 0: // the node may begin with those of its own run: Belongs, OwnNightWins
+		return
+	case losesHistory(c.other.workload, c.workload): // KeepsHistory
 		return
 	}
 	c.after(wrongJobExitsIn, func() {
-		isFork := p.task.ForkStart() != nil && !p.task.HasPeriods()
+		// Only a run without a step adopts a fork (OtherIsFork), so a fork that comes later is in the wrong cluster.
+		isLateFork := p.task.ForkStart() != nil && !p.task.HasPeriods()
+		refuses := p.exit != nil && errors.As(p.exit.Err, new(*replica.IncompatibleError)) && !isAdoption(p.exit.Err)
 		switch {
-		case c.healed || !c.trains():
+		case c.healed || !c.trains(): // OtherIsGone, OtherIsOver
 		case p.exit == nil:
 			c.checks.fail("adoption", "%s has not yielded after %s", p.name(), wrongJobExitsIn)
-		case !isFork && errors.As(p.exit.Err, new(*replica.IncompatibleError)) && !isAdoption(p.exit.Err):
+		case refuses && !isLateFork:
 			c.checks.fail("adoption", "%s refuses a run that it could adopt: %v", p.name(), p.exit.Err)
 		}
 	})
@@ -60,9 +74,15 @@ func (c *Cluster) joinAsRelative() {
 
 func isAdoption(err error) bool { return errors.As(err, new(*replica.AdoptError)) }
 
-func losesHistory(from, to *step.Task) bool { return from.Night().First > 0 && to.Night().First == 0 }
+// losesHistory reports whether a node would give up earlier nights if it left one run for another. It does not if it
+// returns to the first night in which it was interrupted.
+func losesHistory(from, to *Workload) bool {
+	returns := slices.Contains(from.interrupted, to.Task.Trajectory)
+	return from.Task.Night().First > 0 && to.Task.Night().First == 0 && !returns
+}
 
-// endRelative tells the nodes that the second run is gone, so that none leaves for it after the faults have ended.
+// endRelative tells the nodes that the second run is gone, so that none leaves for it after the faults have ended
+// (OtherIsGone). Two runs that have both trained would never merge (HasTrained).
 func (c *Cluster) endRelative() {
 	if c.other != nil && c.hasRelative() {
 		for _, p := range c.other.running() {
@@ -79,7 +99,8 @@ func (c *Cluster) restart(p *process) {
 		if !c.hasRelative() || p.leaving {
 			return false
 		}
-		if c.foreignListenerAt(e.Addr) == nil { // the copy fails
+		if c.foreignListenerAt(e.Addr) == nil || c.breaksCopies {
+			restarts.CopyFailed(e, &wire.Error{Op: "part", Addr: e.Addr, Kind: wire.Unreachable})
 			return true
 		}
 		c.checks.adopts(p, e)
@@ -91,7 +112,8 @@ func (c *Cluster) restart(p *process) {
 		return true
 	}
 	if p.leaving && c.checks.allEnded || !restarts.After(p.exit.Err, take) {
-		if c.hasRelative() && isAdoption(p.exit.Err) && !p.leaving {
+		p.exit.Err = restarts.Final(p.exit.Err)
+		if c.hasRelative() && isAdoption(p.exit.Err) && !p.leaving { // a node that was asked to leave never restarts
 			c.checks.fail("adoption", "%s has yielded, and does not restart: %v", p.name(), p.exit.Err)
 		}
 		return
@@ -108,7 +130,7 @@ func (c *Cluster) restart(p *process) {
 // adopts checks that a node loses nothing by an adoption, and that what it takes gives the other run.
 func (k *checks) adopts(p *process, e *replica.AdoptError) {
 	own, other := k.c.workload.Task, k.c.other.workload.Task
-	if p.state().Transition > 0 || losesHistory(own, other) {
+	if p.state().Transition > 0 || losesHistory(k.c.workload, k.c.other.workload) {
 		k.fail("adoption", "%s gives up its steps or its history for the run of %s", p.name(), e.Node)
 	}
 	j, data, start := *own.Job, own, own.ForkStart()
@@ -120,6 +142,8 @@ func (k *checks) adopts(p *process, e *replica.AdoptError) {
 	}
 	if e.Take.Start {
 		start = other.ForkStart()
+	} else if e.Take.Parts && own.HasPeriods() { // the parts of a first night say that it begins from scratch
+		start = nil
 	}
 	if t, err := step.Fork(&j, data.AllData, data.Test, start); err != nil || t.Trajectory != other.Trajectory {
 		k.fail("adoption", "%s takes %+v, which does not give the run of %s (%v)", p.name(), e.Take, e.Node, err)

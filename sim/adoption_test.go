@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -65,6 +67,12 @@ func relatedWorkloads(t *testing.T) (forks, versions, parts, nights []*Workload)
 		}
 		nights = append(nights, w)
 	}
+	_, first, err := log.night(nil, 420)
+	check(err)
+	restarted, _, err := log.night(first, 505) // by a node that has died in the last period of the first night
+	check(err)
+	restarted.interrupted = [][32]byte{nights[2].Task.Trajectory}
+	nights = append(nights, restarted)
 
 	for _, family := range [][]*Workload{forks, versions, parts, nights} {
 		for i, w := range family {
@@ -121,6 +129,34 @@ func TestANodeKeepsItsHistoryBesideARunFromScratch(t *testing.T) {
 	mustRun(t, o, func(c *Cluster) {
 		c.begin(2)
 		c.await(10*time.Second, "a step of its own night", c.startRelative("z").hasTrained)
+	})
+}
+
+func TestANodeThatRestartsAfterANewPartReturnsToTheFirstNight(t *testing.T) {
+	t.Parallel()
+	_, _, _, nights := relatedWorkloads(t)
+	o := quietOptions(1, nights[2], 2)
+	o.OtherWorkload, o.Compute = nights[4], time.Second
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(2)
+		c.startRelative("z")
+		c.awaitView(3)
+	})
+}
+
+func TestANodeWhoseCopiesFailIsNotInTheWrongCluster(t *testing.T) {
+	t.Parallel()
+	_, _, parts, _ := relatedWorkloads(t)
+	o := quietOptions(1, parts[0], 2)
+	o.OtherWorkload, o.Compute = parts[1], time.Second
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(2)
+		c.startRelative("a")
+		c.other.breaksCopies = true
+		c.await(time.Minute, "an exit that blames the network", func() bool {
+			last := c.other.processes[len(c.other.processes)-1]
+			return last.exit != nil && errors.As(last.exit.Err, new(*replica.CopyError))
+		})
 	})
 }
 

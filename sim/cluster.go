@@ -35,6 +35,7 @@ type Cluster struct {
 	inherited    map[string]string // the addresses of some nodes
 	founder      string            // the node that was not told to join any other
 	adoptions    int               // by nodes of either run
+	breaksCopies bool              // no node of this run can copy the start of the other
 	incarnations uint64            // those of this run are greater
 
 	checks          checks

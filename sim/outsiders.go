@@ -211,7 +211,7 @@ func (k *checks) explainsOutsider(p *process, err error) bool {
 		return p.wasLeftOut
 	}
 	if k.c.hasRelative() && isAdoption(err) { // Cluster.restart checks what follows
-		return p.state().Transition == 0
+		return p.state().Transition == 0 // see adoption.HasTrained
 	}
 	isNew := p.state().Transition == 0 && p.generation == 0 && !p.fact.Founder
 	mayBeAlone := k.c.opt.MaxPause == 0 || !k.c.anyRunning((*process).hasTrained)

@@ -178,6 +178,7 @@ func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id s
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
 		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store, StateWait: cmp.Or(c.opt.StateWait, stateWait),
 		OfferEpoch: p.epochOfferer(), Returned: restarts.Returns > 0, CanResume: p.task.Job.CanResume,
+		Interrupted: c.workload.interrupted,
 	}, state, p)
 	c.checks.started(p, state)
 	p.handle(p.host.Begin)

@@ -27,7 +27,8 @@ type Workload struct {
 
 	train, validation []uint64 // ids of all samples
 
-	relatives []*Workload // see adoption.go
+	relatives   []*Workload // see adoption.go
+	interrupted [][32]byte  // as in adoption.Meeting
 
 	once      sync.Once
 	byVersion map[uint64]uint64 // see digests
