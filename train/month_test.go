@@ -362,6 +362,31 @@ func TestLateRowsAreLearnedNightAfterNight(t *testing.T) {
 	}
 }
 
+func TestAFirstNightStopsOnlyBeforeItsLastPeriod(t *testing.T) {
+	t.Parallel()
+	invalid := slices.Repeat([]logRow{{4, 0, -1}}, 6)
+	l := newChangingLog(t, 1, true, 5)
+	l.stopAtInvalidDay(4)
+	l.wantAll(run(t, l.cfg))
+
+	l = newChangingLog(t, 1, true, 5)
+	l.add(invalid)
+	for range 2 { // the second try resumes the first
+		l.wantFailure("has no valid rows")
+	}
+	l.periods().Accept = []string{dateOf(4)}
+	if r := run(t, l.cfg); lastDay(r) != dateOf(4) {
+		t.Errorf("the accepted day is not learned: %v", r.Periods)
+	}
+
+	l = newChangingLog(t, 1, true, 5)
+	l.add(append(invalid, l.newRows(5, 6)...))
+	r := run(t, l.cfg)
+	if want := dateOf(4) + ", has no valid rows"; !strings.Contains(strings.Join(r.Assessment.Warnings, "\n"), want) {
+		t.Errorf("the warnings are %q, want %q", r.Assessment.Warnings, want)
+	}
+}
+
 func TestAMissingCheckpointDoesNotMoveTheRestartPoint(t *testing.T) {
 	t.Parallel()
 	l := newChangingLog(t, 1, true, 5)

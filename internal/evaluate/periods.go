@@ -60,9 +60,13 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 		r.Scores[score.Name] = score.Tuned.Value
 	}
 	r.Samples = r.Card.Records
-	warnings := diagnose.PeriodWarnings(state.Periods, night.First+1, names, maths.Numerics)
+	var fit tableFit
+	if err := json.Unmarshal(step.DataUseOf(snap).Parts, &fit); err != nil {
+		return nil, fmt.Errorf("%s: meta.json: %w", e.Model.Path, err)
+	}
+	warnings := diagnose.PeriodWarnings(state.Periods, night.First+1, names, fit.Unselected, maths.Numerics)
 	r.Assessment = &report.Assessment{Warnings: warnings}
-	t, err := taskWithoutData(*maths, step.DataUseOf(snap).Parts)
+	t, err := taskWithoutData(*maths, fit.Info)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e.Model.Path, err)
 	}
@@ -70,14 +74,15 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	return r, nil
 }
 
-// taskWithoutData builds the task of a run with periods on a blank sample. parts is as in dataset.Env.
-func taskWithoutData(maths job.Maths, parts []byte) (*task.Task, error) {
-	var fit struct{ Info dataset.Info }
-	if err := json.Unmarshal(parts, &fit); err != nil {
-		return nil, fmt.Errorf("meta.json: %w", err)
-	}
+// tableFit has the fields of dataset.Env.Parts that describe the samples.
+type tableFit struct {
+	Info       dataset.Info
+	Unselected float64 // as in supply.Layout
+}
+
+// taskWithoutData builds the task of a run with periods on a blank sample.
+func taskWithoutData(maths job.Maths, info dataset.Info) (*task.Task, error) {
 	const mostValues = 1 << 26
-	info := fit.Info
 	if min(info.InputLen(), info.Target) < 1 || max(info.InputLen(), info.Target) > mostValues {
 		return nil, fmt.Errorf("meta.json: invalid samples of shape %v, with %d targets", info.Input, info.Target)
 	}

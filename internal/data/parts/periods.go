@@ -172,14 +172,15 @@ func (b *Binding) describePeriods() *supply.Periods {
 		return nil
 	}
 	described, end := &supply.Periods{Night: b.night()}, 0
-	for _, groups := range b.Periods.cut(b.groups()) {
+	periods := b.Periods.cut(b.groups())
+	for i, groups := range periods {
 		end += rowsIn(groups)
 		period := supply.Period{
 			End: end, From: string(groups[0].time()), To: string(latestEnd(groups)),
 			LastGroup: string(lastTime(groups)),
 		}
 		if b.History != nil {
-			b.History.describe(&period, groups)
+			b.History.describe(&period, groups, i == len(periods)-1)
 		}
 		described.All = append(described.All, period)
 	}
@@ -187,12 +188,16 @@ func (b *Binding) describePeriods() *supply.Periods {
 }
 
 // describe sets the fields of a period that decide whether its scores can stop the night.
-func (h *History) describe(period *supply.Period, groups []group) {
+//
+// A first night learns an older bad period, since the later ones repair the model. Nothing would repair it after the
+// last period.
+func (h *History) describe(period *supply.Period, groups []group, isLast bool) {
+	endsFirstNight := isLast && h.Nights == 0
 	var fresh []Time
 	for _, g := range groups {
 		if slices.ContainsFunc(h.Accept, func(i Interval) bool { return i.has(g.time()) }) {
 			period.Accepted = true
-		} else if h.isFresh(g.time()) {
+		} else if endsFirstNight || h.isFresh(g.time()) {
 			fresh = append(fresh, g.time())
 		}
 	}

@@ -24,8 +24,9 @@ type Period struct {
 
 	LastGroup string // the time at which its last group begins
 
-	// Fresh is the range of its times that are new or have changed since the night before, as in a job. It is empty in
-	// a first night. Bad scores stop a night only before a period that has such times, and is not accepted.
+	// Fresh is the range of its times that are new or have changed since the night before, as in a job. In a first
+	// night, only the last period has such times. Bad scores stop a night only before a period that has them, and is
+	// not accepted.
 	Fresh    string
 	Accepted bool
 }

@@ -54,65 +54,79 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 	return last, means
 }
 
-// PeriodWarnings warns of periods that have scored far worse than those before them. It covers the periods from the
-// number first on, before which there is still a checkpoint. A run of a numerics version that learns bad periods also
-// repeats the warnings on the last few of earlier nights. scalars has the names of the scores.
+// PeriodWarnings warns of the learned periods that [CheckPeriod] rejects. It covers the periods from the number first
+// on, before which there is still a checkpoint. scalars has the names of the scores, and unselected is as for
+// [MaySelectNone].
 //
-// A faulty period harms the model, and so the scores of the next. Of several bad periods in a row, only the first is
-// therefore named. If the bad scores continue, the data has changed for good, and they count as usual.
-func PeriodWarnings(all []report.Period, first int, scalars []string, version int) (warnings []string) {
+// A faulty period harms the model, and so the scores of the next. Of several periods in a row that score far worse,
+// only the first is therefore named.
+func PeriodWarnings(all []report.Period, first int, scalars []string, unselected float64, version int) []string {
 	if numerics.TimesOfRowGroups.In(version) {
-		first -= comparedPeriods - 1
+		return periodWarningsOfNumerics11(all, first, scalars)
 	}
-	var usual []report.Period
-	bad := 0 // periods in a row
-	for _, p := range scoredPeriods(all) {
-		if p.Samples < fewestToJudge {
+	var warnings []string
+	for i, p := range all {
+		fewestScored := min(p.Rows, countedRows) / 2 // only full steps are scored
+		if p.Number < first || p.Accepted || p.Samples == 0 && MaySelectNone(fewestScored, unselected) {
 			continue
 		}
-		worse := compareScores(p, usual[max(0, len(usual)-comparedPeriods):], scalars)
-		bad++
-		if worse == "" {
-			bad = 0
-		}
-		if bad == 0 || bad > mostBadInARow {
-			usual = append(usual, p)
-		}
-		if bad == 1 && p.Number >= first && !p.Accepted {
-			const text = "period %d, %s, scores far worse than the periods before it: %s. " +
-				"If its rows are faulty, add %s to periods in the job, and repeat the command: " +
-				"it then continues from the model before them"
-			exclude := advice.Set("exclude", []string{joinTimes(p.From, "..", p.LastGroup)})
-			warnings = append(warnings, fmt.Sprintf(text, p.Number, PeriodTimes(p), worse, exclude))
+		if problem, followsBad := judgePeriod(p, all[:i], scalars); problem != "" && !followsBad {
+			warnings = append(warnings, periodWarning(p, problem))
 		}
 	}
 	return warnings
 }
 
+func periodWarning(p report.Period, problem string) string {
+	const text = "period %d, %s, %s. If its rows are faulty, add %s to periods in the job, and repeat the command: " +
+		"it then continues from the model before them"
+	exclude := advice.Set("exclude", []string{joinTimes(p.From, "..", p.LastGroup)})
+	return fmt.Sprintf(text, p.Number, PeriodTimes(p), problem, exclude)
+}
+
+// MaySelectNone reports whether where may by chance select none of some rows, if it leaves out a share of all.
+// A period without valid rows is then not bad.
+func MaySelectNone(rows int, unselected float64) bool {
+	const fewestSelected = 20
+	return unselected > 0 && float64(rows)*(1-unselected) < fewestSelected
+}
+
 // CheckPeriod returns an error if a period has no valid rows, or scores far worse than those that were learned before
 // it. times are those of its new rows, as in a job.
 func CheckPeriod(p report.Period, times string, learned []report.Period, scalars []string) error {
-	usual, bad := usualPeriods(learned, scalars)
-	var problem string
-	switch worse := findFault(p, usual, scalars); {
-	case p.Samples == 0:
-		problem = "has no valid rows"
-	case p.Samples < fewestToJudge && lacksValidRows(p, usual):
-		problem = "has almost no valid rows"
-	case p.Samples < fewestToJudge || worse == "":
+	problem, _ := judgePeriod(p, learned, scalars)
+	if problem == "" {
 		return nil
-	default:
-		problem = "scores far worse than the periods before it: " + worse
-		if bad != nil {
-			problem += fmt.Sprintf(" (the cause may be %s, which was learned with bad scores)", PeriodTimes(bad[0]))
-		} else if last := len(usual) - 1; hasLowLoss(usual[last], usual[:last], scalars) {
-			problem += fmt.Sprintf(" (the cause may be %s, whose loss was unusually low)", PeriodTimes(usual[last]))
-		}
 	}
 	const text = "period %d, %s, %s. It is not learned, and the model stays as it was. If its rows are faulty, " +
 		"correct them, or add %s to periods in the job. To learn them as they are, add %s. Then repeat the command"
 	list := []string{times}
 	return fmt.Errorf(text, p.Number, PeriodTimes(p), problem, advice.Set("exclude", list), advice.Set("accept", list))
+}
+
+// scoresFarWorse begins the problem of a period with bad scores.
+const scoresFarWorse = "scores far worse than the periods before it: "
+
+// judgePeriod returns what is wrong with a period, or "". followsBad means that its bad scores may be the harm that an
+// earlier bad period has done to the model.
+func judgePeriod(p report.Period, learned []report.Period, scalars []string) (problem string, followsBad bool) {
+	usual, bad := usualPeriods(learned, scalars)
+	worse := findFault(p, usual, scalars)
+	switch {
+	case p.Samples == 0:
+		return "has no valid rows", false
+	case p.Samples < fewestToJudge && lacksValidRows(p, usual):
+		return "has almost no valid rows", false
+	case p.Samples < fewestToJudge || worse == "":
+		return "", false
+	}
+	problem = scoresFarWorse + worse
+	if bad != nil {
+		problem += fmt.Sprintf(" (the cause may be %s, which was learned with bad scores)", PeriodTimes(bad[0]))
+	} else if last := len(usual) - 1; hasLowLoss(usual[last], usual[:last], scalars) {
+		problem += fmt.Sprintf(" (the cause may be %s, whose loss was unusually low)", PeriodTimes(usual[last]))
+	}
+	return problem, bad != nil
 }
 
 // usualPeriods returns the periods with which the next one is compared, and the bad ones since the last of those.

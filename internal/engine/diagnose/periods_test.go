@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,8 +51,9 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 		"one class":         {[2]report.Number{0.3, report.Number(math.NaN())}, 1000, 5, "the same class"},
 	} {
 		all := periodsWith(c.samples, append(usual[:4:4], c.scores)...)
-		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}, 11), "\n")
-		if now := PeriodWarnings(all, c.first, []string{"loss", "auc"}, 12); (now != nil) != (got != "" && c.first <= 5) {
+		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}, 0, 11), "\n")
+		now := PeriodWarnings(all, c.first, []string{"loss", "auc"}, 0, 12)
+		if (now != nil) != (got != "" && c.first <= 5) {
 			t.Errorf("%s: the warnings of numerics 12 are %q", name, now)
 		}
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -62,7 +64,7 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 
 func TestThePeriodAfterAFaultyOneIsNotBlamed(t *testing.T) {
 	scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, {1, 0.4}, {0.5, 0.7}}
-	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"}, 12)
+	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"}, 0, 12)
 	if len(got) != 1 || !strings.HasPrefix(got[0], "period 4,") {
 		t.Errorf("the warnings are %q, want one of period 4", got)
 	}
@@ -126,6 +128,33 @@ func TestAnOutageOrInvertedLabelsStopANight(t *testing.T) {
 		err := CheckPeriod(all[len(all)-1], "", all[:len(all)-1], []string{"loss", c.metric})
 		if !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("loss and %s of %v: the error is %v, want %q", c.metric, c.last, err, c.want)
+		}
+	}
+}
+
+func TestAFirstNightWarnsOfWhatStopsALaterOne(t *testing.T) {
+	scalars := []string{"loss", "pr_auc"}
+	for name, c := range map[string]struct {
+		change     func(*report.Period)
+		unselected float64
+		want       string
+	}{
+		"sound":          {func(*report.Period) {}, 0, ""},
+		"no rows":        {func(p *report.Period) { p.Samples = 0 }, 0, "has no valid rows"},
+		"few rows":       {func(p *report.Period) { p.Samples = 100 }, 0, "has almost no valid rows"},
+		"an outage":      {func(p *report.Period) { p.Scores = []report.Number{0.1, 0.02} }, 0, "no positive labels"},
+		"accepted":       {func(p *report.Period) { p.Samples, p.Accepted = 0, true }, 0, ""},
+		"none selected":  {func(p *report.Period) { p.Samples = 0 }, 0.9, "has no valid rows"},
+		"none by chance": {func(p *report.Period) { p.Rows, p.Samples = 100, 0 }, 0.9, ""},
+	} {
+		all := periodsWith(50_000, slices.Repeat([][2]report.Number{{0.5, 0.7}}, 6)...)
+		c.change(&all[3])
+		got := PeriodWarnings(all, 1, scalars, c.unselected, 12)
+		if c.want == "" && got != nil || c.want != "" && (len(got) != 1 || !strings.Contains(got[0], c.want)) {
+			t.Errorf("%s: the warnings are %q, want %q", name, got, c.want)
+		}
+		if old := PeriodWarnings(all, 1, scalars, c.unselected, 11); old != nil {
+			t.Errorf("%s: the warnings of numerics 11 are %q", name, old)
 		}
 	}
 }

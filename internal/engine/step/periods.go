@@ -79,13 +79,11 @@ func (t *Task) scorePeriod(s *State, a *Attempt, vd *Verdict) report.Period {
 // checkPeriod returns an error if the night must stop before the period that an attempt has scored. The night then
 // never finishes, so the model of the night before it stays.
 func (t *Task) checkPeriod(s *State, a *Attempt, vd *Verdict) error {
-	const fewestSelected = 20 // rows that where is expected to select, or else it may select none by chance
 	period := t.Supply.Periods.All[t.Plan.PeriodOf(a.Step).Index]
 	if period.Fresh == "" || period.Accepted {
 		return nil
 	}
-	unselected := t.Supply.Unselected
-	if vd.Count == 0 && unselected > 0 && float64(vd.found.skipped)*(1-unselected) < fewestSelected {
+	if vd.Count == 0 && diagnose.MaySelectNone(int(vd.found.skipped), t.Supply.Unselected) {
 		return nil
 	}
 	return diagnose.CheckPeriod(t.scorePeriod(s, a, vd), period.Fresh, s.Periods, t.Scalars())

@@ -54,8 +54,9 @@ func (a *agent) startAssessment(ctx context.Context) {
 
 // assess assesses the model of a final state. The scores of periods are in the state, so they need no data.
 func (a *agent) assess(ctx context.Context, s *step.State) *report.Assessment {
-	if a.task.HasPeriods() {
-		warnings := diagnose.PeriodWarnings(s.Periods, a.task.Night().First+1, a.task.Scalars(), a.task.Job.Numerics)
+	if t := a.task; t.HasPeriods() {
+		first := t.Night().First + 1
+		warnings := diagnose.PeriodWarnings(s.Periods, first, t.Scalars(), t.Supply.Unselected, t.Job.Numerics)
 		return &report.Assessment{Warnings: warnings}
 	}
 	limited, cancel := context.WithTimeout(ctx, assessTimeout)
