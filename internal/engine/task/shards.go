@@ -92,16 +92,20 @@ func (t *Task) CheckCache(nodes int) error {
 	}
 	const usualWindow = 100_000
 	remedy := "raise --data-cache, free disk space, or add nodes"
+	windowAdvice := ""
+	if t.Job.SparseOptimizer != nil {
+		windowAdvice = "; if the table is sorted by time, also give sparse_optimizer a constant learning_rate"
+	}
 	switch least := cache.BytesFor(own, all, 1); {
 	case window == 0 && t.Supply.Order == supply.Sorted:
 		remedy += "; shuffle_window would need less, but the table is sorted by its target, so " + noSafeWindow
 	case least > have:
 		remedy += "; shuffle_window helps only if the table is written with smaller row groups"
 	case cache.BytesFor(own, all, usualWindow) <= have:
-		remedy += fmt.Sprintf(", or set %s", advice.Set("shuffle_window", usualWindow))
+		remedy += fmt.Sprintf(", or set %s%s", advice.Set("shuffle_window", usualWindow), windowAdvice)
 	default:
-		const text = ", or set %s, which reads one row group of each shard at a time"
-		remedy += fmt.Sprintf(text, advice.Set("shuffle_window", 1))
+		const text = ", or set %s, which reads one row group of each shard at a time%s"
+		remedy += fmt.Sprintf(text, advice.Set("shuffle_window", 1), windowAdvice)
 	}
 	const text = "the cache is too small: it has room for %.1f MB, but %d of the %d shards need %.1f MB (%s)"
 	return fmt.Errorf(text, float64(have)/1e6, own, all, float64(need)/1e6, remedy)
