@@ -192,12 +192,12 @@ func (b *Binding) describePeriods() *supply.Periods {
 // A first night learns an older bad period, since the later ones repair the model. Nothing would repair it after the
 // last period.
 func (h *History) describe(period *supply.Period, groups []group, isLast bool) {
-	endsFirstNight := isLast && h.Nights == 0
+	period.EndsFirstNight = isLast && h.Nights == 0
 	var fresh []Time
 	for _, g := range groups {
 		if slices.ContainsFunc(h.Accept, func(i Interval) bool { return i.has(g.time()) }) {
 			period.Accepted = true
-		} else if endsFirstNight || h.isFresh(g.time()) {
+		} else if period.EndsFirstNight || h.isFresh(g.time()) {
 			fresh = append(fresh, g.time())
 		}
 	}

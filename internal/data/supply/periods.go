@@ -29,6 +29,8 @@ type Period struct {
 	// not accepted.
 	Fresh    string
 	Accepted bool
+
+	EndsFirstNight bool // it is the last period of its night, and no night has finished before
 }
 
 // A Night says which of its data a run has. The zero value is that of data without periods.

@@ -58,8 +58,7 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 // on, before which there is still a checkpoint. scalars has the names of the scores, and unselected is as for
 // [MaySelectNone].
 //
-// A faulty period harms the model, and so the scores of the next. Of several periods in a row that score far worse,
-// only the first is therefore named.
+// It does not name a period of which [ShowsEarlierHarm] is true.
 func PeriodWarnings(all []report.Period, first int, scalars []string, unselected float64, version int) []string {
 	if numerics.TimesOfRowGroups.In(version) {
 		return periodWarningsOfNumerics11(all, first, scalars)
@@ -70,7 +69,7 @@ func PeriodWarnings(all []report.Period, first int, scalars []string, unselected
 		if p.Number < first || p.Accepted || p.Samples == 0 && MaySelectNone(fewestScored, unselected) {
 			continue
 		}
-		if problem, followsBad := judgePeriod(p, all[:i], scalars); problem != "" && !followsBad {
+		if problem, isHarm := judgePeriod(p, all[:i], scalars); problem != "" && !isHarm {
 			warnings = append(warnings, periodWarning(p, problem))
 		}
 	}
@@ -104,12 +103,18 @@ func CheckPeriod(p report.Period, times string, learned []report.Period, scalars
 	return fmt.Errorf(text, p.Number, PeriodTimes(p), problem, advice.Set("exclude", list), advice.Set("accept", list))
 }
 
+// ShowsEarlierHarm reports whether the rows of a bad period may be sound, since the model that has scored them had just
+// learned another bad period.
+func ShowsEarlierHarm(p report.Period, learned []report.Period, scalars []string) bool {
+	_, isHarm := judgePeriod(p, learned, scalars)
+	return isHarm
+}
+
 // scoresFarWorse begins the problem of a period with bad scores.
 const scoresFarWorse = "scores far worse than the periods before it: "
 
-// judgePeriod returns what is wrong with a period, or "". followsBad means that its bad scores may be the harm that an
-// earlier bad period has done to the model.
-func judgePeriod(p report.Period, learned []report.Period, scalars []string) (problem string, followsBad bool) {
+// judgePeriod returns what is wrong with a period, or "". isHarm is the result of [ShowsEarlierHarm].
+func judgePeriod(p report.Period, learned []report.Period, scalars []string) (problem string, isHarm bool) {
 	usual, bad := usualPeriods(learned, scalars)
 	worse := findFault(p, usual, scalars)
 	switch {
@@ -126,7 +131,8 @@ func judgePeriod(p report.Period, learned []report.Period, scalars []string) (pr
 	} else if last := len(usual) - 1; hasLowLoss(usual[last], usual[:last], scalars) {
 		problem += fmt.Sprintf(" (the cause may be %s, whose loss was unusually low)", PeriodTimes(usual[last]))
 	}
-	return problem, bad != nil
+	hasOneClass := slices.Contains(scalars, "auc") && math.IsNaN(lowest("auc", scalars, p))
+	return problem, bad != nil && !hasOneClass && !hasLowLoss(p, usual, scalars) // no harm has these effects
 }
 
 // usualPeriods returns the periods with which the next one is compared, and the bad ones since the last of those.

@@ -158,3 +158,13 @@ func TestAFirstNightWarnsOfWhatStopsALaterOne(t *testing.T) {
 		}
 	}
 }
+
+func TestAHarmedModelDoesNotExplainMissingLabels(t *testing.T) {
+	nan := report.Number(math.NaN())
+	for last, want := range map[[2]report.Number]bool{{1, 0.4}: true, {1, nan}: false, {0.1, 0.5}: false} {
+		all := periodsWith(1000, [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, last}...)
+		if got := ShowsEarlierHarm(all[4], all[:4], []string{"loss", "auc"}); got != want {
+			t.Errorf("the scores %v show earlier harm: %t, want %t", last, got, want)
+		}
+	}
+}

@@ -86,7 +86,11 @@ func (t *Task) checkPeriod(s *State, a *Attempt, vd *Verdict) error {
 	if vd.Count == 0 && diagnose.MaySelectNone(int(vd.found.skipped), t.Supply.Unselected) {
 		return nil
 	}
-	return diagnose.CheckPeriod(t.scorePeriod(s, a, vd), period.Fresh, s.Periods, t.Scalars())
+	scored := t.scorePeriod(s, a, vd)
+	if period.EndsFirstNight && diagnose.ShowsEarlierHarm(scored, s.Periods, t.Scalars()) { // that only gets a warning
+		return nil
+	}
+	return diagnose.CheckPeriod(scored, period.Fresh, s.Periods, t.Scalars())
 }
 
 // beginPeriod commits the evaluation of a period, after it has copied the state.
