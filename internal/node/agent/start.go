@@ -401,7 +401,7 @@ func (a *agent) reportUnanswered(err error) {
 				return // the first attempts are still running
 			}
 			text = "no other node answers at its published address: " + a.unanswered + ". If this lasts, allow connections between the hosts, or choose a network with --bind"
-		} else if a.cfg.Supervised { // its user has not given the flags that the usual text names
+		} else if a.cfg.Supervised && a.cfg.ExpectFor > 0 { // launch, not the user, has set --join and --expect-for
 			text = "no other node answers yet: " + a.unanswered + ". They may still be loading, and can join later"
 		}
 		text += adviceOn(failed.Tries)

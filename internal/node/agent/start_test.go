@@ -88,7 +88,7 @@ func TestASupervisedNodeGivesTheOthersTimeToStart(t *testing.T) {
 	operated, supervised := f.config("a", seed, 0), f.config("b", seed, 0)
 	withoutData := f.fromPeers("c", seed, 0, f.task.Job)
 	operated.Line = count
-	supervised.Line, supervised.Supervised = forbid, true
+	supervised.Line, supervised.Supervised, supervised.ExpectFor = forbid, true, time.Hour
 	withoutData.Line, withoutData.Supervised = forbid, true
 	for _, c := range []Config{supervised, withoutData, operated} {
 		f.wg.Go(func() {
