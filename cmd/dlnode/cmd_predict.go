@@ -62,7 +62,8 @@ func newPredictCommand(m *Main) *cobra.Command {
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
 			"output, they and blank lines keep their place as rows without a prediction.\n\n" +
 			"The file of --output has a row for each input row, also for an invalid one. It is written whole or not\n" +
-			"at all. In Parquet, the columns of --keep have the types and the values of the input.\n\n" +
+			"at all. In Parquet, the columns of --keep have the types and the values of the input, and classes\n" +
+			"that are numbers or booleans get a last column, predicted_label, which CSV lacks.\n\n" +
 			modelHelp,
 		RunE: untilCtrlC(cmd.run),
 	}
