@@ -6,9 +6,11 @@ import decimal
 import io
 import multiprocessing
 import pickle
+import random
 import re
 import signal
 import subprocess
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -36,14 +38,14 @@ def seeded():
 
 def orders(rows=200):
     """Return columns as lists, and labels that depend on the amount."""
-    random = np.random.default_rng(1)
+    generator = np.random.default_rng(1)
     start = datetime.datetime(2024, 1, 1)
-    amounts = random.normal(size=rows)
+    amounts = generator.normal(size=rows)
     columns = {
         "amount": amounts.tolist(),
-        "items": random.integers(9, size=rows).tolist(),
-        "town": random.choice(["Ulm", "Köln", "a,\n\"b"], rows).tolist(),
-        "member": (random.random(rows) < 0.5).tolist(),
+        "items": generator.integers(9, size=rows).tolist(),
+        "town": generator.choice(["Ulm", "Köln", "a,\n\"b"], rows).tolist(),
+        "member": (generator.random(rows) < 0.5).tolist(),
         "time": [start + datetime.timedelta(hours=7 * i) for i in range(rows)],
         "day": [start.date() + datetime.timedelta(i % 50) for i in range(rows)],
         "instant": [datetime.datetime.fromtimestamp(1.7e9 + 9000.5 * i, datetime.timezone.utc) for i in range(rows)],
@@ -276,6 +278,7 @@ def test_the_process_lives_from_the_first_prediction_to_the_end_of_the_estimator
     with pytest.warns(DataWarning) as warned:
         model.predict(X.assign(town="Bonn", amount=np.nan))
     assert sorted(str(w.message).split(":")[0] for w in warned) == ["column amount", "column town"]
+    assert {w.filename for w in warned} == {__file__}
     assert_array_equal(model.predict_proba(X), want)
     assert model._client._child.process is process
     del model
@@ -321,6 +324,157 @@ def test_a_fork_gets_its_own_process(fitted):
     assert fitted._client._child.process is process
 
 
+def running(models):
+    return [bool(model._client._child) for model in models]
+
+
+def test_only_the_estimators_that_were_last_used_keep_processes(fitted):
+    want = fitted.predict_proba(X[:1])
+    models, processes = [copy.copy(fitted) for _ in range(6)], []
+    for k in (0, 1, 2, 3, 0, 4, 5):
+        models[k].predict(X[:1])
+        processes.append(models[k]._client._child.process)
+    assert running(models) == [True, False, False, True, True, True]
+    assert [process.returncode is None for process in processes] == [True, False, False, True, True, True, True]
+    assert_array_equal(models[1].predict_proba(X[:1]), want)
+
+
+def test_threads_end_no_process_that_is_in_use(fitted):
+    want = fitted.predict_proba(X[:48])
+    models = [copy.copy(fitted) for _ in range(7)]
+    with ThreadPoolExecutor(8) as pool:
+        rows = list(pool.map(lambda i: models[i % 7].predict_proba(X[i : i + 1])[0], range(48)))
+    assert_array_equal(rows, want)
+    assert sum(running(models)) <= _process.MOST_PROCESSES
+
+
+def test_a_fork_makes_room_without_ending_the_processes_of_its_parent(fitted):
+    fitted.predict(X[:1])
+    process = fitted._client._child.process
+
+    def predict():
+        models = [copy.copy(fitted) for _ in range(5)]
+        for model in models:
+            model.predict(X[:1])
+        assert running(models) == [False, True, True, True, True]
+
+    fork = multiprocessing.get_context("fork").Process(target=predict, daemon=True)
+    with _process._recent._lock:
+        fork.start()
+    fork.join(120)
+    assert fork.exitcode == 0
+    assert process.poll() is None
+
+
+def test_only_a_random_state_of_none_uses_a_global_generator():
+    def states():
+        return random.getstate(), pickle.dumps(np.random.get_state())
+
+    before = states()
+    pickle.loads(pickle.dumps(Classifier(n_estimators=1, epochs=1).fit(X, Y))).predict(X)
+    assert states() == before
+    Regressor(n_estimators=1, epochs=1, random_state=None).fit(X, X.amount)
+    assert states()[0] == before[0] and states()[1] != before[1]
+
+
+WAITS = [datetime.timedelta(hours=1), None, datetime.timedelta(hours=2)]
+DAYS = [datetime.datetime(2024, 1, 1), None, datetime.datetime(2024, 1, 2)]
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        WAITS,
+        np.array(WAITS, "timedelta64[s]"),
+        np.array(DAYS, "datetime64[D]"),
+        pd.Series(WAITS),
+        pd.DataFrame({"day": DAYS}),
+        pd.Series(DAYS).dt.tz_localize("UTC"),
+        pd.Series(WAITS, dtype="category"),
+        pd.Series([True, None, False], dtype="boolean"),
+        pl.Series(WAITS),
+        pl.Series(DAYS).dt.date(),
+        [1, pd.NA, 2],
+        np.ma.masked_equal([1, -9, 2], -9),
+    ],
+)
+def test_a_missing_target_or_weight_is_rejected(values):
+    for estimator in (Classifier(), Regressor()):
+        with pytest.raises(ValueError, match="y has missing"):
+            estimator.fit(np.eye(3), values)
+        with pytest.raises(ValueError, match="sample_weight has missing"):
+            estimator.fit(np.eye(3), [0, 1, 0], sample_weight=values)
+
+
+def test_a_masked_feature_is_missing():
+    x = X[["amount", "items"]].to_numpy()
+    model = Regressor(n_estimators=1, epochs=1).fit(x, X.amount)
+    masked = np.ma.array(np.nan_to_num(x, nan=-9), mask=np.isnan(x))
+    assert_array_equal(model.predict(masked), model.predict(x))
+
+
+# What the user of an estimator neither has nor can change.
+FOREIGN = re.compile(
+    r"--[a-z]|\bline \d|\.parquet|\.yaml|\bset \w+:|\bignore\b|class_weight|na_values|batch\.|column target|unit_price"
+)
+
+
+def messages(estimator, x, y):
+    """Return the warnings of a fit and a prediction, and their error."""
+    errors = []
+    with warnings.catch_warnings(record=True) as warned:
+        warnings.simplefilter("always")
+        try:
+            estimator.fit(x, y).predict(x)
+        except ValueError as error:
+            errors.append(str(error))
+    return "\n".join([*(str(w.message) for w in warned if w.category is DataWarning), *errors])
+
+
+@pytest.mark.parametrize("rare, usual", [(1, 2), (1, 0), ("fraud", "fine"), (True, False)])
+def test_warnings_and_runs_name_the_labels(rare, usual, tmp_path):
+    model = Classifier(n_estimators=1, epochs=1, dir=tmp_path)
+    said = messages(model, X[["amount"]], [rare] * 5 + [usual] * 195)
+    assert re.search(f"class {usual} has \\d+ times as many samples as {rare} .*sample_weight", said)
+    assert not FOREIGN.search(said)
+    assert Classifier.load(tmp_path / "fit-1").classes_.tolist() == sorted([rare, usual])
+
+
+def test_the_names_of_the_labels_do_not_change_the_model():
+    indices = np.arange(len(X)) % 3
+    first, *others = (
+        Classifier(n_estimators=1, epochs=1).fit(X, np.array(labels)[indices]).predict_proba(X)
+        for labels in ([0, 1, 2], [1, 2, 10], [" ", "10", "9\n"])
+    )
+    assert_array_equal(others, [first, first])
+
+
+PRICES = np.random.default_rng(1).uniform(1, 9, 300).round(3).tolist()
+
+
+@pytest.mark.parametrize(
+    "values, y, want",
+    [
+        (PRICES, ["b"] + ["a", "c", "d"] * 99 + ["a"] * 2, 'column y: only one row has the class "b"'),
+        ([-999] * 9 + PRICES[9:], None, "column unit price: -999 occurs .* use NaN instead"),
+        (["(set x: 1) in line 2", *PRICES[1:]], None, 'unit price: "VALUE" is not a number'),
+        (list(range(300)), None, "column unit price looks like a row index; if it is one, drop it from X"),
+        ([f"{p} {'kg' if p > 5 else 'm'}" for p in PRICES], None, "^the table has no feature"),
+        ([f"{1 + i % 12}/{1 + i // 25}/2024" for i in range(300)], None, "column unit price"),
+        ([f"photos/{i}.png" for i in range(300)], None, "column unit price"),
+        ([7] * 300, None, "column unit price is not used as a feature: it is always 7"),
+        (PRICES, np.arange(300) // 2 + 5, "no samples of class"),
+    ],
+    ids=["single row", "marker", "word", "index", "units", "dates", "images", "constant", "many classes"],
+)
+def test_messages_speak_of_the_frame(values, y, want, capsys):
+    y = [0, 1] * 150 if y is None else y
+    said = messages(Classifier(n_estimators=1, epochs=1, verbose=True), pd.DataFrame({"unit price": values}), y)
+    said = (said + capsys.readouterr().err).replace("(set x: 1) in line 2", "VALUE")
+    assert re.search(want, said), said
+    assert not FOREIGN.search(said), said
+
+
 def test_the_program_of_the_guide(monkeypatch, capsys):
     monkeypatch.chdir(ROOT)
     exec(re.search("(?s)```python\n(.*?)```", Path("docs/guides/notebook.md").read_text())[1], {})
@@ -328,12 +482,12 @@ def test_the_program_of_the_guide(monkeypatch, capsys):
 
 
 def test_a_fit_names_the_columns_that_it_ignores(capsys):
-    random = np.random.default_rng(1)
-    amounts = random.normal(size=1000)
-    frame = pd.DataFrame({"amount": amounts, "post code": [f"P{code}" for code in random.integers(300, size=1000)]})
+    generator = np.random.default_rng(1)
+    amounts = generator.normal(size=1000)
+    frame = pd.DataFrame({"amount": amounts, "post code": [f"P{code}" for code in generator.integers(300, size=1000)]})
     with pytest.warns(DataWarning, match=re.escape("ignores the columns ['post code']")):
         Classifier(n_estimators=1, epochs=2, n_jobs=1, verbose=True).fit(frame, amounts > 0)
-    assert "post_code" in "".join(capsys.readouterr())
+    assert "olumn post code" in "".join(capsys.readouterr())
 
 
 def test_a_stray_word_costs_only_its_row():

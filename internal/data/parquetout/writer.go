@@ -2,6 +2,7 @@ package parquetout
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"slices"
 
@@ -79,6 +80,14 @@ func (w *Writer) WriteBatch(ctx context.Context, rows int) error {
 	}
 	w.rows, w.bytes = 0, 0
 	return w.file.Flush()
+}
+
+// NameClasses declares the names of the IDs 0, 1, 2 and so on in one column of the file, as Hugging Face's datasets
+// does.
+func (w *Writer) NameClasses(column string, names []string) {
+	features := map[string]any{column: map[string]any{"_type": "ClassLabel", "names": names}}
+	text, _ := json.Marshal(map[string]any{"info": map[string]any{"features": features}}) // strings cannot fail
+	w.file.SetKeyValueMetadata("huggingface", string(text))
 }
 
 // Close completes the file.

@@ -5,6 +5,7 @@ They are thin clients. The dlnode program chooses the network as `dlnode init` d
     _frames     data frames and arrays as columns
     _process    the child process that writes jobs and predicts
     _training   the runs of a fit
+    _wording    the program's messages in the terms of an estimator
 
 Pickles name the classes of this module and hold their attributes, so later releases must keep reading both.
 """
@@ -31,6 +32,7 @@ from dlnode._program import Placement, ProgramError
 from dlnode._runs import Workspace
 from dlnode.sklearn import _frames, _training
 from dlnode.sklearn._process import Client, DataWarning
+from dlnode.sklearn._wording import Wording
 
 __all__ = ["Classifier", "DataWarning", "ProgramError", "Regressor"]
 
@@ -59,6 +61,7 @@ _PARAMETERS = """
 
 class _Estimator(BaseEstimator):
     _task: str  # as in dlnode init --task
+    _targets_are: str  # for messages
 
     def __init__(
         self,
@@ -101,6 +104,8 @@ class _Estimator(BaseEstimator):
 
         table = _frames.as_table(X)
         validate_data(self, table, y, skip_check_array=True)
+        if _frames.has_missing(y):
+            raise ValueError(f"y has missing {self._targets_are}, such as NaN, NaT or None (drop these rows)")
         y = column_or_1d(np.asarray(y), warn=True)  # scikit-learn alone turns nullable integers into floats
         check_consistent_length(table, y)
         weights = _weights(sample_weight, len(y))
@@ -119,6 +124,7 @@ class _Estimator(BaseEstimator):
         frame, parts = _frames.encode(names, columns, rows)
         request = {"frame": frame, "weighted": is_weighted, "task": self._task, "epochs": int(self.epochs or 0)}
         request["seeds"] = check_random_state(self.random_state).randint(1, 2**31 - 1, self.n_estimators).tolist()
+        request["labels"] = [str(label) for label in getattr(self, "classes_", ())]
         models = _training.train(request, parts, threads, Workspace(self.dir), placement, self.verbose)
         self._adopt(models, is_loaded=False)
         return self
@@ -168,7 +174,8 @@ class _Estimator(BaseEstimator):
             table = table[self._columns]
         validate_data(self, table, reset=False, skip_check_array=True)
         frame, parts = _frames.encode(self._columns, _frames.columns_of(table))
-        _, (outputs,) = self._client.ask(self._threads(), {"do": "predict", "frame": frame}, parts)
+        reword = Wording(dict(zip(self._columns, getattr(self, "feature_names_in_", self._columns))))
+        _, (outputs,) = self._client.ask(self._threads(), {"do": "predict", "frame": frame}, parts, reword)
         return np.frombuffer(outputs, "<f8").reshape(frame["rows"], -1)
 
     def __sklearn_is_fitted__(self) -> bool:
@@ -201,6 +208,7 @@ class _Estimator(BaseEstimator):
 class Classifier(ClassifierMixin, _Estimator):
     __doc__ = "Neural networks that predict a class from the columns of a table." + _PARAMETERS
     _task = "classification"
+    _targets_are = "labels"
 
     def predict_proba(self, X: Any) -> NDArray[np.float64]:
         """Return the probability of each of `classes_` for each row."""
@@ -215,8 +223,6 @@ class Classifier(ClassifierMixin, _Estimator):
         return np.asarray(self.classes_[best])
 
     def _targets(self, y: NDArray[Any], rows: NDArray[Any]) -> NDArray[Any]:
-        if y.dtype == object and any(map(_frames.is_missing, y)):
-            raise ValueError("y has missing labels")
         check_classification_targets(y)
         self.classes_, indices = np.unique(y, return_inverse=True)
         if not np.ptp(indices[rows]):
@@ -228,13 +234,15 @@ class Classifier(ClassifierMixin, _Estimator):
             self.classes_, indices = np.unique(_labels(models.classes), return_inverse=True)
             self._output_classes = indices.tolist()
         else:
-            self._output_classes = list(map(int, models.classes))
+            indices_by_name = {name: index for index, name in enumerate(models.labels)}
+            self._output_classes = [indices_by_name[name] if models.labels else int(name) for name in models.classes]
         super()._adopt(models, is_loaded)
 
 
 class Regressor(RegressorMixin, _Estimator):
     __doc__ = "Neural networks that predict a number from the columns of a table." + _PARAMETERS
     _task = "regression"
+    _targets_are = "values"
 
     def predict(self, X: Any) -> NDArray[np.float64]:
         """Return the predicted value of each row."""
@@ -244,6 +252,8 @@ class Regressor(RegressorMixin, _Estimator):
 def _weights(given: Any, rows: int) -> NDArray[np.float64]:
     if given is None:
         return np.ones(rows)
+    if _frames.has_missing(given):
+        raise ValueError("sample_weight has missing values, such as NaN, NaT or None (0 leaves a row out)")
     weights = np.asarray(check_array(given, dtype=np.float64, ensure_2d=False, input_name="sample_weight"))
     if weights.shape != (rows,):
         raise ValueError(f"sample_weight has the shape {weights.shape}, but X has {rows} rows")

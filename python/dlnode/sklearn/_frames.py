@@ -32,6 +32,8 @@ def is_frame(x: Any) -> bool:
 def as_table(x: Any) -> Any:
     """Return a frame or a matrix with at least one row and one column."""
     if not is_frame(x):
+        if np.ma.is_masked(x):  # scikit-learn would drop the mask
+            x = np.where(x.mask, np.array(None), x.data)
         dtype = object if isinstance(x, (list, tuple)) else None  # NumPy would turn numbers beside strings into strings
         return check_array(x, dtype=dtype, ensure_all_finite=False, input_name="X")
     if 0 in x.shape:
@@ -108,8 +110,16 @@ def _from_texts(values: list[str]) -> Column:
     return Column("text", np.fromiter(map(indices.__getitem__, values), "<i8", len(values)), list(indices))
 
 
+def has_missing(given: Any) -> bool:
+    """Report whether some targets or weights are None, NaN, NaT, NA or masked."""
+    values = np.asarray(given)
+    if values.dtype == object and any(map(is_missing, values.flat)):
+        return True
+    return bool(np.ma.is_masked(given) or values.dtype.kind in "fmM" and (values != values).any())
+
+
 def is_missing(value: Any) -> bool:
-    if isinstance(value, (float, np.generic)):
+    if isinstance(value, (float, np.generic, decimal.Decimal)):
         return bool(value != value)
     return type(value).__name__ in _MISSING_TYPES
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import io
 import json
 import os
@@ -10,17 +11,24 @@ import tempfile
 import threading
 import warnings
 import weakref
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import IO, cast
 
 from dlnode._program import Json, ProgramError, executable
 
+MOST_PROCESSES = 4  # that wait for requests; each holds three open files, and its models
+
 
 class DataWarning(UserWarning):
-    """dlnode has accepted some input that may degrade the model or a prediction.
+    """dlnode has accepted some input that may degrade the model or a prediction."""
 
-    The texts are those of the command. If one suggests a field of a job, such as `ignore`, change the frame instead.
-    """
+
+def warn(text: str) -> None:
+    """Issue a DataWarning for the line that has called the estimator."""
+    level, frame = 1, inspect.currentframe()
+    while frame and frame.f_globals.get("__package__") == __package__:
+        level, frame = level + 1, frame.f_back
+    warnings.warn(text, DataWarning, stacklevel=level)
 
 
 class _Child:
@@ -77,7 +85,10 @@ def _end(process: subprocess.Popen[bytes], messages: IO[bytes]) -> None:
 
 
 class Client:
-    """Sends requests, one at a time, to a process that has some models. It starts one whenever there is none."""
+    """Sends requests, one at a time, to a process that has some models. It starts one whenever there is none.
+
+    Only the clients that were last used keep their processes.
+    """
 
     def __init__(self, models: Sequence[bytes] = ()) -> None:
         self._models = models
@@ -85,34 +96,72 @@ class Client:
         self._child: _Child | None = None
         _clients.add(self)
 
-    def ask(self, flags: Sequence[str], request: Json, parts: Sequence[bytes] = ()) -> tuple[Json, list[bytearray]]:
+    def ask(
+        self, flags: Sequence[str], request: Json, parts: Sequence[bytes] = (), reword: Callable[[str], str] = str
+    ) -> tuple[Json, list[bytearray]]:
         """Return the reply of a process with these flags. Raise ValueError if the request is invalid."""
+        reply, results = self.exchange(flags, request, parts)
+        check(reply, reword)
+        return reply, results
+
+    def exchange(self, flags: Sequence[str], request: Json, parts: Sequence[bytes]) -> tuple[Json, list[bytearray]]:
+        """Like `ask`, but leave the error and the warnings in the reply."""
         with self._lock:
             # The child is put back only after a whole exchange, so that no call reads the reply to an interrupted one.
             child, self._child = self._child, None
             try:
                 if not child or child.flags != flags or child.process.poll() is not None:
                     child = _Child(flags)
-                    _check(child.exchange({"do": "load"}, self._models)[0])
+                    check(child.exchange({"do": "load"}, self._models)[0], str)
                 reply, results = child.exchange(request, parts)
             except BaseException:
                 if child:
                     child.close()
                 raise
             self._child = child
-        _check(reply)
+        for unused in _recent.add(self):
+            unused.close()
         return reply, results
 
     def close(self) -> None:
-        if self._child:
-            self._child.close()
+        """End the process, unless another thread is using it. That one will add this client to the recent ones."""
+        if not self._lock.acquire(blocking=False):
+            return
+        try:
+            child, self._child = self._child, None
+            if child:
+                child.close()
+        finally:
+            self._lock.release()
 
 
-def _check(reply: Json) -> None:
+class _Recent:
+    """The clients that may keep their processes, with the last used at the end. It keeps no client alive."""
+
+    def __init__(self) -> None:
+        self.clear()
+
+    def clear(self) -> None:
+        self._lock = threading.Lock()
+        self._clients: list[weakref.ref[Client]] = []
+
+    def add(self, client: Client) -> list[Client]:
+        """Return the clients that have to make room."""
+        with self._lock:
+            others = (reference() for reference in self._clients)
+            clients = [*(other for other in others if other and other is not client and other._child), client]
+            self._clients = [weakref.ref(kept) for kept in clients[-MOST_PROCESSES:]]
+        return clients[:-MOST_PROCESSES]
+
+
+def check(reply: Json, reword: Callable[[str], str]) -> None:
+    """Raise the error of a reply, or issue its warnings."""
+    if reply.get("is_system"):
+        raise OSError(reply["error"])
     if "error" in reply:
-        raise (OSError if reply.get("is_system") else ValueError)(reply["error"])
+        raise ValueError(reword(reply["error"]))
     for text in reply.get("warnings", ()):
-        warnings.warn(text, DataWarning, stacklevel=5)
+        warn(reword(text))
 
 
 def _after_fork() -> None:
@@ -122,8 +171,10 @@ def _after_fork() -> None:
         child.close()
     for client in _clients:
         client._lock = threading.Lock()
+    _recent.clear()
 
 
+_recent = _Recent()
 _children: weakref.WeakSet[_Child] = weakref.WeakSet()
 _clients: weakref.WeakSet[Client] = weakref.WeakSet()
 if hasattr(os, "register_at_fork"):

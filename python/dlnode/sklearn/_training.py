@@ -5,31 +5,29 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-import re
 import shlex
-import warnings
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from dlnode._program import Json, Placement, ProgramError, Training, say
 from dlnode._runs import Run, Workspace
-from dlnode.sklearn._process import Client, DataWarning
-
-# Where a skipped row is in the shuffled copy of the frame, which tells the user nothing.
-_PLACE = re.compile(r"(?<=the first: ).*?table\.parquet:\d+: ")
+from dlnode.sklearn._process import Client, check, warn
+from dlnode.sklearn._wording import Wording, is_moot
 
 
 class Models(NamedTuple):
     blobs: list[bytes]
     columns: list[str]  # the names by which the models know the features
     classes: list[str]  # in the order of the outputs
+    labels: list[str]  # the names of the targets 0, 1, 2 and so on; without them, the classes are those numbers
 
 
 def read(client: Client, flags: Sequence[str], runs: Sequence[Path]) -> Models:
     replies = [client.ask(flags, {"do": "read", "path": str(run)}) for run in runs]
     about = replies[0][0]
-    return Models([bytes(blob) for _, (blob,) in replies], about["columns"], about.get("classes", []))
+    blobs = [bytes(blob) for _, (blob,) in replies]
+    return Models(blobs, about["columns"], about.get("classes", []), about.get("labels", []))
 
 
 def train(
@@ -37,14 +35,17 @@ def train(
 ) -> Models:
     """Train the jobs of a request, and close the workspace. `flags` are for the process that writes the jobs."""
     runs: list[Run] = []
+    given = [str(column["name"]) for column in request["frame"]["columns"]]
     try:
         with contextlib.closing(Client()) as client:
-            jobs, _ = client.ask(flags, {"do": "jobs", "path": str(workspace.scratch), **request}, parts)
+            jobs, _ = client.exchange(flags, {"do": "jobs", "path": str(workspace.scratch), **request}, parts)
+            reword = Wording(dict(zip(jobs.get("columns", ()), given)), request["labels"])
+            check(jobs, reword)
             for note in jobs.get("notes", ()) if verbose else ():
-                say(note)
+                say(reword(note))
             runs = _find_or_add(workspace, request, parts)
             for run in runs:
-                _finish(run, placement, workspace.scratch, verbose)
+                _finish(run, placement, workspace.scratch, verbose, reword)
             models = read(client, flags, [run.path for run in runs])
         for run in runs:  # until now, a repeated fit would have found them all
             run.result = {}
@@ -59,14 +60,14 @@ def train(
             )
         raise
     workspace.close(has_work=False)
-    given = [column["name"] for column in request["frame"]["columns"]]
-    if ignored := [str(name) for name, known_as in zip(given, jobs["columns"]) if known_as not in models.columns]:
-        warnings.warn(f"the model ignores the columns {ignored}; verbose=True shows why", DataWarning, stacklevel=3)
+    if ignored := [name for name, known_as in zip(given, jobs["columns"]) if known_as not in models.columns]:
+        warn(f"the model ignores the columns {ignored}; verbose=True shows why")
     return models._replace(columns=jobs["columns"])
 
 
 def _find_or_add(workspace: Workspace, request: Json, parts: list[bytes]) -> list[Run]:
-    digest = hashlib.sha256(json.dumps(request).encode())
+    decisive = {name: value for name, value in request.items() if name != "labels"}  # they change no weight
+    digest = hashlib.sha256(json.dumps(decisive).encode())
     for part in parts:
         digest.update(part)
     keys = [f"{digest.hexdigest()}-{k}" for k in range(len(request["seeds"]))]
@@ -74,13 +75,15 @@ def _find_or_add(workspace: Workspace, request: Json, parts: list[bytes]) -> lis
     return [run or workspace.add(workspace.scratch / str(k), keys[k], 0) for k, run in enumerate(found)]
 
 
-def _finish(run: Run, placement: Placement, cache: Path, verbose: bool) -> None:
+def _finish(run: Run, placement: Placement, cache: Path, verbose: bool, reword: Wording) -> None:
     if placement.is_remote:
         stop = shlex.join(["dlnode", "stop", str(run.path)])
         say(f"if Python is killed, the machines keep training. To stop them: {stop}")
     with contextlib.closing(Training(run.path, placement, cache)) as training:
         try:
-            result = _follow(training, verbose, placement.is_remote)
+            result = _follow(training, verbose, placement.is_remote, reword)
+        except ProgramError as error:
+            raise ProgramError(reword(str(error)), error.returncode) from None
         except BaseException:
             training.stop()  # closing alone would leave other machines training
             with contextlib.suppress(ProgramError):  # the caller gets the first error
@@ -90,16 +93,17 @@ def _finish(run: Run, placement: Placement, cache: Path, verbose: bool) -> None:
         raise ProgramError("the run was stopped before its end")
 
 
-def _follow(training: Training, verbose: bool, is_remote: bool) -> Json:
+def _follow(training: Training, verbose: bool, is_remote: bool, reword: Wording) -> Json:
     """Show the reports of a run, and return its result."""
     result: Json = {}
     for kind, report in training.reports():
         if kind == "result":
             result = report
         elif kind == "event" and report["level"] == "warn":
-            warnings.warn(_PLACE.sub("", report["text"]), DataWarning, stacklevel=5)
+            if not is_moot(report["text"]):
+                warn(reword(report["text"]))
         elif kind == "event" and (verbose or is_remote):
-            say(report["text"])
+            say(reword(report["text"]))
         elif kind == "epoch" and verbose:
             known = (value for value in report["values"] if value["value"] is not None)
             values = ", ".join(f"{value['name']} {float(value['value']):.4g}" for value in known)

@@ -24,6 +24,8 @@ type series struct {
 	Type  string   // a key of parquetTypes
 	Texts []string // the distinct values of a column of texts
 
+	classes []string // the names of the values 0, 1, 2 and so on of a target; may be nil
+
 	// data has a word for each row: a float64, an int64, or an index into Texts. A missing value is NaN, the lowest
 	// int64, or the empty text.
 	data []byte
@@ -85,6 +87,11 @@ func (f frame) writeParquet(ctx context.Context, out io.Writer, rows []int) erro
 		columns = append(columns, parquetout.Column{Name: c.Name, Type: parquetTypes[c.Type]})
 	}
 	w := parquetout.NewWriter(out, columns)
+	for _, c := range f.Columns {
+		if c.classes != nil {
+			w.NameClasses(c.Name, c.classes)
+		}
+	}
 	for batch := range slices.Chunk(rows, batchRows) {
 		for k := range f.Columns {
 			f.Columns[k].addTo(&w.Batch[k], batch)

@@ -36,6 +36,7 @@ type request struct {
 	Path  string // the run to read, or the directory for the jobs
 
 	Task     string   // as in dlnode init --task
+	Labels   []string // what the values 0, 1, 2 and so on of the target stand for; none for a regression
 	Seeds    []uint64 // one for each job
 	Epochs   int      // 0 leaves them to the first job
 	Weighted bool     // the frame ends with the target and the sample weights, and not with the target alone
@@ -49,6 +50,7 @@ type reply struct {
 
 	Columns []string `json:"columns,omitempty"` // the names by which the models know the features
 	Classes []string `json:"classes,omitempty"` // in the order of the outputs; none for a regression
+	Labels  []string `json:"labels,omitempty"`  // those that the run's table has declared; without them, the classes are its values
 
 	parts [][]byte
 }
@@ -67,7 +69,7 @@ func Answer(ctx context.Context, loader run.Loader, in io.Reader, out io.Writer)
 		}
 		answer, err := s.handle(ctx, parts)
 		if err != nil {
-			answer = reply{Error: err.Error(), IsSystem: errors.As(err, new(*fs.PathError))}
+			answer = reply{Columns: answer.Columns, Error: err.Error(), IsSystem: errors.As(err, new(*fs.PathError))}
 		}
 		if err := writeMessage(w, answer, answer.parts); err != nil {
 			return fmt.Errorf("writing a reply: %w", err)

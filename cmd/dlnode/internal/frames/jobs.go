@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/draft"
@@ -40,6 +41,7 @@ func writeJobs(ctx context.Context, r request) (answer reply, err error) {
 	for k, name := range slices.Concat(answer.Columns, roles) {
 		r.Frame.Columns[k].Name = name
 	}
+	r.Frame.Columns[features].classes = classNames(r.Labels)
 	order := split.Permutation(r.Seeds[0]+1, 0, r.Frame.Rows) // the key 0 would not shuffle
 	var text string
 	for k, seed := range r.Seeds {
@@ -58,6 +60,20 @@ func writeJobs(ctx context.Context, r request) (answer reply, err error) {
 		}
 	}
 	return answer, nil
+}
+
+// classNames returns the names of some labels in a run and its messages, or nil if two would be equal.
+func classNames(labels []string) (names []string) {
+	for _, label := range labels {
+		if label == "" || label != strings.TrimSpace(label) || strings.ContainsFunc(label, unicode.IsControl) {
+			label = strconv.Quote(label)
+		}
+		names = append(names, label)
+	}
+	if len(match.Set(names)) < len(names) {
+		return nil
+	}
+	return names
 }
 
 func writeTable(ctx context.Context, dir string, f frame, rows []int) error {

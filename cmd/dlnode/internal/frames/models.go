@@ -37,6 +37,7 @@ func readModel(loader run.Loader, path string) (answer reply, err error) {
 			answer.Columns = append(answer.Columns, name)
 		}
 	}
+	answer.Labels = pre.Preprocess.Table.Classes[targetColumn]
 	whole := r.Snapshot.Widened()
 	model := &checkpoint.Snapshot{Meta: []byte("{}"), Job: whole.Job, Data: whole.Data, Model: whole.Model}
 	answer.Classes, answer.parts = pre.ClassNames, [][]byte{checkpoint.Marshal(model)}
