@@ -88,6 +88,44 @@ func TestKeptColumnsHaveTheirTypesAndBytes(t *testing.T) {
 	}
 }
 
+func TestAKeptPartitionHasTheTypeThatItsLogDeclares(t *testing.T) {
+	t.Parallel()
+	part := parquetOf("rooms,town", "1,Ulm")
+	for _, c := range []struct{ declared, value, want string }{
+		{"string", "10115", `"10115"`},
+		{"string", "2026-03-01", `"2026-03-01"`},
+		{"byte", "-7", "-7"},
+		{"integer", "007", "7"},
+		{"long", "9007199254740993", "9007199254740993"},
+		{"double", "1.5E2", "150"},
+		{"float", "0.25", "0.25"},
+		{"boolean", "true", "true"},
+		{"decimal(5,2)", "-1.5", "-1.5"},
+		{"date", "1969-03-02", `"1969-03-02"`},
+		{"timestamp", "2026-03-01 10:00:00.250000", `"2026-03-01 10:00:00.25+00:00"`},
+		{"timestamp", "2026-03-01T11:00:00+01:00", `"2026-03-01 10:00:00+00:00"`},
+		{"timestamp_ntz", "2026-03-01 10:00:00.000000", `"2026-03-01 10:00:00"`},
+		{"binary", `\u0061\u0062`, `"ab"`},
+		{"short", "", "null"},
+		{"byte", "300", `"300"`},
+		{"decimal(5,2)", "0.125", `"0.125"`},
+	} {
+		schema := fmt.Sprintf(`{"fields": [{"name": "rooms"}, {"name": "town"}, {"name": "id", "type": %q}]}`, c.declared)
+		const log = `{"protocol": {"minReaderVersion": 1}}
+			{"metaData": {"schemaString": %q, "partitionColumns": ["id"]}}
+			{"add": {"path": "xY/a.parquet", "size": %d, "partitionValues": {"id": %q}}}`
+		dir := folderOf(t, map[string]string{
+			"xY/a.parquet": part, "_delta_log/00000000000000000000.json": fmt.Sprintf(log, schema, len(part), c.value),
+		})
+		for _, path := range []string{dir, filepath.Join(dir, "xY", "a.parquet")} {
+			_, columns := scoresOf(t, "houses", path, infer.FileOptions{Keep: []string{"ID"}})
+			if got := strings.Join(columns["ID"], " "); got != c.want {
+				t.Errorf("%s %q in %s: got %s, want %s", c.declared, c.value, path, got, c.want)
+			}
+		}
+	}
+}
+
 func TestEveryModelHasItsColumnsEvenWithoutRows(t *testing.T) {
 	t.Parallel()
 	const header = "file,rooms,town,photo,text"

@@ -127,6 +127,7 @@ const (
 	UnreportedRoom Rule = 10 // Nodes do not tell each other how many shards their caches hold.
 
 	PrefixedManifests Rule = 11 // A manifest of Redshift whose name has a prefix may be read as a part of its table.
+	NearbyLogs        Rule = 12 // The log of a table is not sought for a single file, nor above a plainly named partition.
 
 	ZonesOfHost Rule = 11 // The rules of a named time zone come from the host, and a model does not store them.
 

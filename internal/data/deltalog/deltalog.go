@@ -32,6 +32,8 @@ type Snapshot struct {
 	Columns    []string // names of all columns, in order; a file may lack some, and may store others
 	Partitions []string // names of the partition columns
 	Files      []File   // sorted by path
+
+	Types map[string]string // of the columns that are not nested, by name, such as long or decimal(5,2)
 }
 
 // A File is a Parquet file of a table.
@@ -91,16 +93,25 @@ type metadata struct {
 	Configuration Strings  `json:"configuration"`
 }
 
-// columns returns the names of the schema's outermost fields, or nil if there is no schema.
-func (m *metadata) columns() (names []string, err error) {
-	var schema struct{ Fields []struct{ Name string } }
-	if err := json.Unmarshal([]byte(cmp.Or(m.Schema, "{}")), &schema); err != nil {
-		return nil, fmt.Errorf("its schema is invalid: %w", err)
+// columns returns the names of the schema's outermost fields, or nil if there is no schema, and [Snapshot.Types].
+func (m *metadata) columns() (names []string, types map[string]string, err error) {
+	var schema struct {
+		Fields []struct {
+			Name string
+			Type any // an object if it is nested
+		}
 	}
+	if err := json.Unmarshal([]byte(cmp.Or(m.Schema, "{}")), &schema); err != nil {
+		return nil, nil, fmt.Errorf("its schema is invalid: %w", err)
+	}
+	types = map[string]string{}
 	for _, field := range schema.Fields {
 		names = append(names, field.Name)
+		if name, isFlat := field.Type.(string); isFlat {
+			types[field.Name] = name
+		}
 	}
-	return names, nil
+	return names, types, nil
 }
 
 type protocol struct {
@@ -140,12 +151,14 @@ func Read(ctx context.Context, names []string, open func(name string) (io.ReadCl
 	if err := s.check(); err != nil {
 		return nil, err
 	}
-	columns, err := s.metadata.columns()
+	columns, types, err := s.metadata.columns()
 	if err != nil {
 		return nil, err
 	}
 	files := slices.SortedFunc(maps.Values(s.files), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
-	return &Snapshot{Version: plan.version, Columns: columns, Partitions: s.metadata.Partitions, Files: files}, nil
+	return &Snapshot{
+		Version: plan.version, Columns: columns, Partitions: s.metadata.Partitions, Files: files, Types: types,
+	}, nil
 }
 
 func (s *state) replay(ctx context.Context, names []string) error {

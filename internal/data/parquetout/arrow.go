@@ -27,7 +27,10 @@ const (
 )
 
 // Some members of Arrow's union Type.
-const intID, floatID, stringID, boolID, dateID, durationID = 2, 3, 5, 6, 8, 18
+const (
+	intID, floatID, binaryID, stringID, boolID = 2, 3, 4, 5, 6
+	decimalID, dateID, timestampID, durationID = 7, 8, 10, 18
+)
 
 var (
 	arrowString  = FlatTable{FieldTypeID: stringID, FieldType: FlatTable{}, FieldMetadata: nil}

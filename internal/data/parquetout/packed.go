@@ -108,8 +108,8 @@ func TypeOfText(text string) *Type {
 	return String
 }
 
-// TextPacker returns a function that appends the packed value of a text. It fails unless t is a type of strings, or
-// holds the [TypeOfText]. A repeated text, such as the value of a partition, is parsed once.
+// TextPacker returns a function that appends the packed value of a text. It fails unless the text spells a value
+// of t. A repeated text, such as the value of a partition, is parsed once.
 func (t *Type) TextPacker() func(b, text []byte) ([]byte, error) {
 	var last, packed []byte
 	var err error
@@ -123,20 +123,14 @@ func (t *Type) TextPacker() func(b, text []byte) ([]byte, error) {
 }
 
 func (t *Type) appendText(b, text []byte) ([]byte, error) {
-	if t.root.typ.Kind() != parquet.ByteArray && !t.Holds(TypeOfText(string(text))) {
+	if t.IsString() {
+		return Packer{lift: 1}.Append(b, 0, parquet.ByteArrayValue(text)), nil
+	}
+	v, ok := t.parse(string(text))
+	if !ok {
 		return nil, fmt.Errorf("%.40q is not of the type that its column has elsewhere, %v", text, t.root.typ)
 	}
-	p := Packer{lift: 1}
-	switch t.root.typ.Kind() {
-	case parquet.Int64:
-		n, err := strconv.ParseInt(string(text), 10, 64)
-		return p.Append(b, 0, parquet.Int64Value(n)), err
-	case parquet.Int32:
-		const secondsPerDay = 86400
-		day, err := time.Parse(time.DateOnly, string(text))
-		return p.Append(b, 0, parquet.Int32Value(int32(day.Unix()/secondsPerDay))), err
-	}
-	return p.Append(b, 0, parquet.ByteArrayValue(text)), nil
+	return Packer{lift: 1}.Append(b, 0, v), nil
 }
 
 // bytesOf returns the memory of a string, which must not be modified.

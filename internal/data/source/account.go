@@ -51,6 +51,9 @@ type Listing struct {
 	local      bool                    // the files are on this machine, so a failure to open one is not transient
 }
 
+// seeksLogs reports whether a log also counts for a single file, and beyond directories that are not named key=value.
+func (l *Listing) seeksLogs() bool { return !numerics.NearbyLogs.In(l.Numerics) }
+
 // hasOldRules reports whether lists of commits, Delta's schema and ** have no meaning.
 func (l *Listing) hasOldRules() bool { return numerics.UncommittedFiles.In(l.Numerics) }
 
@@ -61,6 +64,7 @@ type Part struct {
 	Split     split.Split       // None for a part that is not named after a split, although the training parts are
 	Partition map[string]string // its value for each of Inventory.Partitions; a missing value is ""
 	Schema    []string          // the columns of its table, if a log declares them; any other column of the file is hidden
+	Types     map[string]string // those that a log declares, by column, such as long or decimal(5,2)
 
 	// Unreadable is a [*FormatError] if the file is absent, or does not hold the rows that its log gives it. Such a part
 	// must not be read. It is listed only for a caller that sets [Location.IsKnown].
@@ -138,11 +142,12 @@ func Account(ctx context.Context, l Listing) (*Inventory, error) {
 type candidate struct {
 	Entry
 	verdict
-	logged     bool        // a log has given the verdict and the partitions
-	partitions []partition // outermost first
-	schema     []string    // as in Part
-	unreadable error       // likewise
-	manifest   bool        // it lists the parts of an export
+	logged     bool              // a log has given the verdict and the partitions
+	partitions []partition       // outermost first
+	schema     []string          // as in Part
+	types      map[string]string // likewise
+	unreadable error             // likewise
+	manifest   bool              // it lists the parts of an export
 }
 
 // examineAll gives a verdict on the files that have none yet.

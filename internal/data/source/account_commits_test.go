@@ -39,6 +39,12 @@ func (files tree) with(names ...string) tree {
 
 // inFolder lists a pattern in a directory of the files on a disk.
 func (files tree) inFolder(t *testing.T, dir, pattern string, version int) (Listing, error) {
+	root, pattern := widenToLog(filepath.Join(files.written(t), dir), cmp.Or(pattern, "."), version)
+	return listTree(os.DirFS(root), pattern, version)
+}
+
+// written returns a new directory with the files.
+func (files tree) written(t *testing.T) string {
 	root, all := t.TempDir(), fstest.MapFS{}
 	for name, content := range files {
 		all[name] = &fstest.MapFile{Data: []byte(content)}
@@ -46,8 +52,7 @@ func (files tree) inFolder(t *testing.T, dir, pattern string, version int) (List
 	if err := os.CopyFS(root, all); err != nil {
 		t.Fatal(err)
 	}
-	root, pattern = widenToLog(filepath.Join(root, dir), cmp.Or(pattern, "."), version)
-	return listTree(os.DirFS(root), pattern, version)
+	return root
 }
 
 // inBucket is like inFolder, but lists by prefixes.
@@ -132,8 +137,9 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 			old: "a_000 a_001 a_b_000 a_manifest", said: "the manifest): a_001.csv"},
 		"records named like a manifest": {files: tree{"a_manifest": jsonLines}, parts: "a_manifest", old: "a_manifest"},
 		"pattern in Hudi": {files: tree{".hoodie/hoodie.properties": "", "eu/" + hudi: parquetHead},
-			dir: "eu", pattern: "*.parquet", parts: hudi, old: hudi, said: "a Hudi table"},
-		"Paimon": {files: tree{"bucket-0/" + paimon: parquetHead}, parts: paimon, old: paimon, said: "a Paimon table"},
+			dir: "eu", pattern: "*.parquet", old: hudi, said: "is a Hudi table"},
+		"copied part of Hudi": {files: tree{hudi: parquetHead}, parts: hudi, old: hudi, said: "those of a Hudi table"},
+		"Paimon":              {files: tree{"bucket-0/" + paimon: parquetHead}, parts: paimon, old: paimon, said: "a Paimon table"},
 		"hashed directory of Iceberg": {files: tree{"metadata/v1.metadata.json": "{}"}.with("data/01/10/k=1/a.csv"),
 			dir: "data/01/10", old: "a", said: "an Iceberg table"},
 
@@ -156,6 +162,45 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestALogAppliesToEveryPathWithinItsTable(t *testing.T) {
+	t.Parallel()
+	const ofHudi, tooOld = "5b1f0c9e-0_0-1-1_20260302010000000.parquet", 12
+	for _, c := range []struct {
+		file, said string // said is "" if the file is read
+		others     tree
+	}{
+		{"2026/03/01/a.parquet", "is a Hudi table", tree{".hoodie/hoodie.properties": ""}},
+		{"2026/03/01/" + ofHudi, "a partition of a Hudi", tree{"2026/03/01/" + hudiMarker: ""}},
+		{"_exports/a.parquet", "", tree{".hoodie/hoodie.properties": ""}},
+		{"data/0101/a.parquet", "an Iceberg table", tree{"metadata/v1.metadata.json": "{}"}},
+		{"k=1/a.parquet", "has no rows there", tree{commit0: deltaCommit("+k=1/a.parquet", "-k=1/a.parquet")}},
+		{"xY/a.parquet", "has no rows there", tree{commit0: deltaCommit("+xY/a.parquet", "-xY/a.parquet")}},
+		{"xY/a.parquet", "", tree{commit0: deltaCommit("+xY/a.parquet")}},
+		{"exports/a.parquet", "", tree{commit0: deltaCommit()}},
+	} {
+		files := maps.Clone(c.others)
+		files[c.file] = parquetHead
+		root, dir, name := files.written(t), path.Dir(c.file), path.Base(c.file)
+		check := func(where string, err error) {
+			if (err == nil) != (c.said == "") || err != nil && !strings.Contains(err.Error(), c.said) {
+				t.Errorf("%s, as %s: got %v, want %q", c.file, where, err, c.said)
+			}
+		}
+		for _, pattern := range []string{"", "*.parquet", name} {
+			_, err := OpenCatalog(t.Context(), Location{Path: filepath.Join(root, dir, pattern)})
+			check(pattern+" on a disk", err)
+			l, err := files.inBucket(t, dir, pattern, numerics.Newest)
+			if err == nil {
+				_, err = Account(t.Context(), l)
+			}
+			check(pattern+" in a bucket", err)
+		}
+		if _, err := OpenCatalog(t.Context(), Location{Path: filepath.Join(root, c.file), Numerics: tooOld}); err != nil {
+			t.Errorf("an older run cannot read %s: %v", c.file, err)
+		}
 	}
 }
 

@@ -75,7 +75,7 @@ func (l *Listing) readDelta(ctx context.Context, table string, log []string) (*d
 }
 
 func (l *Listing) deltaPart(table string, snapshot *deltalog.Snapshot, logged deltalog.File) *candidate {
-	f := &candidate{Entry: Entry{table + logged.Path, logged.Size}, logged: true}
+	f := &candidate{Entry: Entry{table + logged.Path, logged.Size}, logged: true, types: snapshot.Types}
 	f.verdict, f.partitions = verdict{rank: surelyTable, parquet: true}, partitionsOf(table)
 	for _, key := range snapshot.Partitions {
 		f.partitions = append(f.partitions, partition{key, logged.Partition[key]})

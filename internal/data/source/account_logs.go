@@ -25,6 +25,9 @@ const (
 // hudiMarker begins the name of a file in each partition of a Hudi table. The partition may have any name.
 const hudiMarker = ".hoodie_partition_metadata"
 
+// hudiPart matches the name of a data file of Hudi: an ID, a token of its writer, and the time of its commit.
+var hudiPart = regexp.MustCompile(`^[^_]+_\d+-\d+-\d+_\d{14,17}\.parquet$`)
+
 var logDirs = []string{deltalog.Dir, hudiDir, icebergDir}
 
 // icebergVersion matches the file that describes a version of an Iceberg table.
@@ -82,12 +85,23 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 			return nil, err
 		}
 	}
-	for _, f := range files {
-		if dir, name := path.Split(f.Name); strings.HasPrefix(name, hudiMarker) && !f.logged {
-			return nil, unreadLog(dir, "a partition of a Hudi", convertHudi)
+	return files, l.checkHudiMarkers(files)
+}
+
+// checkHudiMarkers returns an error if some files are in a partition of a Hudi table whose log is out of sight.
+func (l *Listing) checkHudiMarkers(files []*candidate) error {
+	marked := map[string]bool{} // directories
+	for _, e := range l.Entries {
+		if dir, name := path.Split(e.Name); strings.HasPrefix(name, hudiMarker) && (l.seeksLogs() || l.Selects(e.Name)) {
+			marked[dir] = true
 		}
 	}
-	return files, nil
+	for _, f := range files {
+		if dir, _ := path.Split(f.Name); marked[dir] && !f.logged {
+			return unreadLog(dir, "a partition of a Hudi", convertHudi)
+		}
+	}
+	return nil
 }
 
 func isHidden(element string) bool { return archive.LeftBehind(element) || isUnderscored(element) }
@@ -105,13 +119,23 @@ func tableName(table string) string {
 	return printable(path.Clean(table))
 }
 
-// unseenLogs describes the data files of formats whose log may be out of sight, as it is for a pattern in a partition.
+// unseenLogs describes the data files of formats whose log may be out of sight, as it is for copied files.
 var unseenLogs = []struct {
 	format string
 	name   *regexp.Regexp
 }{
-	{"Hudi", regexp.MustCompile(`^[-0-9a-f]{36}-\d+_\d+-\d+-\d+_\d{14,17}\.parquet$`)},
+	{"Hudi", hudiPart},
 	{"Paimon", regexp.MustCompile(`^data-[-0-9a-f]{36}-\d+(\.\w+)?\.parquet$`)},
+}
+
+// isNamedLikeLogged reports whether the name of a file suggests one of the unseenLogs.
+func isNamedLikeLogged(name string) bool {
+	for _, log := range unseenLogs {
+		if log.name.MatchString(name) {
+			return true
+		}
+	}
+	return false
 }
 
 // warnOfUnseenLogs warns of the parts that are named like such files. They are still read, since a name is no proof.

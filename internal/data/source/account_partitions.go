@@ -50,7 +50,7 @@ func (inv *Inventory) arrange(files []*candidate, c *Conversion) {
 			f.partitions = partitionsOf(f.Name)
 		}
 		part := Part{Entry: f.Entry, Parquet: f.parquet, Partition: map[string]string{}, Schema: f.schema}
-		part.Unreadable = f.unreadable
+		part.Unreadable, part.Types = f.unreadable, f.types
 		for _, p := range f.partitions {
 			if values[p.key] == nil {
 				inv.Partitions = append(inv.Partitions, p.key)

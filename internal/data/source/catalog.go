@@ -57,7 +57,8 @@ type Catalog struct {
 	others []string // as in Files
 }
 
-// OpenCatalog lists the table at a location. If that is one local file, only opening the part reports its errors.
+// OpenCatalog lists the table at a location. If that is one local file, and no log applies to it, only opening the
+// part reports its errors.
 func OpenCatalog(ctx context.Context, at Location) (*Catalog, error) {
 	if urls.IsBucket(at.Path) {
 		return at.listBucket(ctx)
@@ -79,8 +80,7 @@ func (at Location) listLocal(ctx context.Context) (*Catalog, error) {
 		defer z.Close() // only read from
 		return at.listTree(ctx, z, root, pattern)
 	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, wildcards):
-		only := &File{Path: at.Path, Part: Part{Split: split.Train}}
-		return (&Catalog{Parts: []*File{only}, single: true}).inFolder(filepath.Dir(at.Path))
+		return at.listFile(ctx, info.Mode().IsRegular() && pattern == ".")
 	}
 	wide := root
 	if !numerics.FilesByExtension.In(at.Numerics) {
@@ -94,6 +94,30 @@ func (at Location) listLocal(ctx context.Context) (*Catalog, error) {
 }
 
 const wildcards = "*?["
+
+// listFile returns the catalog of a single file. The log of a Delta, Hudi or Iceberg table applies to it as it does to a
+// pattern, which a shell turns into single files.
+func (at Location) listFile(ctx context.Context, isRegular bool) (*Catalog, error) {
+	only := &File{Path: at.Path, Part: Part{Split: split.Train}}
+	c, dir, name := &Catalog{Parts: []*File{only}, single: true}, filepath.Dir(at.Path), filepath.Base(at.Path)
+	if !isRegular || filepath.Ext(name) != ".parquet" || numerics.NearbyLogs.In(at.Numerics) {
+		return c.inFolder(dir)
+	}
+	root, pattern := widenToLog(dir, literal.Replace(name), at.Numerics)
+	tree := os.DirFS(root)
+	if logIn(tree, ".") == "" && !isNamedLikeLogged(name) {
+		return c.inFolder(dir)
+	}
+	at.IsKnown = nil // an unreadable part is an error at once
+	table, err := at.listTree(ctx, tree, root, pattern)
+	if err != nil {
+		return nil, fmt.Errorf("%w; to read the file as it is, copy it out of its table", err)
+	}
+	part := table.Parts[0]
+	only.Partition, only.Schema, only.Types = part.Partition, part.Schema, part.Types
+	c.Notes = table.Notes
+	return c.inFolder(dir)
+}
 
 // listTree lists the parts that a pattern selects in a tree, which is at the path root.
 func (at Location) listTree(ctx context.Context, tree fs.FS, root, pattern string) (c *Catalog, err error) {

@@ -53,14 +53,14 @@ func listTree(tree fs.FS, pattern string, version int) (Listing, error) {
 	return l.Listing, err
 }
 
-// visitLogs lists the log and the markers of transactions in a directory.
+// visitLogs lists the log, or the markers of transactions and of Hudi, in a directory.
 func (l *lister) visitLogs(dir string) error {
 	if log := firstLog(l.tree, dir, l.logs()); log != "" {
 		return fs.WalkDir(l.tree, path.Join(dir, log), l.visit)
 	}
-	names, err := fs.Glob(l.tree, path.Join(literal.Replace(dir), "_*"))
+	names, err := fs.Glob(l.tree, path.Join(literal.Replace(dir), "[_.]*"))
 	for _, name := range names {
-		if commits.IsMarker(path.Base(name)) {
+		if base := path.Base(name); commits.IsMarker(base) || l.seeksLogs() && strings.HasPrefix(base, hudiMarker) {
 			err = errors.Join(err, fs.WalkDir(l.tree, name, l.visit))
 		}
 	}

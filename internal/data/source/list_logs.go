@@ -5,10 +5,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/commits"
+	"github.com/dlnode/dlnode/internal/data/deltalog"
 )
 
 // This file finds the log of a table from a path that lies inside the table.
@@ -43,18 +45,26 @@ func firstLog(tree fs.FS, dir string, logs []string) string {
 }
 
 // logsAbove returns the logs that count for a folder if they are in a directory from which some elements lead to it.
-// Iceberg may put directories of any name below data.
-func (l *Listing) logsAbove(elements []string) []string {
+// Iceberg may put directories of any name below data, and Hudi anywhere.
+func (l *Listing) logsAbove(elements []string) (logs []string) {
 	const icebergData = "data"
 	isOther := func(element string) bool { return !isPartition(element) && element != icebergData }
 	switch {
 	case !slices.ContainsFunc(elements, isOther):
 		return l.logs()
 	case elements[0] == icebergData && !l.hasOldRules():
-		return []string{icebergDir}
+		logs = []string{icebergDir}
+	case l.seeksLogs() && len(elements) == 1 && deltaPrefix.MatchString(elements[0]):
+		logs = []string{deltalog.Dir}
 	}
-	return nil
+	if l.seeksLogs() && !slices.ContainsFunc(elements, isHidden) {
+		logs = append(logs, hudiDir)
+	}
+	return logs
 }
+
+// deltaPrefix matches the random directories that Delta uses instead of partitions, as it does with column mapping.
+var deltaPrefix = regexp.MustCompile(`^[0-9A-Za-z]{2}$`)
 
 // literal turns a name into a pattern that matches it.
 var literal = strings.NewReplacer("*", "[*]", "?", "[?]", "[", "[[]", `\`, `\\`)
@@ -77,12 +87,27 @@ func (l Listing) WidenToLog(
 			}
 		}
 	}
-	hasTransaction := func(e Entry) bool { return commits.HasTransaction(e.Name) }
-	if l.Pattern == "" || l.hasOldRules() || !slices.ContainsFunc(l.Entries, hasTransaction) {
-		return l, len(dirs), nil
+	if prefix := l.markerPrefix(); prefix != "" {
+		markers, err := list(len(dirs), prefix)
+		return l.seenFromAbove("", markers), len(dirs), err
 	}
-	markers, err := list(len(dirs), "_") // a listing for part-* lacks them
-	return l.seenFromAbove("", markers), len(dirs), err
+	return l, len(dirs), nil
+}
+
+// markerPrefix returns how the names of the markers begin that the files may have beside them, or "". A listing for a
+// pattern such as part-* lacks these markers.
+func (l *Listing) markerPrefix() string {
+	hasTransaction := func(e Entry) bool { return commits.HasTransaction(e.Name) }
+	isOfHudi := func(e Entry) bool { return hudiPart.MatchString(path.Base(e.Name)) }
+	switch {
+	case l.Pattern == "" || l.hasOldRules():
+		return ""
+	case slices.ContainsFunc(l.Entries, hasTransaction):
+		return "_"
+	case l.seeksLogs() && slices.ContainsFunc(l.Entries, isOfHudi):
+		return hudiMarker
+	}
+	return ""
 }
 
 // seenFromAbove returns the listing of a directory that has some other files, and those of l at a path.

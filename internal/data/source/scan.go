@@ -212,7 +212,7 @@ func (s *scan) project(p *openPart) []reader.GroupColumn {
 	}
 	columns := Project(p.footer, names, p.Values())
 	for _, name := range s.Kept {
-		columns = append(columns, p.Kept(p.footer, name))
+		columns = append(columns, p.locate(p.footer, name))
 	}
 	return columns
 }
@@ -250,7 +250,7 @@ func (s *scan) readGroups(ctx context.Context, p *openPart, local io.ReaderAt) e
 		if err := s.dropOuterValues(columns[:len(s.Columns)]); err != nil {
 			return err
 		}
-		decoded, kept := s.keptInGroup(columns)
+		decoded, kept := s.keptInGroup(p, columns)
 		return p.footer.Read(ctx, group, decoded, nil, func(t *reader.Table) error {
 			return s.emit(p, &Block{Records: p.recordsOf(t), Table: t, Footer: p.footer, Group: group, Kept: kept})
 		})

@@ -86,7 +86,7 @@ func (p *partReader) openCopies(b *source.Block) error {
 	}
 	p.copies, p.group = make([]parquetout.Source, len(p.Keep)), b.Group
 	for k, c := range b.Kept {
-		stored, as := typeIn(b.Footer, c.GroupColumn), p.typeOf(k)
+		stored, as := typeIn(b.Footer, c), p.typeOf(k)
 		switch holds := as.Holds(stored); {
 		case b.Footer != nil && c.Index >= 0 && stored != nil && holds:
 			p.copies[k] = b.Footer.Copy(b.Group, c.GroupColumn, as)
@@ -148,7 +148,7 @@ func (p *partReader) textAppender(textOf func(*Row) ([]byte, error), as *parquet
 // textsOf returns a function that returns the text of a column in a row, or nil for null.
 func (p *partReader) textsOf(b *source.Block, c source.KeptColumn) func(*Row) ([]byte, error) {
 	constant := append([]byte(nil), c.Constant...)
-	isBinary := typeIn(b.Footer, c.GroupColumn).IsBinary()
+	isBinary := typeIn(b.Footer, c).IsBinary()
 	var fields [][]byte
 	return func(row *Row) (_ []byte, err error) {
 		if c.At < 0 || row.record == noRecord {

@@ -27,7 +27,7 @@ type Plan struct {
 type keptType struct {
 	common   *parquetout.Type // nil if it has only nulls
 	empty    *parquetout.Type // that in a file without rows, if any
-	declared bool             // a Parquet file stores it as something else than strings
+	declared bool             // a Parquet file or a log gives it another type than strings
 	conflict string           // the file whose type has made it a column of strings, if any
 }
 
@@ -100,14 +100,14 @@ func (p *Plan) addStream(part *source.File, keep []string) {
 // addBlock adds the first block, whose file may have been unknown.
 func (p *Plan) addBlock(b *source.Block) {
 	for k, c := range b.Kept {
-		p.add(k, b.Path, b.Footer, c.GroupColumn)
+		p.add(k, b.Path, b.Footer, c)
 	}
 }
 
 // add makes the type of kept column k hold the values of a file.
-func (p *Plan) add(k int, path string, footer *table.Footer, c table.GroupColumn) {
+func (p *Plan) add(k int, path string, footer *table.Footer, c source.KeptColumn) {
 	kept, t := &p.kept[k], typeIn(footer, c)
-	kept.declared = kept.declared || c.Index >= 0 && t != nil && !t.IsString()
+	kept.declared = kept.declared || (c.Index >= 0 || c.Declared != "") && t != nil && !t.IsString()
 	var fits bool
 	if kept.common, fits = parquetout.Common(kept.common, t); !fits {
 		kept.common, kept.conflict, p.needsText = parquetout.String, cmp.Or(kept.conflict, path), true
@@ -115,14 +115,25 @@ func (p *Plan) add(k int, path string, footer *table.Footer, c table.GroupColumn
 }
 
 // typeIn returns the type of a kept column in a part. footer is nil unless that is Parquet.
-func typeIn(footer *table.Footer, c table.GroupColumn) *parquetout.Type {
+func typeIn(footer *table.Footer, c source.KeptColumn) *parquetout.Type {
 	switch {
 	case c.Index < 0:
-		return parquetout.TypeOfText(c.Constant)
+		return typeOfPartition(c)
 	case footer == nil:
 		return parquetout.String
 	}
 	return footer.StoredType(c.Index)
+}
+
+// typeOfPartition returns the declared type of a partition, or else the one that its value suggests.
+func typeOfPartition(c source.KeptColumn) *parquetout.Type {
+	switch t := parquetout.Declared(c.Declared); {
+	case t == nil:
+		return parquetout.TypeOfText(c.Constant)
+	case c.Constant == "" || t.Parses(c.Constant):
+		return t
+	}
+	return parquetout.String // the log contradicts itself, and this loses nothing
 }
 
 // Pack makes the kept fields packed values of the types of [Reader.KeptColumns], instead of texts.

@@ -71,11 +71,7 @@ func (r *Reader) table(ctx context.Context, path string, order func(a, b *source
 // parts reads the parts of the table at path.
 func (r *Reader) parts(ctx context.Context, path string, c *source.Catalog, order func(a, b *source.File) int) error {
 	slices.SortStableFunc(c.Parts, order)
-	for _, n := range c.Notes {
-		if n.Warning {
-			r.Note(path, n.Text)
-		}
-	}
+	r.warn(path, c)
 	if len(c.Parts) > 0 && (urls.IsBucket(path) || !slices.ContainsFunc(c.Parts, r.mayBeText)) {
 		if err := r.checkKind(c.Parts[0].Path, source.CSV); err != nil {
 			return err
@@ -91,6 +87,15 @@ func (r *Reader) parts(ctx context.Context, path string, c *source.Catalog, orde
 		}
 	}
 	return nil
+}
+
+// warn reports the warnings of the catalog of the table at path.
+func (r *Reader) warn(path string, c *source.Catalog) {
+	for _, n := range c.Notes {
+		if n.Warning {
+			r.Note(path, n.Text)
+		}
+	}
 }
 
 // mayBeText reports whether a part may have to be read as another kind of file than a table.
@@ -115,6 +120,7 @@ func (r *Reader) tableFile(ctx context.Context, path, kind string, in io.Reader)
 	if err != nil {
 		return r.skip(path, err)
 	}
+	r.warn(path, c)
 	return r.scan(ctx, kind, c.Scan)
 }
 

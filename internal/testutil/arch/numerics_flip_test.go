@@ -29,6 +29,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/data/source", "OlderRunsKeepTheirFiles", "FilesByExtension"},
 	{"internal/data/source", "OnlyCommittedFilesAreParts", "UncommittedFiles"},
 	{"internal/data/source", "OlderRunsReadAPrefixedManifest", "PrefixedManifests"},
+	{"internal/data/source", "ALogAppliesToEveryPath", "NearbyLogs"},
 	{"internal/data/tabular", "ChangedDataIsNamed", "NoGapShares"},
 	{"dataset", "OnlyTheFirstNodeOfARun", "UnstoredFit"},
 	{"internal/data/parts", "FewOfManySampledRowGroups", "AllSampledGroups"},
