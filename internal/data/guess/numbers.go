@@ -56,6 +56,7 @@ func (l *evidence) guessLongTails() {
 
 // guessIntegerClasses finds the targets whose integers are classes, and names a choice that is in doubt.
 func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error {
+	const mostCodes = 10_000 // more distinct integers are hardly classes
 	l.integerClasses = map[int]bool{}
 	for _, at := range targets {
 		s := &l.surveys[at]
@@ -64,7 +65,7 @@ func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error
 		}
 		values := map[string]bool{}
 		err := l.EachOf(ctx, l.Train, []int{at}, func(_ int, fields [][]byte) error {
-			if field := column.Trim(fields[at]); len(values) <= tabular.MaxIntegerClasses && !column.IsMissing(field) {
+			if field := column.Trim(fields[at]); len(values) <= mostCodes && !column.IsMissing(field) {
 				values[string(field)] = true
 			}
 			return nil
@@ -76,15 +77,26 @@ func (l *evidence) guessIntegerClasses(ctx context.Context, targets []int) error
 		labelsTexts := l.OnlyText && stats.High-stats.Low < tabular.MaxIntegerClasses // fine-tuning needs few examples
 		l.integerClasses[at] = labelsTexts || tabular.AreClasses(len(values), s.Rows)
 		switch n := len(values); {
-		case len(targets) > 1, l.task != "", n > tabular.MaxIntegerClasses:
-		case !l.integerClasses[at] && 2*n <= s.Rows: // they repeat, but too rarely
-			l.note("The integers in column %s are assumed to be amounts (for classes, use --task classification)", l.Header[at])
-		case l.integerClasses[at] && n > 2:
+		case l.task != "":
+		case l.isAmount(at):
+			if n <= mostCodes && 2*n <= s.Rows { // they repeat, as the codes of classes do
+				l.noteAmounts(at)
+			}
+		case len(targets) == 1 && n > 2:
 			const text = "The %d integers in column %s are assumed to be classes (for counts or amounts, use --task regression)"
 			l.note(text, len(values), l.Header[at])
 		}
 	}
 	return nil
+}
+
+// noteAmounts says that a target of integers gets a regression, and how to change that.
+func (l *evidence) noteAmounts(at int) {
+	remedy := "use --task classification"
+	if len(l.Targets) > 1 {
+		remedy += ", which applies to all targets"
+	}
+	l.note("The integers in column %s are assumed to be amounts (for classes, %s)", l.Header[at], remedy)
 }
 
 // guessRanges finds the regression targets that are never negative, and how the numeric features are scaled.
