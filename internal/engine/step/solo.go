@@ -213,6 +213,9 @@ func (r *Solo) next(ctx context.Context) error {
 
 // try makes one attempt: everything that a node does in a step, with an all-reduce of one rank.
 func (r *Solo) try(ctx context.Context, a *Attempt) error {
+	if r.parts { // a recomputed run has learned its periods, and an older release may have judged them otherwise
+		a.scored = nil
+	}
 	a.Alone = !r.parts
 	all := shard.Range{Hi: Microbatches(r.task, a)}
 	var c Contribution
