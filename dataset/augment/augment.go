@@ -49,6 +49,8 @@ type Spec struct {
 	HorizontalFlip bool `yaml:"horizontal_flip"`
 	// Whether images are flipped vertically with probability 0.5.
 	VerticalFlip bool `yaml:"vertical_flip"`
+	// Whether an image gets either both flips or none, as in Keras' RandomFlip.
+	FlipsTogether bool `yaml:"flips_together,later,omitempty"`
 	// The padding in pixels on each side before a random crop of the original size is taken.
 	RandomCrop int `yaml:"random_crop"`
 	// How points outside the image are filled, one of [FillModes].

@@ -185,6 +185,20 @@ func TestDrawsFillTheirRanges(t *testing.T) {
 	}
 }
 
+func TestBothFlipsCanShareADraw(t *testing.T) {
+	spec := everything()
+	apart := must(New(spec, []int{10, 20, 1}))
+	spec.FlipsTogether = true
+	together := must(New(spec, []int{10, 20, 1}))
+	for id := range uint64(100) {
+		want := apart.Draw(Key{ID: id})
+		want.FlipY = want.FlipX
+		if got := together.Draw(Key{ID: id}); got != want {
+			t.Fatalf("sample %d draws %+v, want %+v", id, got, want)
+		}
+	}
+}
+
 func TestFieldsDoNotChangeTheDrawsOfOthers(t *testing.T) {
 	one := Default()
 	one.WidthShiftRange = 0.2

@@ -50,6 +50,9 @@ func (a *Augmenter) Draw(k Key) Transform {
 	if s.ZoomKeepsAspectRatio {
 		words[drawZy] = words[drawZx]
 	}
+	if s.FlipsTogether {
+		words[drawFlipY] = words[drawFlipX]
+	}
 	dx, dy := pixels(s.WidthShiftRange, a.w), pixels(s.HeightShiftRange, a.h)
 	return Transform{
 		Theta:      between(words[drawTheta], -s.RotationRange, s.RotationRange),

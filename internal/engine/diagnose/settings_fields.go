@@ -42,6 +42,9 @@ var dependencies = []dependency{
 	{"normalize_target", "on classes", func(t *task.Task, _ section) bool { return t.Train.Info().Classes > 0 }},
 	{"cval", "without fill_mode: constant or cutout", func(_ *task.Task, s section) bool { return !s.is("fill_mode", "constant") && s.lacks("cutout") }},
 	{"blend_edges", "without fill_mode: constant", func(_ *task.Task, s section) bool { return !s.is("fill_mode", "constant") }},
+	{"flips_together", "without horizontal_flip and vertical_flip", func(_ *task.Task, s section) bool {
+		return s.lacks("horizontal_flip") || s.lacks("vertical_flip")
+	}},
 	{"head_l2", "on a model without a classifier", func(t *task.Task, _ section) bool { return languageOf(t) != nil || recipe.Embeds(t.Outputs()[0].Kind) }},
 }
 
