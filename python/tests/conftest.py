@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 
 import pytest
 
@@ -12,6 +13,11 @@ os.environ.setdefault("XLA_FLAGS", "--xla_backend_optimization_level=0")  # comp
 def pytest_addoption(parser):
     parser.addoption("--seeds", default="0:16", help="the seeds of the random programs, as FROM:TO")
     parser.addoption("--update", action="store_true", help="rewrite the generated page of the manual")
+
+
+def pytest_terminal_summary(terminalreporter):
+    if keras := sys.modules.get("keras"):
+        terminalreporter.write_line(f"Keras {keras.__version__} with {keras.backend.backend()}")
 
 
 def pytest_generate_tests(metafunc):

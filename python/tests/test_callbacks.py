@@ -2,6 +2,7 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, regression
+from dlnode.keras import DifferenceWarning, TranslationError
 from keras import callbacks
 
 
@@ -93,3 +94,107 @@ def test_early_stopping_on_a_value_that_an_observer_logs():
         return [scoring, callbacks.EarlyStopping("score", mode="min", patience=2, restore_best_weights=True)]
 
     assert compare(make)[0][1].stopped_epoch == 4
+
+
+def correcting(key, values):
+    return callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: logs.update({key: values[epoch]}))
+
+
+def test_early_stopping_decides_on_corrected_logs():
+    def make():
+        stopping = callbacks.EarlyStopping(patience=3, restore_best_weights=True)
+        return [correcting("val_loss", [5, 4, 3, 2, 3, 4, 5, 6]), stopping]
+
+    assert compare(make)[0][1].stopped_epoch == 6
+
+
+def test_who_stops_early_does_not_change_the_hash():
+    def train(*others):
+        model, x, y = regression(keras.optimizers.Adam(0.05))
+        hooks = [*others, callbacks.EarlyStopping(patience=2, restore_best_weights=True)]
+        return fit(model, x, y, epochs=30, validation_data=(x, -y), callbacks=hooks).model_sha256
+
+    assert train() == train(Recorder()) is not None
+
+
+def test_early_stopping_on_the_learning_rate():
+    def make():
+        scheduler = callbacks.LearningRateScheduler(lambda epoch: 0.01 / min(epoch + 1, 3))
+        return [scheduler, callbacks.EarlyStopping("learning_rate", mode="min", patience=2)]
+
+    assert compare(make)[0][1].stopped_epoch == 4
+
+
+def test_a_reused_early_stopping():
+    def program():
+        model, x, y = regression(keras.optimizers.Adam(0.05))
+        stopping = callbacks.EarlyStopping(patience=3)
+        return model, {"x": x, "y": y, "epochs": 30, "validation_data": (x, -y), "callbacks": [stopping]}
+
+    assert_same_training(program, second=fit)
+
+
+def test_a_best_value_that_survives_the_beginning_is_respected(monkeypatch):
+    begin = callbacks.EarlyStopping.on_train_begin
+
+    def keep_best(self, logs=None):  # as Keras 3.13 does
+        best = self.best
+        begin(self, logs)
+        self.best = best
+
+    def make():
+        stopping = callbacks.EarlyStopping("loss", patience=3)
+        stopping.best = 1e-9
+        return [stopping]
+
+    monkeypatch.setattr(callbacks.EarlyStopping, "on_train_begin", keep_best)
+    assert compare(make)[0][0].stopped_epoch == 2
+
+
+def test_the_plateau_leaves_the_rate_while_the_loss_falls():
+    history = fit(*regression("sgd"), epochs=4, callbacks=[callbacks.ReduceLROnPlateau("loss", patience=1)])
+    assert history.history["learning_rate"] == pytest.approx([0.01] * 4)
+
+
+def test_corrected_logs_that_the_plateau_cannot_follow():
+    with pytest.warns(DifferenceWarning, match=r"changed logs\['loss'\]"):
+        fit(*regression(), epochs=2, callbacks=[correcting("loss", [7, 8]), callbacks.ReduceLROnPlateau("loss")])
+
+
+def test_a_scheduler_may_read_the_optimizer():
+    def program():
+        model, x, y = regression("sgd")
+
+        def schedule(epoch):
+            rate, step = flat([model.optimizer.learning_rate, model.optimizer.iterations])
+            return float(rate / 2 + step / 100)
+
+        return model, {"x": x, "y": y, "epochs": 4, "callbacks": [callbacks.LearningRateScheduler(schedule)]}
+
+    assert_same_training(program, second=fit)
+
+
+@pytest.mark.parametrize("schedule", [lambda epoch: np.random.rand(), lambda epoch: [0.1][epoch]])
+def test_a_scheduler_that_depends_on_more_is_refused(schedule):
+    with pytest.raises(TranslationError, match="may depend only on"):
+        fit(*regression(), epochs=3, callbacks=[callbacks.LearningRateScheduler(schedule)])
+
+
+@pytest.mark.parametrize("validation_split", [0, 0.5])
+def test_metric_objects_have_the_values_of_the_epoch(validation_split):
+    results = []
+    for first in fit, keras.Model.fit:
+        model, x, y = regression()
+        score, seen = keras.metrics.R2Score(), []
+        model.compile("sgd", "mse", metrics=[score])
+        reader = callbacks.LambdaCallback(on_epoch_end=lambda *_, to=seen, m=score: to.append(float(m.result())))
+        for train in first, first, keras.Model.fit:
+            train(model, x, y, 8, 2, verbose=0, callbacks=[reader], validation_split=validation_split, shuffle=False)
+            seen += map(float, model.get_metrics_result().values())
+        results.append(seen)
+    np.testing.assert_allclose(*results, rtol=1e-3, atol=1e-5)
+
+
+def test_verbose_none_is_silent(capsys):
+    fit(*regression(), verbose=None)
+    assert capsys.readouterr().out == ""

@@ -1,11 +1,12 @@
 import json
+import warnings
 
 import keras
 import numpy as np
 import pandas as pd
 import pytest
 import tensorflow as tf
-from common import assert_same_training, fit, floats, regression, stack
+from common import assert_same_training, fit, flat, floats, regression, stack
 from dlnode.keras import DifferenceWarning, TranslationError
 from keras import layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
@@ -104,7 +105,7 @@ def test_image_generators_train_as_in_keras(flow):
 
 def test_the_augmentation_of_a_generator_becomes_the_job(flow, tmp_path):
     images = flow(rescale=1 / 255, rotation_range=20, width_shift_range=0.25, horizontal_flip=True)
-    with pytest.warns(DifferenceWarning, match="validates on the original"):
+    with pytest.warns(match="validates on the original"), pytest.warns(DifferenceWarning, match="not square"):
         fit(classifier(), images, validation_data=images, dir=tmp_path)
     wanted = {"rotation_range": 20, "horizontal_flip": True, "height_shift_range": 2 / 6, "fill_mode": "nearest"}
     assert field(tmp_path, "augment") == wanted
@@ -120,3 +121,55 @@ def test_random_layers_become_the_job(tmp_path):
     fit(model, floats(8, 6, 8, 3), np.arange(8) % 2, dir=tmp_path)
     zoom = {"zoom_range": [0.75, 1.25], "zoom_keeps_aspect_ratio": True}
     assert field(tmp_path, "augment") == {"vertical_flip": True, **zoom, "fill_mode": "reflect", "cval": 0}
+
+
+def test_a_number_of_steps_sets_the_batch_size():
+    def program():
+        model, x, y = regression()
+        return model, {"x": x, "y": y, "steps_per_epoch": 7, "validation_data": (x, -y), "validation_steps": 1}
+
+    assert_same_training(program)
+
+
+def test_an_empty_epoch_of_keras_is_named():
+    model, x, y = regression()
+    unknown = slices((x, y)).filter(lambda x, y: True).batch(20)
+    with pytest.warns(DifferenceWarning, match="would take no step"):
+        fit(model, unknown, steps_per_epoch=2, epochs=2)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", DifferenceWarning)
+        fit(model, unknown.apply(tf.data.experimental.assert_cardinality(2)), steps_per_epoch=2, epochs=2)
+
+
+def test_fractional_indices_are_truncated():
+    def program(mask_zero=False):
+        model = stack((4,), layers.Embedding(9, 2, mask_zero=mask_zero), layers.GlobalAveragePooling1D())
+        return model, {"x": np.abs(floats(40, 4)), "y": floats(40, 2)}
+
+    assert_same_training(program)
+    model, arguments = program(mask_zero=True)
+    with pytest.raises(TranslationError, match="fractions"):
+        fit(model, **arguments)
+
+
+def test_a_rate_of_zero_changes_no_weight():
+    model, x, y = regression(keras.optimizers.Adam(0.0))
+    start = flat(model.weights)
+    fit(model, x, y, epochs=2)
+    assert np.array_equal(flat(model.weights), start)
+
+
+@pytest.mark.skipif(not hasattr(keras.config, "set_max_epochs"), reason="this Keras has no such limits")
+@pytest.mark.filterwarnings("ignore:.*[Ll]imit")
+def test_the_limits_of_keras_config():
+    def program():
+        model, x, y = regression()
+        return model, {"x": x, "y": y, "batch_size": 4, "epochs": 9, "validation_data": (x, -y)}
+
+    keras.config.set_max_epochs(2)
+    keras.config.set_max_steps_per_epoch(3)
+    try:
+        assert_same_training(program)
+    finally:
+        keras.config.set_max_epochs(None)
+        keras.config.set_max_steps_per_epoch(None)

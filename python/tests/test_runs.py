@@ -5,6 +5,7 @@ import select
 import signal
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import keras
@@ -80,6 +81,63 @@ def test_a_result_that_was_not_handed_over_is_taken_again(tmp_path):
         fit(*regression(), dir=tmp_path, callbacks=[callbacks.LambdaCallback(on_train_end=lambda logs: 1 / 0)])
     assert fit(*regression(), dir=tmp_path).model_sha256 == fit(*regression()).model_sha256
     assert [path.name for path in tmp_path.glob("fit-*")] == ["fit-1"]
+
+
+def interrupt(program, directory, epoch=1, **arguments):
+    model, x, y = program()
+    hooks = [*arguments.pop("callbacks", ()), at_epoch(epoch, lambda: 1 / 0)]
+    with pytest.raises(ZeroDivisionError):
+        fit(model, x, y, dir=directory, callbacks=hooks, **arguments)
+
+
+def names(directory):
+    return sorted(path.name for path in directory.glob("fit-*"))
+
+
+def test_a_running_fit_is_left_alone(tmp_path, capsys):
+    second = []
+    thread = threading.Thread(target=lambda: second.append(fit(*regression(), epochs=5, dir=tmp_path)))
+    first = fit(*regression(), epochs=5, dir=tmp_path, callbacks=[at_epoch(0, lambda: (thread.start(), thread.join()))])
+    assert "a running fit holds fit-1" in capsys.readouterr().err
+    assert first.model_sha256 == second[0].model_sha256
+    assert names(tmp_path) == ["fit-1", "fit-2"]
+
+
+def test_other_frozen_weights_begin_another_run(tmp_path, capsys):
+    def program():
+        model, x, y = regression()
+        model.layers[0].trainable = False
+        return model, x, y
+
+    interrupt(program, tmp_path, epochs=5)
+    other, x, y = program()
+    other.layers[0].bias.assign([1, 2, 3, 4])
+    fit(other, x, y, epochs=5, dir=tmp_path)
+    assert "fit-1 began with other weights in its frozen layers" in capsys.readouterr().err
+    assert flat([other.layers[0].bias]).tolist() == [1, 2, 3, 4]
+    fit(*program(), epochs=5, dir=tmp_path)
+    assert names(tmp_path) == ["fit-1", "fit-2"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems need valid names")
+def test_a_dir_that_is_not_utf_8(tmp_path):
+    model, x, y = regression()
+    history = fit(model, x, y, dir=tmp_path / os.fsdecode(b"r\xe9sultats"), callbacks=[at_epoch(0, list)])
+    assert history.model_sha256 == fit(*regression()).model_sha256
+
+
+def test_early_stopping_in_python_resumes_with_its_logs_and_its_best_weights(tmp_path):
+    def hooks():
+        scoring = callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: logs.update(loss=abs(epoch - 1)))
+        return [scoring, callbacks.EarlyStopping("loss", patience=5, restore_best_weights=True)]
+
+    interrupt(regression, tmp_path, epoch=4, epochs=20, callbacks=hooks())
+    model, x, y = regression()
+    resumed = fit(model, x, y, epochs=20, dir=tmp_path, callbacks=hooks())
+    assert resumed.history == {"loss": [1, 0, 1, 2, 3, 4, 5]}
+    shorter, x, y = regression()
+    assert resumed.model_sha256 == fit(shorter, x, y, epochs=2).model_sha256
+    assert np.array_equal(flat(model.weights), flat(shorter.weights))
 
 
 def two_fits(directory, observer, shift=0.0, **where):

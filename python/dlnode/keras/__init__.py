@@ -6,26 +6,34 @@ Python translates, and Go trains:
 
 Begin with _fit, which calls the other modules in this order:
 
-    _sources                  the kinds of data, as batches
+    _arguments, _sources      the arguments of fit; the kinds of data, as batches
     _translation              the whole job, from these parts:
       _trace                    the model as a flat list of calls
       _inputs, _augment         the leading calls: preprocessing and augmentation
       _layers, _operations      the other calls as layers of the job, which _network collects
+      _masks                    whether the job has Keras' masks
       _objectives, _optimizer   losses and metrics; the optimizer and its learning rates
       _callbacks                the callbacks that become fields of the job
-      _refusals                 what has no translation
-    _store, _files            the data and the job on disk
+      _obstacles                what affects training, but is not among the calls
     _check                    the comparison of Keras and dlnode on one batch
-    _follow, _progress        the run: its epochs and its result
+    _store, _files            the data and the job on disk
+    _differences              the warnings
+    _jobs                     the plan of the job, and the run that it begins or resumes
+    _follow, _logs, _progress the run: its epochs and its result
+
+All of them may use these:
+
+    _refusals                 collects the obstacles for one error
+    _versions                 the supported releases of Keras, and the rules of dlnode's earlier translations
+    _private                  Keras' private names
 """
 
-import keras as _keras
+from dlnode.keras import _versions
 
-if not getattr(_keras, "__version__", "").startswith("3."):
-    raise ImportError("dlnode.keras needs Keras 3: pip install --upgrade keras")
+_versions.require_keras()
 
-from dlnode._program import ProgramError
-from dlnode.keras._fit import fit
-from dlnode.keras._refusals import DifferenceWarning, TranslationError
+from dlnode._program import ProgramError  # noqa: E402
+from dlnode.keras._fit import fit  # noqa: E402
+from dlnode.keras._refusals import DifferenceWarning, TranslationError  # noqa: E402
 
 __all__ = ["DifferenceWarning", "ProgramError", "TranslationError", "fit"]

@@ -9,6 +9,7 @@ from keras import layers
 
 from dlnode._program import Json
 from dlnode.keras._refusals import require, require_defaults
+from dlnode.keras._versions import Rules
 
 # The arguments that are translated, as in the table of the other layers.
 RANDOM_LAYERS = {
@@ -19,15 +20,19 @@ RANDOM_LAYERS = {
 }
 
 
-def add_layer(augment: Json, layer: Any) -> None:
+def add_layer(augment: Json, layer: Any, rules: Rules) -> None:
     """Add the transformation of a random layer to an `augment` section."""
     require_defaults(layer, RANDOM_LAYERS[type(layer)].split())
     fields = _layer_fields(layer)
     require(not fields.keys() & augment.keys(), "repeating a random transformation is not supported")
     augment |= fields
+    if type(layer) is layers.RandomFlip and len(fields) == 2 and rules.augments_as_layers:
+        augment["flips_together"] = True
     if type(layer) is not layers.RandomFlip:
         for name, value in ("fill_mode", layer.fill_mode), ("cval", layer.fill_value):
             require(augment.setdefault(name, value) == value, "all random layers must fill in the same way")
+        if layer.fill_mode == "constant" and rules.augments_as_layers:
+            augment["blend_edges"] = True
 
 
 def _layer_fields(layer: Any) -> Json:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import copy
+import math
 from typing import Any
 
 import keras
 from keras import callbacks
 
 from dlnode._program import Json
-from dlnode.keras._refusals import Refusals, describe, overrides, require
+from dlnode.keras import _private
+from dlnode.keras._refusals import Refusals, describe, overrides, replaced_methods, require
 
 _BATCH_HOOKS = [f"on_{phase}batch_{edge}" for phase in ("", "train_", "test_") for edge in ("begin", "end")]
 
@@ -18,6 +21,11 @@ _REPLACED = (callbacks.ProgbarLogger, callbacks.TerminateOnNaN)  # a run shows i
 
 
 class Callbacks:
+    """The callbacks of a fit.
+
+    The job can decide to stop early only if it knows all that EarlyStopping knows. Otherwise Python decides.
+    """
+
     def __init__(self, given: Any, refusals: Refusals) -> None:
         listed = keras.tree.flatten(getattr(given, "callbacks", given) or [])
         self.all = [callback for callback in listed if type(callback) not in _REPLACED]
@@ -27,7 +35,8 @@ class Callbacks:
         self.stopping, self.scheduler, self.plateau = map(self._first, _DECIDING)
         deciding = self.stopping, self.scheduler, self.plateau
         # These are called with the weights of each epoch.
-        self.observers = [c for c in self.all if c not in deciding and type(c) not in _READING_LOGS]
+        self.observers = [c for c in self.all if c not in deciding and not _is_plain(c, *_READING_LOGS)]
+        self.stops_in_python = False
         for callback in self.observers:
             with refusals.about(f"the callback {describe(callback)}"):
                 _require_observer(callback)
@@ -35,16 +44,21 @@ class Callbacks:
             require(not (self.scheduler and self.plateau), "only one of them may set the learning rate")
 
     def _first(self, kind: type) -> Any:
-        return next((callback for callback in self.all if type(callback) is kind), None)
+        return next((callback for callback in self.all if _is_plain(callback, kind)), None)
+
+    @property
+    def needs_weights(self) -> bool:
+        """Whether Python must get the state of each epoch."""
+        return bool(self.observers) or self.stops_in_python
 
     def fields(self, model: Any, scalars: dict[str, str], initial_epoch: int) -> Json:
-        """Return the job's fields. `scalars` has the job's name for each key of the logs."""
-        if self.observers:  # they may add the monitored quantity to the logs
-            is_known = not self.plateau or self.plateau.monitor in scalars
-            require(is_known, f"ReduceLROnPlateau can monitor only {', '.join(scalars)}")
-            if self.stopping and self.stopping.monitor not in scalars:
-                self.observers.append(self.stopping)
-                self.stopping = None
+        """Return the job's fields, also if Python stops. `scalars` has the job's name for each key of the logs."""
+        if self.plateau and self.plateau.monitor not in scalars:
+            is_logged = self.plateau.monitor == "learning_rate" or self._follows_custom_code(self.plateau)
+            require(not is_logged, f"ReduceLROnPlateau can monitor only {', '.join(scalars)}")
+        if stopping := self.stopping:
+            is_unknown = stopping.monitor not in scalars or self.keeps_best(stopping)
+            self.stops_in_python = is_unknown or self._follows_custom_code(stopping)
         fields = {}
         if section := _monitoring(self.stopping, model, scalars):
             section["restore_best"] = bool(self.stopping.restore_best_weights)
@@ -58,17 +72,36 @@ class Callbacks:
             fields["reduce_on_plateau"] = section | copied
         return fields
 
+    def _follows_custom_code(self, callback: Any) -> bool:
+        """Report whether the user's code gets the logs before a callback, and so can change them."""
+        hooks = (earlier.on_epoch_end for earlier in self.all[: self.all.index(callback)])
+        return not all(map(_private.is_built_in, hooks))
+
+    @staticmethod
+    def keeps_best(callback: Any) -> bool:
+        """Report whether a reused callback begins with the best value of an earlier fit, as in some releases."""
+        begun = copy.copy(callback)
+        begun.on_train_begin()
+        return begun.best is not None and math.isfinite(begun.best)
+
+
+def _is_plain(callback: Any, *kinds: type) -> bool:
+    return type(callback) in kinds and not replaced_methods(callback)
+
+
+def minimizes(callback: Any) -> bool:
+    """Report whether a monitoring callback, which has a model, takes lower values for better ones."""
+    return bool(_private.comparison(callback)(-math.inf, 0.0))
+
 
 def _monitoring(callback: Any, model: Any, scalars: dict[str, str]) -> Json:
     """Return the fields that both monitoring callbacks have. One whose quantity is missing only warns, as in Keras."""
     if callback is None or callback.monitor not in scalars:
         return {}
     callback.set_model(model)
-    if callback.monitor_op is None:
-        callback._set_monitor_op()
     return {
         "monitor": scalars[callback.monitor],
-        "mode": "min" if callback.monitor_op is keras.ops.less else "max",
+        "mode": "min" if minimizes(callback) else "max",
         "min_delta": abs(callback.min_delta),
         "patience": callback.patience,
     }
@@ -84,7 +117,8 @@ def _require_observer(callback: Any) -> None:
         base = callbacks.ModelCheckpoint
     elif isinstance(callback, callbacks.TensorBoard):
         require(callback.update_freq == "epoch", 'update_freq must be "epoch"')
-        require(not callback._should_trace and not callback.write_steps_per_second, "it cannot time batches")
+        times_batches = _private.profiles_batches(callback) or callback.write_steps_per_second
+        require(not times_batches, "it cannot time batches")
         base = callbacks.TensorBoard
     hooks = [hook for hook in _BATCH_HOOKS if overrides(callback, base, hook) and not _is_keras_tuners(callback, hook)]
     require(not hooks, f"Python is not called for batches, but it has {', '.join(hooks)}")

@@ -5,21 +5,22 @@ from __future__ import annotations
 import contextlib
 import importlib
 import math
-import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import keras
 import numpy as np
 
 from dlnode._program import INVALID_JOB, Json, ProgramError, query
-from dlnode.keras import _files
+from dlnode.keras import _files, _private
 from dlnode.keras._inputs import to_backend
-from dlnode.keras._refusals import REFERENCE, TranslationError, warn
+from dlnode.keras._refusals import TranslationError, warn
 from dlnode.keras._sources import FIRST_SAMPLES, Batch
+from dlnode.keras._trace import call_model
 from dlnode.keras._translation import Translation
+from dlnode.keras._versions import REFERENCE
 
 _FEWEST_SAMPLES = 4
 _LEAST_SPREAD = 1e-3  # of the outputs between samples, as a share of their size; with less, agreement shows little
@@ -38,16 +39,23 @@ def ask(t: Translation, directory: Path, job: Json, command: str, *flags: str) -
     except ProgramError as error:
         if error.returncode != INVALID_JOB:
             raise
-        text = re.sub(r"\w+", lambda word: t.net.origins.get(word[0], word[0]), str(error))
+        text = t.net.in_keras_terms(str(error))
+        text = text.replace("definitions: keras", "dlnode").replace("mask_zero: false", "mask_zero=False")
         raise TranslationError(*text.splitlines()) from None
 
 
-def check(t: Translation, directory: Path) -> list[str]:
-    """Raise TranslationError unless both agree. Return the names of the values in the job's history."""
+class Checked(NamedTuple):
+    scalars: list[str]  # the names of the values in the job's history
+    has_exact_outputs: bool  # whether an output with an absolute error equals its target somewhere
+
+
+def check(t: Translation, directory: Path) -> Checked:
+    """Raise TranslationError unless both agree."""
     size = min(FIRST_SAMPLES, max(_FEWEST_SAMPLES, t.training.batch_size))  # memory may be why a batch is small
     batch = t.training.first.map(lambda array: array[:size])
-    directory.mkdir()
-    for name, array in t.arrays(batch).items():
+    directory.mkdir(exist_ok=True)
+    arrays = t.arrays(batch)
+    for name, array in arrays.items():
         if array.dtype == object:
             raise TranslationError("the data: strings need a layer such as TextVectorization or StringLookup")
         np.save(directory / f"{name}.npy", np.ascontiguousarray(array))
@@ -55,7 +63,11 @@ def check(t: Translation, directory: Path) -> list[str]:
     scalars, outputs = _compare(t, directory, reference, with_loss=True)
     if batch.size > 1 and not all(map(_varies, outputs)):
         _compare_amplified(t, directory, reference)
-    return scalars
+    is_exact = (
+        output.fields["loss"] == "mean_absolute_error" and (values.ravel() == arrays[output.target].ravel()).any()
+        for output, values in zip(t.objectives.outputs, outputs)
+    )
+    return Checked(scalars, any(is_exact))
 
 
 def _compare_amplified(t: Translation, directory: Path, reference: _Reference) -> None:
@@ -134,11 +146,11 @@ class _Reference:
     def _evaluate(self, batch: Batch, weights: list[Any]) -> tuple[list[Any], Any]:
         model = self.t.model
         with keras.StatelessScope(zip(model.weights, weights), collect_losses=True):
-            predicted = model(batch.x, training=False) if model._call_has_training_arg else model(batch.x)
+            predicted = call_model(model, batch.x, training=False)
             loss = model.compute_loss(batch.x, batch.y, predicted, batch.weight, training=False)
         outputs = []
         for output, tensor in zip(self.t.objectives.outputs, keras.tree.flatten(predicted)):
-            logits = getattr(tensor, "_keras_logits", tensor) if output.swapped else tensor
+            logits = _private.logits_of(tensor) if output.swapped else tensor
             outputs.append(keras.activations.get(output.swapped or output.appended)(logits))
         return outputs, loss
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,11 @@ def set_field(path: Path, name: str, value: Any) -> None:
     replace_file(path, "".join(lines))
 
 
+def has_field(path: Path, name: str) -> bool:
+    """Report whether a file that `write_job` has written has a field."""
+    return any(line.startswith(f"{name}:") for line in path.read_text(encoding="utf-8").splitlines())
+
+
 def values(variable: Any) -> Any:
     return np.asarray(keras.ops.convert_to_numpy(variable), "<f4", order="C")
 
@@ -58,11 +64,24 @@ def save(path: Path, tensors: dict[str, Tensor]) -> None:
 
 def load(path: Path, tensors: dict[str, Tensor]) -> list[str]:
     """Assign the tensors of a checkpoint's file to their variables. Return the names that the file lacks."""
+    absent = dict(tensors)
+    for name, array in _read(path, tensors):
+        absent.pop(name).variable.assign(array)
+    return list(absent)
+
+
+def has_values(path: Path, tensors: dict[str, Tensor]) -> bool:
+    """Report whether a file has the present values of some tensors."""
+    equal = (np.array_equal(array, values(tensors[name].variable)) for name, array in _read(path, tensors))
+    return not tensors or sum(equal) == len(tensors)
+
+
+def _read(path: Path, tensors: dict[str, Tensor]) -> Iterator[tuple[str, Any]]:
+    """Yield those of some tensors that a file has, in the shapes of their variables."""
     with path.open("rb") as file:
         length = int.from_bytes(file.read(8), "little")
         header = json.loads(file.read(length))
         for name in tensors.keys() & header.keys():
-            variable = tensors[name].variable
+            shape = tensors[name].variable.shape
             file.seek(8 + length + header[name]["data_offsets"][0])
-            variable.assign(np.fromfile(file, "<f4", math.prod(variable.shape)).reshape(variable.shape))
-    return [name for name in tensors if name not in header]
+            yield name, np.fromfile(file, "<f4", math.prod(shape)).reshape(shape)

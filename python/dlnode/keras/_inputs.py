@@ -8,11 +8,12 @@ from typing import Any
 import keras
 import numpy as np
 from keras import layers
-from keras.src.ops import core
 
 from dlnode._program import Json
 from dlnode.keras import _augment, _layers
+from dlnode.keras._masks import Masks
 from dlnode.keras._network import Network, Node
+from dlnode.keras._private import core_ops
 from dlnode.keras._refusals import Refusals, require
 from dlnode.keras._trace import MASKS, Call, Trace, is_custom, symbols
 
@@ -27,7 +28,7 @@ PREPROCESSING = (
     layers.StringLookup,
     layers.TextVectorization,
 )
-_ONLY_IN_KERAS = (*PREPROCESSING, core.Cast, core.ConvertToTensor)
+_ONLY_IN_KERAS = (*PREPROCESSING, core_ops.Cast, core_ops.ConvertToTensor)
 
 _LARGEST_INDEX = 2**24  # samples are float32 in the engine
 
@@ -36,7 +37,7 @@ class Inputs:
     """The inputs of the job. Creating them adds the model's layers to a network."""
 
     def __init__(self, trace: Trace, net: Network, refusals: Refusals) -> None:
-        self.trace = trace
+        self.trace, self.net = trace, net
         self.augment: Json = {}
         calls = trace.leading_to(trace.outputs)
         random = [call for call in calls if type(call.operation) in _augment.RANDOM_LAYERS]
@@ -57,15 +58,20 @@ class Inputs:
         available = trace.inputs + symbols([call.output for call in self.preprocessing])
         self.tensors = {f"x{i}": x for i, x in enumerate((x for x in available if id(x) in used), 1)}
         self.indices = {id(call.x) for call in embeddings}
+        self.masking = {id(call.x) for call in embeddings if call.operation.mask_zero}
         for name, tensor in self.tensors.items():
             net.nodes[id(tensor)] = Node(name, tuple(tensor.shape[1:]))
+        self.masks = Masks(trace, net)
         for call in calls:
             net.origin = str(call)
+            with refusals.about(net.origin):
+                self.masks.require_for_call(call)
             with refusals.about(net.origin):
                 if call in random:
                     self._add_random(call, calls, net)
                 elif not _is_refused(call):
                     net.nodes[id(call.output)] = _layers.translate(net, call)
+                    self.masks.follow(call)
                 if call in embeddings:
                     require(call.operation.input_dim <= _LARGEST_INDEX, f"input_dim may be at most {_LARGEST_INDEX}")
 
@@ -77,7 +83,7 @@ class Inputs:
             if type(call.operation) not in _ONLY_IN_KERAS:
                 is_fixed = "training" not in call.arguments and not getattr(call.operation, "trainable_weights", ())
                 require(is_fixed, f"it is supported only at the start of the model, but follows {call}")
-                _layers.translate(Network(), call)  # refuses what might mix samples or draw random numbers
+                _layers.translate(Network(self.net.rules), call)  # refuses what might mix samples or be random
         self.preprocessing += earlier
 
     def _add_random(self, call: Call, calls: list[Call], net: Network) -> None:
@@ -86,7 +92,7 @@ class Inputs:
             readers = [other for other in calls if any(tensor is call.x for tensor in other.inputs)]
             is_leading = [net[call.x].name] == list(self.tensors) and readers == [call]
             require(is_leading, "random layers must follow each other at the start of a model with one input")
-            _augment.add_layer(self.augment, call.operation)
+            _augment.add_layer(self.augment, call.operation, net.rules)
 
     @property
     def sample_size(self) -> int:
@@ -100,16 +106,36 @@ class Inputs:
         for call in self.preprocessing:
             arguments = {name: value for name, value in call.arguments.items() if name not in MASKS}
             arguments = keras.tree.map_structure(
-                lambda value: to_backend(values[id(value)]) if id(value) in values else value, arguments
+                lambda value: to_backend(self._cast(value, values)) if id(value) in values else value, arguments
             )
             first = arguments.pop(next(iter(call.arguments)))
             values[id(call.output)] = keras.ops.convert_to_numpy(call.operation(first, **arguments))
         arrays = {}
         for name, tensor in self.tensors.items():
             array = values[id(tensor)]
+            if id(tensor) in self.indices and array.dtype.kind == "f":
+                array = _truncated(array, id(tensor) in self.masking)
             is_flat = id(tensor) in self.indices or array.ndim == 1
             arrays[name] = array.reshape(len(array), -1) if is_flat else array
         return arrays
+
+    def _cast(self, tensor: Any, values: dict[int, Any]) -> Any:
+        """Return the value of a tensor after the casts that the trace omits. They round or wrap large integers."""
+        array = values[id(tensor)]
+        for dtype in self.trace.casts.get(id(tensor), ()) if array.dtype.kind in "iu" else ():
+            cast = array.astype(dtype)
+            if (cast != array).any():
+                self.net.corrections.add("the cast of large integers")
+                array = cast.astype("int64")
+        return array
+
+
+def _truncated(indices: Any, is_masking: bool) -> Any:
+    """Return floats as an embedding of Keras reads them."""
+    whole = np.trunc(indices)
+    is_unmasked_zero = is_masking and ((whole == 0) & (indices != 0)).any()
+    require(not is_unmasked_zero, "an Embedding with mask_zero=True needs integers as indices, but gets fractions")
+    return whole
 
 
 def _is_refused(call: Call) -> bool:

@@ -13,9 +13,10 @@ from keras import layers, regularizers
 
 from dlnode._program import Json
 from dlnode.keras import _operations as operations
+from dlnode.keras import _private
 from dlnode.keras._network import RECURRENT, Network, Node, Tensor, constant
 from dlnode.keras._refusals import describe, require, require_defaults
-from dlnode.keras._trace import MASKS, Call, is_custom, is_masked, symbols
+from dlnode.keras._trace import MASKS, Call, is_custom, is_masked
 
 
 @dataclass(frozen=True)
@@ -43,18 +44,15 @@ def translate(net: Network, call: Call) -> Node:
 def _emit(net: Network, call: Call) -> Node:
     if emit := operations.OPERATIONS.get(type(call.operation)):
         return emit(net, call)
-    rule = _rule(call.operation)
+    rule = rule_of(call.operation)
     require(call.inputs or rule.kind == "embedding", "constant inputs are not supported")
     for name, value in list(call.arguments.items())[1:]:
-        if name in MASKS:
-            is_implicit = not symbols(value) or any(map(is_masked, call.inputs))
-            require(is_implicit, f"the argument {name} is not supported; use Embedding(mask_zero=True)")
-        elif name not in ("training", "value", "key", "use_causal_mask"):
+        if name not in (*MASKS, "training", "value", "key", "use_causal_mask"):
             require(value is None or value is False, f"the argument {name} is not supported")
     return (rule.emit or _direct)(net, call)
 
 
-def _rule(layer: Any) -> Rule:
+def rule_of(layer: Any) -> Rule:
     require(type(layer) in LAYERS and not is_custom(layer), f"{type(layer).__name__} is not supported")
     require_defaults(layer, LAYERS[type(layer)].arguments)
     return LAYERS[type(layer)]
@@ -63,19 +61,23 @@ def _rule(layer: Any) -> Rule:
 def _fields(layer: Any, is_training: bool) -> Json:
     fields = {}
     for name in LAYERS[type(layer)].copied.split():
-        value = getattr(layer, name) if hasattr(layer, name) else getattr(layer, f"_{name}")
+        value = _private.argument(layer, name)
         if name.endswith("regularizer") and not any(weight.regularizer for weight in layer.weights):
             continue  # Keras ignores a regularizer that is set after the layer was built
         if value is None or name in ("dropout", "recurrent_dropout") and not is_training:
             continue
         if name.endswith("regularizer"):
-            is_known = type(value) in (regularizers.L1, regularizers.L2, regularizers.L1L2)
-            require(is_known, f"{name}={describe(value)} is not supported")
-            value = value.get_config()
+            value = regularizer_fields(name, value)
         elif isinstance(value, tuple) and len(value) == 1 and name not in ("dims", "shared_axes"):
             value = value[0]
         fields[name] = value
     return fields
+
+
+def regularizer_fields(name: str, regularizer: Any) -> Json:
+    is_known = type(regularizer) in (regularizers.L1, regularizers.L2, regularizers.L1L2)
+    require(is_known, f"{name}={describe(regularizer)} is not supported")
+    return dict(regularizer.get_config())
 
 
 def _direct(net: Network, call: Call, *inputs: Node, shape: Any = None, **changes: Any) -> Node:
@@ -83,7 +85,7 @@ def _direct(net: Network, call: Call, *inputs: Node, shape: Any = None, **change
     layer = call.operation
     fields = _fields(layer, call.is_training) | changes
     function = fields.pop("activation", None)
-    if name := operations.activation_name(function):
+    if name := operations.fused_name(net, function):
         fields["activation"] = name
     nodes = inputs or [net[tensor] for tensor in call.inputs]
     node = net.add_layer(layer, LAYERS[type(layer)].kind, nodes, shape or call.output.shape[1:], fields)
@@ -118,7 +120,6 @@ def _dropout(net: Network, call: Call) -> Node:
     if noise is None:
         return net.add("dropout", x, rate=call.operation.rate)
     require(len(noise) == len(x.shape) + 1 and noise[0] is None, "noise_shape must have None for the batch axis")
-    require(not is_masked(call.x), "masked inputs are not supported")
     # The elements that are dropped together become one channel of an image.
     shared = [axis for axis, size in enumerate(noise[1:]) if size == 1]
     order = shared + [axis for axis in range(len(x.shape)) if axis not in shared]
@@ -126,6 +127,24 @@ def _dropout(net: Network, call: Call) -> Node:
     image = net.reshape(moved, (pixels, 1, math.prod(x.shape) // pixels))
     dropped = net.add("spatial_dropout2d", image, rate=call.operation.rate)
     return net.permute(net.reshape(dropped, moved.shape), np.argsort(order).tolist())
+
+
+def _spatial_dropout(net: Network, call: Call) -> Node:
+    if not call.is_training or call.operation.rate == 0:
+        return net[call.x]
+    net.corrections.add(type(call.operation).__name__)
+    return _direct(net, call)
+
+
+def _prelu(net: Network, call: Call) -> Node:
+    x = net[call.x]
+    return _direct(net, call, operations.without_gradient_at_zero(net, x) if net.rules.follows_backend_at_kinks else x)
+
+
+def _reshape(net: Network, call: Call) -> Node:
+    is_idle = call.output.shape == call.x.shape and is_masked(call.x)  # some backends then keep the mask
+    require(not is_idle, "a masked sequence must get another shape")
+    return operations.reshape(net, call)
 
 
 def _softmax(net: Network, call: Call) -> Node:
@@ -210,6 +229,7 @@ def _bidirectional(net: Network, call: Call) -> Node:
         directions.append({kind: {"name": kind, **_recurrent_fields(part, call.is_training)}})
     require(directions[0] == directions[1], "both directions must have the same arguments")
     require(not layer.forward_layer.go_backwards, "go_backwards=True is not supported")
+    directions[0][kind]["name"] = net.inner_name(layer, kind)
     node = _direct(net, call, layer=directions[0], merge_mode="concat" if mode == "concat" else "sum")
     return net.affine(node, 0.5) if mode == "ave" else node
 
@@ -290,7 +310,7 @@ LAYERS: dict[Any, Rule] = {
     layers.GRU: Rule("gru", _RNN, _recurrent),
     layers.Identity: Rule(emit=operations.reshape),
     layers.LayerNormalization: Rule("layer_normalization", "epsilon center scale", _along_axis, "axis"),
-    layers.LeakyReLU: Rule("leaky_relu", "negative_slope"),
+    layers.LeakyReLU: Rule(emit=operations.activation, read="negative_slope"),
     layers.LSTM: Rule("lstm", _RNN, _recurrent),
     layers.Maximum: Rule(emit=partial(operations.merge, "maximum")),
     layers.MaxPooling1D: Rule("max_pooling1d", _POOLING),
@@ -302,18 +322,18 @@ LAYERS: dict[Any, Rule] = {
     layers.Multiply: Rule(emit=partial(operations.merge, "multiply")),
     layers.Normalization: Rule(emit=_normalization, read="axis mean variance invert"),
     layers.Permute: Rule("permute", "dims"),
-    layers.PReLU: Rule("prelu", "shared_axes alpha_regularizer"),
+    layers.PReLU: Rule("prelu", "shared_axes alpha_regularizer", _prelu),
     layers.ReLU: Rule(emit=operations.activation, read="max_value negative_slope"),
     layers.RepeatVector: Rule("repeat_vector", "n"),
     layers.Rescaling: Rule(emit=_rescaling, read="scale offset"),
-    layers.Reshape: Rule(emit=operations.reshape, read="target_shape"),
+    layers.Reshape: Rule(emit=_reshape, read="target_shape"),
     layers.RMSNormalization: Rule("rms_normalization", "epsilon", _along_axis, "axis"),
     layers.SeparableConv1D: Rule("separable_conv1d", _SEPARABLE),
     layers.SeparableConv2D: Rule("separable_conv2d", _SEPARABLE),
     layers.SimpleRNN: Rule("simple_rnn", _RNN, _recurrent),
     layers.Softmax: Rule(emit=_softmax, read="axis"),
-    layers.SpatialDropout1D: Rule(emit=_dropout, read="rate"),
-    layers.SpatialDropout2D: Rule(emit=_dropout, read="rate"),
+    layers.SpatialDropout1D: Rule("spatial_dropout1d", "rate", _spatial_dropout),
+    layers.SpatialDropout2D: Rule("spatial_dropout2d", "rate", _spatial_dropout),
     layers.Subtract: Rule(emit=partial(operations.merge, "subtract")),
     layers.TimeDistributed: Rule(emit=_time_distributed, read="layer"),
     layers.UnitNormalization: Rule(emit=operations.unit_normalization, read="axis"),

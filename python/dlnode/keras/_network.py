@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import keras
 import numpy as np
 
 from dlnode._program import Json
+from dlnode.keras import _private
 from dlnode.keras._refusals import require
+from dlnode.keras._versions import Rules
 
 
 @dataclass(frozen=True)
@@ -20,6 +23,7 @@ class Node:
 
     name: str
     shape: tuple[int, ...]  # of one sample; the job has [1] in place of ()
+    mask: str | None = None  # the input whose zeros mask its timesteps in the job
 
     def axis(self, keras_axis: int) -> int:
         """Return the index in `shape` of an axis of the batch."""
@@ -32,12 +36,15 @@ class Node:
 class Tensor:
     variable: Any
     shape: tuple[int, ...]  # in the job
+    regularizer: Json | None = None  # that the job applies to it
 
 
 class Network:
     """The layers are named by their position, since Keras' names depend on what else the process has built."""
 
-    def __init__(self) -> None:
+    def __init__(self, rules: Rules) -> None:
+        self.rules = rules
+        self.corrections: set[str] = set()  # the parts of the model that an earlier release translated wrongly
         self.layers: list[Json] = []
         self.tensors: dict[str, Tensor] = {}
         self.origins: dict[str, str] = {}  # for each layer, the part of the Keras model that it translates
@@ -45,6 +52,7 @@ class Network:
         self.nodes: dict[int, Node] = {}  # by the id of the symbolic tensor
         self.positions: dict[int, Any] = {}  # likewise, the embeddings that were called on 0, 1, 2, ...
         self._first_calls: dict[int, tuple[str, Json]] = {}  # by the id of a Keras layer with weights
+        self._wrappers: dict[str, list[int]] = {}  # by the kind of a wrapped layer, the ids of its wrappers
 
     def __getitem__(self, tensor: Any) -> Node:
         require(id(tensor) not in self.positions, "an embedding of positions may only be added to a sequence, with +")
@@ -55,7 +63,8 @@ class Network:
         name = f"l{len(self.layers) + 1}_{kind}"
         self.layers.append({kind: {"name": name, "inputs": [node.name for node in inputs], **fields}})
         self.origins[name] = self.origin
-        return Node(name, inputs[0].shape if shape is None else tuple(shape))
+        shape = inputs[0].shape if shape is None else tuple(shape)
+        return Node(name, shape, _mask_after(kind, fields, inputs, shape))
 
     def add_layer(self, layer: Any, kind: str, inputs: Sequence[Node], shape: Sequence[int], fields: Json) -> Node:
         """Append a layer that has the weights of a Keras layer, or shares them with an earlier call."""
@@ -64,18 +73,31 @@ class Network:
             require(fields == first_fields, "a shared layer must have the same arguments in each call")
             is_updated_twice = kind == "batch_normalization" and layer.trainable
             require(not is_updated_twice, "a shared batch normalization is supported only if it is frozen")
-            return self.add("shared", *inputs, shape=shape, layer=name)
-        weights = _named_weights(layer)
+            node = self.add("shared", *inputs, shape=shape, layer=name)
+            return replace(node, mask=_mask_after(kind, fields, inputs, node.shape))
+        weights = _named_weights(layer, fields)
         learned = {weight.trainable for name, weight in weights.items() if not name.startswith("moving_")}
         require(len(learned) < 2, "freezing only some weights of a layer is not supported")
         is_frozen = False in learned or bool(weights) and not layer.trainable
         node = self.add(kind, *inputs, shape=shape, **fields, **({"trainable": False} if is_frozen else {}))
         for name, weight in weights.items():
             height = (1,) if "conv2d" in kind and len(weight.shape) == 3 else ()  # of a 1D convolution
-            self.tensors[f"{node.name}/{name}"] = Tensor(weight, (*height, *weight.shape))
+            self.tensors[f"{node.name}/{name}"] = Tensor(weight, (*height, *weight.shape), _regularizer(name, fields))
         if weights:
             self._first_calls[id(layer)] = node.name, fields
         return node
+
+    def in_keras_terms(self, message: str) -> str:
+        """Replace the names of the job's layers in a message of the program."""
+        return re.sub(r"\w+", lambda word: self.origins.get(word[0], word[0]), message)
+
+    def inner_name(self, wrapper: Any, kind: str) -> str:
+        """Return a name for the layer within a wrapper, which must be unique in the job."""
+        wrappers = self._wrappers.setdefault(kind, [])
+        if id(wrapper) not in wrappers:
+            wrappers.append(id(wrapper))
+        index = wrappers.index(id(wrapper))
+        return f"{kind}_{index + 1}" if index else kind
 
     def activation(self, x: Node, name: str) -> Node:
         return self.add("activation", x, kind=name)
@@ -83,8 +105,11 @@ class Network:
     def reshape(self, x: Node, shape: Sequence[int]) -> Node:
         require(None not in shape and math.prod(shape) == math.prod(x.shape), "it changes the batch axis")
         if (tuple(shape) or (1,)) == (x.shape or (1,)):
-            return Node(x.name, tuple(shape))
+            return replace(x, shape=tuple(shape))
         return self.add("reshape", x, shape=shape, target_shape=list(shape) or [1])
+
+    def unmask(self, x: Node) -> Node:
+        return self.add("reshape", x, target_shape=x.shape) if x.mask else x
 
     def permute(self, x: Node, order: Sequence[int]) -> Node:
         if list(order) == sorted(order):
@@ -109,6 +134,22 @@ class Network:
         return self.reshape(scaled, x.shape)
 
 
+_KEEPING_MASKS = set(
+    "activation batch_normalization bidirectional dense dropout gru layer_normalization leaky_relu lstm "
+    "multi_head_attention position_embedding prelu rescaling rms_normalization simple_rnn slice "
+    "spatial_dropout1d".split()
+)
+_MERGES = {"add", "average", "concat", "maximum", "multiply", "subtract"}
+
+
+def _mask_after(kind: str, fields: Json, inputs: Sequence[Node], shape: tuple[int, ...]) -> str | None:
+    """Return the mask that a layer of the job gives its output."""
+    if kind == "embedding":
+        return inputs[0].name if fields["mask_zero"] else None
+    is_kept = kind in _KEEPING_MASKS or kind in _MERGES and len({node.mask for node in inputs}) == 1
+    return inputs[0].mask if is_kept and len(shape) > 1 else None
+
+
 def _per_feature(values: Any) -> Any:
     return values.ravel().tolist() if np.ptp(values) else values.item(0)
 
@@ -123,12 +164,25 @@ def constant(value: Any) -> Any:
 RECURRENT = {keras.layers.LSTM: "lstm", keras.layers.GRU: "gru", keras.layers.SimpleRNN: "simple_rnn"}
 
 
-def _named_weights(layer: Any) -> dict[str, Any]:
+def _named_weights(layer: Any, fields: Json) -> dict[str, Any]:
     """Return the weights of a built-in layer, by their names in a job."""
     parts = {"": layer}
     if isinstance(layer, keras.layers.Bidirectional):
-        kind = RECURRENT[type(layer.forward_layer)]
-        parts = {f"forward_{kind}/": layer.forward_layer, f"backward_{kind}/": layer.backward_layer}
+        name = _wrapped(fields)["name"]
+        parts = {f"forward_{name}/": layer.forward_layer, f"backward_{name}/": layer.backward_layer}
     elif isinstance(layer, (keras.layers.MultiHeadAttention, keras.layers.GroupQueryAttention)):
-        parts = {f"{part.name}/": part for part in layer._layers}
+        parts = {f"{part.name}/": part for part in _private.direct_layers(layer)}
     return {prefix + weight.name: weight for prefix, part in parts.items() for weight in part.weights}
+
+
+def _wrapped(fields: Json) -> Json:
+    """Return the fields of the layer within a `bidirectional`. Those of any other layer stay as they are."""
+    return next(iter(fields["layer"].values())) if "layer" in fields else fields
+
+
+def _regularizer(tensor: str, fields: Json) -> Json | None:
+    """Return the regularizer that the fields of a layer apply to one of its tensors."""
+    name, fields = tensor.rpartition("/")[2], _wrapped(fields)
+    if name == "kernel":
+        return fields.get("kernel_regularizer") or fields.get("depthwise_regularizer")
+    return fields.get(f"{name.removesuffix('_kernel')}_regularizer")

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import functools
+import inspect
 import math
-import operator
 from dataclasses import dataclass
 from typing import Any
 
 import keras
 from keras import losses, metrics
-from keras.src.losses.losses import LossFunctionWrapper
 
 from dlnode._program import Json
+from dlnode.keras import _logs, _private
+from dlnode.keras._masks import Masks
 from dlnode.keras._network import Network
 from dlnode.keras._refusals import Refusals, TranslationError, describe, require, require_defaults
 
@@ -65,31 +65,34 @@ class Output:
 
 
 class Objectives:
-    def __init__(self, model: Any, tensors: Any, net: Network, refusals: Refusals) -> None:
+    def __init__(self, model: Any, tensors: Any, net: Network, masks: Masks, refusals: Refusals) -> None:
         self.model = model
         self.structure = tensors
+        before = len(refusals.parts)
         self.outputs: list[Output] = []  # in the order of the flattened tensors
         self.scalars = {"loss": "loss"}  # for each key of Keras' logs, the name in the job
+        self.trackers = {"loss": _private.loss_tracker(model)}  # likewise Keras' metric
         flat = keras.tree.flatten(tensors)
-        compiled = model._compile_loss
-        indices = keras.tree.pack_sequence_as(compiled._y_pred_build_structure, list(range(len(flat))))
-        self.is_single = len(flat) == 1 and all(entry.loss_weights in (None, 1) for entry in compiled._flat_losses)
+        assigned = _private.assigned_losses(model, len(flat))
+        self.is_single = len(flat) == 1 and all(entry.weight in (None, 1) for entry in assigned)
         for index, tensor in enumerate(flat):
-            found = [e for e in compiled._flat_losses if functools.reduce(operator.getitem, e.path, indices) == index]
-            with refusals.about(f"output {index + 1}" if len(flat) > 1 else "the output"):
+            found = [entry for entry in assigned if entry.output == index]
+            part = f"output {index + 1}" if len(flat) > 1 else "the output"
+            with refusals.about(f"the loss of {part}"):
+                masks.require(tensor)
+            with refusals.about(part):
                 require(len(found) == 1, "it must have exactly one loss")
                 self.outputs.append(self._output(net, tensor, found[0]))
                 if len(flat) > 1:
                     self.scalars[f"{found[0].name}_loss"] = f"{self.outputs[-1].fields['layer']}_loss"
-        if compiled := model._compile_metrics:
-            with refusals.about("compile"):
-                require(not any(compiled._flat_weighted_metrics), "weighted_metrics are not supported")
-            for tensor, group in zip(compiled._flatten_y(tensors), compiled._flat_metrics):
-                for metric in group.metrics if group else ():
-                    with refusals.about(f"the metric {metric.name!r}"):
-                        self._add_metric(tensor, metric, group.output_name)
+                    self.trackers[f"{found[0].name}_loss"] = found[0].tracker
+        _refuse_weighted_metrics(model, refusals)
+        for tensor, metric, prefix in _private.assigned_metrics(model, tensors):
+            with refusals.about(f"the metric {metric.name!r}"):
+                self._add_metric(tensor, metric, prefix)
+        self.is_complete = len(refusals.parts) == before
 
-    def _output(self, net: Network, tensor: Any, entry: Any) -> Output:
+    def _output(self, net: Network, tensor: Any, entry: _private.AssignedLoss) -> Output:
         loss, config = _loss(entry.loss)
         activation = _ACTIVATIONS.get(loss)
         replaced = None
@@ -104,10 +107,10 @@ class Objectives:
             fields["label_smoothing"] = config["label_smoothing"]
         if activation and not appended and not finds_logits:
             fields["clip_probabilities"] = True
-        if entry.loss_weights not in (None, 1):
-            require(isinstance(entry.loss_weights, (int, float)), "its loss weight must be a number")
-            require(entry.loss_weights > 0, "its loss weight must be positive")
-            fields["loss_weight"] = entry.loss_weights
+        if entry.weight not in (None, 1):
+            require(isinstance(entry.weight, (int, float)), "its loss weight must be a number")
+            require(entry.weight > 0, "its loss weight must be positive")
+            fields["loss_weight"] = entry.weight
         is_swapped = replaced not in (None, activation)
         return Output(tensor, f"y{len(self.outputs) + 1}", fields, appended, activation if is_swapped else None)
 
@@ -124,6 +127,7 @@ class Objectives:
         for repeat in range(1, len(self.scalars) + 1):
             if key in self.scalars:
                 key = f"{first}_{repeat}"
+        self.trackers[key] = metric
         self.scalars[key] = name if self.is_single else f"{output.fields['layer']}_{name}"
 
     def fields(self) -> Json:
@@ -134,6 +138,7 @@ class Objectives:
     def class_weights(self, weights: dict[int, float]) -> list[float]:
         require(self.is_single, "it is supported only for one output without a loss weight")
         require(all(hasattr(label, "real") and label >= 0 for label in weights), "its keys must be class IDs")
+        require(all(weight >= 0 for weight in weights.values()), "negative weights are not supported")
         return [float(weights.get(label, 1)) for label in range(int(max(weights)) + 1)]
 
     def arrays(self, y: Any) -> dict[str, Any]:
@@ -150,6 +155,24 @@ class Objectives:
                 raise TranslationError(f"y: a target has the shape {array.shape[1:]}, but its output needs {shape}")
             arrays[output.target] = array.reshape(len(array), *shape)
         return arrays
+
+
+def refuse_unassigned(model: Any, refusals: Refusals) -> None:
+    """Refuse the losses and metrics of `compile`, if it is not known to which outputs they belong."""
+    for loss in keras.tree.flatten(model.loss):
+        with refusals.about("compile"):
+            if loss is not None and loss not in ("crossentropy", "ce"):  # Keras chooses one by the outputs
+                _loss(losses.get(loss))
+    _refuse_weighted_metrics(model, refusals)
+    for metric in _private.given_metrics(model)[0]:
+        with refusals.about(f"the metric {metric if isinstance(metric, str) else describe(metric)}"):
+            if metric not in ("accuracy", "acc", "crossentropy", "ce"):
+                _built_in(metrics.get(metric))
+
+
+def _refuse_weighted_metrics(model: Any, refusals: Refusals) -> None:
+    with refusals.about("compile"):
+        require(not _private.given_metrics(model)[1], "weighted_metrics are not supported")
 
 
 def _use_logits(net: Network, name: str, loss: str, from_logits: bool) -> str | None:
@@ -170,25 +193,34 @@ def _use_logits(net: Network, name: str, loss: str, from_logits: bool) -> str | 
 
 def _loss(loss: Any) -> tuple[str, Json]:
     """Return the name of a loss in the job, and its arguments."""
-    if type(loss) is LossFunctionWrapper:
-        names = [name for name in LOSSES.values() if getattr(losses, name) is loss.fn]
-        require(names, f"the loss {describe(loss.fn)} is not supported")
+    if function := loss if inspect.isfunction(loss) else _private.loss_function(loss):
+        names = [name for name in LOSSES.values() if getattr(losses, name) is function]
+        require(names, f"the loss {describe(function)} is not supported")
         return names[0], {}
     require(type(loss) in LOSSES, f"the loss {describe(loss)} is not supported")
     require_defaults(loss, ["from_logits", "label_smoothing", "fn"])
-    require(loss._fn_kwargs.get("delta", 1) == 1, "Huber is supported only with delta=1")  # get_config omits it
-    return LOSSES[type(loss)], loss._fn_kwargs
+    arguments = _private.loss_arguments(loss)
+    require(arguments.get("delta", 1) == 1, "Huber is supported only with delta=1")
+    return LOSSES[type(loss)], arguments
+
+
+def _built_in(metric: Any) -> Any:
+    """Return a metric as an object of a supported class."""
+    if type(metric) is metrics.MeanMetricWrapper or inspect.isfunction(metric):
+        function, arguments = (metric, {}) if inspect.isfunction(metric) else _private.metric_function(metric)
+        require(function in _METRIC_FUNCTIONS, f"the function {describe(function)} is not supported")
+        return _METRIC_FUNCTIONS[function](name=describe(function), **arguments)
+    require(type(metric) in METRICS, f"{type(metric).__name__} is not supported")
+    _logs.withdraw([metric])
+    require_defaults(metric, METRICS[type(metric)][1].split())
+    return metric
 
 
 def _metric(metric: Any, appended: str | None) -> str:
     """Return the name of a metric in the job. If an activation was appended, Keras' metric gets the logits."""
-    if type(metric) is metrics.MeanMetricWrapper:
-        require(metric._fn in _METRIC_FUNCTIONS, f"the function {describe(metric._fn)} is not supported")
-        metric = _METRIC_FUNCTIONS[metric._fn](name=metric.name, **metric._fn_kwargs)
-    require(type(metric) in METRICS, f"{type(metric).__name__} is not supported")
+    metric = _built_in(metric)
     name, arguments = METRICS[type(metric)]
-    require_defaults(metric, arguments.split())
-    config = metric.get_config()
+    config = _private.config(metric)
     if arguments.startswith("threshold"):
         threshold = 0.5 if config[arguments] is None else config[arguments]
         require(isinstance(threshold, (int, float)), "several thresholds are not supported")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import math
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -10,11 +11,12 @@ from typing import Any
 import keras
 import numpy as np
 from keras import activations, layers
-from keras.src.activations.activations import ReLU
-from keras.src.ops import nn
-from keras.src.ops import numpy as ops
 
+from dlnode.keras import _private
 from dlnode.keras._network import Network, Node, Tensor, constant
+from dlnode.keras._private import ReLUOperation
+from dlnode.keras._private import nn_ops as nn
+from dlnode.keras._private import numpy_ops as ops
 from dlnode.keras._refusals import describe, require
 from dlnode.keras._trace import Call
 
@@ -34,38 +36,69 @@ ACTIVATIONS = {getattr(activations, name): name for name in _NAMES.split()} | {
     ops.Tanh: "tanh",
 }
 
+# Further functions that may be given as activations, and the operations that they apply.
+OPS_ACTIVATIONS = {
+    keras.ops.exp: ops.Exp,
+    keras.ops.gelu: nn.Gelu,
+    keras.ops.hard_sigmoid: nn.HardSigmoid,
+    keras.ops.hard_silu: nn.HardSilu,
+    keras.ops.leaky_relu: nn.LeakyRelu,
+    keras.ops.selu: nn.Selu,
+    keras.ops.silu: nn.Silu,
+}
+
+_LEAKY_SLOPE = 0.2  # of the function leaky_relu
 _SELU_ALPHA, _SELU_SCALE = 1.6732632423543772, 1.0507009873554805
 
 
 def activation_name(function: Any) -> str | None:
     """Return the name that an activation has in a job, or None if it is not a single one there."""
-    module = getattr(function, "__module__", None) or ""
-    if module.startswith(("tensorflow.python.", "jax._src.", "keras.src.ops.")):  # such as tf.nn.relu
+    if _private.is_backend_function(function):  # such as tf.nn.relu
         name = getattr(function, "__name__", "").removesuffix("_v2")
         if name in ("elu", "relu", "relu6", "sigmoid", "softmax", "softplus", "tanh"):  # equal in all libraries
             return name
     return ACTIVATIONS.get(function) or ACTIVATIONS.get(type(function))
 
 
+def fused_name(net: Network, function: Any) -> str | None:
+    """Return the name under which a layer of the job can apply an activation itself, or None."""
+    name = activation_name(function)
+    return None if name == "leaky_relu" and _follows(net, "jax") else name
+
+
+def _follows(net: Network, *backends: str) -> bool:
+    """Report whether the job must have the gradient that some backends have where a function has no derivative."""
+    return net.rules.follows_backend_at_kinks and keras.backend.backend() in backends
+
+
+def _leaky_relu(net: Network, x: Node, slope: float, has_unit_slope_at_zero: bool) -> Node:
+    at_zero = {"unit_slope_at_zero": True} if has_unit_slope_at_zero else {}
+    return net.add("leaky_relu", x, negative_slope=slope, **at_zero)
+
+
 def activate(net: Network, x: Node, function: Any) -> Node:
     """Apply an activation, which is a function, a layer or an operation."""
+    function = OPS_ACTIVATIONS[function]() if function in OPS_ACTIVATIONS else function
     kind = type(function)
-    if name := activation_name(function):
+    if name := fused_name(net, function):
         return net.activation(x, name)
-    if kind in (layers.ReLU, ReLU):
+    if kind in (layers.ReLU, ReLUOperation):
         return _relu(net, x, function)
-    if kind in (layers.LeakyReLU, nn.LeakyRelu):
-        return net.add("leaky_relu", x, negative_slope=function.negative_slope)
+    if kind in (layers.LeakyReLU, nn.LeakyRelu) or function is activations.leaky_relu:
+        return _leaky_relu(net, x, getattr(function, "negative_slope", _LEAKY_SLOPE), _follows(net, "jax"))
     if kind in (layers.ELU, nn.Elu):
         return net.add("leaky_relu", net.activation(x, "elu"), negative_slope=function.alpha)
     if kind is nn.Selu or function is activations.selu:
-        return net.affine(activate(net, x, nn.Elu(_SELU_ALPHA)), _SELU_SCALE)
+        unscaled = _leaky_relu(net, net.activation(x, "elu"), _SELU_ALPHA, _follows(net, "tensorflow"))
+        return net.affine(unscaled, _SELU_SCALE)
     if kind is nn.Gelu:
         return net.activation(x, "gelu_tanh" if function.approximate else "gelu")
     if kind in (layers.Softmax, nn.Softmax):
         axis = single_axis(x, function.axis)
         return net.swap_last(net.activation(net.swap_last(x, axis), "softmax"), axis)
-    require(function is activations.mish, f"the activation {describe(function)} is not supported")
+    origin = f" of {function.__module__}" if inspect.isfunction(function) else ""
+    require(function is activations.mish, f"the activation {describe(function)}{origin} is not supported")
+    x = _operand(net, x)
     return net.add("multiply", x, net.activation(net.activation(x, "softplus"), "tanh"))
 
 
@@ -73,11 +106,16 @@ def _relu(net: Network, x: Node, relu: Any) -> Node:
     require(not relu.threshold, "a threshold is not supported")
     if relu.negative_slope:
         require(relu.max_value is None, "max_value is not supported together with negative_slope")
-        return net.add("leaky_relu", x, negative_slope=relu.negative_slope)
+        return _leaky_relu(net, x, relu.negative_slope, _follows(net, "jax"))
     if relu.max_value in (None, 6):
         return net.activation(x, "relu6" if relu.max_value else "relu")
     require(relu.max_value > 0, "max_value must be positive")
     return net.affine(net.activation(net.affine(x, 6 / relu.max_value), "relu6"), relu.max_value / 6)
+
+
+def _operand(net: Network, x: Node) -> Node:
+    """Return a node for a product or a maximum of keras.ops. In a job, those would skip its masked timesteps."""
+    return net.unmask(x) if net.rules.unmasks_operands else x
 
 
 def single_axis(x: Node, axes: Any) -> int:
@@ -99,10 +137,31 @@ def merge(kind: str, net: Network, call: Call) -> Node:
     """Combine tensors element by element. Keras' merge layers insert missing axes after the batch axis."""
     shape = call.output.shape[1:]
     nodes = [net[tensor] for tensor in call.inputs]
+    if kind in ("maximum", "minimum", "multiply") and not isinstance(call.operation, keras.Layer):
+        nodes = [_operand(net, node) for node in nodes]
     nodes = [net.reshape(node, (1,) * (len(shape) - len(node.shape)) + node.shape) for node in nodes]
     if kind == "minimum":
-        return net.affine(net.add("maximum", *(net.affine(node, -1) for node in nodes), shape=shape), -1)
-    return net.add(kind, *nodes, shape=shape) if len(nodes) > 1 else nodes[0]
+        return net.affine(_maximum(net, [net.affine(node, -1) for node in nodes], shape), -1)
+    if len(nodes) == 1:
+        return nodes[0]
+    return _maximum(net, nodes, shape) if kind == "maximum" else net.add(kind, *nodes, shape=shape)
+
+
+def _maximum(net: Network, nodes: Sequence[Node], shape: Sequence[int]) -> Node:
+    """In a job and in TensorFlow, the first of two equal values gets the gradient. The other backends halve it."""
+    if not _follows(net, "jax", "torch"):
+        return net.add("maximum", *nodes, shape=shape)
+    result, *others = nodes
+    for other in others:
+        joint = np.broadcast_shapes(result.shape, other.shape)
+        orders = net.add("maximum", result, other, shape=joint), net.add("maximum", other, result, shape=joint)
+        result = net.add("average", *orders)
+    return result
+
+
+def without_gradient_at_zero(net: Network, x: Node) -> Node:
+    """Return x, but with the gradient 0 where it is exactly 0."""
+    return net.add("subtract", net.activation(x, "relu"), net.activation(net.affine(x, -1), "relu"))
 
 
 def _arithmetic(kind: str, net: Network, call: Call) -> Node:
@@ -130,11 +189,15 @@ def _arithmetic(kind: str, net: Network, call: Call) -> Node:
 def _square(net: Network, call: Call) -> Node:
     exponent = call.arguments.get("x2", 2)
     require(isinstance(exponent, (int, float)) and exponent == 2, "only the exponent 2 is supported")
-    return net.add("multiply", net[call.x], net[call.x])
+    x = _operand(net, net[call.x])
+    return net.add("multiply", x, x)
 
 
 def _absolute(net: Network, call: Call) -> Node:
-    return net.add("maximum", net[call.x], net.affine(net[call.x], -1))
+    x = _operand(net, net[call.x])
+    if _follows(net, "tensorflow", "torch"):  # their gradient is 0
+        return net.add("add", net.activation(x, "relu"), net.activation(net.affine(x, -1), "relu"))
+    return net.add("maximum", x, net.affine(x, -1))
 
 
 def concatenate(net: Network, call: Call) -> Node:
@@ -225,12 +288,12 @@ def dot(net: Network, call: Call) -> Node:
 
 OPERATIONS: dict[Any, Emit] = {
     **{kind: activation for kind in ACTIVATIONS if isinstance(kind, type)},
-    **dict.fromkeys([ReLU, nn.Elu, nn.Gelu, nn.LeakyRelu, nn.Selu, nn.Softmax], activation),
-    **dict.fromkeys([ops.Abs, ops.Absolute], _absolute),
+    **dict.fromkeys([ReLUOperation, nn.Elu, nn.Gelu, nn.LeakyRelu, nn.Selu, nn.Softmax], activation),
     **dict.fromkeys([ops.Concatenate, ops.Stack], concatenate),
     **dict.fromkeys([ops.Divide, ops.TrueDivide], partial(_arithmetic, "divide")),
     **dict.fromkeys([ops.ExpandDims, ops.Reshape, ops.Squeeze], reshape),
     **dict.fromkeys([ops.Power, ops.Square], _square),
+    ops.Absolute: _absolute,
     ops.Add: partial(_arithmetic, "add"),
     ops.GetItem: _index,
     ops.Max: partial(_reduction, "max"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
 import keras
@@ -10,52 +9,65 @@ import numpy as np
 from keras import optimizers
 
 from dlnode._program import Json
+from dlnode.keras import _private
 from dlnode.keras._network import Tensor
-from dlnode.keras._refusals import TranslationError, require, require_defaults
+from dlnode.keras._refusals import TranslationError, first_sentence, require, require_defaults
 
-_MOMENTS = {"m": "_momentums", "v": "_velocities"}
-
-# The kind in a job, the arguments besides COMMON, and Keras' attribute for each part of the optimizer state.
+# The kind in a job, and the arguments besides COMMON.
 OPTIMIZERS = {
-    optimizers.Adagrad: ("adagrad", "initial_accumulator_value epsilon", {"accumulator": "_accumulators"}),
-    optimizers.Adam: ("adam", "beta_1 beta_2 epsilon", _MOMENTS),
-    optimizers.AdamW: ("adamw", "beta_1 beta_2 epsilon", _MOMENTS),
-    optimizers.Lamb: ("lamb", "beta_1 beta_2 epsilon", _MOMENTS),
-    optimizers.RMSprop: ("rmsprop", "rho momentum epsilon", {"v": "_velocities", "velocity": "_momentums"}),
-    optimizers.SGD: ("sgd", "momentum nesterov", {"velocity": "momentums"}),
+    optimizers.Adagrad: ("adagrad", "initial_accumulator_value epsilon"),
+    optimizers.Adam: ("adam", "beta_1 beta_2 epsilon"),
+    optimizers.AdamW: ("adamw", "beta_1 beta_2 epsilon"),
+    optimizers.Lamb: ("lamb", "beta_1 beta_2 epsilon"),
+    optimizers.RMSprop: ("rmsprop", "rho momentum epsilon"),
+    optimizers.SGD: ("sgd", "momentum nesterov"),
 }
 COMMON = "learning_rate weight_decay clipnorm global_clipnorm"
+
+IMPURE_SCHEDULER = "the function of LearningRateScheduler may depend only on the epoch and the optimizer"
 
 _RATE_TOLERANCES = 1e-4, 1e-3  # relative; the second is for schedules with many cycles
 _MOST_RATES = 4000  # a job has at most 20,000 values
 
 
-def _class(optimizer: Any) -> Any:
-    """Return the class that the program has named. The PyTorch backend substitutes a subclass of its own."""
-    kind = type(optimizer)
-    is_substituted = kind.__module__.startswith("keras.src.backend.torch.")
-    return getattr(optimizers, kind.__name__) if is_substituted else kind
+def is_supported(optimizer: Any) -> bool:
+    return _private.optimizer_class(optimizer) in OPTIMIZERS
+
+
+def require_supported(optimizer: Any) -> None:
+    require(is_supported(optimizer), f"{type(optimizer).__name__} is not supported")
+    with _private.hiding_rate(optimizer):
+        require_defaults(optimizer, f"{OPTIMIZERS[_private.optimizer_class(optimizer)][1]} {COMMON}".split())
+
+
+def require_rates(optimizer: Any, scheduler: Any, plateau: Any, epochs: range) -> None:
+    """Refuse learning rates that cannot be known before training, apart from those of a ReduceLROnPlateau."""
+    if not is_supported(optimizer):
+        return
+    if has_schedule(optimizer):
+        require(not (scheduler or plateau), "a callback cannot set the learning rate of a schedule")
+        return
+    is_variable = isinstance(_private.given_rate(optimizer), keras.Variable)
+    require(is_variable, "a function as learning_rate is not supported; use a LearningRateSchedule")
+    require(not plateau or current_rate(optimizer) > 0, "ReduceLROnPlateau needs a rate above 0")
+    if scheduler:
+        first, again = (epoch_rates(scheduler, optimizer, dict.fromkeys(epochs[:2], 0)) for _ in range(2))
+        require(first == again, IMPURE_SCHEDULER)
+
+
+def require_built_for(optimizer: Any, variables: list[Any]) -> None:
+    built_for = _private.optimized_variables(optimizer) if optimizer.built else variables
+    is_covered = set(map(id, built_for)) >= set(map(id, variables))
+    require(is_covered, "layers were unfrozen; compile the model with a new optimizer")
 
 
 def fields(optimizer: Any, tensors: dict[str, Tensor]) -> Json:
-    """Return the job's fields for an optimizer, without the learning rate."""
-    require(_class(optimizer) in OPTIMIZERS, f"{type(optimizer).__name__} is not supported")
-    kind, own, _ = OPTIMIZERS[_class(optimizer)]
-    rate = optimizer._learning_rate
-    is_known = isinstance(rate, keras.Variable) or has_schedule(optimizer)
-    require(is_known, "a function as learning_rate is not supported; use a LearningRateSchedule")
-    vars(optimizer)["_learning_rate"] = None  # a custom schedule may lack get_config
-    try:
-        require_defaults(optimizer, f"{own} {COMMON}".split())
-    finally:
-        vars(optimizer)["_learning_rate"] = rate
+    """Return the job's fields for a supported optimizer, without the learning rate."""
+    kind, own = OPTIMIZERS[_private.optimizer_class(optimizer)]
     trained = {name: tensor.variable for name, tensor in tensors.items() if tensor.variable.trainable}
-    built_for = set(map(id, optimizer._trainable_variables))
-    require(built_for >= set(map(id, trained.values())), "layers were unfrozen; compile the model with a new optimizer")
-
     given = {name: getattr(optimizer, name) for name in [*own.split(), "weight_decay", "clipnorm"]}
     section = {name: value for name, value in given.items() if value is not None}
-    excluded = [f"={name}" for name, variable in trained.items() if not optimizer._use_weight_decay(variable)]
+    excluded = [f"={name}" for name, variable in trained.items() if not _private.is_decayed(optimizer, variable)]
     if excluded and optimizer.weight_decay:
         section["exclude_from_weight_decay"] = excluded
     if section.get("nesterov") and not section["momentum"]:  # without effect
@@ -66,18 +78,17 @@ def fields(optimizer: Any, tensors: dict[str, Tensor]) -> Json:
 
 def state(optimizer: Any, tensors: dict[str, Tensor]) -> dict[str, Tensor]:
     """Return the variables of the optimizer state, by their names in a checkpoint."""
-    slots = {}
-    for slot, attribute in OPTIMIZERS[_class(optimizer)][2].items():
-        variables = getattr(optimizer, attribute, None)
-        for name, tensor in tensors.items():
-            if variables and tensor.variable.trainable:
-                variable = variables[optimizer._get_variable_index(tensor.variable)]
-                slots[f"optimizer/{slot}/{name}"] = Tensor(variable, tensor.shape)
-    return slots
+    kind, _ = OPTIMIZERS[_private.optimizer_class(optimizer)]
+    return {
+        f"optimizer/{slot}/{name}": Tensor(variable, tensor.shape)
+        for name, tensor in tensors.items()
+        if tensor.variable.trainable
+        for slot, variable in _private.optimizer_state(optimizer, kind, tensor.variable).items()
+    }
 
 
 def has_schedule(optimizer: Any) -> bool:
-    return isinstance(optimizer._learning_rate, optimizers.schedules.LearningRateSchedule)
+    return isinstance(_private.given_rate(optimizer), optimizers.schedules.LearningRateSchedule)
 
 
 def current_rate(optimizer: Any) -> float:
@@ -85,8 +96,9 @@ def current_rate(optimizer: Any) -> float:
     return float(str(np.float32(keras.ops.convert_to_numpy(optimizer.learning_rate))))
 
 
-def scheduled_rates(schedule: Any, steps: Any) -> Any:
-    """Return the rates of a LearningRateSchedule at an array of steps."""
+def scheduled_rates(optimizer: Any, steps: Any) -> Any:
+    """Return the rates of an optimizer's LearningRateSchedule at an array of steps."""
+    schedule = _private.given_rate(optimizer)
     tensor = keras.ops.convert_to_tensor(steps, "int32")
     try:
         rates = keras.ops.convert_to_numpy(keras.ops.vectorized_map(schedule, tensor))
@@ -95,17 +107,35 @@ def scheduled_rates(schedule: Any, steps: Any) -> Any:
     return np.asarray(rates, "float64").reshape(len(steps))
 
 
-def epoch_rates(scheduler: Any, rate: float, epochs: Sequence[int]) -> list[float]:
-    """Return the rate that a LearningRateScheduler sets in each epoch."""
+def epoch_rates(scheduler: Any, optimizer: Any, starts: dict[int, int]) -> list[float]:
+    """Return the rate that a LearningRateScheduler sets in each epoch. `starts` has the step at which each begins.
+
+    The function may read the optimizer, so that has each rate and step meanwhile.
+    """
     rates = []
-    for epoch in epochs:
+    rate, step = current_rate(optimizer), int(keras.ops.convert_to_numpy(optimizer.iterations))
+    try:
+        for epoch, start in starts.items():
+            optimizer.iterations.assign(start)
+            rates.append(_scheduled(scheduler, epoch, float(np.float32(rates[-1] if rates else rate))))
+            optimizer.learning_rate = rates[-1]
+    finally:
+        optimizer.learning_rate = rate
+        optimizer.iterations.assign(step)
+    return rates
+
+
+def _scheduled(scheduler: Any, epoch: int, previous: float) -> float:
+    try:
         try:
-            rate = scheduler.schedule(epoch, float(np.float32(rate)))
+            rate = scheduler.schedule(epoch, previous)
         except TypeError:  # as in Keras, the function may take only the epoch
             rate = scheduler.schedule(epoch)
-        require(isinstance(rate, (float, np.floating)), f"the schedule must return a float, but returns {rate!r}")
-        rates.append(float(rate))
-    return rates
+    except Exception as error:  # for example, it reads the history
+        cause = f"{type(error).__name__}: {first_sentence(error)}"
+        raise TranslationError(f"{IMPURE_SCHEDULER}, but before training it fails ({cause})") from error
+    require(isinstance(rate, (float, np.floating)), f"the schedule must return a float, but returns {rate!r}")
+    return float(rate)
 
 
 def table(steps: Any, rates: Any) -> Json:

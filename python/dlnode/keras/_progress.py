@@ -8,7 +8,7 @@ from typing import Any
 import keras
 
 from dlnode._program import say
-from dlnode.keras._translation import Epochs
+from dlnode.keras._arguments import Epochs
 
 
 class Progress:

@@ -6,15 +6,12 @@ import contextlib
 import functools
 import inspect
 import os
-import sys
 import traceback
 import warnings
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from keras.src.utils.module_utils import tensorflow
-
-REFERENCE = "Keras 3.15.1 with JAX"
+from dlnode.keras import _private
 
 
 class TranslationError(ValueError):
@@ -45,20 +42,36 @@ def require(condition: object, reason: str) -> None:
 
 
 class Refusals:
+    """Collects obstacles. Other errors wait too: an obstacle may be their cause, and they must not hide one."""
+
     def __init__(self) -> None:
         self.parts: list[str] = []
+        self.errors: list[Exception] = []
+
+    def __bool__(self) -> bool:
+        return bool(self.parts or self.errors)
 
     @contextlib.contextmanager
     def about(self, part: str) -> Iterator[None]:
-        """Record a TranslationError of the block, and continue after it."""
+        """Record an error of the block, and continue after it."""
         try:
             yield
         except TranslationError as error:
-            self.parts += [f"{part}: {reason}" for reason in error.parts]
+            self.parts += [f"{part}: {reason}" if part else reason for reason in error.parts]
+        except Exception as error:
+            self.errors.append(error)
 
     def check(self) -> None:
+        """Raise one TranslationError for all obstacles, or else the first other error."""
+        first = self.errors[0] if self.errors else None
         if self.parts:
-            raise TranslationError(*dict.fromkeys(self.parts))
+            raise TranslationError(*dict.fromkeys(self.parts)) from first
+        if first:
+            raise first
+
+
+def first_sentence(error: BaseException) -> str:
+    return str(error).strip().partition("\n")[0].partition(". ")[0]
 
 
 def describe(thing: Any) -> str:
@@ -74,6 +87,12 @@ def overrides(thing: Any, base: Any, method: str) -> bool:
     return getattr(getattr(thing, method, None), "__func__", None) is not getattr(base, method, None)
 
 
+def replaced_methods(thing: Any) -> list[str]:
+    """Return the methods of its class that an object has replaced. Keras itself wraps `build` and `quantize`."""
+    own = vars(thing).keys() - {"build", "quantize"}
+    return sorted(name for name in own if inspect.isfunction(getattr(type(thing), name, None)))
+
+
 # Arguments that do not change what a built model computes, or that are checked elsewhere.
 _IGNORED = {"name", "dtype", "trainable", "seed", "unroll", "use_cudnn", "unit_forget_bias", "synchronized"}
 
@@ -82,8 +101,8 @@ def require_defaults(thing: Any, translated: Iterable[str]) -> None:
     """Refuse each other argument that lacks its default. That includes the arguments of later releases of Keras."""
     defaults = _defaults(thing.__class__)
     known = _IGNORED.union(translated)
-    reasons = []
-    for name, value in _config(thing).items():
+    reasons = [f"its replaced method {name} is not supported" for name in replaced_methods(thing)]
+    for name, value in _private.config(thing).items():
         if name in known or name.endswith("initializer"):
             continue
         if (value != defaults[name]) if name in defaults else value:
@@ -91,17 +110,6 @@ def require_defaults(thing: Any, translated: Iterable[str]) -> None:
             reasons.append(f"{name}={shown} is not supported")
     if reasons:
         raise TranslationError(*reasons)
-
-
-def _config(thing: Any) -> Any:
-    """Return `get_config()`, which would otherwise spend seconds on importing TensorFlow to look for its types."""
-    if "tensorflow" in sys.modules:
-        return thing.get_config()
-    was_available, tensorflow._available = tensorflow._available, False
-    try:
-        return thing.get_config()
-    finally:
-        tensorflow._available = was_available
 
 
 @functools.cache

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import itertools
 import math
@@ -11,13 +12,14 @@ from typing import Any, NamedTuple
 
 import keras
 import numpy as np
-from keras.src.legacy.preprocessing import image
 
 from dlnode._program import Json
-from dlnode.keras import _augment
-from dlnode.keras._refusals import require, warn
+from dlnode.keras import _augment, _private
+from dlnode.keras._private import legacy_image as image
+from dlnode.keras._refusals import require
 
 FIRST_SAMPLES = 32  # on which the translation is checked
+_DEFAULT_BATCH_SIZE = 32
 _SURPLUS = 3  # how much longer than needed a dataset of unknown length may be
 _INFINITE, _UNKNOWN = -1, -2  # cardinalities in tf.data
 _IMAGE_ITERATORS = (image.DataFrameIterator, image.DirectoryIterator, image.NumpyArrayIterator)
@@ -45,29 +47,70 @@ class Source:
     is_stream: bool = False  # whether each pass may give other samples, or another order
     augment: Json = field(default_factory=dict)
     scale: float = 1  # `read` gives the inputs times this number, so that pixels take one byte
+    has_length: bool = True  # whether Keras knows the number of batches before it has read them
+    is_sized_by_steps: bool = False  # whether the batch size is derived from a number of steps
+    is_readable: bool = True  # False for a stand-in, which has only a first batch
+    differences: list[str] = field(default_factory=list)  # from Keras, as warnings
 
 
-def open_source(data: Batch, batch_size: int, shuffle: bool, needed: int, is_validation: bool) -> Source:
-    """`needed` is the number of batches that the program asks for in all epochs, or 0 if it reads whole passes."""
-    x = data.x
+@dataclass
+class Reading:
+    """How a program reads its training or validation data."""
+
+    batch_size: int | None
+    steps: int | None  # in each epoch
+    epochs: int
+    shuffle: bool = False
+    is_validation: bool = False
+
+
+def open_source(data: Batch, reading: Reading) -> Source:
+    x, shuffle = data.x, reading.shuffle
     if are_arrays(x):
-        return _arrays(data, batch_size, shuffle)
+        return _arrays(data, reading)
     classes = {base.__name__ for base in type(x).__mro__}
     is_dataset = isinstance(x, keras.utils.PyDataset) or classes & {"DatasetV2", "DataLoader"}
     require(is_dataset, f"a {type(x).__name__} is not supported (want arrays, a finite tf.data.Dataset or a PyDataset)")
     if data.y is not None or data.weight is not None:
         raise ValueError("y and sample_weight must be None if x is a dataset")
     if type(x) in _IMAGE_ITERATORS and type(x.image_data_generator) is image.ImageDataGenerator:
-        return _images(x, shuffle, is_validation)
+        return _images(x, shuffle, reading.is_validation)
     if isinstance(x, keras.utils.PyDataset):
         require(x.num_batches is not None, "an infinite PyDataset is not supported")
         return _stream(lambda: _py_dataset(x), shuffle)
     length = int(x.cardinality()) if "DatasetV2" in classes else 0 if hasattr(x.dataset, "__len__") else _UNKNOWN
     require(length != _INFINITE, "an infinite dataset is not supported; remove repeat() and the number of steps")
+    needed = (reading.steps or 0) * reading.epochs
     if length == _UNKNOWN and needed:
         has_ended = next(itertools.islice(x, _SURPLUS * needed, None), None) is None
         require(has_ended, f"the dataset has not ended after {_SURPLUS * needed} batches; limit it with take()")
-    return _stream(lambda: x, shuffle=False)
+    source = _stream(lambda: x, shuffle=False)
+    source.has_length = length != _UNKNOWN
+    return source
+
+
+def stand_in(data: Batch, model: Any) -> Source | None:
+    """Return a first batch in place of refused data, with which the obstacles of the model can still be found.
+
+    A generator would lose that batch, so it is replaced by zeros in the shapes of the model's inputs, without targets.
+    """
+    x = data.x
+    with contextlib.suppress(Exception):  # the data has its own error already
+        if are_arrays(x):
+            element: Any = tuple(_rows(data._replace(weight=None), 0, FIRST_SAMPLES))
+        else:
+            element = x[0] if isinstance(x, keras.utils.PyDataset) else None if iter(x) is x else next(iter(x))
+        inputs, targets, _ = keras.utils.unpack_x_y_sample_weight(element)
+        if inputs is not None:
+            return Source(lambda _: (), Batch(inputs, targets, None).map(_numpy), 1, False, is_readable=False)
+    with contextlib.suppress(AttributeError, TypeError, ValueError):  # the model does not know all its input shapes
+        inputs = keras.tree.map_structure(_zeros, model.inputs[0] if len(model.inputs) == 1 else model.input)
+        return Source(lambda _: (), Batch(inputs, None, None), 1, False, is_readable=False)
+    return None
+
+
+def _zeros(tensor: Any) -> Any:
+    return np.zeros((1, *tensor.shape[1:]), object if tensor.dtype == "string" else tensor.dtype)
 
 
 def are_arrays(x: Any) -> bool:
@@ -99,14 +142,17 @@ def _rows(data: Batch, start: int, stop: int) -> Batch:
     return data.map(lambda array: getattr(array, "iloc", array)[start:stop])
 
 
-def _arrays(data: Batch, batch_size: int, shuffle: bool) -> Source:
+def _arrays(data: Batch, reading: Reading) -> Source:
     count = _count(data)
+    batch_size = reading.batch_size or (math.ceil(count / reading.steps) if reading.steps else _DEFAULT_BATCH_SIZE)
 
     def read(size: int) -> Iterator[Batch]:
         for start in range(0, count, size):
             yield _batch(tuple(_rows(data, start, start + size)))
 
-    return Source(read, next(read(FIRST_SAMPLES)), batch_size, shuffle)
+    source = Source(read, next(read(FIRST_SAMPLES)), batch_size, reading.shuffle)
+    source.is_sized_by_steps = not reading.batch_size and batch_size != _DEFAULT_BATCH_SIZE
+    return source
 
 
 def _stream(elements: Callable[[], Iterable[Any]], shuffle: bool) -> Source:
@@ -147,6 +193,7 @@ def _batch(element: Any) -> Batch:
     first, *others = keras.tree.flatten(batch.weight)
     is_per_sample = first.size == len(first) and all(np.array_equal(first, other) for other in others)
     require(is_per_sample, "sample weights are supported only as one number for each sample")
+    require(not (first < 0).any(), "negative sample weights are not supported")
     return batch._replace(weight=first.ravel())
 
 
@@ -176,27 +223,34 @@ def _images(iterator: Any, shuffle: bool, is_validation: bool) -> Source:
     require(generator.data_format == "channels_last", "channels_first is not supported")
     require(not iterator.save_to_dir, "save_to_dir is not supported")
     raw = copy.copy(iterator)
-    raw.image_data_generator = image.ImageDataGenerator()
+    raw.image_data_generator = _plain_generator()
     standardized = copy.copy(iterator)
-    standardized.image_data_generator = image.ImageDataGenerator()
+    standardized.image_data_generator = _plain_generator()
     standardized.image_data_generator.standardize = generator.standardize
     order = np.random.RandomState(0).permutation(iterator.n) if iterator.shuffle else np.arange(iterator.n)
 
     def read(images: Any) -> Iterator[Batch]:
         for start in range(0, iterator.n, iterator.batch_size):
-            yield _batch(images._get_batches_of_transformed_samples(order[start : start + iterator.batch_size]))
+            yield _batch(_private.read_images(images, order[start : start + iterator.batch_size]))
 
-    first = _batch(standardized._get_batches_of_transformed_samples(order[:FIRST_SAMPLES]))
-    pixels = _batch(raw._get_batches_of_transformed_samples(order[:FIRST_SAMPLES])).x
+    first = _batch(_private.read_images(standardized, order[:FIRST_SAMPLES]))
+    pixels = _batch(_private.read_images(raw, order[:FIRST_SAMPLES])).x
     require(isinstance(pixels, np.ndarray), "a generator with several inputs is not supported")
     source = Source(lambda _: read(standardized), first, iterator.batch_size, shuffle or iterator.shuffle)
     source.is_stream = generator.preprocessing_function is not None  # which may draw random numbers
     augment = _augment.of_generator(generator, *pixels.shape[1:3])
     if is_validation:
         if augment:
-            warn("the generator of validation_data augments its images, but dlnode validates on the original ones")
+            source.differences.append(
+                "the generator of validation_data augments its images, but dlnode validates on the original ones"
+            )
         return source
 
+    if pixels.shape[1] != pixels.shape[2] and augment.keys() & {"rotation_range", "shear_range", "zoom_range"}:
+        source.differences.append(
+            "ImageDataGenerator rotates, shears and zooms an image that is not square around a point beside its "
+            "center, but dlnode around the center. Square images, or layers such as RandomRotation, give equal results"
+        )
     is_autoencoder = getattr(iterator, "class_mode", None) == "input"
     require(not (augment and is_autoencoder), 'augmentation is not supported with class_mode="input"')
     factor = generator.rescale or 1
@@ -213,6 +267,13 @@ def _images(iterator: Any, shuffle: bool, is_validation: bool) -> Source:
         source.read = lambda _: (batch._replace(x=_bytes(batch.x)) for batch in read(raw))
     source.augment = augment
     return source
+
+
+def _plain_generator() -> Any:
+    """Return an ImageDataGenerator that changes no image, and draws nothing from NumPy's global generator."""
+    generator = image.ImageDataGenerator()
+    generator.get_random_transform = lambda shape: {}
+    return generator
 
 
 def _bytes(pixels: Any) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import hashlib
 import itertools
@@ -12,16 +13,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import keras
 import numpy as np
 
 from dlnode._program import say
-from dlnode.keras._refusals import require, warn
+from dlnode.keras._refusals import require
 from dlnode.keras._sources import Source
 
 Arrays = dict[str, Any]  # the job's inputs, targets and weights for some samples
 
 _HEADER_BYTES = 256
 _REPORT_SECONDS = 10
+_SURVEY_SECONDS = 10
+_SURVEYED_ROWS = 256  # of arrays, at once
 _KEY = np.dtype("S16")  # the hash of a sample
 
 _CHANGING = (
@@ -36,6 +40,11 @@ class Stored:
     samples: int
     batch_size: int
     shuffle: bool
+    in_a_pass: int  # fewer than `samples` if each pass drops other ones
+
+    @property
+    def has_short_batch(self) -> bool:
+        return self.samples > self.batch_size and self.samples % self.batch_size > 0
 
 
 class _Column:
@@ -74,18 +83,23 @@ class _Column:
 
 
 class _Table:
-    def __init__(self, directory: Path) -> None:
-        directory.mkdir(parents=True)
+    """Columns in a directory. Without one, it only counts its rows."""
+
+    def __init__(self, directory: Path | None) -> None:
+        if directory:
+            directory.mkdir(parents=True)
         self.directory = directory
         self.columns: dict[str, _Column] = {}
         self.rows = 0
 
     def append(self, arrays: Arrays) -> None:
+        self.rows += _length(arrays)
+        if not self.directory:
+            return
         for name, rows in arrays.items():
             if name not in self.columns:
                 self.columns[name] = _Column(self.directory / f"{name}.npy", rows)
             self.columns[name].append(rows)
-        self.rows += _length(arrays)
 
     def close(self) -> None:
         for column in self.columns.values():
@@ -100,12 +114,42 @@ def store(directory: Path, source: Source, read: Callable[[], Iterable[Arrays]],
         else:
             for arrays in _reporting(read(), directory.name):
                 table.append(arrays)
-            stored = Stored(table.rows, source.batch_size, source.shuffle)
+            stored = Stored(table.rows, source.batch_size, source.shuffle, table.rows)
+        if stored.in_a_pass < stored.samples:
+            source.differences.append(
+                f"a pass over the dataset has {stored.in_a_pass} of {stored.samples} samples, "
+                "but each epoch of dlnode has all"
+            )
         if batches:
             stored.samples = min(stored.samples, batches * stored.batch_size)
         for column in table.columns.values():
             column.finish(stored.samples)
     return stored
+
+
+def survey(source: Source) -> None:
+    """Raise the obstacles that only passes over the data show, as far as some seconds suffice. Nothing is written."""
+    deadline = time.monotonic() + _SURVEY_SECONDS
+    shapes: set[tuple[Any, ...]] = set()
+
+    def read() -> Iterator[Arrays]:
+        for batch in source.read(_SURVEYED_ROWS):
+            if time.monotonic() > deadline:
+                raise _OutOfTime
+            parts = [part for part in keras.tree.flatten(tuple(batch)) if part is not None]
+            shapes.add(tuple(part.shape[1:] for part in parts))
+            require(len(shapes) == 1, f"all samples must have the same shapes, but they have {sorted(shapes)}")
+            yield {str(i): np.vectorize(hash)(part) if part.dtype == object else part for i, part in enumerate(parts)}
+
+    with contextlib.suppress(_OutOfTime):
+        if source.is_stream:
+            _store_stream(_Table(None), read, source.shuffle)
+        else:
+            collections.deque(read(), maxlen=0)
+
+
+class _OutOfTime(Exception):
+    """Ends a survey."""
 
 
 def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], shuffle: bool) -> Stored:
@@ -136,8 +180,6 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], shuffle: 
         if len(keys) == len(first) or len(keys) == len(known) and attempt > 2:
             break
         require(moved > len(keys) - len(first), _CHANGING)
-    if len(keys) > len(first):
-        warn(f"a pass over the dataset has {len(first)} of {len(keys)} samples, but each epoch of dlnode has all")
 
     if is_reordered:  # the files, and with them the model, must not depend on the order of this pass
         order = np.argsort(keys)
@@ -146,7 +188,7 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], shuffle: 
     shuffle = shuffle or is_reordered
     full = sorted(sizes)[1:] if shuffle else sizes[:-1]
     require(set(full) <= {size}, f"all batches but the last must have one size, not {sorted(set(sizes))}")
-    return Stored(table.rows, size, shuffle)
+    return Stored(table.rows, size, shuffle, len(first))
 
 
 def _keys(arrays: Arrays) -> Any:

@@ -7,23 +7,21 @@ decides which input, mask and `training` argument each built-in layer gets.
 from __future__ import annotations
 
 import contextlib
+import functools
 import inspect
 import threading
-import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
 import keras
 import numpy as np
-from keras.src.models.functional import Functional
-from keras.src.ops import core
 
-from dlnode.keras._refusals import Refusals, TranslationError, describe, require
+from dlnode.keras import _private
+from dlnode.keras._private import Functional, core_ops
+from dlnode.keras._refusals import Refusals, TranslationError, describe, first_sentence, require
 
 MASKS = ("mask", "query_mask", "value_mask", "key_mask")  # arguments that Keras fills in, and that dlnode derives
-
-_tracing = threading.Lock()
 
 
 @dataclass(eq=False)
@@ -56,6 +54,7 @@ class Trace:
     inputs: list[Any]  # one symbolic tensor for each array of x
     calls: list[Call]  # in the order of their execution
     outputs: Any  # in the structure that the model returns
+    casts: dict[int, list[str]]  # by the id of a tensor, the types of the casts that are left out of the calls
 
     def leading_to(self, tensors: Any) -> list[Call]:
         """Return the calls on which some tensors depend, in order."""
@@ -78,25 +77,34 @@ def symbolic(array: Any, samples: int | None = None) -> Any:
 
 
 def is_masked(tensor: Any) -> bool:
-    return getattr(tensor, "_keras_mask", None) is not None
+    return _private.mask_of(tensor) is not None
 
 
 def is_custom(operation: Any) -> bool:
     """Report whether a layer or an operation runs the user's code."""
     kind = type(operation)
-    return not kind.__module__.startswith("keras.src.") or kind is keras.layers.Lambda or "call" in vars(operation)
+    return not _private.is_built_in(kind) or kind is keras.layers.Lambda or "call" in vars(operation)
+
+
+def require_stateless(layer: Any) -> None:
+    is_composed = not _private.has_own_state(layer)
+    require(is_composed, "a custom layer may only compose built-in ones, without weights or seeds of its own")
+
+
+def call_model(model: Any, x: Any, training: bool) -> Any:
+    return model(x, training=training) if "training" in inspect.signature(model.call).parameters else model(x)
 
 
 def trace(model: Any, x: Any, refusals: Refusals) -> Trace:
     """Return the calls that a model makes in training, for batches like x."""
-    training = _Tracer(refusals).run(model, x, training=True)
-    custom = [layer for layer in model._flatten_layers() if is_custom(layer)]
+    training = _Tracer(refusals).run(model, x, training=True, values=[])
+    custom = [layer for layer in _private.all_layers(model) if is_custom(layer)]
     if not custom:
         return training
     # What custom code computes from weights or random numbers looks like a constant, until it is computed again.
-    unknown = [(weight, np.full(weight.shape, np.nan, "float32")) for weight in model.trainable_weights]
-    with keras.StatelessScope(unknown):
-        inference = _Tracer(refusals).run(model, x, training=False)
+    changing = [weight for weight in model.weights if weight.trainable or weight.name.startswith("moving_")]
+    unknown = [(weight, np.full(weight.shape, np.nan, "float32")) for weight in changing]
+    inference = _Tracer(refusals).run(model, x, training=False, values=unknown)
     for layer in custom:
         with refusals.about(describe(layer)):
             require(
@@ -128,75 +136,80 @@ def _outline(traced: Trace, owner: Any) -> list[Any]:
     return outline
 
 
+class _ReadOnlyScope(keras.StatelessScope):
+    """Refuses assignments to variables. One in the code of a layer would run in each step of Keras."""
+
+    def add_update(self, update: tuple[Any, Any]) -> None:
+        variable = update[0]
+        require(variable.name != "seed_generator_state", "its code draws random numbers")
+        raise TranslationError(f"its code assigns to the variable {variable.path!r}")
+
+
 class _Tracer:
     def __init__(self, refusals: Refusals) -> None:
         self.refusals = refusals
         self.calls: list[Call] = []
+        self.casts: dict[int, list[str]] = {}
         self.owner: Any = None
         self.thread: int | None = threading.get_ident()  # whose calls are recorded
 
-    def run(self, model: Any, x: Any, training: bool) -> Trace:
+    def run(self, model: Any, x: Any, training: bool, values: list[tuple[Any, Any]]) -> Trace:
+        """Call the model, while some of its variables have other values."""
         inputs = keras.tree.map_structure(symbolic, x)
-        with _tracing, self.installed(model), warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # the check calls the model again, and shows them
-            outputs = model(inputs, training=training) if model._call_has_training_arg else model(inputs)
-        return Trace(keras.tree.flatten(inputs), self.calls, outputs)
+        with self.installed(), _private.keeping_graph(model), _ReadOnlyScope(values):
+            outputs = call_model(model, inputs, training)
+        return Trace(keras.tree.flatten(inputs), self.calls, outputs, self.casts)
 
     @contextlib.contextmanager
-    def installed(self, model: Any) -> Iterator[None]:
-        """Intercept the calls of all operations, and afterwards remove the nodes that they add to Keras' graph."""
-        parts = model._flatten_layers()
-        parts += [operation for part in parts for operation in getattr(part, "operations", ())]
-        lengths = [(nodes, len(nodes)) for part in parts for nodes in (part._inbound_nodes, part._outbound_nodes)]
-        self.original = keras.Operation.__call__
-        keras.Operation.__call__ = lambda operation, *args, **kwargs: self.call(operation, args, kwargs)
-        symbolic_call = keras.Operation.symbolic_call  # the functions of keras.ops enter here
-        keras.Operation.symbolic_call = lambda operation, *args, **kwargs: (
-            self.call(operation, args, kwargs) if self.is_recording else symbolic_call(operation, *args, **kwargs)
-        )
-        try:
+    def installed(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for owner, name, handler in (
+                (keras.Operation, "__call__", self.call),
+                (keras.Operation, "symbolic_call", self.call),  # the functions of keras.ops enter here
+                (keras.Layer, "add_loss", _refuse_loss),
+            ):
+                stack.enter_context(_private.wrapped(owner, name, functools.partial(self.intercept, handler)))
             yield
-        finally:
-            keras.Operation.__call__ = self.original
-            keras.Operation.symbolic_call = symbolic_call
-            for nodes, length in lengths:
-                del nodes[length:]
 
-    @property
-    def is_recording(self) -> bool:
-        return self.thread == threading.get_ident()
+    def intercept(self, handler: Callable[[Any, Any, dict[str, Any]], Any], original: Any) -> Any:
+        """Return a method that gives the calls of the recorded thread to a handler, and all others to the original."""
+
+        def method(operation: Any, /, *args: Any, **kwargs: Any) -> Any:
+            if self.thread == threading.get_ident():
+                return handler(operation, args, kwargs)
+            return original(operation, *args, **kwargs)
+
+        return method
 
     def call(self, operation: Any, args: Any, kwargs: dict[str, Any]) -> Any:
-        if not self.is_recording:
-            return self.original(operation, *args, **kwargs)
         if type(operation) in (keras.Sequential, Functional, keras.layers.Pipeline) and not is_custom(operation):
             return operation.call(*args, **kwargs)
         if is_custom(operation):
             with self.refusals.about(describe(operation)):
                 return self.call_custom(operation, args, kwargs)
-        if type(operation) in (core.Cast, core.ConvertToTensor) and _keeps_values(args[0].dtype, operation.dtype):
+        is_cast = type(operation) in (core_ops.Cast, core_ops.ConvertToTensor)
+        if is_cast and _keeps_values(args[0].dtype, operation.dtype):
+            self.casts.setdefault(id(args[0]), []).append(operation.dtype or args[0].dtype)
             return args[0]
         return self.record(operation, args, kwargs)
 
     def call_custom(self, layer: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         require(isinstance(layer, keras.Layer), "custom operations are not supported")
-        has_state = layer._trainable_variables or layer._non_trainable_variables or layer._seed_generators
-        require(not has_state, "a custom layer may only compose built-in ones, without weights or seeds of its own")
+        require_stateless(layer)
         outer, self.owner = self.owner, layer
         try:
-            output = layer.call(*args, **kwargs)
+            return layer.call(*args, **kwargs)
+        except TranslationError:
+            raise
         except Exception as error:  # the user's code may fail in any way on symbolic tensors
-            cause = str(error).strip().partition("\n")[0].partition(". ")[0]
-            raise TranslationError(f"its code may use only layers and keras.ops ({cause})") from error
+            raise TranslationError(f"its code may use only layers and keras.ops ({first_sentence(error)})") from error
         finally:
             self.owner = outer
-        require(not layer._losses, "add_loss is not supported")
-        return output
 
     def record(self, operation: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         thread, self.thread = self.thread, None
         try:
-            output = self.original(operation, *args, **kwargs)
+            output = keras.Operation.__call__(operation, *args, **kwargs)
         finally:
             self.thread = thread
         if not symbols(output):
@@ -208,5 +221,10 @@ class _Tracer:
         return output
 
 
+def _refuse_loss(layer: Any, args: Any, kwargs: dict[str, Any]) -> None:
+    raise TranslationError("add_loss is not supported")
+
+
 def _keeps_values(source: Any, target: Any) -> bool:
+    """Report whether a cast changes nothing that the float32 of a job could hold."""
     return target in (None, source, "float32", "float64") or target in ("int32", "int64") and "int" in str(source)

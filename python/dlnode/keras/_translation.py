@@ -2,158 +2,145 @@
 
 from __future__ import annotations
 
-import collections
 import hashlib
 import math
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any
 
 import keras
 import numpy as np
 
 from dlnode._program import Json
-from dlnode.keras import _files, _optimizer
-from dlnode.keras._callbacks import Callbacks
-from dlnode.keras._inputs import Inputs
-from dlnode.keras._network import Network
+from dlnode.keras import _files, _objectives, _obstacles, _optimizer, _private
+from dlnode.keras._arguments import Program
+from dlnode.keras._inputs import Inputs, to_backend
+from dlnode.keras._network import Network, Tensor
 from dlnode.keras._objectives import Objectives
-from dlnode.keras._refusals import REFERENCE, Refusals, describe, overrides, require, warn
+from dlnode.keras._refusals import Refusals, describe, overrides, require
 from dlnode.keras._sources import Batch, Source
-from dlnode.keras._trace import is_custom, is_masked, symbolic, trace
+from dlnode.keras._trace import call_model, is_masked, symbolic, trace
+from dlnode.keras._versions import Rules, keras_release
 
 _CHUNK_VALUES = 4_000_000  # that are converted at once
-_STEP_METHODS = "train_step", "test_step", "compute_loss", "compute_metrics", "compute_loss_and_updates", "evaluate"
 
 
-@dataclass
-class Epochs:
-    numbers: range  # as in Keras, from initial_epoch
-    steps: int | None  # steps_per_epoch
-    validation_freq: int | list[int]
+def translate(program: Program, rules: Rules, refusals: Refusals) -> Translation | None:
+    """Record all obstacles of a program. The result may be used only if there are none.
 
-    # These are known once the data is stored and the job is planned.
-    samples: int = 0
-    batch_size: int = 0
-    program_batch_size: int = 0  # which `machines` may have raised
+    Each part is examined as far as the obstacles of the others allow.
+    """
+    model, training = program.model, program.training
+    _obstacles.refuse_settings(program, refusals)
+    has_own_step = bool(set(_obstacles.own_methods(model, is_trained=True)) - {"fit"})
+    with refusals.about("compile"):
+        require(model.loss or has_own_step, "the model needs a loss")
 
-    @property
-    def batches(self) -> int:
-        """The number of steps in a pass over the data."""
-        return math.ceil(self.samples / self.batch_size)
+    inputs, is_assigned = None, False
+    with refusals.about(describe(model)):
+        has_call = overrides(model, keras.Model, "call")
+        if training and (has_call or not has_own_step):
+            is_assigned = not has_own_step and _build(model, training.first, refusals)
+            inputs = _translate_calls(model, training.first, rules, refusals)
+    if not inputs:
+        _obstacles.refuse_untraced(model, refusals)
+    with refusals.about("the optimizer"):
+        _optimizer.require_built_for(model.optimizer, model.trainable_variables)
+    with refusals.about("compile"):
+        if training and inputs and is_assigned:
+            return Translation(program, training, inputs, refusals)
+    _objectives.refuse_unassigned(model, refusals)
+    return None
 
-    @property
-    def growth(self) -> float:
-        return self.batch_size / self.program_batch_size
 
-    def ends(self) -> list[int]:
-        """Return the number of steps after each epoch. As in Keras, an epoch also ends with a pass over the data."""
-        ends = [0]
-        for _ in self.numbers:
-            ends.append(ends[-1] + min(self.steps or self.batches, self.batches - ends[-1] % self.batches))
-        return ends[1:]
+def _build(model: Any, batch: Batch, refusals: Refusals) -> bool:
+    """Build a model and its losses as `model.fit` does, if that is possible. Raise the error of a faulty model."""
+    if batch.y is None or not model.loss:
+        return False
+    with refusals.about(describe(model)):
+        _private.build(model, batch.map(lambda array: symbolic(array, len(array))))
+        return True
+    try:  # the code of the model may only be unable to run on symbolic tensors
+        with keras.StatelessScope():
+            call_model(model, batch.map(to_backend).x, training=False)
+    except Exception:
+        raise refusals.errors.pop() from None
+    return False
 
-    def validates(self, epoch: int) -> bool:
-        every = self.validation_freq
-        return (epoch + 1) % every == 0 if isinstance(every, int) else epoch + 1 in every
+
+def _translate_calls(model: Any, batch: Batch, rules: Rules, refusals: Refusals) -> Inputs:
+    before = len(refusals.parts)
+    inputs = Inputs(trace(model, batch.x, refusals), Network(rules), refusals)
+    _obstacles.refuse_variables(model, inputs.net, len(refusals.parts) == before, refusals)
+    return inputs
 
 
 class Translation:
     """What has no translation is recorded in `refusals`. The methods may be used only if there is none."""
 
-    def __init__(
-        self,
-        model: Any,
-        training: Source,
-        validation: Source | None,
-        epochs: Epochs,
-        callbacks: Callbacks,
-        class_weight: dict[int, float] | None,
-        refusals: Refusals,
-    ) -> None:
-        self.model, self.epochs, self.callbacks = model, epochs, callbacks
-        self.training, self.validation = training, validation
-        self.has_weights = any(source and source.first.weight is not None for source in (training, validation))
-
-        # As in model.fit, this builds the model and the optimizer, and assigns losses and metrics to the outputs.
-        model._symbolic_build(data_batch=tuple(training.first.map(lambda array: symbolic(array, len(array)))))
-        self.net = Network()
-        self.trace = trace(model, training.first.x, refusals)
-        self.inputs = Inputs(self.trace, self.net, refusals)
-        self.objectives = Objectives(model, self.trace.outputs, self.net, refusals)
-        self._refuse_unseen(refusals)
-
+    def __init__(self, program: Program, training: Source, inputs: Inputs, refusals: Refusals) -> None:
+        self.program, self.model, self.callbacks = program, program.model, program.callbacks
+        self.epochs = program.epochs  # until the plan replaces them
+        self.training, self.validation = training, program.validation
+        self.inputs, self.trace, self.net, self.rules = inputs, inputs.trace, inputs.net, inputs.net.rules
+        self.has_weights = any(source and source.first.weight is not None for source in (training, self.validation))
+        self.objectives = Objectives(self.model, self.trace.outputs, self.net, inputs.masks, refusals)
         self.scalars = dict(sorted(self.objectives.scalars.items()))  # the job's name for each key of the logs
-        if validation:
+        if program.has_validation:
             self.scalars |= {f"val_{key}": f"val_{name}" for key, name in self.scalars.items()}
         self.fields: Json = {}
-        self.epoch_rates: list[float] = []  # those of a LearningRateScheduler
-        with refusals.about("the callbacks"):
-            self.fields |= callbacks.fields(model, self.scalars, epochs.numbers.start)
+        self.has_short_batch = False  # known once the data is stored
+        self._epoch_rates: dict[int, list[float]] = {}  # by the optimizer's first step
+
+        if self.objectives.is_complete:  # otherwise the keys of the logs are unknown
+            with refusals.about("the callbacks"):
+                self.fields |= self.callbacks.fields(self.model, self.scalars, self.epochs.numbers.start)
         with refusals.about("validation_freq"):
             is_monitored = any(section["monitor"].startswith("val_") for section in self.fields.values())
-            require(epochs.validation_freq == 1 or not is_monitored, "it must be 1 if a callback monitors validation")
-        with refusals.about("validation_data"):
-            if validation:
+            is_each_epoch = self.epochs.validation_freq == 1
+            require(is_each_epoch or not is_monitored, "it must be 1 if a callback monitors validation")
+        if _optimizer.is_supported(self.model.optimizer):
+            self.fields |= _optimizer.fields(self.model.optimizer, self.net.tensors)
+        self._add_data_fields(refusals)
+
+    def _add_data_fields(self, refusals: Refusals) -> None:
+        training, validation, outputs = self.training, self.validation, self.objectives.outputs
+        if validation:
+            with refusals.about("validation_data"):
                 is_alike = _keys(validation.first.x) == _keys(training.first.x)
                 require(is_alike, "its inputs must have the form of x: both lists, or dicts with the same keys")
-            has_masks = any(is_masked(output.tensor) for output in self.objectives.outputs)
-            if validation and has_masks:
-                require(validation.batch_size == training.batch_size, "a masked loss needs the batch size of training")
-        with refusals.about("the optimizer"):
-            self.fields |= _optimizer.fields(model.optimizer, self.net.tensors)
-            is_set_twice = _optimizer.has_schedule(model.optimizer) and (callbacks.scheduler or callbacks.plateau)
-            require(not is_set_twice, "a callback cannot set the learning rate of a schedule")
+            with refusals.about("validation_data"):
+                is_same = validation.batch_size == training.batch_size or not training.is_readable
+                has_masks = any(is_masked(output.tensor) for output in outputs)
+                require(is_same or not has_masks, "a masked loss needs the batch size of training")
         with refusals.about("sample weights"):
-            has_positions = any(len(output.tensor.shape) > 2 for output in self.objectives.outputs)
+            has_positions = any(len(output.tensor.shape) > 2 for output in outputs)
             require(not (self.has_weights and has_positions), "they are supported only for outputs with one axis")
-        if class_weight:
+        if self.program.class_weight:
             with refusals.about("class_weight"):
                 require(training.first.weight is None, "it cannot be combined with sample weights")
-                self.fields["class_weight"] = self.objectives.class_weights(class_weight)
+                self.fields["class_weight"] = self.objectives.class_weights(self.program.class_weight)
         with refusals.about("ImageDataGenerator"):
             is_followed = self.inputs.augment or self.inputs.preprocessing
             require(not (training.augment and is_followed), "random or preprocessing layers cannot follow it")
         if augment := training.augment or self.inputs.augment:
             self.fields["augment"] = augment
 
-    def _refuse_unseen(self, refusals: Refusals) -> None:
-        """Refuse what affects training, but is not among the calls that the model makes."""
-        model = self.model
-        with refusals.about(describe(model)):
-            custom = [name for name in _STEP_METHODS if overrides(model, keras.Model, name)]
-            require(not custom, f"its own {' and '.join(custom)} would need Python in each step")
-            require(model.trainable_variables, "it has no trainable weights")
-            require(keras.config.epsilon() == 1e-7, "keras.config.set_epsilon is not supported")
-            is_whole = (self.epochs.steps or 0) % model.steps_per_execution == 0
-            require(is_whole, "steps_per_epoch must be a multiple of steps_per_execution")
-        for layer in model._flatten_layers():
-            with refusals.about(describe(layer)):
-                policy = layer.dtype_policy.name
-                is_other = policy != "float32" and "float" in policy and type(layer) is not keras.layers.InputLayer
-                require(not is_other, f"the dtype {policy} is not supported (want float32)")
-                if is_custom(layer) or isinstance(layer, keras.Model):
-                    require(not layer.activity_regularizer, "activity_regularizer is not supported")
-                    require(not layer._metrics or layer.__dict__.get("compiled"), "metrics of layers are not supported")
-        uses = collections.Counter(id(tensor.variable) for tensor in self.net.tensors.values())
-        for weight in model.trainable_variables if not refusals.parts else ():
-            with refusals.about(f"the weight {weight.path!r}"):
-                require(uses[id(weight)] < 2, "it is shared in a way that a job cannot express")
-                is_decayed = model.optimizer.weight_decay or weight.regularizer
-                require(uses[id(weight)] or not is_decayed, "no output depends on it, but Keras would decay it")
+    @property
+    def frozen(self) -> dict[str, Tensor]:
+        """The tensors that training does not change."""
+        sections = (fields for layer in self.net.layers for fields in layer.values())
+        layers = {fields["name"] for fields in sections if fields.get("trainable") is False}
+        return {name: tensor for name, tensor in self.net.tensors.items() if name.partition("/")[0] in layers}
 
-    def warn_of_differences(self) -> None:
-        """Say where the user's Keras is known to differ from the reference."""
-        operations = (call.operation for call in self.trace.calls)
-        embeds = any(type(layer) is keras.layers.Embedding and layer.trainable for layer in operations)
-        if keras.backend.backend() == "tensorflow" and embeds and "sgd" not in self.fields["optimizer"]:
-            warn(f"dlnode follows {REFERENCE}; with TensorFlow, repeated indices update an Embedding differently")
-        has_masked_metrics = any(is_masked(out.tensor) and out.fields["metrics"] for out in self.objectives.outputs)
-        if keras.backend.backend() != "jax" and has_masked_metrics:
-            warn(f"dlnode follows {REFERENCE}, where the metrics of training also count masked timesteps")
-        sequences = [call for call in self.trace.calls if getattr(call.operation, "return_sequences", False)]
-        if any(is_masked(call.x) and not is_masked(call.output) for call in sequences):
-            warn(f"unlike {REFERENCE}, this Keras drops the mask after a recurrent layer, so dlnode does too")
+    @property
+    def corrections(self) -> set[str]:
+        """The parts of this program that the first version of the translation got wrong."""
+        found = set(self.net.corrections)
+        if any(source and source.is_sized_by_steps for source in (self.training, self.validation)):
+            found.add("a number of steps without a batch size")
+        if "reduce_on_plateau" in self.fields and keras_release() < (3, 11):
+            found.add("ReduceLROnPlateau")
+        return found
 
     @property
     def scale(self) -> float:
@@ -216,14 +203,19 @@ class Translation:
         if _optimizer.has_schedule(optimizer):
             steps = np.arange(ends[-1])
             in_program = np.round((start + steps) * self.epochs.growth)  # after the same number of samples
-            return _optimizer.table(steps, _optimizer.scheduled_rates(optimizer._learning_rate, in_program))
-        rate = _optimizer.current_rate(optimizer)
-        if not self.callbacks.scheduler:
-            return rate
-        self.epoch_rates = _optimizer.epoch_rates(self.callbacks.scheduler, rate, self.epochs.numbers)
-        rates = np.array(self.epoch_rates)
+            return _optimizer.table(steps, _optimizer.scheduled_rates(optimizer, in_program))
+        if not self.callbacks.scheduler:  # a job takes a constant rate of 0 only as a schedule
+            return _optimizer.current_rate(optimizer) or _optimizer.table(np.zeros(1, int), np.zeros(1))
+        rates = np.array(self.epoch_rates(start))
         steps = np.unique([0, *ends[:-1], *(ends - 1)])  # the first and the last of each epoch
         return _optimizer.table(steps, rates[np.searchsorted(ends, steps, side="right")])
+
+    def epoch_rates(self, start: int) -> list[float]:
+        """Return the rates of the LearningRateScheduler, if the optimizer begins at a step."""
+        if start not in self._epoch_rates:
+            starts = {epoch: start + step for epoch, step in zip(self.epochs.numbers, [0, *self.epochs.ends()])}
+            self._epoch_rates[start] = _optimizer.epoch_rates(self.callbacks.scheduler, self.model.optimizer, starts)
+        return self._epoch_rates[start]
 
 
 def _keys(x: Any) -> list[Any]:

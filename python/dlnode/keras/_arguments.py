@@ -1,0 +1,73 @@
+"""The arguments that `fit` shares with `model.fit`, with the defaults that Keras gives them."""
+
+from __future__ import annotations
+
+import math
+import warnings
+from dataclasses import dataclass
+from typing import Any
+
+import keras
+
+from dlnode.keras._callbacks import Callbacks
+from dlnode.keras._sources import Source
+
+
+@dataclass
+class Epochs:
+    numbers: range  # as in Keras, from initial_epoch
+    steps: int | None  # steps_per_epoch
+    validation_freq: int | list[int]
+
+    # These are known once the data is stored and the job is planned.
+    samples: int = 0
+    batch_size: int = 0
+    program_batch_size: int = 0  # which `machines` may have raised
+
+    @property
+    def batches(self) -> int:
+        """The number of steps in a pass over the data."""
+        return math.ceil(self.samples / self.batch_size)
+
+    @property
+    def growth(self) -> float:
+        return self.batch_size / self.program_batch_size
+
+    def ends(self) -> list[int]:
+        """Return the number of steps after each epoch. As in Keras, an epoch also ends with a pass over the data."""
+        ends = [0]
+        for _ in self.numbers:
+            ends.append(ends[-1] + min(self.steps or self.batches, self.batches - ends[-1] % self.batches))
+        return ends[1:]
+
+    def validates(self, epoch: int) -> bool:
+        every = self.validation_freq
+        return (epoch + 1) % every == 0 if isinstance(every, int) else epoch + 1 in every
+
+
+@dataclass
+class Program:
+    """What a call of `fit` asks for."""
+
+    model: Any
+    training: Source | None  # None if not even one batch is known
+    validation: Source | None  # None also if it was refused
+    has_validation: bool
+    epochs: Epochs
+    callbacks: Callbacks
+    class_weight: dict[int, float] | None
+
+
+def require_positive(**numbers: int | None) -> None:
+    for name, number in numbers.items():
+        if number is not None and not (hasattr(number, "__index__") and number > 0):
+            raise ValueError(f"{name}={number!r} is not allowed (want a positive integer)")
+
+
+def limit(name: str, wanted: int | None) -> int | None:
+    """Return the setting max_epochs or max_steps_per_epoch of keras.config if it is below a number, or else None."""
+    most: int | None = getattr(keras.config, name, lambda: None)()  # Keras 3.10 lacks them
+    if not most or wanted is not None and wanted <= most:
+        return None
+    warnings.warn(f"keras.config.{name}() limits this fit to {most}", stacklevel=3)
+    return most

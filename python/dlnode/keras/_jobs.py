@@ -1,0 +1,137 @@
+"""Completes the job for the stored data, and finds the run that it begins or resumes."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import random
+from dataclasses import dataclass, replace
+
+import keras
+
+from dlnode._program import Json, say
+from dlnode._runs import Run, Workspace
+from dlnode.keras import _files, _optimizer, _private
+from dlnode.keras._check import ask
+from dlnode.keras._refusals import Refusals
+from dlnode.keras._translation import Translation, translate
+from dlnode.keras._versions import Rules
+
+
+@dataclass
+class Sizing:
+    """The arguments of `fit` that decide the job's `batch` and `sync`."""
+
+    machines: int
+    link: str | None
+    microbatch: int | None
+
+
+@dataclass
+class Planned:
+    t: Translation
+    job: Json  # without the fields that depend on the initial state
+    plan: Json  # the answer of `dlnode job plan`
+
+    @property
+    def key(self) -> str:
+        """A hash that is equal for fits that differ only in their initial state, or in who observes them."""
+        identity = self.t.starting_at(self.job, 0, _private.global_seed())
+        identity |= {"initial_epoch": self.t.epochs.numbers.start, "checkpoint": None}
+        return hashlib.sha256(_files.encode(identity).encode()).hexdigest()
+
+
+class Jobs:
+    """The jobs of one fit, whose data is stored at some paths and has been checked in the scratch directory."""
+
+    def __init__(self, workspace: Workspace, paths: dict[str, str], shuffle: bool, sizing: Sizing) -> None:
+        self.workspace, self.paths, self.shuffle, self.sizing = workspace, paths, shuffle, sizing
+
+    def plan(self, t: Translation) -> Planned:
+        """Return the job with its `batch` and `sync`. Where it trains has no effect on them."""
+        epochs, sizing = t.epochs, self.sizing
+        job: Json = {
+            **t.model_job(**self.paths),
+            **t.fields,
+            "batch": {"global": epochs.batch_size},
+            "shuffle": "global" if self.shuffle else "none",
+            "epochs": len(epochs.numbers),
+            "steps_per_epoch": epochs.steps or 0,
+            "checkpoint": {"epoch_states": t.callbacks.needs_weights},
+        }
+        if sizing.microbatch:
+            job["batch"]["microbatch"] = min(sizing.microbatch, epochs.batch_size)
+        if sizing.machines == 1:  # this plan needs only the shapes of the data, and the check's batch opens faster
+            plan = ask(t, self.workspace.scratch, job | t.model_job(**dict.fromkeys(self.paths, "check")), "plan")
+        else:
+            passes = {"epochs": math.ceil(epochs.ends()[-1] / epochs.batches), "steps_per_epoch": 0}  # these stay
+            flags = f"--machines={sizing.machines}", f"--link={sizing.link or '1Gbit'}"
+            plan = ask(t, self.workspace.scratch, job | passes, "plan", *flags)
+        job |= {name: plan[name] for name in ("batch", "sync") if name in plan}
+        t.epochs = replace(epochs, batch_size=plan["batch"]["global"])
+        if epochs.steps:
+            job["steps_per_epoch"] = t.epochs.steps = math.ceil(epochs.steps / t.epochs.growth)
+        return Planned(t, job, plan)
+
+    def resume(self, newest: Planned) -> tuple[Planned, Run] | None:
+        """Return the run that this fit continues, and the translation by the rules with which it began."""
+        by_version = {newest.t.rules.version: (newest, newest.key)}
+        reasons = {}
+        for run in self.workspace.candidates():
+            if run.version not in by_version and run.version < newest.t.rules.version:
+                older = self._plan_by(Rules(run.version), newest.t)
+                by_version[run.version] = older, older.key
+            planned, key = by_version.get(run.version, (newest, None))
+            if key != run.key:
+                is_corrected = run.version == 1 and newest.t.corrections
+                wrong = " and ".join(sorted(newest.t.corrections))
+                if is_corrected:
+                    reasons[run.path] = f"an earlier release began {run.path.name}, and translated {wrong} wrongly"
+            elif not _files.has_values(run.path / _files.WEIGHTS, planned.t.frozen):
+                reasons[run.path] = f"{run.path.name} began with other weights in its frozen layers"
+            elif self.workspace.take(run):
+                _prepare(run, planned)
+                return planned, run
+        self.workspace.say_why_new(reasons)
+        return None
+
+    def _plan_by(self, rules: Rules, newest: Translation) -> Planned:
+        refusals = Refusals()
+        t = translate(newest.program, rules, refusals)
+        refusals.check()
+        assert t, "a program without obstacles has a translation"
+        return self.plan(t)
+
+    def begin(self, planned: Planned) -> Run:
+        t, optimizer = planned.t, planned.t.model.optimizer
+        step = int(keras.ops.convert_to_numpy(optimizer.iterations))
+        directory = self.workspace.scratch / "run"
+        directory.mkdir()
+        state = _optimizer.state(optimizer, t.net.tensors) if step else {}
+        _files.save(directory / _files.WEIGHTS, t.net.tensors | state)
+        job = t.starting_at(planned.job, step, _seed())
+        if t.callbacks.stops_in_python:
+            job.pop("early_stopping", None)
+        _files.write_job(directory / "job.yaml", job, t.net.origins)
+        return self.workspace.add(directory, planned.key, step, t.rules.version)
+
+
+def _prepare(run: Run, planned: Planned) -> None:
+    """Adapt a stored run and the callbacks to each other. The observers may have changed since it began."""
+    job, callbacks = run.path / "job.yaml", planned.t.callbacks
+    callbacks.stops_in_python = bool(callbacks.stopping) and not _files.has_field(job, "early_stopping")
+    if run.result:
+        say(f"taking the result of {run.path}, which had finished before the script was interrupted")
+    else:
+        say(f"resuming {run.path}; the model's new initial weights are ignored")
+        _files.set_field(job, "checkpoint", {"epoch_states": callbacks.needs_weights})
+
+
+def _seed() -> int:
+    """Return Keras' seed. Once clear_session has forgotten that, Keras draws its seeds from Python's generator."""
+    seed = _private.global_seed()
+    if seed is not None:
+        return seed
+    generator = random.Random()
+    generator.setstate(random.getstate())  # a copy, so that the program draws what it would after `model.fit`
+    return generator.getrandbits(64)

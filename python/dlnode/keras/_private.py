@@ -1,0 +1,267 @@
+"""All uses of Keras' private names. A test keeps them out of the other modules.
+
+A new release of Keras may change any of these, so the tests run with the oldest and the newest supported one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import operator
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+import keras
+from keras.src.activations.activations import ReLU as ReLUOperation
+from keras.src.backend.common import global_state
+from keras.src.legacy.preprocessing import image as legacy_image
+from keras.src.losses.losses import LossFunctionWrapper
+from keras.src.models.functional import Functional
+from keras.src.ops import core as core_ops
+from keras.src.ops import nn as nn_ops
+from keras.src.ops import numpy as numpy_ops
+from keras.src.saving import serialization_lib
+
+__all__ = ["Functional", "ReLUOperation", "core_ops", "legacy_image", "nn_ops", "numpy_ops"]
+
+_patching = threading.RLock()
+
+
+def is_built_in(definition: Any) -> bool:
+    """Report whether Keras defines a class or a function."""
+    return str(getattr(definition, "__module__", "")).startswith("keras.src.")
+
+
+def is_backend_function(function: Any) -> bool:
+    """Report whether TensorFlow, JAX or keras.ops defines a function."""
+    return str(getattr(function, "__module__", "")).startswith(("tensorflow.python.", "jax._src.", "keras.src.ops."))
+
+
+def global_seed() -> int | None:
+    """Return the argument of set_random_seed, unless clear_session has forgotten it."""
+    seed: int | None = global_state.get_global_attribute("global_random_seed")
+    return seed
+
+
+@contextlib.contextmanager
+def wrapped(owner: Any, name: str, wrap: Callable[[Any], Any]) -> Iterator[None]:
+    """Replace an attribute by `wrap` of it. Other threads see that too, so it must not change what they compute."""
+    with _patching:
+        original = getattr(owner, name)
+        setattr(owner, name, wrap(original))
+        try:
+            yield
+        finally:
+            setattr(owner, name, original)
+
+
+class _TensorFlowIfImported:
+    """Stands in for Keras' lazy TensorFlow. No object can have a type of TensorFlow before that is imported."""
+
+    def __init__(self, lazy: Any) -> None:
+        self.lazy = lazy
+
+    def __getattr__(self, name: str) -> Any:
+        return "tensorflow" in sys.modules if name == "available" else getattr(self.lazy, name)
+
+
+def config(thing: Any) -> Any:
+    """Return `get_config()`, which would otherwise spend seconds on importing TensorFlow to look for its types."""
+    with wrapped(serialization_lib, "tf", _TensorFlowIfImported):
+        return thing.get_config()
+
+
+# Layers and tensors
+
+
+def mask_of(tensor: Any) -> Any:
+    """Return the mask of a symbolic tensor, or None."""
+    return getattr(tensor, "_keras_mask", None)
+
+
+def logits_of(tensor: Any) -> Any:
+    """Return the input of the sigmoid or softmax that has computed a tensor, or else the tensor."""
+    return getattr(tensor, "_keras_logits", tensor)
+
+
+def all_layers(layer: Any) -> list[Any]:
+    """Return a layer and all layers within it."""
+    return list(layer._flatten_layers())
+
+
+def direct_layers(layer: Any) -> list[Any]:
+    return list(layer._flatten_layers(include_self=False, recursive=False))
+
+
+def argument(layer: Any, name: str) -> Any:
+    """Return an argument of a layer's constructor. The attention layers keep theirs in private attributes."""
+    return getattr(layer, name) if hasattr(layer, name) else getattr(layer, f"_{name}")
+
+
+def has_own_state(layer: Any) -> bool:
+    """Report whether a layer has weights or seeds besides those of the layers within it."""
+    return bool(layer._trainable_variables or layer._non_trainable_variables or layer._seed_generators)
+
+
+def has_own_metrics(layer: Any) -> bool:
+    """Report whether a layer tracks metrics, apart from those that `compile` has given it."""
+    compiled = getattr(layer, "_loss_tracker", None), getattr(layer, "_compile_metrics", None)
+    return any(all(metric is not other for other in compiled) for metric in layer._metrics)
+
+
+@contextlib.contextmanager
+def keeping_graph(model: Any) -> Iterator[None]:
+    """Remove the nodes that the symbolic calls of the block add to Keras' graph."""
+    parts = all_layers(model)
+    parts += [operation for part in parts for operation in getattr(part, "operations", ())]
+    lengths = [(nodes, len(nodes)) for part in parts for nodes in (part._inbound_nodes, part._outbound_nodes)]
+    try:
+        yield
+    finally:
+        for nodes, length in lengths:
+            del nodes[length:]
+
+
+# Compiled models
+
+
+def trainer_attributes() -> set[str]:
+    """Return the names of the methods and properties that make up Keras' loops for training and inference."""
+    trainers = [base for base in keras.Model.__mro__ if base.__module__.endswith(".trainer")]
+    return {name for base in trainers for name in vars(base) if not name.startswith("__")}
+
+
+def build(model: Any, symbolic_batch: tuple[Any, Any, Any]) -> None:
+    """As `model.fit` does, build the model and the optimizer, and assign losses and metrics to the outputs."""
+    model._symbolic_build(data_batch=symbolic_batch)
+
+
+def loss_tracker(model: Any) -> Any:
+    """Return the metric of the total loss. Each call of `compile` creates a new one."""
+    return model._loss_tracker
+
+
+class AssignedLoss(NamedTuple):
+    output: int  # the index in the flattened outputs
+    loss: Any
+    weight: Any  # from loss_weights, or None
+    name: str
+    tracker: Any  # the metric of this loss if there are several, or None
+
+
+def assigned_losses(model: Any, outputs: int) -> list[AssignedLoss]:
+    compiled = model._compile_loss
+    indices = keras.tree.pack_sequence_as(compiled._y_pred_build_structure, list(range(outputs)))
+    trackers = compiled.metrics or [None]
+    return [
+        AssignedLoss(functools.reduce(operator.getitem, e.path, indices), e.loss, e.loss_weights, e.name, tracker)
+        for e, tracker in zip(compiled._flat_losses, trackers)
+    ]
+
+
+def assigned_metrics(model: Any, outputs: Any) -> Iterator[tuple[Any, Any, str | None]]:
+    """Yield each metric after the tensor of its output, and before the prefix of its key in the logs."""
+    if compiled := model._compile_metrics:
+        for tensor, group in zip(compiled._flatten_y(outputs), compiled._flat_metrics):
+            for metric in group.metrics if group else ():
+                yield tensor, metric, group.output_name
+
+
+def given_metrics(model: Any) -> tuple[list[Any], list[Any]]:
+    """Return the arguments `metrics` and `weighted_metrics` of `compile`, flattened."""
+    compiled = model._compile_metrics
+    given = (compiled._user_metrics, compiled._user_weighted_metrics) if compiled else (None, None)
+    plain, weighted = ([metric for metric in keras.tree.flatten(part) if metric is not None] for part in given)
+    return plain, weighted
+
+
+def loss_function(loss: Any) -> Any:
+    """Return the function that Keras has wrapped as a loss, or None."""
+    return loss.fn if type(loss) is LossFunctionWrapper else None
+
+
+def loss_arguments(loss: Any) -> dict[str, Any]:
+    """Return the arguments of a built-in loss. Its `get_config` omits some."""
+    return dict(loss._fn_kwargs)
+
+
+def metric_function(metric: Any) -> tuple[Any, dict[str, Any]]:
+    """Return the function of a MeanMetricWrapper, and its arguments."""
+    return metric._fn, metric._fn_kwargs
+
+
+# Optimizers
+
+_MOMENTS = {"m": "_momentums", "v": "_velocities"}
+_STATES = {
+    "adagrad": {"accumulator": "_accumulators"},
+    "adam": _MOMENTS,
+    "adamw": _MOMENTS,
+    "lamb": _MOMENTS,
+    "rmsprop": {"v": "_velocities", "velocity": "_momentums"},
+    "sgd": {"velocity": "momentums"},
+}
+
+
+def optimizer_class(optimizer: Any) -> Any:
+    """Return the class that the program has named. The PyTorch backend substitutes a subclass of its own."""
+    kind = type(optimizer)
+    return getattr(keras.optimizers, kind.__name__) if kind.__module__.startswith("keras.src.backend.torch.") else kind
+
+
+def optimizer_state(optimizer: Any, kind: str, variable: Any) -> dict[str, Any]:
+    """Return the state that an optimizer of a job's kind has for a variable, by the names in a checkpoint."""
+    lists = {name: getattr(optimizer, attribute, None) for name, attribute in _STATES[kind].items()}
+    return {name: states[optimizer._get_variable_index(variable)] for name, states in lists.items() if states}
+
+
+def optimized_variables(optimizer: Any) -> list[Any]:
+    """Return the variables for which an optimizer was built."""
+    return list(optimizer._trainable_variables)
+
+
+def is_decayed(optimizer: Any, variable: Any) -> bool:
+    return bool(optimizer._use_weight_decay(variable))
+
+
+def given_rate(optimizer: Any) -> Any:
+    """Return the variable, schedule or function that gives the learning rate."""
+    return optimizer._learning_rate
+
+
+@contextlib.contextmanager
+def hiding_rate(optimizer: Any) -> Iterator[None]:
+    """Let `get_config` omit the learning rate, since a custom schedule may lack that method."""
+    rate = optimizer._learning_rate
+    vars(optimizer)["_learning_rate"] = None
+    try:
+        yield
+    finally:
+        vars(optimizer)["_learning_rate"] = rate
+
+
+# Callbacks
+
+
+def comparison(callback: Any) -> Any:
+    """Return the function by which a monitoring callback decides whether a value is better than another."""
+    if callback.monitor_op is None:
+        callback._set_monitor_op()
+    return callback.monitor_op
+
+
+def checkpoint_path(saver: Any, epoch: int, logs: dict[str, Any]) -> str:
+    return str(saver._get_file_path(epoch, None, logs))
+
+
+def profiles_batches(tensorboard: Any) -> bool:
+    return bool(tensorboard._should_trace)
+
+
+# ImageDataGenerator
+
+
+def read_images(iterator: Any, indices: Any) -> Any:
+    return iterator._get_batches_of_transformed_samples(indices)

@@ -1,0 +1,52 @@
+"""The supported releases of Keras, and the versions of dlnode's translation."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+import keras
+
+OLDEST_KERAS = 3, 10
+NEWEST_KERAS = 3, 16  # that the tests have run with
+REFERENCE = "Keras 3.15.1 with JAX"
+
+
+def keras_release() -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", getattr(keras, "__version__", "0"))[:2]))
+
+
+def require_keras() -> None:
+    if keras_release() < OLDEST_KERAS:
+        oldest = ".".join(map(str, OLDEST_KERAS))
+        raise ImportError(
+            f"dlnode.keras needs Keras {oldest} or newer, but this is {getattr(keras, '__version__', 'older')}. "
+            f'Run: pip install --upgrade "keras>={oldest}"'
+        )
+
+
+@dataclass(frozen=True)
+class Rules:
+    """A version of the translation.
+
+    A run is recognized by the hash of its job, and keeps the rules with which it began. So each change to the job of
+    a released program needs a new version, and a property here. Only a translation that was plainly wrong is replaced
+    in all versions; it is then named in `Network.corrections`, and its runs start again.
+    """
+
+    version: int = 2
+
+    @property
+    def follows_backend_at_kinks(self) -> bool:
+        """Whether activations at exactly 0, and maxima of equal values, have the gradients of the user's backend."""
+        return self.version >= 2
+
+    @property
+    def augments_as_layers(self) -> bool:
+        """Whether random layers blend edges with a constant fill, and draw once for both flips, as in Keras."""
+        return self.version >= 2
+
+    @property
+    def unmasks_operands(self) -> bool:
+        """Whether the products and maxima of keras.ops ignore masks, unlike those of merge layers."""
+        return self.version >= 2

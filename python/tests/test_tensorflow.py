@@ -1,0 +1,55 @@
+"""The warnings and layers that only the TensorFlow backend has. `make keras` runs these with it."""
+
+import warnings
+
+import keras
+import numpy as np
+import pytest
+from common import fit, flat, floats, regression, stack
+from dlnode.keras import DifferenceWarning
+from keras import layers
+
+pytestmark = pytest.mark.skipif(keras.backend.backend() != "tensorflow", reason="JAX is the reference")
+
+
+def assert_silent(*args, **kwargs):
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", DifferenceWarning)
+        fit(*args, **kwargs)
+
+
+@pytest.mark.parametrize("first", [keras.Model.fit, fit])
+def test_freezing_without_compile(first):
+    model, x, y = regression()
+    first(model, x, y, verbose=0)
+    model.layers[0].trainable = False
+    with pytest.warns(DifferenceWarning, match="Call compile"):
+        fit(model, x, y)
+    model.compile(model.optimizer, "mse")
+    assert_silent(model, x, y)
+
+
+def test_the_losses_of_several_outputs_with_a_short_batch():
+    features = keras.Input((3,))
+    model, x = keras.Model(features, [layers.Dense(1)(features), layers.Dense(1)(features)]), floats(10, 3)
+    model.compile("sgd", ["mse", "mse"])
+    with pytest.warns(DifferenceWarning, match="short last batch"):
+        fit(model, x, [x[:, 0], x[:, 1]], batch_size=4)
+    assert_silent(model, x, [x[:, 0], x[:, 1]], batch_size=5)
+
+
+def test_an_absolute_error_of_zero():
+    model = stack((3,), layers.Dense(3), loss="mae")
+    x = floats(8, 3) * (np.arange(8) > 0)[:, None]
+    with pytest.warns(DifferenceWarning, match="exactly 0"):
+        fit(model, x, x)
+    assert_silent(model, x, x + 1)
+
+
+def test_an_input_of_floats_rounds_large_integers():
+    known = np.r_[1:5, 2**24 + 1 : 2**24 + 9 : 2]
+    ids = np.r_[np.tile(known[:4], 8), known[4:]][:, None]
+    model = stack((1,), layers.IntegerLookup(vocabulary=known), layers.Embedding(9, 1), layers.Flatten())
+    start = flat(model.weights)
+    fit(model, ids, np.ones(len(ids)))
+    assert np.flatnonzero(flat(model.weights) != start).tolist() == [0, 1, 2, 3, 4]  # the row 0 is out of vocabulary
