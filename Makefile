@@ -351,10 +351,26 @@ bin/.keras/installed: python/tests/requirements.txt .ci/lint/requirements.txt
 PYTEST = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
 	bin/.keras/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
 
+# The oldest and the newest supported Keras, as in python/dlnode/keras/_versions.py. Each hides that of the environment.
+KERAS_ENDS = 3.10.0 3.16.0
+
+bin/.keras/keras-%: bin/.keras/installed
+	bin/.keras/bin/pip install --quiet --disable-pip-version-check --no-compile --no-deps --upgrade --target $@ keras==$*
+	touch $@
+
+# These leave out the slow tests of single layers and of processes. KERAS_END_TESTS=python/tests/test_table.py selects others.
+KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data guest layers obstacles random_programs)) --seeds 0:4
+
 .PHONY: keras
-keras: build bin/.keras/installed sklearn ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+keras: build bin/.keras/installed sklearn keras-ends ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
 	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py $(PYTESTFLAGS)
-	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_losses.py
+	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{losses,tensorflow}.py python/tests/test_table.py::test_preprocessing
+
+.PHONY: keras-ends
+keras-ends: build $(addprefix bin/.keras/keras-,$(KERAS_ENDS)) ## the part of keras with the oldest and the newest Keras
+	for keras in $(filter bin/%,$^); do \
+		KERAS_BACKEND=jax $(PYTEST) -o "pythonpath='$(CURDIR)/$$keras'" $(KERAS_END_TESTS) $(PYTESTFLAGS); \
+	done
 
 # These tests fork, so they cannot share a process with JAX. Unlike in lint-scripts, mypy sees the types of NumPy here.
 .PHONY: sklearn
