@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // Output describes one output of a multi-output model, with its own loss.
@@ -115,7 +117,7 @@ func (b *builder) addHead(h *head, stage int) error {
 	if h.floors != nil && len(h.floors) != h.output {
 		return fmt.Errorf("the output has %d values, but its targets have %d", h.output, len(h.floors))
 	}
-	if err := s.checkSoftmax(h); err != nil {
+	if err := s.checkSoftmax(h, b.numerics); err != nil {
 		return err
 	}
 	s.keepLogits(h)
@@ -141,14 +143,14 @@ func (m *Model) raiseToFloors(out []float32) {
 }
 
 // checkSoftmax returns an error if a reshape has separated the classes of the softmax that a loss includes.
-// Released runs may have such a model if each sample has one label or class IDs, and must still open.
-func (s *stage) checkSoftmax(h *head) error {
-	mayBeStored := !h.followsKeras && (len(h.shape) == 1 || h.target.Sequence)
+// Runs of older versions may have such a model if each sample has one label or class IDs, and must still open.
+func (s *stage) checkSoftmax(h *head, version int) error {
+	mayBeStored := numerics.ReshapedSoftmax.In(version) && !h.followsKeras && (len(h.shape) == 1 || h.target.Sequence)
 	if !h.lossKind.fused() || mayBeStored {
 		return nil
 	}
 	if p, ok := s.chain.plans[len(s.chain.plans)-1].(softmax); ok && p.width != h.units {
-		return fmt.Errorf("loss %s compares %d classes, but the softmax has %d units: reshape before the softmax",
+		return fmt.Errorf("loss %s compares %d classes, but the softmax has %d units: flatten or reshape before the softmax",
 			h.loss, h.units, p.width)
 	}
 	return nil

@@ -61,9 +61,31 @@ func TestErrorsOfStepsAndTheirMetrics(t *testing.T) {
 	}
 }
 
-func TestAFlattenedSoftmaxOfAReleasedRunStillBuilds(t *testing.T) {
-	spec := Spec{Layers: []LayerSpec{NewDense(2, "softmax"), NewReshape(6)}, Loss: categoricalCE}
-	if _, err := Build(spec, []int{3, 4}, Target{Len: 6}); err != nil {
-		t.Error(err)
+func TestAReshapedSoftmaxBuildsOnlyInOlderRuns(t *testing.T) {
+	for name, c := range map[string]struct {
+		reshape LayerSpec
+		loss    string
+		target  Target
+	}{
+		"a one-hot label":      {NewReshape(6), categoricalCE, Target{Len: 6}},
+		"a class":              {NewFlatten(), sparseCE, Target{Len: 1, Classes: 2}},
+		"a class per timestep": {NewReshape(2, 3), sparseCE, Target{Len: 2, Classes: 3, Sequence: true}},
+	} {
+		spec := Spec{Layers: []LayerSpec{NewDense(2, "softmax"), c.reshape}, Loss: c.loss}
+		_, err := Build(spec, []int{3, 4}, c.target)
+		if want := "the softmax has 2 units: flatten or reshape before"; !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got the error %v, want %s", name, err, want)
+		}
+		spec.Numerics = 12
+		if _, err := Build(spec, []int{3, 4}, c.target); err != nil {
+			t.Errorf("%s in an older run: %v", name, err)
+		}
 	}
+}
+
+func TestAReshapeThatKeepsTheClassesMayFollowASoftmax(t *testing.T) {
+	spec := Spec{Layers: []LayerSpec{NewDense(2, "softmax"), NewFlatten()}, Loss: sparseCE}
+	mustBuild(t, spec, []int{1, 4}, Target{Len: 1, Classes: 2})
+	spec.Layers[1] = NewReshape(6, 2)
+	mustBuild(t, spec, []int{2, 3, 4}, Target{Len: 6, Classes: 2, Sequence: true})
 }

@@ -23,7 +23,8 @@ var versions = [...]struct {
 	9:  {decoder: 11}, // released as 0f93c31
 	10: {decoder: 12}, // released as 404a3d6
 	11: {decoder: 13}, // released as 8229f68
-	12: {decoder: 14},
+	12: {decoder: 14}, // released as 8097d6d
+	13: {decoder: 15},
 }
 
 const (

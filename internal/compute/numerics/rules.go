@@ -137,4 +137,6 @@ const (
 
 	ValuesOfJob      Rule = 11 // A job converts typed values by its own version, not by that of its initial weights.
 	ArrowHidesPandas Rule = 11 // A duration of pandas is a time of day if Arrow's schema calls it so.
+
+	ReshapedSoftmax Rule = 12 // A cross-entropy accepts a softmax that is reshaped afterwards, and reads the wrong logits.
 )

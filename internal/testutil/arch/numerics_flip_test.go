@@ -65,6 +65,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"nn", "PackingChangesNoResult", "ComputedPadding"},
 	{"nn", "HasTheRecordedGradient", "Float64Swish"},
 	{"nn", "SharedPrefixesKeep", "RepeatedPrefixes"},
+	{"nn", "AReshapedSoftmax", "ReshapedSoftmax"},
 	{"nn", "ABackboneMayTake", "ShortBackbone"},
 	{"internal/engine/task", "CvalStays", "UnclampedCval"},
 	{"internal/engine/task", "AVocabularyLarger", "UncheckedVocabulary"},
