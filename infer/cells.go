@@ -14,6 +14,9 @@ type Cell struct {
 	Number float32
 	IsText bool
 
+	Number64  float64 // the Number with more digits, if IsFloat64
+	IsFloat64 bool    // whether the cell is one of [Output.Values64]
+
 	kind, layer, name string // the words of its column's name
 	classes           int    // for a predicted class, the number of probabilities that follow
 }
@@ -76,6 +79,9 @@ func (o *Output) appendClasses(cells []Cell) []Cell {
 func (o *Output) appendValues(cells []Cell, kind string) []Cell {
 	for i, v := range o.Values {
 		c := Cell{Number: v, kind: kind, layer: o.Layer}
+		if o.Values64 != nil {
+			c.Number64, c.IsFloat64 = o.Values64[i], true
+		}
 		if o.Names != nil {
 			c.name = o.Names[i]
 		} else if o.Layer == "" || len(o.Values) > 1 {

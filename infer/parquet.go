@@ -131,6 +131,8 @@ func (w *parquetWriter) columns() []parquetout.Column {
 		column := parquetout.Column{Name: c.Column(), Type: parquetout.Float32}
 		if c.IsText {
 			column.Type = parquetout.Category
+		} else if c.IsFloat64 {
+			column.Type = parquetout.Float64
 		}
 		results = append(results, column)
 	}
@@ -186,7 +188,7 @@ func (w *parquetWriter) addLabels(columns []parquetout.Values) {
 func haveSameTypes(a, b []Cell) bool {
 	same := len(a) == len(b)
 	for i := 0; same && i < len(a); i++ {
-		same = a[i].IsText == b[i].IsText
+		same = a[i].IsText == b[i].IsText && a[i].IsFloat64 == b[i].IsFloat64
 	}
 	return same
 }
@@ -216,6 +218,8 @@ func addCells(columns []parquetout.Values, cells []Cell) {
 			columns[i].AddNull()
 		case cells[i].IsText:
 			columns[i].AddString(cells[i].Text)
+		case cells[i].IsFloat64:
+			columns[i].AddDouble(cells[i].Number64)
 		default:
 			columns[i].AddFloat(cells[i].Number)
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
@@ -17,13 +19,16 @@ type resultReader struct {
 	names   []string // of the values of a single output
 	topK    int
 
+	precise [][]dataset.Column // the targets of each output that has Values64; nil if no output has them
+
 	left  int       // the samples that have not been read
 	y     []float32 // their outputs
 	width int       // of one sample
 
 	ranking []recipe.Choice
-	classes []Class  // unused memory
-	layers  []Output // likewise
+	classes []Class   // unused memory
+	layers  []Output  // likewise
+	doubles []float64 // likewise
 }
 
 // newResultReader returns a reader of y, which it converts in place to the units of the targets.
@@ -39,19 +44,56 @@ func (m *Model) newResultReader(network *inference.Predictor, y []float32, topK 
 	if len(names) == r.width && network.Outputs() == nil && network.Whole().Classes() == 0 {
 		r.names = names
 	}
+	if !numerics.Float32Targets.In(m.job.Numerics) {
+		r.findPreciseTargets(steps.TargetColumns())
+	}
 	return r
+}
+
+// findPreciseTargets sets r.precise.
+func (r *resultReader) findPreciseTargets(targets []dataset.Column) {
+	for k := range targets {
+		if !tabular.NeedsFloat64(&targets[k]) {
+			continue
+		}
+		if r.precise == nil {
+			r.precise = make([][]dataset.Column, len(r.outputs))
+		}
+		for i, o := range r.outputs {
+			switch {
+			case o.Name == "" && r.width == len(targets):
+				r.precise[i] = targets
+			case o.Name != "" && o.Units == 1 && o.Label.Name == targets[k].Name:
+				r.precise[i] = targets[k : k+1]
+			}
+		}
+	}
+}
+
+// values64 returns the Values64 of output i for its normalized values y.
+func (r *resultReader) values64(i int, y []float32) []float64 {
+	if r.precise == nil || r.precise[i] == nil {
+		return nil
+	}
+	values := carve(&r.doubles, len(y), r.left)
+	for k := range values {
+		values[k] = tabular.Restore64(&r.precise[i][k], y[k])
+	}
+	return values
 }
 
 // next sets the results of p to those of the next sample.
 func (r *resultReader) next(p *Prediction) {
 	y := r.y[:r.width:r.width]
 	if only := &r.outputs[0]; only.Name == "" {
+		p.Values64 = r.values64(0, y)
 		r.pre.Restore(y)
 		r.read(&p.Output, only, y)
 	} else {
 		p.Values, p.Outputs = y, carve(&r.layers, len(r.outputs), r.left)
 		for i := range r.outputs {
 			o := &r.outputs[i]
+			p.Outputs[i].Values64 = r.values64(i, o.Of(y))
 			r.pre.RestoreLabel(o.Label.Name, o.Of(y))
 			r.read(&p.Outputs[i], o, y)
 		}

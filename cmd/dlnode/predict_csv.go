@@ -95,9 +95,12 @@ func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
 // appendResults appends each cell after a comma.
 func appendResults(b []byte, cells []infer.Cell) []byte {
 	for _, c := range cells {
-		if c.IsText {
+		switch {
+		case c.IsText:
 			b = cell.AppendCell(append(b, ','), c.Text)
-		} else {
+		case c.IsFloat64:
+			b = cell.Double(c.Number64).AppendTo(append(b, ','))
+		default:
 			b = cell.Real(c.Number).AppendTo(append(b, ','))
 		}
 	}

@@ -37,15 +37,46 @@ func hasResult(p *infer.Prediction) bool {
 
 // answer is the printed form of an infer.Output.
 type answer struct {
-	Class       *int                 `json:"class,omitempty"` // the predicted class; absent unless the model is a classifier
-	Name        string               `json:"name,omitempty"`  // of the class
-	Probability *cell.Real           `json:"probability,omitempty"`
-	Top         []cell.Choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
-	Steps       []cell.Choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
-	Labels      []cell.Choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
-	Entities    []entity             `json:"entities,omitzero"` // those in a text; Output is then empty
-	Output      []cell.Real          `json:"output"`            // of the model
-	Targets     map[string]cell.Real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
+	Class       *int                   `json:"class,omitempty"` // the predicted class; absent unless the model is a classifier
+	Name        string                 `json:"name,omitempty"`  // of the class
+	Probability *cell.Real             `json:"probability,omitempty"`
+	Top         []cell.Choice          `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
+	Steps       []cell.Choice          `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
+	Labels      []cell.Choice          `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
+	Entities    []entity               `json:"entities,omitzero"` // those in a text; Output is then empty
+	Output      []outputValue          `json:"output"`            // of the model
+	Targets     map[string]outputValue `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
+}
+
+// outputValue is the printed form of one of the values of an infer.Output.
+type outputValue struct {
+	value     float64
+	isFloat64 bool // otherwise, it is printed with the digits of a float32
+}
+
+func outputValuesOf(o infer.Output) []outputValue {
+	all := make([]outputValue, len(o.Values))
+	for i, v := range o.Values {
+		all[i] = outputValue{value: float64(v)}
+	}
+	for i, v := range o.Values64 {
+		all[i] = outputValue{value: v, isFloat64: true}
+	}
+	return all
+}
+
+func (v outputValue) MarshalJSON() ([]byte, error) {
+	if v.isFloat64 {
+		return cell.Double(v.value).MarshalJSON()
+	}
+	return cell.Real(v.value).MarshalJSON()
+}
+
+func (v outputValue) String() string {
+	if v.isFloat64 {
+		return cell.Double(v.value).String()
+	}
+	return cell.Real(v.value).String()
 }
 
 // entity is the printed form of an infer.Entity.
@@ -79,10 +110,11 @@ func predictionOf(p *infer.Prediction, keep []string) prediction {
 		line.Output, line.Error = nil, p.Err.Error()
 	}
 	if p.Outputs != nil {
-		line.Outputs = map[string]answer{}
+		line.Outputs, line.Output = map[string]answer{}, line.Output[:0]
 	}
 	for _, o := range p.Outputs {
-		line.Outputs[o.Layer] = answerOf(o)
+		a := answerOf(o)
+		line.Outputs[o.Layer], line.Output = a, append(line.Output, a.Output...)
 	}
 	return line
 }
@@ -111,11 +143,8 @@ func choicesOf(classes []infer.Class) []cell.Choice {
 }
 
 func answerOf(o infer.Output) answer {
-	a := answer{Output: make([]cell.Real, len(o.Values)), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
+	a := answer{Output: outputValuesOf(o), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
 	a.Entities = entitiesOf(o.Entities)
-	for i, v := range o.Values {
-		a.Output[i] = cell.Real(v)
-	}
 	if len(o.Names) > 1 {
 		a.Targets = byName(o.Names, a.Output)
 	}
@@ -207,8 +236,8 @@ func (w *tableWriter) addResults(p *infer.Prediction) {
 	case p.Labels != nil && p.Names != nil:
 		add("labels", withProbabilities(p.Labels))
 	case len(p.Names) > 1:
-		for i, name := range p.Names {
-			add(name, cell.Real(p.Values[i]).String())
+		for i, v := range outputValuesOf(p.Output) {
+			add(p.Names[i], v.String())
 		}
 	default:
 		add("output", describeOutput(p.Output))
@@ -235,7 +264,7 @@ func describeOutput(o infer.Output) string {
 	case o.Classes != nil:
 		return withProbabilities(o.Classes)
 	}
-	return joinFunc(o.Values, " ", func(v float32) string { return cell.Real(v).String() })
+	return joinFunc(outputValuesOf(o), " ", outputValue.String)
 }
 
 func withProbabilities(all []infer.Class) string {

@@ -37,6 +37,10 @@ func TestEveryFormatNamesItsResults(t *testing.T) {
 			`"output":[1900000,-0.5],"targets":{"age":-0.5,"price":1900000}`,
 		},
 		{
+			infer.Prediction{Output: infer.Output{Layer: "at", Values: []float32{1.7e9}, Values64: []float64{1700000003.5}}},
+			"OUTPUT | 1700000003.5", "predicted_at | 1700000003.5", `"output":[1700000003.5]`,
+		},
+		{
 			infer.Prediction{Output: labels},
 			"LABELS | no 0.2500, =yes 0.7500", `predicted_labels,probability_no,probability_=yes | "no;=yes",0.25,0.75`,
 			`"labels":[{"class":0,"name":"no","probability":0.25},{"class":1,"name":"=yes","probability":0.75}],"output":[0.25,0.75],"targets":{"=yes":0.75,"no":0.25}`,

@@ -19,7 +19,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/format/cell"
 )
 
 // session runs commands in this process, in a temporary directory.
@@ -54,6 +53,14 @@ func (s *session) predictions(args ...string) (all []prediction) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// UnmarshalJSON reads a float32, which is what the models of these tests predict.
+func (v *outputValue) UnmarshalJSON(text []byte) error {
+	var x float32
+	err := json.Unmarshal(text, &x)
+	*v = outputValue{value: float64(x)}
+	return err
 }
 
 // outputs returns the outputs of a run's model for the samples of its dataset, by sample id.
@@ -240,7 +247,7 @@ optimizer: {adam: {learning_rate: 0.1}}
 batch: {global: 8, microbatch: 2}
 epochs: 10
 `)
-	want := s.predictions(run, filepath.Join(dir, "one.csv"))[0].Output[0]
+	want := s.predictions(run, filepath.Join(dir, "one.csv"))[0].Output[0].value
 	if want < 250000 || want > 300000 {
 		t.Fatalf("the command predicts %v, want a price near 273000", want)
 	}
@@ -249,7 +256,7 @@ epochs: 10
 	for _, input := range []infer.Input{
 		infer.Row{"rooms": 3.5, "town": "Bonn"}, infer.Row{"rooms": "3.5", "town": "Bonn", "price": nil}, infer.File(filepath.Join(dir, "one.csv")),
 	} {
-		if p, err := model.Predict(t.Context(), input); err != nil || cell.Real(p.Values[0]) != want {
+		if p, err := model.Predict(t.Context(), input); err != nil || float64(p.Values[0]) != want {
 			t.Errorf("%v: got %v, %v, want %v", input, p.Values, err, want)
 		}
 	}

@@ -121,7 +121,7 @@ func jsonFields(t reflect.Type) []string {
 	switch {
 	case t.Kind() == reflect.Pointer:
 		return jsonFields(t.Elem())
-	case t == reflect.TypeFor[train.Number](), t == reflect.TypeFor[cell.Real]():
+	case t == reflect.TypeFor[train.Number](), t == reflect.TypeFor[cell.Real](), t == reflect.TypeFor[outputValue]():
 		kind = "number" // or a string: "NaN", "+Inf", "-Inf"
 	case t.Implements(reflect.TypeFor[json.Marshaler]()), t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		kind = "string"

@@ -116,13 +116,14 @@ func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error
 		}
 		return float64(float64(values[i])*columns[i].Scale) + columns[i].Center
 	}
+	digits := shownDigits(columns)
 	results, err := scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		var given []string
 		values, targets := make([]float64, len(measures)), len(truth)/len(measures)
 		amounts := make([]amount, len(measures))
 		for i := range truth {
 			want, got := original(truth, i), original(predicted, i)
-			given = append(given, fmt.Sprintf("%.6g", got))
+			given = append(given, fmt.Sprintf("%.*g", digits, got))
 			values[i/targets] += errorValue(math.Abs(got-want)) / float64(targets)
 			amounts[i/targets].observed += want / float64(targets)
 			amounts[i/targets].predicted += got / float64(targets)
@@ -134,6 +135,7 @@ func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error
 	if err != nil {
 		return nil, err
 	}
+	results.digits = digits
 	for i := range measures {
 		name := ""
 		if len(columns) == len(measures) {
@@ -142,6 +144,14 @@ func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error
 		results.targets = append(results.targets, cmp.Or(name, o.Name, "target"))
 	}
 	return results, nil
+}
+
+// shownDigits returns the number of significant digits that tell the predictions for some targets apart.
+func shownDigits(targets []dataset.Column) int {
+	if slices.ContainsFunc(targets, func(c dataset.Column) bool { return tabular.NeedsFloat64(&c) }) {
+		return 15
+	}
+	return 6
 }
 
 // An amount is the value of a regression target in a record.
@@ -155,11 +165,12 @@ func (t tally) addMeans(card *scorecard.Card) {
 			continue
 		}
 		mean := scorecard.Mean{Target: target, Observed: own.observed, Predicted: own.predicted}
-		note := fmt.Sprintf("%s of %s: observed %.6g, mean prediction %.6g",
-			t.named(Measure{Title: "mean"}).Title, target, own.observed, own.predicted)
+		format := func(v float64) string { return fmt.Sprintf("%.*g", t.own.digits, v) }
+		note := fmt.Sprintf("%s of %s: observed %s, mean prediction %s",
+			t.named(Measure{Title: "mean"}).Title, target, format(own.observed), format(own.predicted))
 		if t.base != nil {
 			mean.Base = &base.predicted
-			note += fmt.Sprintf(" (%s: %.6g)", t.base.name(), base.predicted)
+			note += fmt.Sprintf(" (%s: %s)", t.base.name(), format(base.predicted))
 		}
 		card.Means, card.Notes = append(card.Means, mean), append(card.Notes, note)
 	}

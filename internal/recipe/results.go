@@ -274,7 +274,7 @@ func (s *Results) Join(output string, part *Results) {
 		s.Statistics = append(s.Statistics, statistic)
 	}
 	s.probabilities, s.weights = append(s.probabilities, part.probabilities...), part.weights
-	s.targets = append(s.targets, part.targets...)
+	s.targets, s.digits = append(s.targets, part.targets...), max(s.digits, part.digits)
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	if part.Baseline != "" {
 		s.Baseline, s.weightedBaseline = join(s.Baseline, part.Baseline), join(s.weightedBaseline, part.weightedBaseline)

@@ -74,6 +74,7 @@ type Results struct {
 
 	probabilities []*Probabilities   // one for each output of a classifier
 	targets       []string           // the names of RecordResult.amounts
+	digits        int                // the significant digits with which those are shown
 	tagger        *tagger            // nil for other tasks
 	excluded      scorecard.Excluded // set by Reconcile
 }

@@ -181,6 +181,12 @@ def test_labels_keep_their_types(labels):
     assert repr(predicted.tolist()) == repr(labels.tolist())
 
 
+def test_a_target_and_a_feature_far_from_zero_keep_their_precision():
+    seconds = np.random.default_rng(0).normal(size=(600, 1))
+    x, y = 1.7e9 + seconds, 1.7e9 + 10 * seconds[:, 0]
+    assert Regressor(**QUICK).fit(x, y).score(x, y) > 0.9
+
+
 def test_weights_shift_the_probabilities():
     x = X[["amount"]].to_numpy().repeat(3, axis=0)
     model = Classifier(**QUICK).fit(x, [0, 1, 2] * len(X), sample_weight=[0, 100, 900] * len(X))

@@ -139,4 +139,5 @@ const (
 	ArrowHidesPandas Rule = 11 // A duration of pandas is a time of day if Arrow's schema calls it so.
 
 	ReshapedSoftmax Rule = 12 // A cross-entropy accepts a softmax that is reshaped afterwards, and reads the wrong logits.
+	Float32Targets  Rule = 12 // Predictions are rounded to float32, even for a target that is far from 0.
 )

@@ -230,8 +230,22 @@ func (c *Column) Floor() float32 {
 	return float32(-c.Center / c.Scale)
 }
 
+// NeedsFloat64 reports whether the values of a target are so far from 0, compared with their spread, that float32 may
+// round away their differences, as with the timestamps of one day. Otherwise, that error stays below 0.0001 of the
+// spread for a typical value.
+func NeedsFloat64(c *Column) bool {
+	const spreads = 1000
+	if c.Log { // then the scale is relative to the value
+		return spreads*c.Scale < 1
+	}
+	return spreads*c.Scale < math.Abs(c.Center)
+}
+
 // Restore converts a normalized value to the original units of a column.
-func Restore(c *Column, y float32) float32 {
+func Restore(c *Column, y float32) float32 { return float32(Restore64(c, y)) }
+
+// Restore64 is like Restore, but does not round the result to float32.
+func Restore64(c *Column, y float32) float64 {
 	if c.NonNegative && y == c.Floor() { // the rounding error could be negative
 		return 0
 	}
@@ -246,7 +260,7 @@ func Restore(c *Column, y float32) float32 {
 	if c.Log1p {
 		v = expm1(v)
 	}
-	return float32(v)
+	return v
 }
 
 // Original returns the number with the fewest digits that a column normalizes to y. That is the number in the data

@@ -45,11 +45,30 @@ func (r Real) MarshalJSON() ([]byte, error) {
 func (r Real) String() string { return strconv.FormatFloat(float64(r), 'g', -1, 32) }
 
 // AppendTo appends a number in its shortest form. Only very large and very small numbers have an exponent.
-func (r Real) AppendTo(b []byte) []byte {
-	if abs := math.Abs(float64(r)); abs >= 1e-6 && abs < 1e21 {
-		return strconv.AppendFloat(b, float64(r), 'f', -1, 32)
+func (r Real) AppendTo(b []byte) []byte { return appendFloat(b, float64(r), 32) }
+
+// Double is like [Real] for a float64.
+type Double float64
+
+// MarshalJSON writes a number in its shortest form, or "NaN", "+Inf", "-Inf".
+func (d Double) MarshalJSON() ([]byte, error) {
+	if f := float64(d); math.IsNaN(f) || math.IsInf(f, 0) {
+		return Real(d).MarshalJSON()
 	}
-	return strconv.AppendFloat(b, float64(r), 'g', -1, 32)
+	return json.Marshal(float64(d))
+}
+
+// String formats a number as AppendTo does.
+func (d Double) String() string { return string(d.AppendTo(nil)) }
+
+// AppendTo appends a number in its shortest form. Only very large and very small numbers have an exponent.
+func (d Double) AppendTo(b []byte) []byte { return appendFloat(b, float64(d), 64) }
+
+func appendFloat(b []byte, x float64, bits int) []byte {
+	if abs := math.Abs(x); abs >= 1e-6 && abs < 1e21 {
+		return strconv.AppendFloat(b, x, 'f', -1, bits)
+	}
+	return strconv.AppendFloat(b, x, 'g', -1, bits)
 }
 
 // signedNumber matches what starts like a formula but is a number, such as -1,5, or a sign alone.

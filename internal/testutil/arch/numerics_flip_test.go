@@ -66,6 +66,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"nn", "HasTheRecordedGradient", "Float64Swish"},
 	{"nn", "SharedPrefixesKeep", "RepeatedPrefixes"},
 	{"nn", "AReshapedSoftmax", "ReshapedSoftmax"},
+	{"infer", "ATargetFarFromZero", "Float32Targets"},
 	{"nn", "ABackboneMayTake", "ShortBackbone"},
 	{"internal/engine/task", "CvalStays", "UnclampedCval"},
 	{"internal/engine/task", "AVocabularyLarger", "UncheckedVocabulary"},

@@ -145,6 +145,8 @@ func (s *outputSums) add(row int, p *infer.Prediction) error {
 		for _, class := range p.Classes {
 			sums[class.ID] += float64(class.Probability)
 		}
+	case len(p.Values64) == 1 && s.width == 1:
+		sums[0] += p.Values64[0]
 	case len(p.Values) == 1 && s.width == 1:
 		sums[0] += float64(p.Values[0])
 	default:
