@@ -54,7 +54,7 @@ def keras_worker(net: str, steps: int, rank: int, address: str, is_killed: bool)
     def fit(model: Any, x: Any, y: Any, **arguments: Any) -> Any:  # several processes need tf.data
         return model.fit(tf.data.Dataset.from_tensor_slices((x, y)).batch(BATCH).cache(), **arguments)
 
-    milliseconds, _ = train(net, steps, fit, lambda: is_killed and signal.raise_signal(signal.SIGKILL))
+    milliseconds, _ = train(net, steps, fit, lambda: signal.raise_signal(signal.SIGKILL) if is_killed else None)
     if rank == 0:
         print(f"keras.distribution: {milliseconds} ms", flush=True)
 

@@ -72,7 +72,7 @@ def _follows(net: Network, *backends: str) -> bool:
 
 
 def _leaky_relu(net: Network, x: Node, slope: float, has_unit_slope_at_zero: bool) -> Node:
-    at_zero = {"unit_slope_at_zero": True} if has_unit_slope_at_zero else {}
+    at_zero: dict[str, Any] = {"unit_slope_at_zero": True} if has_unit_slope_at_zero else {}
     return net.add("leaky_relu", x, negative_slope=slope, **at_zero)
 
 

@@ -112,7 +112,7 @@ def epoch_rates(scheduler: Any, optimizer: Any, starts: dict[int, int]) -> list[
 
     The function may read the optimizer, so that has each rate and step meanwhile.
     """
-    rates = []
+    rates: list[float] = []
     rate, step = current_rate(optimizer), int(keras.ops.convert_to_numpy(optimizer.iterations))
     try:
         for epoch, start in starts.items():
