@@ -15,16 +15,17 @@ import (
 
 // StoredType returns the type in which a column is stored, or nil if it can only hold nulls.
 func (f *Footer) StoredType(column int) *parquetout.Type {
-	metadata, _ := f.file.Lookup("ARROW:schema")
-	columns := f.file.Root().Columns()
+	metadata, _ := fileOf(f).Lookup("ARROW:schema")
+	columns := fileOf(f).Root().Columns()
 	return parquetout.TypeOf(columns[column], copyArrowField(arrowSchemaOf(metadata), column, len(columns)))
 }
 
 // Copy returns the values of a column in a row group, as those of a type that includes its [Footer.StoredType].
 func (f *Footer) Copy(group int, c GroupColumn, as *parquetout.Type) parquetout.Source {
-	root := f.file.Root().Columns()[c.Index]
-	r := &columnCopier{name: c.Name, packer: as.PackerOf(root), left: f.file.Metadata().RowGroups[group].NumRows}
-	file := &parquetFile{file: f.file}
+	root := fileOf(f).Root().Columns()[c.Index]
+	rows := fileOf(f).Metadata().RowGroups[group].NumRows
+	r := &columnCopier{name: c.Name, packer: parquetout.PackerOf(root, as), left: rows}
+	file := &parquetFile{file: fileOf(f)}
 	in := f.withReaders(group, []GroupColumn{c})[0].From
 	for _, leaf := range leafColumns(root) {
 		chunk := file.chunkOf(group, leaf.Index(), leaf, in)

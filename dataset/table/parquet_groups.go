@@ -22,11 +22,17 @@ import (
 type Footer struct {
 	name    string
 	size    int64
-	file    *parquet.File
+	file    any // see fileOf
 	options Options
 	columns []string
 	leaves  []int // the index of the first leaf of each column, and then the number of leaves
 }
+
+// fileOf returns the library's description of the file.
+//
+// Go compiles the library's generic Thrift types again in each package that reaches them through a field, a method or
+// an inlined function, which takes a second. So no exported type of this package mentions them.
+func fileOf(f *Footer) *parquet.File { return f.file.(*parquet.File) }
 
 // ParseFooter parses the end of a Parquet file of the given size. tail must include the whole footer. name is the
 // file name for messages.
@@ -48,7 +54,7 @@ func ParseFooter(name string, size int64, tail []byte, o Options) (*Footer, erro
 
 // check returns an error unless each row group has all columns, and lies within the file.
 func (f *Footer) check() error {
-	for g, group := range f.file.Metadata().RowGroups {
+	for g, group := range fileOf(f).Metadata().RowGroups {
 		if len(group.Columns) != f.leaves[len(f.columns)] || group.NumRows < 0 || group.NumRows > maxRows {
 			return fmt.Errorf("the Parquet file is corrupt: row group %d does not fit its schema", g+1)
 		}
@@ -78,8 +84,10 @@ func (s shifted) ReadAt(dst []byte, off int64) (int, error) {
 func (f *Footer) Columns() []string { return f.columns }
 
 // Rows returns the number of rows in each row group.
-func (f *Footer) Rows() (rows []int) {
-	for _, group := range f.file.Metadata().RowGroups {
+//
+//go:noinline
+func (f *Footer) Rows() (rows []int) { // not inlined: see fileOf
+	for _, group := range fileOf(f).Metadata().RowGroups {
 		rows = append(rows, int(group.NumRows))
 	}
 	return rows
@@ -87,7 +95,7 @@ func (f *Footer) Rows() (rows []int) {
 
 // Extent returns the n bytes of the file, from off on, that hold a column of a row group.
 func (f *Footer) Extent(group, column int) (off, n int64) {
-	chunks := f.file.Metadata().RowGroups[group].Columns[f.leaves[column]:f.leaves[column+1]]
+	chunks := fileOf(f).Metadata().RowGroups[group].Columns[f.leaves[column]:f.leaves[column+1]]
 	if len(chunks) == 0 {
 		return 0, 0
 	}
@@ -101,7 +109,7 @@ func (f *Footer) Extent(group, column int) (off, n int64) {
 
 // Bounds returns the least and the greatest value of a column in a row group, as text, if the footer has them.
 func (f *Footer) Bounds(group, column int) (low, high string, ok bool) {
-	if !f.file.Root().Columns()[column].Leaf() {
+	if !fileOf(f).Root().Columns()[column].Leaf() {
 		return "", "", false
 	}
 	defer func() {
@@ -109,7 +117,7 @@ func (f *Footer) Bounds(group, column int) (low, high string, ok bool) {
 			ok = false
 		}
 	}()
-	chunk := f.file.RowGroups()[group].ColumnChunks()[f.leaves[column]].(*parquet.FileColumnChunk)
+	chunk := fileOf(f).RowGroups()[group].ColumnChunks()[f.leaves[column]].(*parquet.FileColumnChunk)
 	least, greatest, ok := chunk.Bounds()
 	if !ok {
 		return "", "", false
@@ -120,10 +128,10 @@ func (f *Footer) Bounds(group, column int) (low, high string, ok bool) {
 
 // Nulls returns the number of nulls that the footer states for a column in a row group. It is 0 for a nested column.
 func (f *Footer) Nulls(group, column int) int {
-	if !f.file.Root().Columns()[column].Leaf() {
+	if !fileOf(f).Root().Columns()[column].Leaf() {
 		return 0
 	}
-	chunk := f.file.RowGroups()[group].ColumnChunks()[f.leaves[column]].(*parquet.FileColumnChunk)
+	chunk := fileOf(f).RowGroups()[group].ColumnChunks()[f.leaves[column]].(*parquet.FileColumnChunk)
 	return int(max(0, min(chunk.NullCount(), maxRows)))
 }
 
@@ -163,7 +171,7 @@ func (f *Footer) Read(
 func (f *Footer) ReadRows(
 	ctx context.Context, group, lo, hi int, columns []GroupColumn, wanted func(line int) bool, use func(*Table) error,
 ) (err error) {
-	all, err := newParquetFile(f.file, f.options)
+	all, err := newParquetFile(fileOf(f), f.options)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func recoverCorrupt(err *error) {
 
 // HasTimestamps reports whether a column has the type of a timestamp. Those that Spark writes have no bounds.
 func (f *Footer) HasTimestamps(column int) bool {
-	c := f.file.Root().Columns()[column]
+	c := fileOf(f).Root().Columns()[column]
 	if !c.Leaf() {
 		return false
 	}
@@ -65,14 +65,14 @@ func (f *Footer) HasTimestamps(column int) bool {
 // caller that needs only the day of a timestamp, which may be replaced by another of the same day in UTC. Nulls and the
 // values of a nested column are empty. A value is valid during the call.
 func (f *Footer) EachDay(group int, c GroupColumn, use func(row int, value []byte)) (err error) {
-	column, rows := f.file.Root().Columns()[c.Index], f.Rows()[group]
+	column, rows := fileOf(f).Root().Columns()[c.Index], f.Rows()[group]
 	if !column.Leaf() || column.Repeated() {
 		for row := range rows {
 			use(row, nil)
 		}
 		return nil
 	}
-	p, err := newParquetFile(f.file, f.options)
+	p, err := newParquetFile(fileOf(f), f.options)
 	if err != nil {
 		return err
 	}

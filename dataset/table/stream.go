@@ -37,8 +37,15 @@ type Stream struct {
 	eof     bool   // all input has been read
 	first   *Table // nil until the first block has been read
 	lines   int    // number of lines in the previous blocks
-	parquet *parquetFile
+	parquet parquetBlocks
 	spool   *os.File // a copy of the Parquet file, which needs random access; closing removes it
+}
+
+// parquetBlocks is a *parquetFile, whose fields it hides from the compiler of other packages: see fileOf.
+type parquetBlocks interface {
+	read(ctx context.Context, t *Table, store *columnar.Store, size int) error
+	done() bool
+	close() error
 }
 
 // NewStream returns a stream that reads from r until ctx is done. Temporary files are created in the directory tmp.
@@ -236,9 +243,11 @@ func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 		}
 		in = s.spool
 	}
-	if s.parquet, err = openParquet(in, size, s.options); err != nil {
+	file, err := openParquet(in, size, s.options)
+	if err != nil {
 		return nil, err
 	}
+	s.parquet = file
 	return s.nextParquet(ctx)
 }
 

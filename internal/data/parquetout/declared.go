@@ -70,8 +70,8 @@ func (t *Type) Parses(text string) bool {
 
 // parse converts a text that is spelled as in the partitions of Delta.
 func (t *Type) parse(text string) (_ parquet.Value, ok bool) {
-	kind := t.root.typ.Kind()
-	switch logical := annotation(t.root.typ).(type) {
+	kind := rootOf(t).typ.Kind()
+	switch logical := annotation(rootOf(t).typ).(type) {
 	case *format.DateType:
 		const secondsPerDay = 86400
 		day, err := time.Parse(time.DateOnly, text)
@@ -85,7 +85,7 @@ func (t *Type) parse(text string) (_ parquet.Value, ok bool) {
 		return parquet.Int64Value(at.UnixMicro()), err == nil && isMicro
 	case *format.DecimalType:
 		value, ok := parseDecimal(text, int(logical.Precision), int(logical.Scale))
-		return value, ok && kind == parquet.FixedLenByteArray && t.root.typ.Length() == decimalBytes
+		return value, ok && kind == parquet.FixedLenByteArray && rootOf(t).typ.Length() == decimalBytes
 	case *format.IntType:
 		n, err := strconv.ParseInt(text, 10, int(logical.BitWidth))
 		if ok = err == nil && logical.IsSigned; kind == parquet.Int32 {

@@ -44,9 +44,9 @@ type Packer struct {
 	widens, unsigned bool
 }
 
-// PackerOf returns a packer for a type that is [Common] to the column and others.
-func (t *Type) PackerOf(c *parquet.Column) Packer {
-	p := Packer{widens: c.Leaf() && c.Type().Kind() != t.root.typ.Kind()}
+// PackerOf returns a packer of a column's values, for a type that is [Common] to the column and others.
+func PackerOf(c *parquet.Column, t *Type) Packer {
+	p := Packer{widens: c.Leaf() && c.Type().Kind() != rootOf(t).typ.Kind()}
 	if c.Required() {
 		p.lift = 1
 	}
@@ -128,7 +128,7 @@ func (t *Type) appendText(b, text []byte) ([]byte, error) {
 	}
 	v, ok := t.parse(string(text))
 	if !ok {
-		return nil, fmt.Errorf("%.40q is not of the type that its column has elsewhere, %v", text, t.root.typ)
+		return nil, fmt.Errorf("%.40q is not of the type that its column has elsewhere, %v", text, rootOf(t).typ)
 	}
 	return Packer{lift: 1}.Append(b, 0, v), nil
 }

@@ -26,7 +26,7 @@ func (w *Writer) pandasSchema() (metadata string, ok bool) {
 
 // nullableInteger returns the name of t among the nullable integers of pandas, or "". A Counter fits a float.
 func (t *Type) nullableInteger() string {
-	integer, isInteger := annotation(t.root.typ).(*format.IntType)
+	integer, isInteger := annotation(rootOf(t).typ).(*format.IntType)
 	switch {
 	case !isInteger, !t.isFlat(), t == Counter, t.arrow != nil && t.arrow[FieldTypeID] != intID:
 		return ""

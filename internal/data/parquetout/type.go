@@ -19,9 +19,15 @@ import (
 
 // A Type is the type of a top-level column, which may be nested. Every column may have nulls.
 type Type struct {
-	root  node
+	root  any       // see rootOf
 	arrow FlatTable // its Field in Arrow's schema; nil if the file has none
 }
+
+// rootOf returns the schema of a type.
+//
+// Go compiles the library's generic Thrift types again in each package that reaches them through a field, a method or
+// an inlined function, which takes a second. So no exported type of this package mentions them.
+func rootOf(t *Type) *node { return t.root.(*node) }
 
 // The types of columns that are not copied.
 var (
@@ -36,7 +42,7 @@ var (
 )
 
 func leafType(leaf parquet.Node, e encoding.Encoding, arrow FlatTable) *Type {
-	return &Type{node{Node: parquet.Optional(leaf), typ: leaf.Type(), encoding: e}, arrow}
+	return &Type{&node{Node: parquet.Optional(leaf), typ: leaf.Type(), encoding: e}, arrow}
 }
 
 // TypeOf returns the type of a column of a file, or nil if it can only hold nulls. arrow is its Field, or nil.
@@ -44,25 +50,25 @@ func TypeOf(c *parquet.Column, arrow FlatTable) *Type {
 	if c.Leaf() && is[*format.NullType](c.Type()) {
 		return nil
 	}
-	t := &Type{nodeOf(c), arrow}
+	root := nodeOf(c)
 	if c.Required() {
-		t.root.Node = parquet.Optional(c)
+		root.Node = parquet.Optional(c)
 	}
-	return t
+	return &Type{&root, arrow}
 }
 
 // IsString reports whether each value is one string.
-func (t *Type) IsString() bool { return t.isFlat() && is[*format.StringType](t.root.typ) }
+func (t *Type) IsString() bool { return t.isFlat() && is[*format.StringType](rootOf(t).typ) }
 
 // IsBinary reports whether each value is a sequence of bytes without a logical type.
 func (t *Type) IsBinary() bool {
-	if !t.isFlat() || annotation(t.root.typ) != nil {
+	if !t.isFlat() || annotation(rootOf(t).typ) != nil {
 		return false
 	}
-	return t.root.typ.Kind() == parquet.ByteArray || t.root.typ.Kind() == parquet.FixedLenByteArray
+	return rootOf(t).typ.Kind() == parquet.ByteArray || rootOf(t).typ.Kind() == parquet.FixedLenByteArray
 }
 
-func (t *Type) isFlat() bool { return t != nil && t.root.Leaf() && !t.root.Repeated() }
+func (t *Type) isFlat() bool { return t != nil && rootOf(t).Leaf() && !rootOf(t).Repeated() }
 
 // Common returns a type that holds all values of two types exactly, if there is one. nil is the type of nulls.
 func Common(a, b *Type) (_ *Type, ok bool) {
@@ -73,7 +79,7 @@ func Common(a, b *Type) (_ *Type, ok bool) {
 		return a, true
 	case !slices.Equal(durationUnits(a.arrow), durationUnits(b.arrow)):
 		return nil, false
-	case a.root.layout() == b.root.layout():
+	case rootOf(a).layout() == rootOf(b).layout():
 		return &Type{a.root, commonField(a.arrow, b.arrow)}, true
 	case a.fitsInt64() && b.fitsInt64():
 		return Int64, true
@@ -86,16 +92,16 @@ func Common(a, b *Type) (_ *Type, ok bool) {
 // Holds reports whether t holds all values of another type exactly.
 func (t *Type) Holds(other *Type) bool {
 	common, ok := Common(t, other)
-	return ok && common.root.layout() == t.root.layout()
+	return ok && rootOf(common).layout() == rootOf(t).layout()
 }
 
 func (t *Type) fitsInt64() bool {
-	integer, ok := annotation(t.root.typ).(*format.IntType)
+	integer, ok := annotation(rootOf(t).typ).(*format.IntType)
 	return t.isFlat() && ok && (integer.IsSigned || integer.BitWidth < 64)
 }
 
 func (t *Type) isFloat() bool {
-	return t.isFlat() && (t.root.typ.Kind() == parquet.Float || t.root.typ.Kind() == parquet.Double)
+	return t.isFlat() && (rootOf(t).typ.Kind() == parquet.Float || rootOf(t).typ.Kind() == parquet.Double)
 }
 
 // annotation returns the logical type, or nil.

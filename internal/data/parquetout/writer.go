@@ -25,31 +25,45 @@ type Writer struct {
 	Batch []Values // the next rows of each column
 
 	columns     []Column
-	file        *parquet.GenericWriter[any]
+	file        fileWriter
 	rows, bytes int // of the current row group
 }
 
 // Values holds some rows of a column. Each method adds one, which must fit the column's type.
 type Values struct {
 	leaves   [][]parquet.Value
-	writers  []*parquet.ColumnWriter // one for each leaf
-	bytes    int                     // of the strings
-	last     string                  // of the last row, if that is one leaf value from AddString or AddPacked
-	hasNulls bool                    // in the rows that have been written
+	writers  []leafWriter // one for each leaf
+	bytes    int          // of the strings
+	last     string       // of the last row, if that is one leaf value from AddString or AddPacked
+	hasNulls bool         // in the rows that have been written
+}
+
+// fileWriter and leafWriter hide the library's writers from the compiler of other packages: see rootOf.
+type fileWriter interface {
+	SetKeyValueMetadata(key, value string)
+	Flush() error
+	Close() error
+}
+
+type leafWriter interface {
+	WriteRowValues([]parquet.Value) (int, error)
 }
 
 // NewWriter returns a writer of columns, whose names must be distinct.
 func NewWriter(out io.Writer, columns []Column) *Writer {
 	root := &node{Node: parquet.Group{}, typ: parquet.Group{}.Type()}
 	for _, c := range columns {
-		field := c.Type.root
+		field := *rootOf(c.Type)
 		field.name = c.Name
 		root.fields = append(root.fields, &field)
 	}
 	schema := parquet.NewSchema("schema", root)
 	file := parquet.NewGenericWriter[any](out, schema, parquet.DataPageVersion(1), parquet.DataPageStatistics(false))
 	w := &Writer{file: file, columns: columns}
-	writers := w.file.ColumnWriters()
+	var writers []leafWriter
+	for _, writer := range file.ColumnWriters() {
+		writers = append(writers, writer)
+	}
 	for _, field := range root.fields {
 		n := countLeaves(field)
 		w.Batch = append(w.Batch, Values{leaves: make([][]parquet.Value, n), writers: writers[:n]})

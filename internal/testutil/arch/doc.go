@@ -9,6 +9,7 @@
 //     arm64 and with GOAMD64=v3, and the bits then differ from amd64's. All packages but those that only measure, display
 //     or test are compiled for these targets, and every fused instruction must come from a line that calls math.FMA.
 //   - Dependencies. testdata/modules.txt lists the modules that the program links, so a new one appears in a diff.
+//   - Compile time. Only the packages that import parquet-go compile its generic types.
 //   - Tasks. Only nn, job and internal/recipe name or compare losses.
 //   - Initializers. That of an if or switch declares a variable, or assigns to something that the condition reads.
 //   - Stages. .ci/run reports every failure, and the workflow and CONTRIBUTING.md have all its stages.
