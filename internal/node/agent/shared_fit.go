@@ -110,7 +110,8 @@ func (a *agent) awaitNight(ctx context.Context, limit time.Duration) (_ *Adopted
 			if err == nil {
 				return night, nil
 			}
-			if failed = nil; replica.MayPass(err) {
+			failed = nil
+			if replica.MayPass(err) {
 				failed = retry.Transient(&replica.CopyError{Node: same.Node, Err: err})
 			}
 		}
