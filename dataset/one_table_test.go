@@ -233,6 +233,22 @@ func TestThePermissionsForAFolderOfSparkSuffice(t *testing.T) {
 	}
 }
 
+func TestThePermissionsForAFolderOfTwoCharactersSuffice(t *testing.T) {
+	t.Parallel()
+	folder := &shelf{files: map[string][]byte{"0.parquet": logFile(t, 0, 100)}}
+	above := troubledShelf{shelf: folder, onList: func(string) error { return fs.ErrPermission }}
+	env := Env{CacheDir: t.TempDir(), Buckets: func(address string) (Source, error) {
+		if strings.Contains(address, "/v1") {
+			return folder, nil
+		}
+		return above, nil
+	}}
+	train, _ := opened(t, logSpec(shelfURL+"v1/"), env)
+	if notes := fmt.Sprint(Notes(train)); train.Len() != 100 || strings.Contains(notes, "cannot be listed") {
+		t.Errorf("%d samples, and the notes %s", train.Len(), notes)
+	}
+}
+
 func TestTheRowGroupsOfTheSampleAreRequestedTogether(t *testing.T) {
 	t.Parallel()
 	const firstPage = 4 // its offset

@@ -204,6 +204,12 @@ func TestALogAppliesToEveryPathWithinItsTable(t *testing.T) {
 	}
 }
 
+func TestANameWithADateIsNotOneOfHudi(t *testing.T) {
+	if name := "sales_2024-01-15_20240116031500.parquet"; isNamedLikeLogged(name) {
+		t.Errorf("%s is taken for a file of a table with a log", name)
+	}
+}
+
 func TestAPartHasTheSchemaOfItsDeltaTable(t *testing.T) {
 	t.Parallel()
 	schema := fmt.Sprintf(`{"metaData": {"schemaString": %q}}`, `{"fields": [{"name": "b"}, {"name": "a"}]}`)

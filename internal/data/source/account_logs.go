@@ -26,7 +26,7 @@ const (
 const hudiMarker = ".hoodie_partition_metadata"
 
 // hudiPart matches the name of a data file of Hudi: an ID, a token of its writer, and the time of its commit.
-var hudiPart = regexp.MustCompile(`^[^_]+_\d+-\d+-\d+_\d{14,17}\.parquet$`)
+var hudiPart = regexp.MustCompile(`^[-0-9a-f]+-\d+_\d+-\d+-\d+_\d{14,17}\.parquet$`)
 
 var logDirs = []string{deltalog.Dir, hudiDir, icebergDir}
 

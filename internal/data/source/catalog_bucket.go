@@ -69,7 +69,8 @@ func (at Location) withLog(
 		}
 		found, err := WithRetries(ctx, func() ([]objects.Object, error) { return store.Objects(ctx, prefix) })
 		if errors.Is(err, fs.ErrPermission) { // credentials may be limited to the prefix of the data
-			if prefix == deltalog.Dir+"/" { // a mere directory named data further above is no reason to warn
+			// A mere directory named data further above is no reason to warn, nor is a name of two characters.
+			if prefix == deltalog.Dir+"/" && !slices.ContainsFunc(r.dirs[n:], deltaPrefix.MatchString) {
 				denied = store.String()
 			}
 			return nil, nil

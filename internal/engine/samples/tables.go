@@ -33,7 +33,9 @@ func (r *Reader) catalog(ctx context.Context, path string) (*source.Catalog, err
 	if c := r.catalogs[path]; c != nil {
 		return c, nil
 	}
-	return source.OpenCatalog(ctx, source.Location{Path: path, Bucket: r.openBucket})
+	// Older models also get the listing of the last version that read a single file without its table's log.
+	version := max(numerics.Of(r.Job.Numerics), numerics.NearbyLogs.Last())
+	return source.OpenCatalog(ctx, source.Location{Path: path, Bucket: r.openBucket, Numerics: version})
 }
 
 func (r *Reader) openBucket(address string) (objects.Store, error) {

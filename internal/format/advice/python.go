@@ -26,6 +26,10 @@ func (p Python) Reword(text string) string {
 			text = ph.pattern.ReplaceAllString(text, ph.replacement)
 		}
 	}
+	values := quoted.FindAllString(text, -1) // they are the user's data
+	text = quoted.ReplaceAllStringFunc(text, func(value string) string {
+		return `"` + strconv.Itoa(slices.Index(values, value)) + heldValue + `"`
+	})
 	text = indentedCommand.ReplaceAllString(text, heldBreak+"$1")
 	var lines []string
 	for i, line := range strings.Split(text, "\n") {
@@ -38,11 +42,17 @@ func (p Python) Reword(text string) string {
 	text = commandOrFlags.ReplaceAllStringFunc(strings.Join(lines, "\n"), p.spellFlags)
 	text = jobFile.ReplaceAllString(text, "the job")
 	text = theJob.ReplaceAllString(text, "$1 fit")
+	for i, value := range values {
+		text = strings.ReplaceAll(text, `"`+strconv.Itoa(i)+heldValue+`"`, value)
+	}
 	return strings.ReplaceAll(text, heldBreak, "\n  ")
 }
 
 // heldBreak stands for the line break before a command, which belongs to the clause that introduces it.
 const heldBreak = " \x00 "
+
+// heldValue follows the number of a quoted value, which is left out while the message is reworded.
+const heldValue = "\x01"
 
 const (
 	flagName  = `\B--([a-z][a-z-]*)`
@@ -51,6 +61,7 @@ const (
 
 var (
 	indentedCommand = regexp.MustCompile(`\n  (dlnode )`)
+	quoted          = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"`)
 	parenthesis     = regexp.MustCompile(` \([^()]*\)`)
 	sentence        = regexp.MustCompile(`^[A-Z][a-z]* `)
 	separator       = regexp.MustCompile(`[;:.] |, or `)

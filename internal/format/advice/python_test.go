@@ -24,6 +24,7 @@ func TestAPythonReaderGetsOnlyAdviceThatItCanFollow(t *testing.T) {
 		{"it is old. " + To("To end it", Dlnode("runs remove", "a").Switch("discard")),
 			"it is old. To end it:\n  dlnode runs remove a --discard", same},
 		{"class a_b is rare (1 of 9); val_loss rose", "class a_b is rare (1 of 9); val_loss rose", same},
+		{`skipped; the first: "set x: 1" is not "the job"`, `skipped; the first: "set x: 1" is not "the job"`, same},
 		{"unknown flag: --turbo\nRun 'dlnode train --help' for usage.", "unknown flag: --turbo", same},
 
 		// Messages with phrases.
