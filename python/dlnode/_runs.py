@@ -36,10 +36,10 @@ _NEEDED = "needed"
 _LOCK = "fit.lock"  # held by the live fit that uses the run
 
 # This file marks a private directory whose fit an exception has ended, until someone passes it as `dir`.
-_ABANDONED = "abandoned"
+_ABANDONED = ".dlnode-abandoned"
+_KEPT_ABANDONED = 2  # the newest in the cache
 
 _completed: list[Path] = []  # the runs whose results this process has returned, in order
-_abandoned: list[Path] = []  # the directories to which this process has given that mark
 
 _NO_ROOM = errno.EACCES, errno.EDQUOT, errno.ENOSPC, errno.EROFS
 
@@ -107,7 +107,7 @@ class Workspace:
         for old in map(Path, glob.glob(pattern)):  # Path.glob fails if another fit removes its directory meanwhile
             if not _has_ended(int(old.name.split("@")[1])):
                 continue
-            is_kept = not self.is_private or any(Run(run, "", None, 0).has_work for run in old.parent.glob("fit-*"))
+            is_kept = not self.is_private or any(old.parent.glob("fit-*"))  # its nodes may still be saving
             shutil.rmtree(old if is_kept else old.parent, ignore_errors=True)  # another fit may be removing it too
             if self.is_private and is_kept:
                 say(f"a killed fit has left {old.parent}. Pass that as dir= to resume it, or delete it")
@@ -133,23 +133,21 @@ class Workspace:
     def __exit__(self, kind: Any, error: BaseException | None, traceback: TracebackType | None) -> None:
         run = next((run for run in self.runs if error and run.has_work), None)
         self.close(has_work=run is not None)
-        if self.is_private and (run or not error):
-            _remove_abandoned()
         if error and run:
             self._say_kept(run, error)
         elif isinstance(error, OSError) and (explained := self._explained(error)) is not error:
             raise explained from error
 
     def _say_kept(self, run: Run, error: BaseException) -> None:
-        """Say how a run continues. A search may end any number of fits by exceptions, so only the last is kept."""
+        """Say how a run continues. A search may end any number of fits by exceptions, so only the last are kept."""
         may_succeed = getattr(error, "returncode", 1) <= 1  # by the program's exit code, or its signal
         is_interrupted = not isinstance(error, Exception) or isinstance(error, ProgramError) and may_succeed
         until = ""
         if self.is_private and not is_interrupted and not run.is_remote:
             with contextlib.suppress(OSError):  # the disk is full; the run then stays, and the caller gets its error
                 replace_file(self.path / _ABANDONED, "")
-            _abandoned.append(self.path)
-            until = ", until this process has trained again without dir="
+            _remove_abandoned(self.path.parent)
+            until = f", until {_KEPT_ABANDONED} later fits without dir= have failed too"
         advice = f". To resume it, repeat the call with dir={str(self.path)!r}" if may_succeed else ""
         say(f"the run is kept in {run.path}{until}{advice}")
 
@@ -256,11 +254,14 @@ def replace_file(path: Path, text: str) -> None:
     partial.replace(path)
 
 
-def _remove_abandoned() -> None:
-    with contextlib.suppress(IndexError):  # no more are left
-        while path := _abandoned.pop():
-            if (path / _ABANDONED).exists():
-                shutil.rmtree(path, ignore_errors=True)  # the user may be removing it too
+def _remove_abandoned(cache: Path) -> None:
+    """Remove the abandoned directories of all processes, apart from the newest."""
+    marked = []
+    for mark in map(Path, glob.glob(os.path.join(glob.escape(str(cache)), "*", _ABANDONED))):
+        with contextlib.suppress(FileNotFoundError):  # another fit has just removed it
+            marked.append((mark.stat().st_mtime_ns, mark.parent))
+    for _, old in sorted(marked)[:-_KEPT_ABANDONED]:
+        shutil.rmtree(old, ignore_errors=True)  # another fit may be removing it too
 
 
 def link_or_copy(source: Path, target: Path) -> None:

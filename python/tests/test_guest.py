@@ -87,20 +87,21 @@ def fail_with(error, **arguments):
         fit(*regression(), epochs=9, callbacks=[callbacks.LambdaCallback(on_epoch_end=fail)], **arguments)
 
 
-def test_only_the_last_pruned_fit_is_kept_and_only_until_the_next(cache):
-    for size in 4, 5, 6:
+def test_only_the_last_pruned_fits_are_kept(cache):
+    created = []
+    for size in 4, 5, 6, 7:
         fail_with(LookupError, batch_size=size)
-    assert len(list(cache.iterdir())) == 1
-    fit(*regression())
-    assert not list(cache.iterdir())
+        created += set(cache.iterdir()) - set(created)
+    assert set(cache.iterdir()) == set(created[2:])
 
 
 def test_a_pruned_fit_stays_once_it_is_passed_as_dir(cache):
     fail_with(LookupError)
     (kept,) = cache.iterdir()
     fit(*regression(), epochs=9, dir=kept)
-    fit(*regression())
-    assert list(cache.iterdir()) == [kept]
+    for size in 4, 5:
+        fail_with(LookupError, batch_size=size)
+    assert kept.exists()
 
 
 def test_interrupted_fits_are_kept_with_one_copy_of_their_data(cache):

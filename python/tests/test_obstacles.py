@@ -1,5 +1,8 @@
 """Obstacles that only the structure of a program shows, and the error that names them all."""
 
+import functools
+
+import dlnode.keras
 import keras
 import numpy as np
 import pytest
@@ -69,6 +72,12 @@ def test_an_own_fit_may_call_dlnode():
     assert model.fit(floats(8, 3), np.full(8, 2000)).history["loss"] == [4]
 
 
+def test_the_method_fit_may_be_that_of_dlnode():
+    model, x, y = regression()
+    model.fit = functools.partial(dlnode.keras.fit, model)
+    assert model.fit(x, y, verbose=0).model_sha256
+
+
 def test_replaced_methods_of_objects():
     recurrent, error, optimizer = layers.LSTM(2), keras.metrics.MeanAbsoluteError(), keras.optimizers.SGD()
     model = stack((4, 3), recurrent, optimizer=optimizer, metrics=[error])
@@ -134,6 +143,23 @@ def test_a_custom_layer_may_have_the_mask_of_the_job():
         return Supporting(lambda h: h + 1, name="next")(Words(mask_zero=True, padding=0)(ids))
 
     assert_same_training(lambda: late_padding(body, layers.GRU(2)))
+
+
+def test_a_concatenation_with_an_unmasked_sequence_has_no_padding():
+    def body(ids):
+        return layers.concatenate([embedded(ids), layers.Embedding(9, 2)(ids)])
+
+    assert_same_training(lambda: late_padding(body, layers.GRU(2)))
+
+
+@pytest.mark.filterwarnings("ignore:Layer .* mask")
+def test_mish_keeps_a_mask_but_not_the_masked_timesteps():
+    def body(ids):
+        return layers.Dense(3, "mish")(embedded(ids))
+
+    assert_same_training(lambda: late_padding(body, layers.GlobalAveragePooling1D()))
+    model, arguments = late_padding(body, layers.Flatten())
+    assert_names(parts_of(model, **arguments), "masked timesteps after mish")
 
 
 def test_a_mask_as_an_argument():

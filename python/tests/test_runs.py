@@ -65,7 +65,7 @@ def test_after_ctrl_c_the_model_has_the_saved_weights_and_the_run_resumes(cache,
     assert f"dir={str(kept)!r}" in capsys.readouterr().err
     steps, shorter = int(flat([model.optimizer.iterations])[0]), regression()[0]
     assert 6 <= steps < 24
-    fit(shorter, x, y, epochs=steps, steps_per_epoch=1)
+    fit(shorter, x, y, batch_size=32, epochs=steps, steps_per_epoch=1)
     assert np.array_equal(flat(model.weights), flat(shorter.weights))
 
     moved = kept.rename(tmp_path / "moved ü")

@@ -53,3 +53,14 @@ def test_an_input_of_floats_rounds_large_integers():
     start = flat(model.weights)
     fit(model, ids, np.ones(len(ids)))
     assert np.flatnonzero(flat(model.weights) != start).tolist() == [0, 1, 2, 3, 4]  # the row 0 is out of vocabulary
+
+
+def test_a_cast_in_another_branch_rounds_no_integers():
+    ids, known = keras.Input((1,), dtype="int64"), 2**24 + np.array([1, 3])
+    table = layers.Embedding(3, 1)
+    found = layers.Flatten()(table(layers.IntegerLookup(vocabulary=known)(ids)))
+    model = keras.Model(ids, found + keras.ops.cast(ids, "float32") * 1e-9)
+    model.compile("sgd", "mse")
+    start = flat(table.weights)
+    fit(model, known[:, None], np.ones(2))
+    assert np.flatnonzero(flat(table.weights) != start).tolist() == [1, 2]

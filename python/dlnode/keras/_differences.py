@@ -8,6 +8,7 @@ from typing import Any
 import keras
 
 from dlnode.keras import _private
+from dlnode.keras._network import RECURRENT
 from dlnode.keras._refusals import warn
 from dlnode.keras._trace import is_masked
 from dlnode.keras._translation import Translation
@@ -32,6 +33,9 @@ def warn_of_differences(t: Translation, has_exact_outputs: bool) -> None:
     sequences = [call for call in t.trace.calls if getattr(call.operation, "return_sequences", False)]
     if any(is_masked(call.x) and not is_masked(call.output) for call in sequences):
         warn(f"unlike {REFERENCE}, this Keras drops the mask after a recurrent layer, so dlnode does too")
+    recurrent = [layer for layer in _private.all_layers(t.model) if type(layer) in RECURRENT]
+    if backend == "jax" and any(layer.activation is keras.activations.leaky_relu for layer in recurrent):
+        warn("within a recurrent layer, dlnode's leaky_relu has the gradient 0.2 at exactly 0, and that of JAX has 1")
     if t.callbacks.plateau and t.callbacks.keeps_best(t.callbacks.plateau):
         warn(
             "this Keras compares with the best value that ReduceLROnPlateau has seen in an earlier fit, but dlnode "

@@ -63,6 +63,7 @@ class Follower:
         """Run the program. Whatever ends this early, such as Ctrl-C, the nodes save their state first."""
         rate = _optimizer.current_rate(self.model.optimizer)
         step = int(keras.ops.convert_to_numpy(self.model.optimizer.iterations))
+        best = getattr(self.callbacks.stopping, "best", None)
         if is_new:
             self._begin(1, is_observed=True)
             self.progress.begin(1)
@@ -74,6 +75,8 @@ class Follower:
                 if is_set and _optimizer.current_rate(self.model.optimizer) != rate:
                     self.model.optimizer.learning_rate = rate
                     self.progress.say(f"the learning rate is {rate} again, so that the same call gives the same job")
+                if self.callbacks.stopping:  # some releases of Keras would keep it for the call that resumes
+                    self.callbacks.stopping.best = best
                 if not self.callbacks.needs_weights:  # the model still has the weights of that step
                     self.model.optimizer.iterations.assign(step)
                 if isinstance(error, ProgramError):

@@ -58,7 +58,8 @@ class Inputs:
         available = trace.inputs + symbols([call.output for call in self.preprocessing])
         self.tensors = {f"x{i}": x for i, x in enumerate((x for x in available if id(x) in used), 1)}
         self.indices = {id(call.x) for call in embeddings}
-        self.masking = {id(call.x) for call in embeddings if call.operation.mask_zero}
+        others = [call for call in calls if call not in embeddings or call.operation.mask_zero]
+        self.read_exactly = {id(tensor) for call in others for tensor in call.inputs}  # also by a mask
         for name, tensor in self.tensors.items():
             net.nodes[id(tensor)] = Node(name, tuple(tensor.shape[1:]))
         self.masks = Masks(trace, net)
@@ -105,24 +106,22 @@ class Inputs:
         values = dict(zip(map(id, self.trace.inputs), keras.tree.flatten(x)))
         for call in self.preprocessing:
             arguments = {name: value for name, value in call.arguments.items() if name not in MASKS}
-            arguments = keras.tree.map_structure(
-                lambda value: to_backend(self._cast(value, values)) if id(value) in values else value, arguments
-            )
+            operands = {id(x): to_backend(self._cast(values[id(x)], call.casts.get(id(x), []))) for x in call.inputs}
+            arguments = keras.tree.map_structure(lambda value, known=operands: known.get(id(value), value), arguments)
             first = arguments.pop(next(iter(call.arguments)))
             values[id(call.output)] = keras.ops.convert_to_numpy(call.operation(first, **arguments))
         arrays = {}
         for name, tensor in self.tensors.items():
             array = values[id(tensor)]
             if id(tensor) in self.indices and array.dtype.kind == "f":
-                array = _truncated(array, id(tensor) in self.masking)
+                array = _truncated(array, id(tensor) in self.read_exactly)
             is_flat = id(tensor) in self.indices or array.ndim == 1
             arrays[name] = array.reshape(len(array), -1) if is_flat else array
         return arrays
 
-    def _cast(self, tensor: Any, values: dict[int, Any]) -> Any:
-        """Return the value of a tensor after the casts that the trace omits. They round or wrap large integers."""
-        array = values[id(tensor)]
-        for dtype in self.trace.casts.get(id(tensor), ()) if array.dtype.kind in "iu" else ():
+    def _cast(self, array: Any, types: list[str]) -> Any:
+        """Apply the casts that the trace omits. They round or wrap large integers."""
+        for dtype in types:
             cast = array.astype(dtype)
             if (cast != array).any():
                 self.net.corrections.add("the cast of large integers")
@@ -130,11 +129,11 @@ class Inputs:
         return array
 
 
-def _truncated(indices: Any, is_masking: bool) -> Any:
+def _truncated(indices: Any, is_read_exactly: bool) -> Any:
     """Return floats as an embedding of Keras reads them."""
     whole = np.trunc(indices)
-    is_unmasked_zero = is_masking and ((whole == 0) & (indices != 0)).any()
-    require(not is_unmasked_zero, "an Embedding with mask_zero=True needs integers as indices, but gets fractions")
+    is_exact = not is_read_exactly or np.array_equal(whole, indices, equal_nan=True)
+    require(is_exact, "an Embedding may get fractions only if no mask and no other layer reads them")
     return whole
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import math
 import random
@@ -13,7 +14,7 @@ from dlnode._program import Json, say
 from dlnode._runs import Run, Workspace
 from dlnode.keras import _files, _optimizer, _private
 from dlnode.keras._check import ask
-from dlnode.keras._refusals import Refusals
+from dlnode.keras._refusals import Refusals, warn
 from dlnode.keras._translation import Translation, translate
 from dlnode.keras._versions import Rules
 
@@ -33,7 +34,7 @@ class Planned:
     job: Json  # without the fields that depend on the initial state
     plan: Json  # the answer of `dlnode job plan`
 
-    @property
+    @functools.cached_property
     def key(self) -> str:
         """A hash that is equal for fits that differ only in their initial state, or in who observes them."""
         identity = self.t.starting_at(self.job, 0, _private.global_seed())
@@ -75,32 +76,38 @@ class Jobs:
 
     def resume(self, newest: Planned) -> tuple[Planned, Run] | None:
         """Return the run that this fit continues, and the translation by the rules with which it began."""
-        by_version = {newest.t.rules.version: (newest, newest.key)}
+        by_version: dict[int, Planned | None] = {newest.t.rules.version: newest}
         reasons = {}
         for run in self.workspace.candidates():
             if run.version not in by_version and run.version < newest.t.rules.version:
-                older = self._plan_by(Rules(run.version), newest.t)
-                by_version[run.version] = older, older.key
-            planned, key = by_version.get(run.version, (newest, None))
-            if key != run.key:
-                is_corrected = run.version == 1 and newest.t.corrections
-                wrong = " and ".join(sorted(newest.t.corrections))
-                if is_corrected:
+                by_version[run.version] = self._plan_by(Rules(run.version), newest.t)
+            planned = by_version.get(run.version)
+            if not planned or planned.key != run.key:
+                if run.version == 1 and (wrong := " and ".join(sorted(newest.t.corrections))):
                     reasons[run.path] = f"an earlier release began {run.path.name}, and translated {wrong} wrongly"
-            elif not _files.has_values(run.path / _files.WEIGHTS, planned.t.frozen):
+                continue
+            start, frozen = run.path / _files.WEIGHTS, planned.t.frozen
+            has_same_frozen = _files.has_values(start, frozen)
+            if not has_same_frozen and planned.t.rules.compares_frozen_weights:
                 reasons[run.path] = f"{run.path.name} began with other weights in its frozen layers"
             elif self.workspace.take(run):
+                if not has_same_frozen:
+                    warn(f"{run.path} began with other weights in its frozen layers, which replace those of the model")
+                    _files.load(start, frozen)
                 _prepare(run, planned)
                 return planned, run
         self.workspace.say_why_new(reasons)
         return None
 
-    def _plan_by(self, rules: Rules, newest: Translation) -> Planned:
-        refusals = Refusals()
+    def _plan_by(self, rules: Rules, newest: Translation) -> Planned | None:
+        """Return the job by older rules, or None if those could not train this program."""
+        refusals, planned = Refusals(), None
         t = translate(newest.program, rules, refusals)
-        refusals.check()
-        assert t, "a program without obstacles has a translation"
-        return self.plan(t)
+        with refusals.about(""):
+            planned = self.plan(t) if t and not refusals else None
+        if refusals.errors:
+            raise refusals.errors[0]
+        return planned
 
     def begin(self, planned: Planned) -> Run:
         t, optimizer = planned.t, planned.t.model.optimizer

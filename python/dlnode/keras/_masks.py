@@ -32,6 +32,8 @@ _KEEPING = (
     numpy_ops.LogicalOr,
 )
 
+_NOTHING = ""  # the source of a mask that is true at all timesteps
+
 
 class Masks:
     """Follows the calls in order. At the start, the network must have the inputs of the job."""
@@ -74,7 +76,7 @@ class Masks:
         if mask is None or id(tensor) not in self.compared:
             return False
         source = self._source(mask)
-        return source is None or source != self.net.nodes[id(tensor)].mask
+        return source is None or source != (self.net.nodes[id(tensor)].mask or _NOTHING)
 
     def _source(self, mask: Any) -> str | None:
         """Return the input of the job whose zeros a mask marks, or None if it may mark anything else."""
@@ -88,6 +90,8 @@ class Masks:
         if kind is numpy_ops.NotEqual:
             node, padding = self.net.nodes.get(id(call.arguments["x1"])), call.arguments["x2"]
             return node.name if node and isinstance(padding, (int, float)) and padding == 0 else None
+        if kind is numpy_ops.OnesLike:  # Concatenate gives this to an input without a mask
+            return _NOTHING
         rank = max(len(tensor.shape) for tensor in [*call.inputs, call.output])
         axes = keras.tree.flatten(getattr(call.operation, "axis", ()))
         if kind not in _KEEPING or any(axis is None or axis % rank < 2 for axis in axes):
@@ -95,6 +99,8 @@ class Masks:
         if kind is numpy_ops.LogicalOr:  # Concatenate broadcasts a mask by adding zeros
             operands = [operand for operand in operands if not self._is_false(operand)]
         sources = {self._source(operand) for operand in operands}
+        if _NOTHING in sources and kind in (numpy_ops.Concatenate, numpy_ops.LogicalOr):
+            return _NOTHING
         return sources.pop() if len(sources) == 1 else None
 
     def _is_false(self, mask: Any) -> bool:

@@ -24,6 +24,7 @@ class Node:
     name: str
     shape: tuple[int, ...]  # of one sample; the job has [1] in place of ()
     mask: str | None = None  # the input whose zeros mask its timesteps in the job
+    erased_by: str | None = None  # what has set its masked timesteps to 0 in the job, but not in Keras
 
     def axis(self, keras_axis: int) -> int:
         """Return the index in `shape` of an axis of the batch."""
@@ -60,11 +61,14 @@ class Network:
 
     def add(self, kind: str, /, *inputs: Node, shape: Sequence[int] | None = None, **fields: Any) -> Node:
         """Append a layer. By default, its output has the shape of its first input."""
+        shape = inputs[0].shape if shape is None else shape
+        return _output(self._append(kind, inputs, fields), kind, fields, inputs, shape)
+
+    def _append(self, kind: str, inputs: Sequence[Node], fields: Json) -> str:
         name = f"l{len(self.layers) + 1}_{kind}"
         self.layers.append({kind: {"name": name, "inputs": [node.name for node in inputs], **fields}})
         self.origins[name] = self.origin
-        shape = inputs[0].shape if shape is None else tuple(shape)
-        return Node(name, shape, _mask_after(kind, fields, inputs, shape))
+        return name
 
     def add_layer(self, layer: Any, kind: str, inputs: Sequence[Node], shape: Sequence[int], fields: Json) -> Node:
         """Append a layer that has the weights of a Keras layer, or shares them with an earlier call."""
@@ -73,8 +77,7 @@ class Network:
             require(fields == first_fields, "a shared layer must have the same arguments in each call")
             is_updated_twice = kind == "batch_normalization" and layer.trainable
             require(not is_updated_twice, "a shared batch normalization is supported only if it is frozen")
-            node = self.add("shared", *inputs, shape=shape, layer=name)
-            return replace(node, mask=_mask_after(kind, fields, inputs, node.shape))
+            return _output(self._append("shared", inputs, {"layer": name}), kind, fields, inputs, shape)
         weights = _named_weights(layer, fields)
         learned = {weight.trainable for name, weight in weights.items() if not name.startswith("moving_")}
         require(len(learned) < 2, "freezing only some weights of a layer is not supported")
@@ -140,14 +143,18 @@ _KEEPING_MASKS = set(
     "spatial_dropout1d".split()
 )
 _MERGES = {"add", "average", "concat", "maximum", "multiply", "subtract"}
+_SKIPPING_MASKED = {"bidirectional", "global_average_pooling1d", "gru", "lstm", "simple_rnn"}
 
 
-def _mask_after(kind: str, fields: Json, inputs: Sequence[Node], shape: tuple[int, ...]) -> str | None:
-    """Return the mask that a layer of the job gives its output."""
+def _output(name: str, kind: str, fields: Json, inputs: Sequence[Node], shape: Sequence[int]) -> Node:
+    """Return the output of a layer, with the mask that the job gives it."""
     if kind == "embedding":
-        return inputs[0].name if fields["mask_zero"] else None
+        return Node(name, tuple(shape), inputs[0].name if fields["mask_zero"] else None)
     is_kept = kind in _KEEPING_MASKS or kind in _MERGES and len({node.mask for node in inputs}) == 1
-    return inputs[0].mask if is_kept and len(shape) > 1 else None
+    mask = inputs[0].mask if is_kept and len(shape) > 1 else None
+    erased_by = None if kind in _SKIPPING_MASKED else next((node.erased_by for node in inputs if node.erased_by), None)
+    require(mask or not erased_by, f"it reads the masked timesteps after {erased_by}, which dlnode does not compute")
+    return Node(name, tuple(shape), mask, erased_by)
 
 
 def _per_feature(values: Any) -> Any:

@@ -35,7 +35,8 @@ def own_methods(layer: Any, is_trained: bool) -> list[str]:
 
 def _is_called_by_own_fit(model: Any) -> bool:
     """Report whether the model's own `fit` is running. It has then replaced its call of `super().fit`."""
-    code = getattr(inspect.unwrap(getattr(model, "fit", print)), "__code__", None)
+    method = getattr(model, "fit", print)
+    code = getattr(inspect.unwrap(getattr(method, "func", method)), "__code__", None)  # it may be a partial
     return any(frame.f_code is code for frame, _ in traceback.walk_stack(None))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -98,8 +99,8 @@ def activate(net: Network, x: Node, function: Any) -> Node:
         return net.swap_last(net.activation(net.swap_last(x, axis), "softmax"), axis)
     origin = f" of {function.__module__}" if inspect.isfunction(function) else ""
     require(function is activations.mish, f"the activation {describe(function)}{origin} is not supported")
-    x = _operand(net, x)
-    return net.add("multiply", x, net.activation(net.activation(x, "softplus"), "tanh"))
+    product = net.add("multiply", x, net.activation(net.activation(x, "softplus"), "tanh"))
+    return replace(product, erased_by="mish") if product.mask else product
 
 
 def _relu(net: Network, x: Node, relu: Any) -> Node:
@@ -149,7 +150,8 @@ def merge(kind: str, net: Network, call: Call) -> Node:
 
 def _maximum(net: Network, nodes: Sequence[Node], shape: Sequence[int]) -> Node:
     """In a job and in TensorFlow, the first of two equal values gets the gradient. The other backends halve it."""
-    if not _follows(net, "jax", "torch"):
+    has_masks = any(node.mask for node in nodes)  # a masked timestep has the first value, so the order must stay
+    if has_masks or not _follows(net, "jax", "torch"):
         return net.add("maximum", *nodes, shape=shape)
     result, *others = nodes
     for other in others:

@@ -26,6 +26,7 @@ COMMON = "learning_rate weight_decay clipnorm global_clipnorm"
 
 IMPURE_SCHEDULER = "the function of LearningRateScheduler may depend only on the epoch and the optimizer"
 
+_PROBED_EPOCHS = 100  # in which the function of a scheduler must give the same rates twice
 _RATE_TOLERANCES = 1e-4, 1e-3  # relative; the second is for schedules with many cycles
 _MOST_RATES = 4000  # a job has at most 20,000 values
 
@@ -51,7 +52,7 @@ def require_rates(optimizer: Any, scheduler: Any, plateau: Any, epochs: range) -
     require(is_variable, "a function as learning_rate is not supported; use a LearningRateSchedule")
     require(not plateau or current_rate(optimizer) > 0, "ReduceLROnPlateau needs a rate above 0")
     if scheduler:
-        first, again = (epoch_rates(scheduler, optimizer, dict.fromkeys(epochs[:2], 0)) for _ in range(2))
+        first, again = (epoch_rates(scheduler, optimizer, dict.fromkeys(epochs[:_PROBED_EPOCHS], 0)) for _ in range(2))
         require(first == again, IMPURE_SCHEDULER)
 
 

@@ -12,7 +12,7 @@ import inspect
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import keras
 import numpy as np
@@ -30,6 +30,7 @@ class Call:
     arguments: dict[str, Any]  # by the names of the parameters of its `call`
     output: Any
     owner: Any  # the innermost custom layer or model that makes the call, or None
+    casts: dict[int, list[str]]  # by the id of an integer input, the types to which it is cast before the call
 
     @property
     def inputs(self) -> list[Any]:
@@ -54,7 +55,6 @@ class Trace:
     inputs: list[Any]  # one symbolic tensor for each array of x
     calls: list[Call]  # in the order of their execution
     outputs: Any  # in the structure that the model returns
-    casts: dict[int, list[str]]  # by the id of a tensor, the types of the casts that are left out of the calls
 
     def leading_to(self, tensors: Any) -> list[Call]:
         """Return the calls on which some tensors depend, in order."""
@@ -136,6 +136,12 @@ def _outline(traced: Trace, owner: Any) -> list[Any]:
     return outline
 
 
+class _Cast(NamedTuple):
+    result: Any
+    source: Any  # which is no result of another cast
+    types: list[str]
+
+
 class _ReadOnlyScope(keras.StatelessScope):
     """Refuses assignments to variables. One in the code of a layer would run in each step of Keras."""
 
@@ -149,7 +155,7 @@ class _Tracer:
     def __init__(self, refusals: Refusals) -> None:
         self.refusals = refusals
         self.calls: list[Call] = []
-        self.casts: dict[int, list[str]] = {}
+        self.casts: dict[int, _Cast] = {}  # by the id of the result
         self.owner: Any = None
         self.thread: int | None = threading.get_ident()  # whose calls are recorded
 
@@ -158,7 +164,7 @@ class _Tracer:
         inputs = keras.tree.map_structure(symbolic, x)
         with self.installed(), _private.keeping_graph(model), _ReadOnlyScope(values):
             outputs = call_model(model, inputs, training)
-        return Trace(keras.tree.flatten(inputs), self.calls, outputs, self.casts)
+        return Trace(keras.tree.flatten(inputs), self.calls, keras.tree.map_structure(self.uncast, outputs))
 
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
@@ -189,9 +195,20 @@ class _Tracer:
                 return self.call_custom(operation, args, kwargs)
         is_cast = type(operation) in (core_ops.Cast, core_ops.ConvertToTensor)
         if is_cast and _keeps_values(args[0].dtype, operation.dtype):
-            self.casts.setdefault(id(args[0]), []).append(operation.dtype or args[0].dtype)
-            return args[0]
+            return self.cast(args[0], operation.dtype)
         return self.record(operation, args, kwargs)
+
+    def cast(self, x: Any, dtype: str | None) -> Any:
+        """Leave a cast out of the calls. One of integers may still round them, so the later calls remember it."""
+        if "int" not in x.dtype or dtype in (None, x.dtype):
+            return x
+        earlier = self.casts[id(x)].types if id(x) in self.casts else []
+        result = keras.KerasTensor(x.shape, x.dtype)
+        self.casts[id(result)] = _Cast(result, self.uncast(x), [*earlier, str(dtype)])
+        return result
+
+    def uncast(self, value: Any) -> Any:
+        return self.casts[id(value)].source if id(value) in self.casts else value
 
     def call_custom(self, layer: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         require(isinstance(layer, keras.Layer), "custom operations are not supported")
@@ -217,7 +234,9 @@ class _Tracer:
                 return output
             output = keras.KerasTensor(output.shape)  # a layer on constants, as for positions, must still be trained
         arguments = inspect.signature(operation.call).bind(*args, **kwargs).arguments
-        self.calls.append(Call(operation, dict(arguments), output, self.owner))
+        casts = [self.casts[id(tensor)] for tensor in symbols(dict(arguments)) if id(tensor) in self.casts]
+        plain = {name: keras.tree.map_structure(self.uncast, v) if symbols(v) else v for name, v in arguments.items()}
+        self.calls.append(Call(operation, plain, output, self.owner, {id(cast.source): cast.types for cast in casts}))
         return output
 
 

@@ -50,3 +50,8 @@ class Rules:
     def unmasks_operands(self) -> bool:
         """Whether the products and maxima of keras.ops ignore masks, unlike those of merge layers."""
         return self.version >= 2
+
+    @property
+    def compares_frozen_weights(self) -> bool:
+        """Whether a call with other frozen weights is another program, which does not resume the run."""
+        return self.version >= 2
