@@ -14,6 +14,8 @@ from pathlib import Path
 # file only if no other has it. In return, a child that the process forks does not inherit them.
 _held: set[str] = set()
 _changing = threading.RLock()
+if sys.platform != "win32":  # a child must not inherit it from a thread that does not exist there
+    os.register_at_fork(before=_changing.acquire, after_in_parent=_changing.release, after_in_child=_changing.release)
 
 
 @contextlib.contextmanager

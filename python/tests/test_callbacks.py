@@ -195,6 +195,12 @@ def test_metric_objects_have_the_values_of_the_epoch(validation_split):
     np.testing.assert_allclose(*results, rtol=1e-3, atol=1e-5)
 
 
+def test_the_end_of_training_gets_the_original_logs():
+    seen = []
+    compare(lambda: [callbacks.ReduceLROnPlateau(), callbacks.LambdaCallback(on_train_end=seen.append)], epochs=1)
+    assert seen[0] == pytest.approx(seen[1], rel=1e-4)
+
+
 def test_verbose_none_is_silent(capsys):
     fit(*regression(), verbose=None)
     assert capsys.readouterr().out == ""

@@ -187,6 +187,7 @@ SOURCES = {
     "generator": lambda x, y: {"x": endless(x, y), "steps_per_epoch": 2},
     "infinite": lambda x, y: {"x": dataset(x, y).repeat(), "steps_per_epoch": 2},
     "without targets": lambda x, y: {"x": x},
+    "strings": lambda x, y: {"x": x, "y": y.astype(str)},
     "each pass": lambda x, y: {"x": dataset(x, y).map(lambda x, y: (tf.numpy_function(floats, [4, 3], "float32"), y))},
     "negative sample weights": late_negative_weight,
 }

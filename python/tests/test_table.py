@@ -253,7 +253,8 @@ def test_preprocessing(kind):
         outputs = [layers.Flatten()(kind(**arguments)(inputs if len(x) > 1 else inputs[0])) for _ in range(2)]
         model = keras.Model(inputs, layers.Dense(1)(layers.concatenate(outputs)))
         model.compile("sgd", "mse")
-        return model, {"x": x, "y": floats(len(x[0]))}
+        tensors = [keras.ops.convert_to_tensor(a, "string") if a.dtype == object else a for a in x]
+        return model, {"x": tensors, "y": floats(len(x[0]))}
 
     assert_same_training(program)
 

@@ -35,6 +35,7 @@ class Follower:
         self.begun = 0  # the number of epochs whose beginning the callbacks have seen
         self.ended = 0  # likewise their end
         self.logs: dict[str, Any] = {}  # of the last of those
+        self.original_logs: dict[str, Any] = {}  # the same, before callbacks have changed them
         self.hashes: dict[int, str] = {}  # of the model after each epoch that the observers have seen
         self.amendments = _logs.Amendments(run.path)
         self.is_stopped = False  # by a callback, rather than by the job
@@ -256,6 +257,7 @@ class Follower:
         """Pass the logs from one callback to the next. Each may change them."""
         stopping, stops_in_python = self.callbacks.stopping, self.callbacks.stops_in_python
         given, at_stopping = dict(self.logs), {}
+        self.original_logs = given
         if not is_observed:
             self.logs |= self.amendments.of(epoch, is_for_stopping=False)
         for callback in listeners:
@@ -329,7 +331,7 @@ class Follower:
         if best := self._best_epoch():
             sha256 = self._load_best(best, result)
             self.callbacks.stopping.best_weights = self.model.get_weights()
-        self._call(listeners, "on_train_end", self.logs)
+        self._call(listeners, "on_train_end", self.original_logs)
         self.callbacks.history.model_sha256 = None if self.is_altered else sha256
 
     def _load_best(self, epoch: int, result: Json) -> str | None:

@@ -147,7 +147,6 @@ class Objectives:
             y = [y[name] for name in self.model.output_names]
         arrays = {}
         for output, array in zip(self.outputs, keras.tree.flatten(y)):
-            require(array.dtype != object, "y has strings; encode its classes as integers")
             shape = output.tensor.shape[1 : -1 if output.classes else None]
             if array.size == len(array) and output.fields["loss"] not in _ACTIVATIONS:  # Keras broadcasts it
                 array = array.repeat(math.prod(shape)).reshape(len(array), *shape)

@@ -27,6 +27,7 @@ def own_methods(layer: Any, is_trained: bool) -> list[str]:
     names = set(_LAYER_ATTRIBUTES)
     if is_trained:
         names |= {name for name in _private.trainer_attributes() if not any(w in name for w in _OUTSIDE_OF_FIT)}
+        names.discard("loss")  # with TensorFlow, this is a deprecated method, which `compile` replaces by its argument
     bases = type(layer).__mro__
     own = {name for base in bases[: bases.index(keras.Layer)] if not _private.is_built_in(base) for name in vars(base)}
     found = names & own.union(replaced_methods(layer))

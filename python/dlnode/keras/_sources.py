@@ -188,6 +188,8 @@ def _batch(element: Any) -> Batch:
     batch = Batch(*keras.utils.unpack_x_y_sample_weight(element))
     require(batch.y is not None, "data without targets is not supported")
     batch = batch.map(_numpy)
+    has_strings = any(array.dtype == object for array in keras.tree.flatten(batch.y))
+    require(not has_strings, "its targets are strings; encode the classes as integers")
     if batch.weight is None:
         return batch
     first, *others = keras.tree.flatten(batch.weight)
