@@ -88,7 +88,8 @@ func (t *Type) parse(text string) (_ parquet.Value, ok bool) {
 		return value, ok && kind == parquet.FixedLenByteArray && rootOf(t).typ.Length() == decimalBytes
 	case *format.IntType:
 		n, err := strconv.ParseInt(text, 10, int(logical.BitWidth))
-		if ok = err == nil && logical.IsSigned; kind == parquet.Int32 {
+		ok = err == nil && logical.IsSigned
+		if kind == parquet.Int32 {
 			return parquet.Int32Value(int32(n)), ok
 		}
 		return parquet.Int64Value(n), ok
