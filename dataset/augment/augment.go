@@ -131,7 +131,6 @@ type Augmenter struct {
 	spec    Spec
 	mode    mode
 	cval    float32
-	blank   []float32 // [c] a pixel of cval
 	h, w, c int
 }
 
@@ -151,7 +150,6 @@ func New(s Spec, shape []int) (*Augmenter, error) {
 	if min(a.h, a.w, a.c) < 1 || max(a.h, a.w) > maxSide {
 		return nil, fmt.Errorf("augment: invalid image shape %v (height and width must be 1 to %d, channels at least 1)", shape, maxSide)
 	}
-	a.blank = slices.Repeat([]float32{a.cval}, a.c)
 	return a, nil
 }
 

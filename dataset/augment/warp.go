@@ -166,7 +166,8 @@ func (a *Augmenter) border(dst, src []float32, u, du, v, dv int64) {
 	for ; len(dst) >= a.c; dst = dst[a.c:] {
 		switch {
 		case a.mode == constant && a.spec.BlendEdges:
-			at := func(y, x int64) []float32 { return a.pixelOrCval(src, y, x) }
+			fill(dst[:a.c], a.cval) // stands for the pixels outside, since blend reads each value before it writes it
+			at := func(y, x int64) []float32 { return a.pixelOr(dst, src, y, x) }
 			x, y := u>>point, v>>point
 			blend(dst[:a.c], at(y, x), at(y, x+1), at(y+1, x), at(y+1, x+1), weight(u), weight(v))
 		case a.mode == constant && (outside(u, a.w) || outside(v, a.h)):
@@ -181,10 +182,10 @@ func (a *Augmenter) border(dst, src []float32, u, du, v, dv int64) {
 	}
 }
 
-// pixelOrCval returns a slice that starts with a pixel of src, or with one of cval if the pixel is outside the image.
-func (a *Augmenter) pixelOrCval(src []float32, y, x int64) []float32 {
+// pixelOr returns a slice that starts with a pixel of src, or blank if the pixel is outside the image.
+func (a *Augmenter) pixelOr(blank, src []float32, y, x int64) []float32 {
 	if y < 0 || y >= int64(a.h) || x < 0 || x >= int64(a.w) {
-		return a.blank
+		return blank
 	}
 	return src[(int(y)*a.w+int(x))*a.c:]
 }
