@@ -9,6 +9,7 @@ import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, regression, stack, tokens
 from dlnode.keras import TranslationError
+from dlnode.keras._versions import keras_release
 from keras import callbacks, layers, ops
 
 
@@ -120,6 +121,11 @@ def late_padding(body, head):
     return model, {"x": np.vstack([np.random.randint(2, 9, (32, 6)), tokens(8, 6)]), "y": y}
 
 
+def need_masks_in_concatenate():
+    if keras_release() == (3, 10):
+        pytest.skip("this Keras itself fails to use the mask of a Concatenate")
+
+
 OTHER_MASKS = {
     "compute_mask": lambda ids: Words(mask_zero=False, padding=0)(ids),
     "another padding": lambda ids: Words(mask_zero=True, padding=1)(ids),
@@ -131,6 +137,8 @@ OTHER_MASKS = {
 @pytest.mark.filterwarnings("ignore:Layer .* mask")
 @pytest.mark.parametrize("name", OTHER_MASKS)
 def test_another_mask_is_refused_only_where_it_is_used(name):
+    if name == "concatenated":
+        need_masks_in_concatenate()
     for head in layers.GlobalAveragePooling1D(), layers.Identity():  # with the second, the loss uses it
         model, arguments = late_padding(OTHER_MASKS[name], head)
         (part,) = parts_of(model, **arguments)
@@ -146,6 +154,8 @@ def test_a_custom_layer_may_have_the_mask_of_the_job():
 
 
 def test_a_concatenation_with_an_unmasked_sequence_has_no_padding():
+    need_masks_in_concatenate()
+
     def body(ids):
         return layers.concatenate([embedded(ids), layers.Embedding(9, 2)(ids)])
 
@@ -256,7 +266,7 @@ def test_refused_validation_data_blames_no_callback():
 
 def test_a_mistake_that_keras_would_report_is_no_obstacle():
     model, x, y = regression()
-    with pytest.raises(ValueError, match="shape") as caught:
+    with pytest.raises((ValueError, RuntimeError), match="shape") as caught:  # Keras 3.10 raises the latter
         fit(model, x[:, :2], y)
     assert not isinstance(caught.value, TranslationError)
 

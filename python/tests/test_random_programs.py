@@ -6,6 +6,7 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, floats, tokens
+from dlnode.keras._versions import keras_release
 from keras import layers, losses, metrics, optimizers
 
 SAMPLES, VALIDATION = 21, 11  # neither is a multiple of a batch
@@ -83,6 +84,8 @@ def program(body):
     n = SAMPLES + VALIDATION
     inputs, h, x = body(n)
     outputs, y, loss, scores = map(list, zip(*(head(h, n) for _ in range(pick(1, 1, 2)))))
+    if len(h.shape) == 3 and keras_release() < (3, 12):  # its metrics ignore masks, and fit warns of that
+        scores = [[] for _ in outputs]
     if len(outputs) == 1:
         model, y = keras.Model(inputs, outputs[0]), y[0]
         model.compile(optimizer(), loss[0], metrics=scores[0])

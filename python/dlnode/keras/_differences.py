@@ -28,7 +28,10 @@ def warn_of_differences(t: Translation, has_exact_outputs: bool) -> None:
         _warn_of_tensorflow(t)
     if backend != "jax" and has_exact_outputs:
         warn(f"dlnode follows {REFERENCE}, where an absolute error of exactly 0 has the gradient 1 instead of 0")
-    if backend != "jax" and any(is_masked(out.tensor) and out.fields["metrics"] for out in t.objectives.outputs):
+    has_masked_metrics = any(is_masked(output.tensor) and output.fields["metrics"] for output in t.objectives.outputs)
+    if has_masked_metrics and keras_release() < (3, 12):
+        warn("unlike this Keras, dlnode leaves masked timesteps out of the metrics of validation, as Keras 3.12 does")
+    elif has_masked_metrics and backend != "jax":
         warn(f"dlnode follows {REFERENCE}, where the metrics of training also count masked timesteps")
     sequences = [call for call in t.trace.calls if getattr(call.operation, "return_sequences", False)]
     if any(is_masked(call.x) and not is_masked(call.output) for call in sequences):
