@@ -19,9 +19,12 @@ import "github.com/dlnode/dlnode/internal/compute/kernel"
 //
 // If the batch is split among threads, only the leading part accumulates sums during that pass. The remaining rows are then split
 // by columns.
+//
+// A synchronized operation takes its sums over the global batch: see batchnorm_synchronized.go.
 type batchNorm struct {
 	norm
 	mean, variance Tensor
+	synchronized   bool // and not frozen
 
 	end    activation    // f; zero if there is none
 	clamps bool          // f is a clamp
@@ -35,6 +38,7 @@ type batchNorm struct {
 	returned  int       // rows accumulated in gradients so far
 	at, inv   []float64 // [c] mean and s of the last forward
 	sum       []float64 // [2, c]: mean and variance of the batch
+	global    []float64 // [1 + 2·c] if synchronized: m, Σ x and Σ x² over the global batch
 	gradients []float64 // [2, c]: Σ dy and Σ dy·(x - mean); then Σ dy·x̂
 	factors   []float64 // [3, c] arguments of the kernels
 	block     []float32 // what the gradient of f is computed from, some rows at a time
@@ -64,6 +68,9 @@ func (b batchNorm) bind(mem *arena, maxBatch int) op {
 	}
 	b.at, b.inv = mem.wider(b.c), mem.wider(b.c)
 	b.sum, b.gradients, b.factors = mem.wider(2*b.c), mem.wider(2*b.c), mem.wider(3*b.c)
+	if b.synchronized {
+		b.global = mem.wider(1 + 2*b.c)
+	}
 	if b.end.gradient != nil && !mem.pooled {
 		b.block = mem.take(b.blockRows() * b.c)
 	}
@@ -91,7 +98,11 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 	switch {
 	case b.own:
 		b.accumulate(&w.scratch, x)
-		b.finishStats(w)
+		b.finishStats()
+		if b.synchronized && !b.synchronizeStats(w) {
+			return nil
+		}
+		b.useStats(w)
 	case b.fed && w.predicts:
 		return x // observe has overwritten it
 	case b.fed && !b.read:
@@ -155,13 +166,19 @@ func (b *batchNorm) accumulate(s *kernel.Scratch, x []float32) {
 }
 
 // finishStats computes mean and variance, after the last row.
-func (b *batchNorm) finishStats(w *Workspace) {
+func (b *batchNorm) finishStats() {
 	mean, variance, rows := b.sum[:b.c], b.sum[b.c:], float64(b.rows)
 	for j := range mean {
 		d := mean[j] / rows
 		mean[j] = b.at[j] + d
 		variance[j] = max(0, variance[j]/rows-float64(d*d))
-		b.at[j], b.inv[j] = mean[j], b.inverse(variance[j])
+	}
+}
+
+// useStats prepares apply for the mean and the variance of the batch.
+func (b *batchNorm) useStats(w *Workspace) {
+	for j := range b.at {
+		b.at[j], b.inv[j] = b.sum[j], b.inverse(b.sum[b.c+j])
 	}
 	b.setFactors(w)
 }
@@ -271,7 +288,13 @@ func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 	if !b.inner {
 		return nil
 	}
-	b.gradientFactors(w, float64(len(dy)/b.c))
+	rows := float64(len(dy) / b.c)
+	if b.synchronized && b.own {
+		if rows = b.global[0]; !w.exchange(b.gradients) {
+			return nil
+		}
+	}
+	b.gradientFactors(w, rows)
 	if !b.fed {
 		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) { b.inputGrad(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
 	}

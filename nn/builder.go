@@ -21,6 +21,8 @@ type builder struct {
 	m     *Model
 	chain *chain // of the last stage, to which operations are appended
 
+	exchanges exchangePlan
+
 	scope
 	closed   bool   // the next layer starts a new stage, because other layers take the output of the last one
 	several  bool   // the data have several inputs

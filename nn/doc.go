@@ -94,6 +94,10 @@
 // training normalized by, not the variance of the global batch. The training state, checkpoints and digests treat statistics like
 // any other tensor.
 //
+// With [BatchNormalization.Synchronized], each microbatch normalizes by the statistics of the global batch and reports
+// these, so the moving averages are those of the global batch too. The passes of a step then share their sums through
+// [Workspace.Exchange].
+//
 // Tensors of layers with trainable: false are marked [Frozen]. Their gradient is zero. A frozen
 // batch normalization uses its moving statistics in training too, as in Keras.
 //

@@ -18,7 +18,8 @@ type Model struct {
 	widest int // values per sample that the gradients of the losses need in Workspace.grad
 	masks  []maskPlan
 
-	weighed []*head // see WeighedOutputs
+	weighed   []*head // see WeighedOutputs
+	exchanges []int   // see Exchanges
 
 	recompute      bool // as in Spec
 	sparse         bool // Spec.SparseSteps
@@ -58,6 +59,7 @@ type Tensor struct {
 	Momentum    float64 // momentum of a Statistic's moving average, in [0, 1)
 	Regularizer Regularizer
 	Sparse      bool // it is one of [Model.SparseTables]
+	Global      bool // it is a Statistic of the global batch, and not a mean over those of the microbatches
 
 	held *heldTensor // nil if it is in the parameter vector
 }
@@ -126,6 +128,7 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 	b.measure()
 	b.account()
 	b.m.sharesPrefixes, b.m.fuses = b.canSharePrefixes(), b.canFuse()
+	b.m.exchanges = b.exchanges.inOrder()
 	if err := b.addMetrics(spec); err != nil {
 		return nil, err
 	}

@@ -10,14 +10,18 @@ import (
 )
 
 // BatchNormalization normalizes each feature along the last axis (Ioffe and Szegedy 2015). It computes y = gamma·(x -
-// mean)/sqrt(variance + Epsilon) + beta. Training uses the mean and variance of the current microbatch, and inference
-// their moving averages. Its tensors are "gamma", "beta" and the non-trainable "moving_mean" and "moving_variance".
+// mean)/sqrt(variance + Epsilon) + beta. Training uses the mean and variance of the current microbatch, or with
+// Synchronized those of the global batch. Inference uses their moving averages. Its tensors are "gamma", "beta" and the
+// non-trainable "moving_mean" and "moving_variance".
 type BatchNormalization struct {
 	Momentum float64 `yaml:"momentum" json:"momentum"` // momentum of the moving mean and variance, in [0, 1)
 	Epsilon  float64 `yaml:"epsilon" json:"epsilon"`   // small constant added to the variance to avoid division by zero
 	Center   bool    `yaml:"center" json:"center"`     // whether to add the learned offset beta
 	Scale    bool    `yaml:"scale" json:"scale"`       // whether to multiply by the learned scale gamma
-	Common   `yaml:",inline"`
+	// Whether training uses the statistics of the global batch, and not those of each microbatch. The nodes then wait
+	// for each other twice per layer and step, and each keeps the activations of all its microbatches.
+	Synchronized bool `yaml:"synchronized,later,omitempty" json:"synchronized,omitempty"`
+	Common       `yaml:",inline"`
 }
 
 // LayerNormalization normalizes each sample along its last axis (Ba, Kiros and Hinton 2016). It computes y = gamma·(x -
@@ -70,6 +74,11 @@ func (l *BatchNormalization) add(b *builder) error {
 	}
 	if p.variance, err = b.statistic("moving_variance", "ones", l.Momentum, n.c); err != nil {
 		return err
+	}
+	if p.synchronized = l.Synchronized && !n.frozen; p.synchronized {
+		p.planExchanges(&b.exchanges)
+		statistics := b.m.tensors[len(b.m.tensors)-2:]
+		statistics[0].Global, statistics[1].Global = true, true
 	}
 	return b.push(operation{plan: p, name: "batch_normalization", reusable: true, flops: 8 * int64(b.width)})
 }

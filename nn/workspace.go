@@ -47,6 +47,9 @@ type Workspace struct {
 	Sparse func(table Tensor, rows []int)
 	// Quantized, if set, saves the time of quantizing frozen weights in each pass: see [Model.Quantize]. It does not affect results.
 	Quantized QuantizedWeights
+	// Exchange, if set, is called in training at each of [Model.Exchanges]. It must replace part by the sum of the
+	// parts of all microbatches of the step. If it is nil, the batch of Forward is the whole batch.
+	Exchange func(part []float64)
 
 	m        *Model
 	maxBatch int      // like n, it counts each text of a siamese model as a sample

@@ -102,7 +102,11 @@ const minBatchValues = 4
 // smallMicrobatch finds a batch normalization layer that has too few values to normalize.
 func smallMicrobatch(t *task.Task, _ *sample) string {
 	for _, l := range t.BatchNorms() {
-		if t.Plan.Micro*l.Positions < minBatchValues {
+		if l.Synchronized && t.Plan.Global*l.Positions < minBatchValues {
+			return fmt.Sprintf("layer %s normalizes each batch, which does not work with a batch size of %d "+
+				"(increase batch.global, or use layer_normalization)", l.Name, t.Plan.Global)
+		}
+		if !l.Synchronized && t.Plan.Micro*l.Positions < minBatchValues {
 			return fmt.Sprintf("layer %s normalizes each microbatch separately, which does not work with a microbatch size of %d "+
 				"(increase batch.microbatch, or use layer_normalization)", l.Name, t.Plan.Micro)
 		}

@@ -30,8 +30,8 @@ const unplannedBytes = programBytes / 4
 // allot divides the memory that spare returns: what the process may allocate beyond its data and its state.
 func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	m, f, cache := t.Memory(), t.fusion(), int64(t.Trained.QuantizedBytes())
-	if int64(threads)*m.Worker+cache <= unplannedBytes {
-		return allotment{workers: threads, fusion: f, workspace: math.MaxInt, quantized: math.MaxInt}
+	if all := max(threads, t.leastWorkers()); int64(all)*m.Worker+cache <= unplannedBytes {
+		return allotment{workers: all, fusion: f, workspace: math.MaxInt, quantized: math.MaxInt}
 	}
 	_, training := t.besideWorkers(nodes)
 	toCome := programBytes + max(training, m.Total(0)) - m.State - m.Start + t.Backbone.Memory(t.Model.TargetLen())
@@ -47,7 +47,7 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 		// Threads that share a pass quantize each weight once.
 		useful = min(useful, (MostUnits(t)*usual+fusedTokens-1)/fusedTokens)
 	}
-	workers := int(max(1, min(int64(useful), room/worker)))
+	workers := max(t.leastWorkers(), int(min(int64(useful), room/worker)))
 	least, most := t.workspaceBytes(f)
 	a := allotment{
 		workers: workers, fusion: f,
@@ -60,6 +60,12 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	}
 	shortage := fmt.Sprintf("%.2f GB of memory are left for microbatches, and %s needs %.2f GB", float64(room)/1e9, subject, float64(worker)/1e9)
 	switch {
+	case t.Exchanges() > 0:
+		if all := int64(workers) * worker; room < all && least < most {
+			const text = "%.2f GB of memory are left for microbatches, and a whole batch needs %.2f GB: " +
+				"recomputing the activations that don't fit"
+			a.note = fmt.Sprintf(text, float64(room)/1e9, float64(all)/1e9)
+		}
 	case room < worker && least < most:
 		a.note = shortage + ": computing one at a time, and recomputing the activations that don't fit"
 	case workers < useful:
@@ -121,12 +127,20 @@ func (t *Task) allotEvaluation(threads int, spare func(wanted int64) int64) (a a
 	return a, needed
 }
 
-// usefulWorkers returns how many of the threads get units of work in an update. If the task can fuse, each gets at
-// least two units.
+// usefulWorkers returns how many workers of an engine with some threads get units of work in an update. If the task can
+// fuse, each gets at least two units.
 func (t *Task) usefulWorkers(threads int) int {
 	units := MostUnits(t)
 	if t.fusion().microbatches > 0 {
 		units /= 2
 	}
-	return min(threads, units)
+	return max(t.leastWorkers(), min(threads, units))
+}
+
+// leastWorkers returns how many workers an engine needs to compute a whole update: see lockstep.go.
+func (t *Task) leastWorkers() int {
+	if t.Exchanges() > 0 {
+		return MostUnits(t)
+	}
+	return 1
 }

@@ -47,7 +47,7 @@ func TestShortChatsStayFusedInLittleMemory(t *testing.T) {
 		{"ample", 2*m.Worker + 2*cache, 2, 4, true},
 		{"no room for all int8 weights", 2*m.Worker + cache, 1, 4, true},
 		{"half of a pass", m.Worker / 2, 1, 4, false},
-		{"the least", task.leastWorker(), 1, 0, false},
+		{"the least", task.leastWorkerBytes(), 1, 0, false},
 	} {
 		a := task.allot(2, 1, func() int64 { return programBytes + m.Copy + m.Sum + m.Mean + c.room })
 		least, _ := task.workspaceBytes(a.fusion)
@@ -75,7 +75,7 @@ func TestAnEvaluationFitsWhereTrainingDoesAndKeepsItsBits(t *testing.T) {
 		room           int64
 		workers, fused int
 		fits           bool
-	}{{task.Memory().Worker * 4, 4, 8, true}, {task.Memory().Worker / 2, 1, 8, true}, {task.leastWorker(), 1, 0, true}, {0, 1, 0, false}} {
+	}{{task.Memory().Worker * 4, 4, 8, true}, {task.Memory().Worker / 2, 1, 8, true}, {task.leastWorkerBytes(), 1, 0, true}, {0, 1, 0, false}} {
 		a, needed := task.allotEvaluation(4, func(int64) int64 { return programBytes + c.room })
 		used := int64(a.workers) * (task.sampleBytes(a.fusion) + int64(a.workspace))
 		if a.workers != c.workers || a.fusion.microbatches != c.fused || needed == 0 != c.fits || used > c.room {

@@ -29,8 +29,12 @@ type Attempt struct {
 	Order      []int     `json:"-"`                 // permutation of the work units; each rank computes one slice. nil: ascending
 	Base       bool      `json:"-"`                 // it changes no state: see BaseAttempt
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
+	InGroup    bool      `json:"-"`                 // other ranks take part in its exchanges: see Contribution.Exchange
 
 	Shards shard.Range `json:"-"` // that this rank owns; it borrows the microbatches of all others: see loans.go
+
+	exchanged *exchangeRecord // nil without exchanges; the engine starts it
+	isReplay  bool            // exchanged is complete, from an earlier computation
 
 	// These are valid as long as the state is unchanged.
 	round     *roundStart // set if the attempt is a round of local steps
@@ -60,6 +64,8 @@ type Dispute struct {
 	Microbatch int
 	Virtual    bool `json:",omitempty"` // a whole virtual worker is disputed, and Microbatch is its index
 	Claims     []claim
+
+	exchanged *exchangeRecord // of that attempt: see exchange_checks.go
 }
 
 // aboutVirtualWorker reports whether the ranks recompute a whole virtual worker. d may be nil.
@@ -108,6 +114,7 @@ func NextAttempt(t *Task, s *State) *Attempt {
 func (a *Attempt) again() *Attempt {
 	next := *a
 	next.Retries++
+	next.exchanged = nil
 	return &next
 }
 
@@ -157,6 +164,12 @@ func (a *Attempt) Unit(place int) int {
 
 // extraSpotChecks lists the spot checks of a rank that are not in its share r.
 func (a *Attempt) extraSpotChecks(t *Task, r shard.Range) (mbs []int) {
+	if disputed := a.Dispute.record(); disputed != nil {
+		for mb := range disputed.senders {
+			mbs = append(mbs, mb)
+		}
+		return mbs
+	}
 	for _, mb := range a.SpotChecks {
 		if a.spotChecked(mb).kind != a.Kind || !a.computes(t, r, mb) {
 			mbs = append(mbs, mb)
@@ -204,7 +217,7 @@ func (a *Attempt) worstOverflow(t *Task, hs []header) *Dispute {
 		excess := a.excess(&hs[rank])
 		worse := worst == nil || excess > most || excess == most && c.Microbatch < worst.Microbatch
 		if reported && len(hs) > 1 && worse {
-			worst, most = &Dispute{a.Kind, c.Microbatch, t.hasVirtualWorkers(a), []claim{c}}, excess
+			worst, most = &Dispute{a.Kind, c.Microbatch, t.hasVirtualWorkers(a), []claim{c}, a.exchanged}, excess
 		}
 	}
 	return worst

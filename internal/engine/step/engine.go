@@ -17,6 +17,10 @@ import (
 
 // Contribution is one rank's part of an attempt: exact sums over its microbatches.
 type Contribution struct {
+	// Exchange, if not nil, means that the computation has paused at an exchange, and that no other field is set. All
+	// ranks must pass their values to [ReceiveExchange], and then compute the attempt again. See Attempt.InGroup.
+	Exchange []byte
+
 	Count   uint64         // samples, as loaded, including skipped rows
 	IDSum   uint64         // of shard.Mix(id), mod 2^64
 	Grad    *exact.Sum     // the gradient, except for the sparse tables
@@ -35,6 +39,7 @@ type Contribution struct {
 	overflow  overflow
 	nextCosts costs
 	found     findings
+	exchanges exchangeReport
 }
 
 // Input is the time spent loading samples. It is for display only.
@@ -48,9 +53,9 @@ type Input struct {
 // doesn't matter.
 type Engine struct {
 	task     *Task
-	threads  int // at least as many as workers
-	workers  []*worker
-	note     string // see MemoryNote
+	threads  int
+	workers  []*worker // at most one for each thread, or with exchanges one for each microbatch
+	note     string    // see MemoryNote
 	grad     *exact.Sum
 	rows     *RowSums         // nil without sparse tables
 	mean     []float32        // buffer for the mean gradient; if nil, the first worker's gradient is reused
@@ -69,6 +74,10 @@ type Engine struct {
 	overflow      overflow
 	share         shard.Range   // the rank's microbatches in the current attempt
 	fault         GradientFault // for tests
+
+	paused          *Attempt  // whose passes have begun and not ended: see lockstep.go
+	recomputedParts []uint64  // the checksum of each microbatch's parts, in a dispute with exchanges
+	partFault       PartFault // for tests
 }
 
 // bucket is a range of blocks that is passed to the all-reduce at once.
@@ -127,6 +136,9 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 
 // MemoryNote tells users what the engine does to stay within its memory. It returns "" if there is enough.
 func (e *Engine) MemoryNote() string { return e.note }
+
+// concurrentWorkers returns how many workers can compute at the same time.
+func (e *Engine) concurrentWorkers() int { return min(e.threads, len(e.workers)) }
 
 func (e *Engine) bucketLen() int { return bucketLen(e.grad.Blocks()) }
 
@@ -226,8 +238,17 @@ func (e *Engine) totalReadTime() (sum time.Duration) {
 }
 
 // begin resets the sums for an attempt in which this rank computes the given microbatches. If ready is not nil, a worker calls
-// it with each range of the gradient sum that is complete.
+// it with each range of the gradient sum that is complete. If the attempt has paused at an exchange, begin does
+// nothing.
 func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
+	if a == e.paused {
+		return
+	}
+	e.Abandon()
+	if HasExchanges(e.task, a) && !a.isReplay {
+		a.exchanged = newExchangeRecord(e.task, a)
+		e.recomputedParts = make([]uint64, len(a.exchanged.senders))
+	}
 	if a.Kind == Update {
 		e.resetSum(a, share.Len(), ready != nil)
 	}
@@ -299,10 +320,13 @@ func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 		}
 	}
 	c := Contribution{
-		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: len(e.workers), Input: e.input(),
+		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: e.concurrentWorkers(), Input: e.input(),
 		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow, nextCosts: first.nextCosts(a, e.share),
 	}
 	c.DataWait = e.longestWait()
+	if a.exchanged != nil {
+		c.exchanges = e.exchangeReport(a)
+	}
 	if a.Kind == Update && e.rows != nil {
 		c.Rows = e.rows
 		c.Rows.encode(a, parallel)
@@ -328,16 +352,36 @@ func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 func (e *Engine) input() Input {
 	before := e.readTime
 	e.readTime = e.totalReadTime()
-	return Input{Waited: (e.totalLoadTime() - e.loadTime) / time.Duration(len(e.workers)), Read: e.readTime - before}
+	return Input{Waited: (e.totalLoadTime() - e.loadTime) / time.Duration(e.concurrentWorkers()), Read: e.readTime - before}
+}
+
+// firstOfNextStep returns the microbatch that worker i will probably compute first in the step after an attempt.
+func (e *Engine) firstOfNextStep(a *Attempt, i int) microbatch {
+	if a.Kind != Update || a.Order != nil { // the next step's work is reassigned to the ranks
+		return microbatch{}
+	}
+	t := e.task
+	next := t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), e.share.Lo+i)
+	if e.loans.borrows(t, next) { // another rank will compute it
+		return microbatch{}
+	}
+	return next
 }
 
 // Compute computes the units in r (see Attempt.Unit) with one worker, in the caller's goroutine. ready is as
 // in Pool.Compute.
 func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
 	e.begin(a, r, ready)
+	left := r
+	if HasExchanges(e.task, a) {
+		if message, err := e.computeInLockstep(ctx, a, params, resumeInOrder); message != nil || err != nil {
+			return Contribution{Exchange: message}, err
+		}
+		left = shard.Range{}
+	}
 	w := e.workers[0]
 	w.ctx = ctx
-	for i := r.Lo; i < r.Hi; i++ {
+	for i := left.Lo; i < left.Hi; i++ {
 		if _, err := w.take(a, a.Unit(i), w.fused.microbatches, params, microbatch{}); err != nil {
 			return Contribution{}, err
 		}

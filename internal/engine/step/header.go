@@ -32,6 +32,7 @@ type header struct {
 	ScalarSeen    []int16                 // likewise of the loss and of each metric
 	Scalars       iter.Seq2[int, float64] // sums of loss and metrics by index, as integers on their grids; set by parse
 	found         findings                // in a table that is read in place; set by parse
+	exchanges     exchangeReport          // at the end of the header, in an attempt with exchanges
 }
 
 // The flags of a header.
@@ -81,6 +82,9 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 		b = c.nextCosts.append(b)
 	}
 	b = appendSums(b, sums, len(sums) > fewSums && !t.denseHeaders())
+	if HasExchanges(t, a) {
+		b = c.exchanges.append(b)
+	}
 	if len(t.tables()) > 0 {
 		b = c.Rows.attach(b)
 	}
@@ -94,7 +98,8 @@ const headerFixed = 3 + 13*8
 
 // headerLen returns the maximum length of the headers of attempts of a kind, in bytes.
 func (t *Task) headerLen(k Kind) int {
-	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + t.findingsLen() + t.costsLen(k) + 8*t.numSums(k)
+	optional := t.findingsLen() + t.costsLen(k) + t.exchangeReportLen(k)
+	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + optional + 8*t.numSums(k)
 }
 
 // fixed lists the 64-bit fields at the start of an encoded header.
@@ -185,6 +190,9 @@ func (h *header) overflowClaim(rank int) (c claim, reported bool) {
 func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	c.MaxElements, c.MaxHeader = SumLen(t), max(t.headerLen(Update), t.headerLen(Evaluate))
 	c.MaxHeader, c.SplitHeaders = c.MaxHeader+int(t.attachedLen()), len(t.tables()) > 0
+	if t.Exchanges() > 0 {
+		c.MaxHeader, c.SplitHeaders = max(c.MaxHeader, t.longestExchangeMessage()), true
+	}
 	return c
 }
 

@@ -73,7 +73,13 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	hs := make([]header, len(headers))
 	for rank, b := range headers {
 		h := &hs[rank]
-		err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), t.Supply.Groups, vd.NextCosts)
+		var err error
+		if HasExchanges(t, a) {
+			b, err = h.exchanges.cutFrom(b)
+		}
+		if err == nil {
+			err = h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), t.Supply.Groups, vd.NextCosts)
+		}
 		if err != nil {
 			vd.OutOfSync = fmt.Errorf("%s sent %w", v.Members[rank].ID, err)
 			return vd
@@ -96,8 +102,10 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	if vd.Fatal = cmp.Or(j.checkRowGroups(), j.checkSamples(ranges)); vd.Fatal != nil {
 		return vd
 	}
-	j.compareSpotChecks()
-	if vd.Retry != nil || vd.Fatal != nil || vd.Faults != nil {
+	if j.checkExchanges(); vd.hasFailed() {
+		return vd
+	}
+	if j.compareSpotChecks(); vd.hasFailed() {
 		return vd
 	}
 	j.checkExponents()
@@ -110,6 +118,9 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	}
 	return vd
 }
+
+// hasFailed reports whether a check has rejected an attempt whose headers are in sync.
+func (vd *Verdict) hasFailed() bool { return vd.Retry != nil || vd.Fatal != nil || vd.Faults != nil }
 
 func (vd *Verdict) add(rank int, h *header) {
 	vd.Stop = vd.Stop || h.Flags&FlagStop != 0
@@ -246,15 +257,15 @@ func (j *judge) compareSpotChecks() {
 		claims := byMicrobatch[mb]
 		if contradictory(claims) {
 			vd.Retry = a.again()
-			vd.Retry.Dispute = &Dispute{Kind: Update, Microbatch: mb, Claims: claims}
+			vd.Retry.Dispute = &Dispute{Kind: Update, Microbatch: mb, Claims: claims, exchanged: a.exchanged}
 			return
 		}
 		vd.SpotChecked = vd.SpotChecked || len(claims) > 1
 	}
 }
 
-// resolveDispute finds the ranks that computed the disputed microbatch incorrectly: those that contradict their own digest of the previous
-// attempt, and those that the majority contradicts. now holds the new digests of all ranks.
+// resolveDispute finds the ranks that computed the disputed microbatch incorrectly. now holds the new digests of all
+// ranks.
 func (j *judge) resolveDispute(now []claim) {
 	a, v, vd := j.attempt, j.view, j.verdict
 	what := fmt.Sprintf("the gradient of microbatch %d of step %d", a.Dispute.Microbatch, a.SpotCheckStep())
@@ -264,18 +275,30 @@ func (j *judge) resolveDispute(now []claim) {
 	if a.Dispute.Virtual {
 		what = fmt.Sprintf("the gradients of virtual worker %d at step %d", a.Dispute.Microbatch, a.Step)
 	}
+	if j.blameOddClaims(what, a.Dispute.Claims, now); vd.hasFailed() {
+		return
+	}
+	// This is an overflow that all ranks confirm, or all were wrong in the same way.
+	vd.SpotChecked = a.Dispute.Kind == Update && len(now) == v.World() // an evaluation has no gradients
+	vd.nonfiniteConfirmed = len(now) > 0 && now[0].Digest == notFinite
+}
+
+// blameOddClaims finds the ranks that computed something incorrectly: those that contradict their own earlier digest of
+// it, and those that the majority contradicts. now holds the new digests of all ranks.
+func (j *judge) blameOddClaims(what string, earlier, now []claim) {
+	v, vd := j.view, j.verdict
 	blame := func(c claim, format string, args ...any) {
 		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": it has a faulty CPU or memory"
 		vd.Faults = append(vd.Faults, Fault{c.Rank, text})
 	}
 	var consistent []claim
 	for _, c := range now {
-		i := slices.IndexFunc(a.Dispute.Claims, func(d claim) bool { return d.Rank == c.Rank && d.Digest != c.Digest })
+		i := slices.IndexFunc(earlier, func(d claim) bool { return d.Rank == c.Rank && d.Digest != c.Digest })
 		if i < 0 {
 			consistent = append(consistent, c)
 			continue
 		}
-		blame(c, "computed %s twice, with different results (%016x, then %016x)", what, a.Dispute.Claims[i].Digest, c.Digest)
+		blame(c, "computed %s twice, with different results (%016x, then %016x)", what, earlier[i].Digest, c.Digest)
 	}
 	digests := make([][]byte, len(consistent))
 	for i, c := range consistent {
@@ -293,9 +316,6 @@ func (j *judge) resolveDispute(now []claim) {
 		slices.SortFunc(vd.Faults, func(a, b Fault) int { return cmp.Compare(a.Rank, b.Rank) })
 		vd.Rollback = true
 		j.task.Backbone.Forget()
-	default: // an overflow that all ranks confirm, or all were wrong in the same way
-		vd.SpotChecked = a.Dispute.Kind == Update && len(now) == v.World() // an evaluation has no gradients
-		vd.nonfiniteConfirmed = len(now) > 0 && now[0].Digest == notFinite
 	}
 }
 

@@ -26,7 +26,8 @@ const LargeState = 192 << 20
 //	Mean    4·P         the mean gradient, which arrives while workers still compute
 //	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of a long microbatch and the samples of
 //	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step.
-//	                    A worker that fuses has the vectors and the samples of up to eight microbatches
+//	                    A worker that fuses has the vectors and the samples of up to eight microbatches. With
+//	                    synchronized batch normalization, there is a worker for each microbatch, on any threads
 //
 // A sparse table counts in the P of State, Start and Copy only. Start also has the checksums of its rows, and the sums
 // of the most rows that a step can use.
@@ -75,7 +76,7 @@ func (t *Task) Memory() Memory {
 	if m.State <= LargeState {
 		m.Copy = m.State + checksums
 	}
-	m.Start += checksums + t.rowSumBytes()
+	m.Start += checksums + t.rowSumBytes() + t.exchangeBytes()
 	m.Worker = t.workerBytes(t.fusion())
 	return m
 }
@@ -128,10 +129,10 @@ func (t *Task) workspaceBytes(f fusion) (least, most int64) {
 	return int64(a), int64(max(a, b))
 }
 
-// leastWorker returns the memory of a worker that recomputes all activations that it can.
-func (t *Task) leastWorker() int64 {
+// leastWorkerBytes returns the memory of the fewest workers, if they recompute all activations that they can.
+func (t *Task) leastWorkerBytes() int64 {
 	least, most := t.workspaceBytes(fusion{})
-	return t.workerBytes(fusion{}) - most + least
+	return int64(t.leastWorkers()) * (t.workerBytes(fusion{}) - most + least)
 }
 
 // Total returns the total for a node with the given number of threads.
@@ -152,7 +153,7 @@ func (t *Task) Resident(threads, nodes int) int64 {
 }
 
 // LeastResident is Resident for a process that has no memory to spare, with any number of threads: see allotment.
-func (t *Task) LeastResident(nodes int) int64 { return t.resident(nodes, t.leastWorker()) }
+func (t *Task) LeastResident(nodes int) int64 { return t.resident(nodes, t.leastWorkerBytes()) }
 
 // A MemoryPlan is how a node will divide the memory that is spare now.
 type MemoryPlan struct {
@@ -258,7 +259,7 @@ func CheckJobMemory(j *job.Job, threads, nodes, world int) error {
 
 // CheckNodes is CheckMemory for some local nodes of a cluster of the given world size, whose datasets take data bytes.
 func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
-	err := memlimit.Check(int64(nodes)*t.LeastResident(world)+data, t.Memory().Total(0)+t.leastWorker())
+	err := memlimit.Check(int64(nodes)*t.LeastResident(world)+data, t.Memory().Total(0)+t.leastWorkerBytes())
 	if err == nil {
 		return nil
 	}
@@ -273,7 +274,11 @@ func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
 	if nodes > 1 {
 		fewerNodes = "fewer nodes, "
 	}
-	err.Remedy = "provide more memory, or use " + fewerNodes + "a smaller batch.microbatch, shorter samples, " +
+	batch := "batch.microbatch"
+	if t.Exchanges() > 0 {
+		batch = "batch.global"
+	}
+	err.Remedy = "provide more memory, or use " + fewerNodes + "a smaller " + batch + ", shorter samples, " +
 		"frozen layers or LoRA; see 'dlnode job show --summary JOB'"
 	return err
 }

@@ -153,7 +153,7 @@ func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
 		{4 * m.Worker, 4, ""},
 		{3*m.Worker - 1, 2, "computing 2 at a time on 4 threads"},
 		{m.Worker - 1, 1, "computing one at a time, and recomputing the activations that don't fit"},
-		{task.leastWorker(), 1, "computing one at a time, and recomputing the activations that don't fit"},
+		{task.leastWorkerBytes(), 1, "computing one at a time, and recomputing the activations that don't fit"},
 	} {
 		p := NewPool(newEngine(task, 4, task.allot(4, 1, func() int64 { return beside + c.room })))
 		got := must(p.computeAndWait(t.Context(), attempt, shard.Range{Hi: 4}, s.params))(t).Grad.Memory()

@@ -51,11 +51,11 @@ type computation struct {
 // NewPool starts the threads of an engine. The caller closes the pool.
 func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: e.threads}) }
 
-// newPool is like NewPool with a configured team, which must have at least one thread per worker.
+// newPool is like NewPool with a configured team, which must have the threads of Engine.concurrentWorkers.
 func newPool(e *Engine, c team.Config) *Pool {
-	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, len(e.workers))}
+	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, e.concurrentWorkers())}
 	for i, w := range e.workers {
-		w.setSubmitter(p.team.Submitter(i))
+		w.setSubmitter(p.team.Submitter(i % len(p.reserved)))
 		w.prefetch = newPrefetcher(e.task)
 		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, p.team.HasSpareCPU()
 		w.prefetch.buffer.loans = &e.loans
@@ -82,7 +82,8 @@ func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []
 	p.started <- func() {
 		began := time.Now()
 		part, err := p.run(c, workers)
-		if a.Alone && p.team.HasSpareCPU() && time.Since(began) >= team.TimeSlice {
+		mayAnchor := p.engine.task.Exchanges() == 0 // see lockstep.go
+		if mayAnchor && a.Alone && p.team.HasSpareCPU() && time.Since(began) >= team.TimeSlice {
 			p.anchor.Hold()
 		} else {
 			p.anchor.Release() // the all-reduce and short steps switch goroutines often
@@ -98,6 +99,7 @@ func (p *Pool) Retire() (garbage int) {
 	if p.busy.Load() || p.retired.Swap(true) {
 		return 0
 	}
+	p.engine.Abandon()
 	Sums{p.engine.grad, p.engine.mean}.Release()
 	for _, w := range p.engine.workers {
 		for _, s := range w.slots {
@@ -110,14 +112,35 @@ func (p *Pool) Retire() (garbage int) {
 	return garbage
 }
 
-// computeAndWait is the blocking form of Compute. The caller's goroutine is the first thread.
-func (p *Pool) computeAndWait(ctx context.Context, a *Attempt, r shard.Range, params []float32) (Contribution, error) {
+// computeAndWait is the blocking form of Compute. Without exchanges, the caller's goroutine is the first thread.
+func (p *Pool) computeAndWait(
+	ctx context.Context, a *Attempt, r shard.Range, params []float32,
+) (part Contribution, err error) {
 	p.team.Linger(true)
-	return p.run(p.begin(ctx, a, r, params, nil))
+	c, workers := p.begin(ctx, a, r, params, nil)
+	if !HasExchanges(p.engine.task, a) {
+		return p.run(c, workers)
+	}
+	done := make(chan struct{})
+	p.started <- func() { // the caller may be locked to its thread: see lockstep.go
+		part, err = p.run(c, workers)
+		close(done)
+	}
+	<-done
+	return part, err
 }
 
 // run computes a contribution with the given number of workers.
 func (p *Pool) run(c *computation, workers int) (Contribution, error) {
+	if a := c.attempt; HasExchanges(p.engine.task, a) {
+		if a.InGroup {
+			yieldToSenders()
+		}
+		message, err := p.engine.computeInLockstep(c.ctx, a, c.params, p.resumeOnThreads)
+		if message != nil || err != nil {
+			return Contribution{Exchange: message}, err
+		}
+	}
 	p.team.Tasks(workers, func(i int) { p.work(p.engine.workers[i], c) })
 	if c.err != nil {
 		return Contribution{}, c.err
@@ -130,6 +153,9 @@ func (p *Pool) run(c *computation, workers int) (Contribution, error) {
 func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (c *computation, workers int) {
 	p.engine.begin(a, r, ready)
 	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
+	if HasExchanges(p.engine.task, a) { // run computes the share in lockstep, and leaves only the spot checks
+		c.hi, r = c.lo, shard.Range{}
+	}
 	workers = max(1, min(len(p.reserved), r.Len()+len(c.checks)))
 	c.fused = min(p.engine.workers[0].fused.microbatches, (r.Len()+workers-1)/workers)
 	for i := range p.reserved {
@@ -145,6 +171,9 @@ func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []fl
 // work is one worker's part of a computation.
 func (p *Pool) work(w *worker, c *computation) {
 	w.ctx = c.ctx
+	if w.task.Exchanges() > 0 { // another thread may have run the worker last
+		w.setSubmitter(p.team.Submitter(w.index))
+	}
 	if !c.attempt.Alone {
 		yieldToSenders()
 	}
@@ -202,14 +231,7 @@ func (p *Pool) reserveNext(i int, c *computation) microbatch {
 		p.reserved[i].Store(mb)
 		return t.firstMicrobatch(a.Kind, a.Step, a.Unit(int(mb)))
 	}
-	if a.Kind != Update || a.Order != nil { // the next step's work is reassigned to the ranks
-		return microbatch{}
-	}
-	next := t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
-	if p.engine.loans.borrows(t, next) { // another rank will compute it
-		return microbatch{}
-	}
-	return next
+	return p.engine.firstOfNextStep(a, i)
 }
 
 // count reports the progress after some units of work, or their failure.
@@ -238,6 +260,7 @@ func (c *computation) fail(err error) {
 // Close stops the workers. No computation may be running.
 func (p *Pool) Close() {
 	close(p.started)
+	p.engine.Abandon()
 	for _, w := range p.engine.workers {
 		w.prefetch.close()
 	}

@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -45,7 +46,7 @@ func (t *Task) setScheme() error {
 		}
 		t.windows = append(t.windows, exact.Window{Lo: start, Hi: end})
 	}
-	if err := t.checkAttachedLen(); err != nil {
+	if err := cmp.Or(t.checkAttachedLen(), t.checkExchanges()); err != nil {
 		return err
 	}
 	switch s := t.Job.Sync; {

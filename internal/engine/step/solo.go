@@ -250,6 +250,9 @@ func (r *Solo) try(ctx context.Context, a *Attempt) error {
 	return r.verdict.OutOfSync
 }
 
+// SharesExchanges reports whether the parts of the update from the last Compute depend on each other.
+func SharesExchanges(r *Solo) bool { return HasExchanges(r.task, r.attempt) }
+
 // Part is [PartOf] for the units from lo to hi-1.
 func (r *Solo) Part(ctx context.Context, lo, hi int) (string, error) {
 	a := r.attempt
@@ -264,7 +267,7 @@ func (r *Solo) Part(ctx context.Context, lo, hi int) (string, error) {
 }
 
 // PartOf recomputes some units of the update from the last Compute. The units must be in ascending order. It returns
-// the sum of their fixed-point gradients, as journals record it for each node.
+// the sum of their fixed-point gradients, as journals record it for each node. Exchanges give the sums of that Compute.
 func PartOf(ctx context.Context, r *Solo, units []int) (string, error) {
 	a := *r.attempt
 	n, previous := Microbatches(r.task, &a), -1
@@ -274,7 +277,7 @@ func PartOf(ctx context.Context, r *Solo, units []int) (string, error) {
 		}
 		previous = unit
 	}
-	a.Order = units
+	a.Order, a.isReplay = units, true
 	c, err := r.pool.computeAndWait(ctx, &a, shard.Range{Hi: len(units)}, r.state.params)
 	if err != nil {
 		return "", err

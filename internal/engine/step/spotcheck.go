@@ -46,6 +46,9 @@ func (w *worker) spotCheck(ctx context.Context, a *Attempt, mb int, params []flo
 
 // noteSpotCheck records the digest of the current microbatch if the attempt spot-checks it.
 func (w *worker) noteSpotCheck(a *Attempt) {
+	if a.Dispute.record() != nil && !w.checking { // the pass had the sums of the retry
+		return
+	}
 	for i, mb := range a.SpotChecks {
 		if w.current.loaded == a.spotChecked(mb) && !a.Dispute.aboutVirtualWorker() {
 			w.engine.spotDigests[i] = w.digest()
@@ -65,14 +68,15 @@ func (w *worker) unitDigest() uint64 {
 	return w.digest()
 }
 
-// digest returns a checksum of all results of the current microbatch: gradient, losses and
-// metrics. It is notFinite if one of them is NaN or infinite.
+// digest returns a checksum of all results of the current microbatch: gradient, losses, metrics and the parts of its
+// exchanges. It is notFinite if one of the first three is NaN or infinite.
 func (w *worker) digest() uint64 {
 	w.hash = sampleHash{}
 	w.hashSamples(&w.hash)
 	if w.current.loaded.kind != Update {
 		return w.hash.with(nil)
 	}
+	w.hash.sum ^= w.lockstep.checksum
 	for i := range w.task.tables() {
 		w.hash.addRows(w.rowGradient(i))
 	}

@@ -31,8 +31,10 @@ type worker struct {
 	costs      costMemory
 	deal       deal // of the last round
 	hash       sampleHash
-	count      uint64                  // samples of the attempt so far
-	idSum      uint64                  // of their ids
+	count      uint64 // samples of the attempt so far
+	idSum      uint64 // of their ids
+	sentParts  uint64 // as exchangeReport.Sent
+	lockstep   lockstepPass
 	found      findings                // in their rows
 	scalars    map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
 	ctx        context.Context         // of the computation; the model checks it between layers
@@ -83,6 +85,9 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 		w.advancePass()
 		return w.ctx.Err() != nil
 	}
+	if t.Exchanges() > 0 {
+		w.ws.Exchange = w.exchange
+	}
 	w.gradReady = func(lo int, g []float32) {
 		w.injectFault(lo, g)
 		w.timed(&w.roundTime, func() { w.round(lo, g) })
@@ -104,7 +109,7 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 }
 
 func (w *worker) begin(a *Attempt) {
-	w.count, w.idSum, w.meter.attempt = 0, 0, a
+	w.count, w.idSum, w.sentParts, w.meter.attempt = 0, 0, 0, a
 	w.fused.units, w.fused.filled = w.fused.units[:0], 0
 	w.wait.spent = 0
 	w.found.reset()
@@ -212,6 +217,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	train, loaded := mb.kind == Update, w.backboneClock()
 	w.sparse = w.sparse[:0]
+	w.lockstep.begin(w.attempt.recordFor(w.checking))
 	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: w.task.stepKey(mb.step)}, train)
 	if train {
 		w.ws.BackwardInParts(params, w.grads, bands, ready)
@@ -221,6 +227,9 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	if train {
 		w.injectRowFault()
+	}
+	if w.lockstep.record != nil {
+		w.noteParts()
 	}
 	w.recordPass(began, loaded)
 	return nil

@@ -177,19 +177,22 @@ type BatchNorm struct {
 	Name      string
 	Momentum  float64
 	Positions int // values per channel and sample
+
+	Synchronized bool // it normalizes the global batch, and not each microbatch
 }
 
 // BatchNorms lists the layers that compute batch statistics in training.
 func (t *Task) BatchNorms() (all []BatchNorm) {
-	momentums := map[string]float64{}
+	statistics := map[string]nn.Tensor{}
 	for _, w := range t.Model.Tensors() {
 		if w.Use == nn.Statistic {
-			momentums[path.Dir(w.Name)] = w.Momentum
+			statistics[path.Dir(w.Name)] = w
 		}
 	}
 	for _, l := range t.Model.Summary() {
-		if momentum, ok := momentums[l.Name]; ok {
-			all = append(all, BatchNorm{l.Name, momentum, dataset.Info{Input: l.Output[:len(l.Output)-1]}.InputLen()})
+		if w, ok := statistics[l.Name]; ok {
+			positions := dataset.Info{Input: l.Output[:len(l.Output)-1]}.InputLen()
+			all = append(all, BatchNorm{l.Name, w.Momentum, positions, w.Global})
 		}
 	}
 	return all

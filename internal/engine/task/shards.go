@@ -2,6 +2,7 @@ package task
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/supply"
@@ -57,7 +58,8 @@ func (t *Task) orderWarnings() (all []dataset.Note) {
 				"if it is, shuffle_window can ruin the model")
 		}
 	}
-	if norms := t.BatchNorms(); len(norms) > 0 && table.Order == supply.Sorted {
+	norms := slices.DeleteFunc(t.BatchNorms(), func(l BatchNorm) bool { return l.Synchronized })
+	if len(norms) > 0 && table.Order == supply.Sorted {
 		warn("the table is sorted by its target, and a microbatch comes from one shard, so the statistics of layer %s "+
 			"are those of one class (use layer_normalization)", norms[0].Name)
 	}

@@ -180,6 +180,9 @@ func partsAddUp(records []*journal.Record) bool {
 // compareParts recomputes each node's part of a gradient, and adds to d which parts are incorrect.
 func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recomputed, records []*journal.Record) error {
 	all := groups(records)
+	if step.SharesExchanges(p.Run) {
+		d.add("  all microbatches share the statistics of synchronized layers, so one faulty node can spoil all parts")
+	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		group := all[key]
 		slices.SortStableFunc(group, func(a, b *journal.Record) int { return a.Lo - b.Lo })

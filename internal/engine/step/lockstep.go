@@ -1,0 +1,186 @@
+package step
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"sync"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// With exchanges, no microbatch can end before all have begun. So the engine has a worker for each microbatch, and each
+// pass is a coroutine that pauses at every exchange. The threads resume all passes in turn, and so one thread suffices:
+//
+//	thread 0   ├ pass 0 ┤├ pass 1 ┤   exchange   ├ pass 1 ┤├ pass 0 ┤   exchange   ...
+//	thread 1   ├ pass 2 ┤├ pass 3 ┤              ├ pass 3 ┤├ pass 2 ┤
+//
+// If the exchange involves other ranks, the computation returns, and no thread waits for the network. The caller
+// computes the same attempt again when it has their parts, and the passes continue.
+//
+// Go resumes a coroutine only on a goroutine that is locked to its thread as the creator was. So none of the goroutines
+// that run this code may be locked.
+
+// lockstepPass is the state of a worker's pass in a task with exchanges.
+type lockstepPass struct {
+	record   *exchangeRecord // where the pass finds its sums; if nil, its microbatch is a batch of its own
+	done     int             // exchanges so far
+	checksum uint32          // of its parts so far
+	part     []float64       // that it has paused with
+
+	resume func() (struct{}, bool) // runs the coroutine; nil if there is none
+	stop   func()
+	pause  func(struct{}) bool
+	err    error       // with which the pass has ended
+	taken  atomic.Bool // a thread has resumed it since the last exchange
+}
+
+// begin is called before each pass.
+func (p *lockstepPass) begin(record *exchangeRecord) { p.record, p.done, p.checksum = record, 0, 0 }
+
+// exchange implements nn.Workspace.Exchange.
+func (w *worker) exchange(part []float64) {
+	p, lengths := &w.lockstep, w.task.Trained.Exchanges()
+	if p.done == len(lengths) || len(part) != lengths[p.done] {
+		panic(fmt.Sprintf("step: the model has not planned exchange %d, of %d values", p.done, len(part)))
+	}
+	if w.current.isEmpty { // its sample does not count, so it adds nothing, and ignores the sum
+		part = make([]float64, len(part))
+	}
+	w.injectPartFault(part)
+	unifyNaNs(part)
+	p.checksum = kernel.CRC32C(p.checksum, tensors.Bytes(part))
+	index := p.done
+	p.done++
+	if p.record == nil {
+		return
+	}
+	if index == len(p.record.sums) {
+		if p.part = part; !p.pause(struct{}{}) {
+			return
+		}
+	}
+	copy(part, p.record.sums[index])
+}
+
+// startPass creates the coroutine that computes a unit of an attempt. then is as in computeUnit.
+func (w *worker) startPass(a *Attempt, unit int, params []float32, then microbatch) {
+	p := &w.lockstep
+	p.err = nil
+	p.resume, p.stop = iter.Pull(func(pause func(struct{}) bool) {
+		p.pause = pause
+		p.err = w.computeUnit(a, unit, params, then)
+	})
+}
+
+// resumePass runs the worker's pass up to its next exchange, or to its end.
+func (w *worker) resumePass(ctx context.Context) {
+	w.ctx = ctx
+	if _, hasPaused := w.lockstep.resume(); !hasPaused {
+		w.lockstep.resume = nil
+	}
+}
+
+// A resumeAll calls resumePass for some workers, and returns when all have paused or ended.
+type resumeAll func(ctx context.Context, workers []*worker)
+
+// resumeInOrder is a resumeAll on the caller's goroutine.
+func resumeInOrder(ctx context.Context, workers []*worker) {
+	for _, w := range workers {
+		w.resumePass(ctx)
+	}
+}
+
+// resumeOnThreads is a resumeAll on the threads of the pool. Each thread begins with its own range of workers, whose
+// activations are in its caches, and then helps with the others. It reverses its direction after each exchange, since
+// the pass that it has run last has most of them there.
+func (p *Pool) resumeOnThreads(ctx context.Context, workers []*worker) {
+	n := len(workers)
+	threads, isReversed := min(len(p.reserved), n), workers[0].lockstep.done%2 == 1
+	for _, w := range workers {
+		w.lockstep.taken.Store(false)
+	}
+	p.team.Tasks(threads, func(thread int) {
+		next, direction := thread*n/threads, 1
+		if isReversed {
+			next, direction = (thread+1)*n/threads-1, n-1
+		}
+		for range n {
+			if w := workers[next]; !w.lockstep.taken.Swap(true) {
+				w.setSubmitter(p.team.Submitter(thread))
+				w.resumePass(ctx)
+			}
+			next = (next + direction) % n
+		}
+	})
+}
+
+// computeInLockstep computes the rank's share of an attempt with exchanges, from where it has paused. If it needs the
+// parts of other ranks, it pauses again, and returns the message for them.
+func (e *Engine) computeInLockstep(
+	ctx context.Context, a *Attempt, params []float32, resume resumeAll,
+) (message []byte, err error) {
+	workers, lengths := e.workers[:e.share.Len()], e.task.Trained.Exchanges()
+	if e.paused == nil {
+		for i, w := range workers {
+			w.startPass(a, a.Unit(e.share.Lo+i), params, e.firstOfNextStep(a, i))
+		}
+	}
+	for e.paused = a; ; {
+		if len(workers) > 0 {
+			resume(ctx, workers)
+		}
+		for _, w := range workers {
+			if w.lockstep.err != nil {
+				err := w.lockstep.err
+				e.Abandon()
+				return nil, err
+			}
+		}
+		if len(a.exchanged.sums) == len(lengths) {
+			e.paused = nil
+			return nil, nil
+		}
+		message := exchangeMessage(a, workers)
+		if a.InGroup {
+			return message, nil
+		}
+		a.addExchange(lengths[len(a.exchanged.sums)], []shard.Range{e.share}, [][]byte{message})
+	}
+}
+
+// exchangeMessage encodes the parts with which some workers have paused.
+func exchangeMessage(a *Attempt, workers []*worker) []byte {
+	message := a.exchangeLabel()
+	for _, w := range workers {
+		if w.lockstep.resume == nil {
+			panic("step: a pass has ended before the last exchange that its model has planned")
+		}
+		message = append(message, tensors.Bytes(w.lockstep.part)...)
+	}
+	return message
+}
+
+// Abandon ends the passes that have paused at an exchange. No computation may be running. The next computation of
+// another attempt does this itself, and so does Pool.Close.
+func (e *Engine) Abandon() {
+	if e.paused == nil {
+		return
+	}
+	e.paused = nil
+	cancelled, cancel := context.WithCancel(context.Background())
+	cancel()
+	var unlocked sync.WaitGroup // the caller may be locked to its thread
+	unlocked.Go(func() {
+		for _, w := range e.workers {
+			if p := &w.lockstep; p.resume != nil {
+				w.ctx, p.resume = cancelled, nil
+				p.stop()
+			}
+		}
+	})
+	unlocked.Wait()
+}
