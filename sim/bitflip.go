@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +21,7 @@ type bitFlip struct {
 	gradient     bool // its gradients are wrong from then on
 	element, bit int  // of the gradient
 	single       bool // only one gradient is wrong, in a microbatch where that can be detected
+	inParts      bool // the fault is in its parts of exchanges instead, which spoil all gradients
 	spent        bool // that gradient has been computed
 	named        bool // the faulty node was reported
 	rolledBack   bool // a node has rolled back
@@ -62,7 +62,7 @@ func (f *bitFlip) reported(e report.Event) {
 // flipGradient flips the bit in a gradient that a process computes.
 func (p *process) flipGradient(a *step.Attempt, microbatch, lo int, grads []float32) {
 	f := p.c.checks.flipped
-	flipsHere := f != nil && f.gradient && f.node == p
+	flipsHere := f != nil && f.gradient && !f.inParts && f.node == p
 	if !flipsHere || p.version < f.at {
 		return
 	}
@@ -71,7 +71,7 @@ func (p *process) flipGradient(a *step.Attempt, microbatch, lo int, grads []floa
 		return
 	}
 	wrong := math.Float32frombits(math.Float32bits(grads[i]) ^ 1<<f.bit)
-	unnoticed := func() bool { return !slices.Contains(a.SpotChecks, microbatch) && p.fits(a, f.element, wrong) }
+	unnoticed := func() bool { return !p.isSpotChecked(a, microbatch) && p.fits(a, f.element, wrong) }
 	if f.single && (f.spent || unnoticed()) {
 		return
 	}
@@ -126,6 +126,9 @@ func (c *Cluster) flipAt(p *process, i int) {
 		target := "all gradients"
 		if f.single {
 			target = "a gradient"
+		}
+		if f.inParts = p.task.Exchanges() > 0 && c.chance(0.6); f.inParts {
+			target = "the exchanges of " + target
 		}
 		f.what = fmt.Sprintf("bit %d of element %d of %s", f.bit, f.element, target)
 	default:

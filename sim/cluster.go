@@ -223,6 +223,7 @@ func Run(opt Options) *Result {
 // runScript runs a schedule whose first phase is a function. The second phase is that of Run.
 func runScript(opt Options, script func(*Cluster)) *Result {
 	c := newCluster(opt)
+	defer c.abandonPasses()
 	r := &Result{Seed: opt.Seed}
 	r.Failure = c.catch(func() {
 		script(c)

@@ -18,6 +18,10 @@ var directedTests = map[string]string{
 	"donor-leaves-at-once":        "TestALeavingDonorHandsItsStateOverOrSaysThatItCouldNot",
 	"stopped-run-resumed":         "TestAJoinedMachineFollowsTheSecondRunAtItsAddress",
 	"second-run-ignored":          "TestAJoinedMachineFollowsTheSecondRunAtItsAddress",
+	"part-lost":                   "TestExchangesGiveTheSameBitsOnOneToNineNodes",
+	"part-corrupt-in-transit":     "TestAPartThatIsCorruptedInTransitIsSentAgain",
+	"parts-not-in-digest":         "TestACorruptPartNamesItsNodeAndNoOther",
+	"disputed-parts-ignored":      "TestACorruptPartNamesItsNodeAndNoOther",
 }
 
 // mutants lists the bugs. Each comment states the bug and its consequence; I1 to I10 are the invariants in
@@ -244,6 +248,32 @@ var mutants = []mutant{
 	{"spot-check-ignored", "internal/engine/step/attempt.go", []edit{{
 		`return c.Digest != claims[0].Digest })`,
 		`return c.Rank < 0 })`,
+	}}},
+	// An exchange adds only the first part of each other rank. The statistics depend on the nodes (I4).
+	{"part-lost", "internal/engine/step/exchange.go", []edit{{
+		`			r.senders[mb] = claim{rank, mb, uint64(checksum)}
+`,
+		`			r.senders[mb] = claim{rank, mb, uint64(checksum)}
+			if rank > 0 && i > 0 {
+				parts[mb] = nil
+			}
+`,
+	}}},
+	// The parts that have arrived are not compared with those that were sent. A corrupt one reaches the model (I9).
+	{"part-corrupt-in-transit", "internal/engine/step/exchange_checks.go", []edit{{
+		`return h.exchanges.Received != sent })`,
+		`return h.exchanges.Received == ^sent })`,
+	}}},
+	// Spot checks compare only gradients, which all ranks compute from the same incorrect sums (I9).
+	{"parts-not-in-digest", "internal/engine/step/spotcheck.go", []edit{{
+		`	w.hash.sum ^= w.lockstep.checksum
+`,
+		``,
+	}}},
+	// A dispute does not compare the parts. One faulty node raises the exponents, or ends the run (I9).
+	{"disputed-parts-ignored", "internal/engine/step/exchange_checks.go", []edit{{
+		`if first == len(disputed.senders) {`,
+		`if first <= len(disputed.senders) {`,
 	}}},
 	// No rollback follows an expulsion. Incorrect gradients stay in the model.
 	{"no-rollback", "internal/node/replica/snapshots.go", []edit{{

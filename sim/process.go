@@ -29,6 +29,8 @@ type process struct {
 	host        *replica.Host
 	task        *step.Task // the workload's task, with datasets that record what is read
 	engine      *step.Engine
+	paused      *step.Attempt // whose computation has paused at an exchange
+	hasParts    bool          // the process has microbatches in that attempt
 
 	alive        bool
 	exit         *replica.Exit // nil while it runs and after a kill
@@ -157,6 +159,7 @@ func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id s
 	p.task = c.workload.taskFor(p)
 	p.engine = step.NewEngine(p.task, 1)
 	p.engine.InjectFault(p.flipGradient)
+	p.engine.InjectPartFault(p.flipPart)
 	if p.task.Sharded() {
 		p.shards = shardCache{loadedAt: map[int]time.Duration{}, refused: map[int]bool{}}
 		p.engine.SetBorrow(p.borrow)
@@ -566,10 +569,18 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 			done(step.Contribution{}, errCanceled)
 			return
 		}
-		p.readIDs = p.readIDs[:0]
-		clear(p.shards.refused)
+		if a != p.paused {
+			p.readIDs = p.readIDs[:0]
+			clear(p.shards.refused)
+		}
 		p.hasOnlyMean = false
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
+		if p.paused = nil; c.Exchange != nil {
+			if p.paused, p.hasParts = a, r.Len() > 0; p.sendParts(c.Exchange) {
+				done(c, nil)
+			}
+			return
+		}
 		p.hasOnlyMean = c.Grad != nil && c.Grad.Direct()
 		c.DataWait, c.Uncached = waited, p.shards.uncached
 		if !p.rehearsing && !a.Base && err == nil {
@@ -579,7 +590,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 	}
 	p.awaitShards(a, &over, func(d time.Duration) {
 		waited = d
-		p.after(p.computeTime(r), func() { finish(false) })
+		p.after(p.betweenExchanges(a, p.computeTime(r)), func() { finish(false) })
 	})
 	return func() { p.after(p.c.between(0, p.c.opt.Faults.Layer), func() { finish(true) }) }
 }

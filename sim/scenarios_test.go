@@ -29,10 +29,12 @@ var update = flag.Bool("update", false, "update the transcripts in testdata/scen
 //
 // The commands are:
 //
-//	job NAME            train another workload than plain: stops, or a fork
+//	job NAME            train another workload than plain: stops, synchronized, or a fork
 //	start NODE...       start nodes; the first ones wait for each other
 //	start-unforked NODE start a node that lacks the checkpoint of the fork
 //	kill NODE...        kill -9
+//	kill-at-exchange NODE N
+//	                    kill -9 a node when it is about to send its Nth message of an exchange
 //	stop                dlnode stop; run until all nodes have exited
 //	partition NODE...   drop all packets between these nodes and the others
 //	heal                end the partition
@@ -135,10 +137,13 @@ func (s *scenario) execute(command string) string {
 			s.pollState(c.start(id, expect))
 		}
 	case "job":
-		if args[0] == "fork" {
+		switch args[0] {
+		case "fork":
 			forks, _, _, _ := relatedWorkloads(s.t)
 			c.workload, c.opt.OtherWorkload = forks[0], forks[1]
-		} else {
+		case "synchronized":
+			c.workload = exchangeWorkload(s.t)
+		default:
 			c.workload = workloadNamed(s.t, args[0])
 		}
 	case "start-unforked":
@@ -149,6 +154,8 @@ func (s *scenario) execute(command string) string {
 		for _, id := range args {
 			c.process(id).kill(killed)
 		}
+	case "kill-at-exchange":
+		s.killAtExchange(c.process(args[0]), args[1])
 	case "stop":
 		for _, p := range c.running() {
 			p.handle(p.stopWithRun)
@@ -210,6 +217,24 @@ func (s *scenario) execute(command string) string {
 		c.failf("unknown command %q", command)
 	}
 	return s.transcript()
+}
+
+// killAtExchange runs until a process is about to send the message of an exchange, and prints those before it.
+func (s *scenario) killAtExchange(victim *process, number string) {
+	sent := map[*process]int{}
+	s.c.observe(func(p *process, e any) {
+		if _, ok := e.(exchangeMessage); !ok {
+			return
+		}
+		if sent[p]++; p == victim && strconv.Itoa(sent[p]) == number {
+			s.print(p, "", "die")
+			p.kill(killed)
+		} else {
+			s.print(p, "", "pause, and send the parts of exchange %d", sent[p])
+		}
+	})
+	s.c.await(time.Minute, "exchange "+number, func() bool { return !victim.alive })
+	s.c.hook = s.observe
 }
 
 // membersOf returns the sorted members of the view that a process trains in.

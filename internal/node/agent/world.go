@@ -160,7 +160,7 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 	}
 	alone := t.Alone
 	ended := func(c step.Contribution, err error) {
-		if a.cfg.brake != nil && !t.ValidatesBase() {
+		if a.cfg.brake != nil && !t.ValidatesBase() && c.Exchange == nil {
 			a.cfg.brake(ctx, t.Step)
 		}
 		cancel()

@@ -32,6 +32,7 @@
 // # Where to look
 //
 //	What happens in a training step?          generation.go, from begin to commit
+//	How do microbatches share statistics?     exchange.go
 //	What happens when a node dies?            GroupDown and settle in generation.go, then cluster/view
 //	What happens when a node hangs?           health.go
 //	How does a node join?                     learner.go and transfer.go; donor.go and partial.go on the other side

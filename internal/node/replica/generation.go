@@ -34,18 +34,19 @@ type generation struct {
 	meter    meter     // how long updates take
 
 	// The running attempt.
-	attempt  *step.Attempt // nil while the node still copies the state
-	ranges   []shard.Range // shares by rank; nil if the attempt has nothing to compute
-	seq      uint64        // number of its all-reduce
-	reducing bool          // its all-reduce has started and waits for sums and header
-	started  time.Time
-	updated  time.Time     // when the previous update was applied, and computing started
-	computed time.Time     // when this rank's share was complete
-	input    step.Input    // of this rank's share
-	digests  []uint64      // of its spot checks
-	dataWait dataWait      // of this rank
-	paused   *pausedCommit // set while it waits for a checkpoint
-	offer    *epochOffer   // set while it waits for the reader of an epoch's state
+	attempt    *step.Attempt // nil while the node still copies the state
+	ranges     []shard.Range // shares by rank; nil if the attempt has nothing to compute
+	seq        uint64        // number of its all-reduce
+	reducing   bool          // its all-reduce has started and waits for sums and header
+	started    time.Time
+	updated    time.Time  // when the previous update was applied, and computing started
+	computed   time.Time  // when this rank's share was complete
+	input      step.Input // of this rank's share
+	digests    []uint64   // of its spot checks
+	dataWait   dataWait   // of this rank
+	exchanging exchanging
+	paused     *pausedCommit // set while it waits for a checkpoint
+	offer      *epochOffer   // set while it waits for the reader of an epoch's state
 
 	// The generation has ended when neither is set.
 	open      bool // the group
@@ -145,6 +146,7 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	g.attempt, g.started, g.updated, g.ranges = a, now, now, nil
 	a.SpotChecks, a.Order, a.Alone = nil, nil, g.view.World() == 1
 	a.Shards, g.dataWait = n.shards, dataWait{}
+	a.InGroup, g.exchanging = !a.Alone, exchanging{}
 	micro := step.Microbatches(n.task, a)
 	if micro > 0 {
 		a.Order, g.ranges = g.assign(n.task, a, micro)
@@ -162,7 +164,8 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	if micro > 0 && !(a.Base && n.base == BaseKnown) {
 		r = g.ranges[g.rank]
 	}
-	if a.Kind == step.Update && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
+	mayOverlap := a.Kind == step.Update && !step.HasExchanges(n.task, a)
+	if mayOverlap && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
 		n.startReduce(nil, n.sums)
 	}
 	g.computing = true
@@ -174,13 +177,14 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 // In the first step of a view, members that have to copy the state get no work, so that the others can compute
 // meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it. A
 // step with a large state is also shared by all, since unequal shares need more memory. So is a step with
-// shards, since the donors would have to load them all.
+// shards, since the donors would have to load them all, and one with exchanges, which waits for all members anyway.
 func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) (order []int, ranges []shard.Range) {
 	if t.Sharded() {
 		return nil, g.shardedShares(t, a.Kind, a.Step, a.NonfiniteRetries)
 	}
 	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
-	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round || g.large {
+	isForAll := round || g.large || step.HasExchanges(t, a)
+	if a.Transition > g.start.Transition || len(donors) == g.view.World() || isForAll {
 		if costs := g.costs.of(a); costs != nil {
 			return g.pace.Deal(costs, a.NonfiniteRetries)
 		}
@@ -195,7 +199,7 @@ func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) (order []i
 
 // Computing reports that the share of the running attempt is about to be computed. Since the attempt began, the state was updated.
 func (n *Node) Computing(now time.Time, v view.Name) {
-	if g := n.gen; g != nil && g.name == v {
+	if g := n.gen; g != nil && g.name == v && g.exchanging.done == 0 {
 		g.updated = now
 	}
 }
@@ -217,6 +221,8 @@ func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err err
 	case err != nil:
 		n.fail(now, err)
 		n.drain(now)
+	case c.Exchange != nil:
+		n.startExchange(now, c.Exchange)
 	default:
 		n.reduce(now, c)
 	}
@@ -248,7 +254,7 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 		n.timeAudit(func() { n.proof.sent.Audit = step.AuditSum(n.state, n.parallel) })
 	}
 	n.proof.auditSpent += c.SpotCheckTime
-	head := step.EncodeHeader(n.task, g.attempt, c, n.proof.sent, flags, uint64(now.Sub(g.updated)), uint64(n.proof.auditSpent))
+	head := step.EncodeHeader(n.task, g.attempt, c, n.proof.sent, flags, uint64(g.computeTime()), uint64(n.proof.auditSpent))
 	n.share = c
 	if g.reducing {
 		g.reducing = false
@@ -284,6 +290,11 @@ func (g *generation) awaitsOp(v view.Name, seq uint64) bool {
 func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte, total uint64) {
 	g := n.gen
 	if !g.awaitsOp(v, seq) || n.over {
+		return
+	}
+	if g.exchanging.isRunning() {
+		n.exchanged(now, headers)
+		n.drain(now)
 		return
 	}
 	reduced := step.CompleteReduce(n.task, g.attempt, n.share, headers, total, n.parallel)
@@ -426,13 +437,13 @@ func (n *Node) learnStepTime(now time.Time, vd *step.Verdict) {
 	if g.attempt.Kind != step.Update {
 		return
 	}
-	computed := g.computed.Sub(g.updated)
+	computed := g.computeTime()
 	n.phases.Steps += step.UpdateSteps(n.task, g.attempt.Step)
 	n.phases.Input.Waited += min(g.input.Waited, computed)
 	n.phases.Input.Read += g.input.Read
 	n.phases.Update += g.updated.Sub(g.started)
 	n.phases.Compute += computed
-	n.phases.Reduce += now.Sub(g.computed)
+	n.phases.Reduce += now.Sub(g.computed) + g.exchanging.waited
 	took := g.tookWithoutWaits(now, vd)
 	if n.health.stepTime == 0 {
 		n.health.stepTime = took

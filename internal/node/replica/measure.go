@@ -50,6 +50,7 @@ type timing struct {
 	waited                  float64 // for data, in addition
 	update                  float64 // from a commit to the next computation
 	slowest                 float64 // computing, on the slowest rank of each update
+	lockstep                float64 // what the exchanges add to that
 	ranks                   []rankTiming
 }
 
@@ -67,6 +68,8 @@ type measured struct {
 	windows int             // since it last returned from standby
 	undone  undoneRest      // the last one of this node as the coordinator
 	whole   wholeRun
+
+	lockstep float64 // speedup.Model.Lockstep of its last view with other members
 
 	uncached map[string]reportedRoom // see uncachedBy
 }
@@ -102,6 +105,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	units := step.Microbatches(n.task, g.attempt)
 	m.window.grow(len(vd.Work))
 	m.window.observe(g, vd.Work, float64(vd.Count)/float64(units))
+	m.window.lockstep += g.lockstepTime(vd.Work).Seconds()
 	if costs := g.costs.of(g.attempt); costs != nil && len(costs) == step.MostUnits(n.task) {
 		m.costs = append(m.costs[max(0, len(m.costs)+1-keptCosts):], costs)
 	}
@@ -145,6 +149,7 @@ func (n *Node) assess(g *generation) {
 	}
 	model, _ := n.model(g, &m.all)
 	own := model.Nodes[g.rank]
+	n.measured.lockstep = model.Lockstep
 	n.measured.report = model.Report()
 	if r := n.measured.report; r != nil {
 		whole.last, whole.fastest = r, r.Factor*model.Took/model.Alone(g.rank)
@@ -208,11 +213,11 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 	m := &speedup.Model{
 		Job: jobCosts(n.task), Step: n.state.Step,
 		Costs: g.meter.costs, Units: t.units, Steps: t.steps / t.updates, Took: t.took / t.updates, Update: t.update / t.updates,
-		Wait: t.waited / t.updates,
+		Wait: t.waited / t.updates, Lockstep: n.measured.lockstep,
 	}
-	exchange, link := max(0, t.took-t.update-t.slowest)/t.updates, 0.0
+	exchange, link := max(0, t.took-t.update-t.slowest-t.lockstep)/t.updates, 0.0
 	if world := g.view.World(); world > 1 {
-		link = speedup.LinkOf(exchange, world)
+		link, m.Lockstep = speedup.LinkOf(exchange, world), speedup.LinkOf(t.lockstep/t.updates, world)
 	} else {
 		m.Update += exchange // computing and distributing the mean
 	}
@@ -260,6 +265,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 
 func jobCosts(t *step.Task) speedup.Job {
 	j := speedup.Job{Params: step.ExchangedLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
+	j.Exchanges = t.Exchanges()
 	if s := t.Job.Sync; s != nil {
 		j.LocalSteps = max(1, s.LocalSteps)
 	}
@@ -366,6 +372,7 @@ func (t *timing) add(o timing, weight float64) {
 	sum(&t.waited, o.waited)
 	sum(&t.update, o.update)
 	sum(&t.slowest, o.slowest)
+	sum(&t.lockstep, o.lockstep)
 	t.units = max(t.units, o.units)
 	t.grow(len(o.ranks))
 	for rank, r := range o.ranks {

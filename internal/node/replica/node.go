@@ -250,7 +250,7 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 	if now.Sub(n.safety.checkedAt).Abs() >= checkSafetyEvery {
 		n.reportSafety(now)
 	}
-	if n.gen != nil && n.gen.computing {
+	if n.gen != nil && (n.gen.computing || n.gen.exchanging.isRunning()) {
 		n.copyForLearners()
 	}
 	n.drain(now)

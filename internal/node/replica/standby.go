@@ -171,8 +171,12 @@ func (n *Node) computeRehearsal(now time.Time) {
 			r.units = min(r.units, max(1, int(n.standby.last.Threads)))
 		}
 	}
+	share := shard.Range{Hi: r.units}
+	if r.units == 0 && step.HasExchanges(n.task, r.attempt) { // the checked microbatch depends on all others
+		share.Hi = step.Microbatches(n.task, r.attempt)
+	}
 	r.started, n.standby.computing = now, true
-	n.emit(Compute{Attempt: r.attempt, Range: shard.Range{Hi: r.units}, Params: r.state.Params()})
+	n.emit(Compute{Attempt: r.attempt, Range: share, Params: r.state.Params()})
 }
 
 func (n *Node) cancelRehearsal() {

@@ -64,15 +64,16 @@ func (m *Model) Choose() Choice {
 		if slices.ContainsFunc(training, wasTried) {
 			return Choice{} // that was tried, and no faster than the nodes are now
 		}
-		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and is estimated to take %s on %s; %s",
-			m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(m.cost(but).total()), describe(but), then)}
+		const text = "%s takes %s on %s, %s, and is estimated to take %s on %s; %s"
+		return Choice{Rest: names, Reason: fmt.Sprintf(text, m.update(), duration(now.total()), describe(training),
+			m.describeNetwork(now), duration(m.cost(but).total()), describe(but), then)}
 	}
 	if withWaits(fewer) < (1-restGain)*withWaits(training) {
 		return rest(fewer, m.remedy(training, now, withFewer))
 	}
 	fastest := m.bySpeed(training)[:1]
 	isClose := m.cost(fastest).uncached == now.uncached && withWaits(fastest)-m.Wait < trialFactor*now.total()
-	if _, tried := m.aloneShare(); !tried && now.exchange > minLoss*now.total() && isClose {
+	if _, tried := m.aloneShare(); !tried && now.network() > minLoss*now.total() && isClose {
 		return rest(fastest, "this is close enough to try, and all nodes resume training if it is slower")
 	}
 	return Choice{}
@@ -88,10 +89,14 @@ func (m *Model) remedy(all []Node, now, withFewer cost) string {
 	var text string
 	switch room := float64((1-callGain)*withFewer.total()) - now.compute - now.update; {
 	case room > 0:
-		text = fmt.Sprintf("using all nodes would pay off with a network %s times as fast, or with a larger batch", figure(now.exchange/room))
+		faster := figure(now.network()/room) + " times as fast"
+		if m.Job.Exchanges > 0 {
+			faster += " in both bandwidth and latency"
+		}
+		text = "using all nodes would pay off with a network " + faster + ", or with a larger batch"
 	case m.Units < len(all):
 		text = fmt.Sprintf("using all nodes would pay off with more than %s", m.units())
-	case now.exchange > minLoss*now.total():
+	case now.network() > minLoss*now.total():
 		text = "using all nodes would pay off with a faster network and a larger batch"
 	default:
 		text = "using all nodes would pay off with a larger batch, or with equally fast nodes"
@@ -160,6 +165,22 @@ func (m *Model) update() string {
 		return "a round"
 	}
 	return "a step"
+}
+
+// describeNetwork says how much of an update's time is spent in communication.
+func (m *Model) describeNetwork(c cost) string {
+	text := duration(c.exchange) + " of it in the all-reduce"
+	if m.Job.Exchanges > 0 {
+		text += fmt.Sprintf(" and %s in its %s", duration(c.lockstep), m.exchanges())
+	}
+	return text
+}
+
+func (m *Model) exchanges() string {
+	if m.Job.Exchanges == 1 {
+		return "exchange for synchronized layers"
+	}
+	return fmt.Sprintf("%d exchanges for synchronized layers", m.Job.Exchanges)
 }
 
 func (m *Model) units() string {

@@ -6,6 +6,7 @@
 //
 //	compute   the slowest node's time for its units of work, as package shard deals them; and Jitter, if n > 1
 //	exchange  (n-1)/n of the slowest Link: each node of an all-reduce sends and receives that share of the vector
+//	lockstep  (n-1)/n of Lockstep, if the microbatches of the job wait for each other at exchanges within their passes
 //	update    the same on any number of nodes
 //
 // No subset is chosen whose caches hold less of the data than all nodes do. Waits for data grow as the nodes get fewer.
@@ -33,6 +34,10 @@ type Model struct {
 	Before float64    // Took plus Wait before nodes went on standby, if they just have; else 0
 	Update float64    // from the end of the all-reduce to the next computation
 	Jitter float64    // what waiting for the slowest node of each update adds to the slowest node's mean time
+
+	// Lockstep is the time of the job's exchanges in a very large group, as a group has last measured it. It is mostly
+	// latency, which a node on standby does not measure, and so no part of Node.Link.
+	Lockstep float64
 }
 
 // Node is a node's speed and link.
@@ -53,6 +58,7 @@ type Job struct {
 	Params     int  // elements of the vector that an update sums
 	LocalSteps int  // of its sync section; 0 without one
 	Rounds     bool // the job can have more than one local step without any other change
+	Exchanges  int  // within the passes of a step: see step.Task.Exchanges
 }
 
 // Bytes that an all-reduce sends for each parameter, as sums and results together. Exact sums are packed to between 2.6 and 7.8.
@@ -74,13 +80,15 @@ func LinkOf(exchange float64, n int) float64 { return exchange * float64(n) / fl
 
 // cost is the time of an update, by its parts.
 type cost struct {
-	compute, exchange, update float64
+	compute, exchange, lockstep, update float64
 
 	// uncached counts the units that no cache has room for. Reading them again and again outweighs any other time.
 	uncached int
 }
 
-func (c cost) total() float64 { return c.compute + c.exchange + c.update }
+func (c cost) total() float64 { return c.compute + c.network() + c.update }
+
+func (c cost) network() float64 { return c.exchange + c.lockstep }
 
 // cost predicts an update on some nodes.
 func (m *Model) cost(nodes []Node) cost {
@@ -91,6 +99,7 @@ func (m *Model) cost(nodes []Node) cost {
 	switch n, first := float64(len(nodes)), nodes[0]; {
 	case n > 1:
 		c.compute += m.Jitter
+		c.lockstep = m.Lockstep * (n - 1) / n
 		for _, node := range nodes {
 			c.exchange = max(c.exchange, node.Link*(n-1)/n)
 		}

@@ -49,6 +49,7 @@ func (m *Model) bound() (bound, reason string) {
 		time        float64
 	}{
 		{"network", "the network: the all-reduce", all.exchange},
+		{"network", "the network: waiting in the " + m.exchanges(), all.lockstep},
 		{"data", "the data: waiting for it", wait},
 		{"slow node", uneven + ", which", all.compute - equal},
 		{"units", fmt.Sprintf("too few units of work: dividing %s among them", m.units()), equal - fastest.takes(m.Units)/float64(n)},
@@ -104,6 +105,7 @@ func (m *Model) adviseSync(nodes []Node, took float64) (line string, gain float6
 // nextLocalSteps returns the local_steps to advise, or 0 if there are none that would send less.
 func (j Job) nextLocalSteps() int {
 	switch {
+	case j.Exchanges > 0: // they rule out sync
 	case j.Rounds && j.LocalSteps < 25:
 		return 25
 	case j.Rounds && j.LocalSteps < 100:

@@ -1,0 +1,69 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// In an attempt with exchanges, a computation ends at each of them. The ranks then send each other their parts, as the
+// headers of an all-reduce without a vector, and the next computation continues with the sum:
+//
+//	Compute ─► Reduce ─► Compute ─► Reduce ─► ... ─► Compute ─► Reduce of the gradient
+//
+// So a failure within an exchange is a failure within an all-reduce, and is detected and handled in the same way. The
+// group has one all-reduce at a time, so that of the gradient cannot begin before the last computation has ended.
+
+// exchanging is the progress of the running attempt through its exchanges.
+type exchanging struct {
+	done         int           // complete exchanges
+	waitingSince time.Time     // when this rank sent its parts of the running exchange; zero between exchanges
+	waited       time.Duration // in the complete ones, which is no computing
+}
+
+func (e exchanging) isRunning() bool { return !e.waitingSince.IsZero() }
+
+// startExchange sends this rank's parts to all others.
+func (n *Node) startExchange(now time.Time, message []byte) {
+	g := n.gen
+	g.exchanging.waitingSince = now
+	g.seq++
+	n.emit(Reduce{View: g.name, Op: allreduce.Op{Seq: g.seq, Header: message}})
+}
+
+// exchanged receives the parts of all ranks, and continues the computation.
+func (n *Node) exchanged(now time.Time, messages [][]byte) {
+	g := n.gen
+	if err := step.ReceiveExchange(n.task, g.attempt, g.view, g.ranges, messages); err != nil {
+		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: err.Error()})
+		return
+	}
+	before := g.exchanging
+	g.exchanging = exchanging{done: before.done + 1, waited: before.waited + max(now.Sub(before.waitingSince), 0)}
+	g.computing = true
+	n.emit(Compute{View: g.name, Attempt: g.attempt, Range: g.ranges[g.rank], Params: n.state.Params()})
+}
+
+// computeTime returns how long this rank has computed its share of the running attempt, which is complete.
+func (g *generation) computeTime() time.Duration {
+	if g.exchanging.done == 0 {
+		return g.computed.Sub(g.updated)
+	}
+	return max(g.computed.Sub(g.updated)-g.exchanging.waited, 0)
+}
+
+// lockstepTime returns what the exchanges have added to the running attempt, given the work of all ranks. The rest of
+// this rank's wait in them is the computing of the slowest rank.
+func (g *generation) lockstepTime(work []shard.Work) time.Duration {
+	if g.exchanging.done == 0 {
+		return 0
+	}
+	var slowest time.Duration
+	for _, w := range work {
+		slowest = max(slowest, time.Duration(w.Nanos))
+	}
+	return max(g.computed.Sub(g.updated)-slowest, 0)
+}

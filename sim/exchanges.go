@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// exchangeMessage is the message of a process whose computation has paused at an exchange. The hook may change it.
+type exchangeMessage []byte
+
+// betweenExchanges returns the time of one of the computations into which its exchanges divide an attempt.
+func (p *process) betweenExchanges(a *step.Attempt, whole time.Duration) time.Duration {
+	if !a.InGroup || !step.HasExchanges(p.task, a) {
+		return whole
+	}
+	return whole / time.Duration(p.task.Exchanges()+1)
+}
+
+// sendParts lets the hook and a bit flip change the message of an exchange. It reports whether the process still runs.
+// As in flipSums, at most one bit flips in each version.
+func (p *process) sendParts(message []byte) bool {
+	const partBytes = 8 // of which the message has at least so many at its end, or else none
+	version := p.state().Transition
+	if p.flipNextSum && p.hasParts && !p.c.flippedVersions[version] && p.c.chance(0.1) {
+		p.flipNextSum, p.c.flippedVersions[version] = false, true
+		bit := p.c.rnd.IntN(8 * partBytes)
+		p.logf("bit %d of the last value of an exchange flips", bit)
+		message[len(message)-partBytes+bit/8] ^= 1 << (bit % 8)
+	}
+	return p.emit(exchangeMessage(message))
+}
+
+// flipPart is flipGradient for a fault in the parts of exchanges.
+func (p *process) flipPart(a *step.Attempt, microbatch, exchange int, part []float64) {
+	f := p.c.checks.flipped
+	if f == nil || !f.inParts || f.node != p || p.version < f.at || exchange != f.element%p.task.Exchanges() {
+		return
+	}
+	if f.single && (f.spent || !p.isSpotChecked(a, microbatch)) {
+		return
+	}
+	f.spent = true
+	i := f.element % len(part)
+	wrong := math.Float64frombits(math.Float64bits(part[i]) ^ 1<<(32+f.bit))
+	p.logf("value %d of microbatch %d in exchange %d, %v, is computed as %v", i, microbatch, exchange, part[i], wrong)
+	part[i] = wrong
+}
+
+// isSpotChecked reports whether another node compares a microbatch. A dispute about an attempt with exchanges compares
+// that attempt, and nothing of the retry.
+func (p *process) isSpotChecked(a *step.Attempt, microbatch int) bool {
+	return slices.Contains(a.SpotChecks, microbatch) && (a.Dispute == nil || !step.HasExchanges(p.task, a))
+}
+
+// abandonPasses ends the goroutines that the engines keep for their exchanges, after a schedule.
+func (c *Cluster) abandonPasses() {
+	for _, p := range c.processes {
+		if p.engine != nil {
+			p.engine.Abandon()
+		}
+	}
+}

@@ -1,0 +1,175 @@
+package sim
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+)
+
+// exchangeWorkload returns a workload whose steps have six microbatches and five exchanges.
+func exchangeWorkload(t *testing.T) *Workload {
+	t.Helper()
+	return wholeWorkload(t, "synchronized")
+}
+
+// The flags -from, -seeds and -seed select the schedules, as for TestSeeds.
+func TestExchangesSurviveRandomFaults(t *testing.T) {
+	t.Parallel()
+	loads, start := []*Workload{exchangeWorkload(t)}, time.Now()
+	if *seed >= 0 {
+		runOne(t, Draw(uint64(*seed), loads))
+		return
+	}
+	results := runAll(loads, *from, *seeds/4, false)
+	logSummary(t, results, time.Since(start))
+	for _, r := range results {
+		if r.Failure != nil {
+			t.Errorf("seed %d: %s", r.Seed, r.Failure)
+		}
+	}
+}
+
+func TestExchangesGiveTheSameBitsOnOneToNineNodes(t *testing.T) {
+	t.Parallel()
+	w := exchangeWorkload(t)
+	for _, nodes := range longtest.Or([]int{2, 7}, []int{1, 2, 3, 4, 5, 6, 7, 8, 9}) {
+		mustRun(t, quietOptions(uint64(nodes), w, nodes), (*Cluster).startNodes)
+	}
+}
+
+// atExchange calls do once, when a process is about to send its parts of an exchange, counted from now on.
+func (c *Cluster) atExchange(p *process, exchange int, do func(message exchangeMessage)) {
+	seen := 0
+	c.observe(func(q *process, e any) {
+		if message, ok := e.(exchangeMessage); ok && q == p {
+			if seen++; seen == exchange+1 {
+				do(message)
+			}
+		}
+	})
+	c.await(time.Minute, fmt.Sprint("exchange ", exchange), func() bool { return seen > exchange })
+}
+
+func TestANodeMayDieAtEachExchange(t *testing.T) {
+	t.Parallel()
+	w := exchangeWorkload(t)
+	for exchange := range w.Task.Exchanges() {
+		mustRun(t, quietOptions(uint64(exchange), w, 3), func(c *Cluster) {
+			c.begin(2)
+			p := c.running()[exchange%3]
+			c.atExchange(p, exchange, func(exchangeMessage) { p.kill(killed) })
+			c.awaitView(2)
+			c.startLate("late")
+		})
+	}
+}
+
+func TestAPartThatIsCorruptedInTransitIsSentAgain(t *testing.T) {
+	t.Parallel()
+	r := mustRun(t, quietOptions(1, exchangeWorkload(t), 3), func(c *Cluster) {
+		c.begin(2)
+		c.atExchange(c.running()[1], 1, func(message exchangeMessage) { message[len(message)-2] ^= 1 })
+	})
+	if count(r.Trace, "checksum mismatch after an exchange") == 0 || count(r.Trace, "fault: ") > 0 {
+		t.Errorf("want a retry, and no faulty node\n%s", tail(r.Trace, 60))
+	}
+}
+
+// A part that is slightly wrong is found by a spot check. A huge one makes the gradients of healthy nodes overflow, and
+// a NaN makes all of them NaN. The simulator checks that no other node is expelled, and that the final state is right.
+func TestACorruptPartNamesItsNodeAndNoOther(t *testing.T) {
+	t.Parallel()
+	w := exchangeWorkload(t)
+	faults := []struct {
+		name   string
+		change func(float64) float64
+		isOnce bool
+	}{
+		{"slightly wrong", func(x float64) float64 { return 1.001 * x }, false},
+		{"always huge", func(float64) float64 { return 1e12 }, false},
+		{"huge once", func(float64) float64 { return 1e12 }, true},
+		{"always NaN", func(float64) float64 { return math.NaN() }, false},
+		{"NaN once", func(float64) float64 { return math.NaN() }, true},
+	}
+	for i, f := range faults {
+		for _, rank := range longtest.Or([]int{i % 3}, []int{0, 1, 2}) {
+			var bad *process
+			r := mustRun(t, quietOptions(uint64(i), w, 3), func(c *Cluster) {
+				c.begin(2)
+				bad = c.running()[rank]
+				c.checks.flipped = &bitFlip{node: bad, what: "a part", gradient: true, element: -1}
+				isSpent := false
+				bad.engine.InjectPartFault(func(_ *step.Attempt, _, exchange int, part []float64) {
+					if exchange == 3 && !isSpent { // the first one of the backward pass
+						part[1], isSpent = f.change(part[1]), f.isOnce
+					}
+				})
+			})
+			named := count(r.Trace, "fault: "+bad.id+" computed the contributions of microbatch")
+			if named == 0 || named != count(r.Trace, "fault: ") {
+				t.Errorf("%s: want that only %s is named\n%s", f.name, bad.id, tail(r.Trace, 60))
+			}
+		}
+	}
+}
+
+// All ranks are equally fast, and a slow link makes them wait in each exchange. Were that wait a part of the time that
+// a rank reports, the all-reduce would seem to cost nothing, and all nodes would keep training.
+func TestASlowLinkLeadsToFewerNodesAndNamesTheExchanges(t *testing.T) {
+	t.Parallel()
+	o := standbyOptions(1, longExchangeWorkload(t), 3)
+	o.Compute = 20 * time.Millisecond
+	o.Faults.MinDelay, o.Faults.MaxDelay = 30*time.Millisecond, 30*time.Millisecond
+	r := mustRun(t, o, func(c *Cluster) {
+		c.begin(1)
+		c.awaitTrainers(30*time.Second, 1)
+		c.awaitCopy(c.standbys()[0]) // it rehearses without a record of the exchanges
+		c.keepsView(10 * time.Second)
+	})
+	if count(r.Trace, "in its 5 exchanges") == 0 || count(r.Trace, "sync: {") > 0 || count(r.Trace, "fault: ") > 0 {
+		t.Errorf("want a sentence on the exchanges, without advice to use sync\n%s", tail(r.Trace, 60))
+	}
+}
+
+// longExchangeWorkload is exchangeWorkload with enough steps for standby.
+func longExchangeWorkload(t *testing.T) *Workload {
+	t.Helper()
+	j := *exchangeWorkload(t).Task.Job
+	j.Epochs = 150
+	w, err := NewWorkload(&j)
+	if err == nil {
+		err = w.trainAlone()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// Each rank waits for the slowest one in every exchange, so their times differ only without these waits.
+func TestASlowNodeGetsFewerMicrobatchesDespiteExchanges(t *testing.T) {
+	t.Parallel()
+	mustRun(t, quietOptions(1, longExchangeWorkload(t), 2), func(c *Cluster) {
+		c.unitTime = func(p *process) time.Duration {
+			if p.id == "node-2" {
+				return 100 * time.Millisecond
+			}
+			return 20 * time.Millisecond
+		}
+		var shares []int
+		c.observe(func(p *process, e any) {
+			if done, ok := e.(replica.Committed); ok && p.id == "node-2" && done.Samples == 16 {
+				shares = append(shares, done.Range.Len())
+			}
+		})
+		c.begin(1)
+		c.await(time.Minute, "one microbatch on the slow node", func() bool { return slices.Contains(shares, 1) })
+		c.unitTime = nil
+	})
+}
