@@ -41,6 +41,8 @@ const (
 	// The share of extra samples that quantized steps need on a table without IDs (bench/tables/README.md).
 	quantizedTableSamples = 0.3
 
+	lockstepSeconds = 0.4e-3 // of each of Work.Exchanges
+
 	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
 	rowRate = 180e6       // parameters per second
 	rowLink = 6 * Gigabit // the most at which a machine takes them in
@@ -95,9 +97,14 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 	if w.IsTable && w.RowParams == 0 && l.localSteps > 0 {
 		imprecise = quantizedTableSamples
 	}
-	stepping := computing + exchanging + waiting
+	inLockstep := 0.
+	if l.workers() > 1 {
+		inLockstep = float64(steps * float64(w.Exchanges) * lockstepSeconds)
+	}
+	stepping := computing + exchanging + inLockstep + waiting
 	f.overheads = []overhead{
 		{"the network", exchanging},
+		{"the exchanges of the synchronized layers", inLockstep},
 		{"waiting for the machine with the most work", waiting},
 		{"the extra samples that larger updates need for the same loss", extra * stepping},
 		{"the extra samples that quantized gradients need for the same loss", imprecise * stepping},

@@ -7,7 +7,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // Each microbatch costs a pass over the whole gradient, and its products are less efficient with fewer rows.
@@ -16,8 +15,9 @@ const (
 	leastFLOPsPerParam   = 90   // of a microbatch; a dense layer has 6 for each sample
 	usualMicrobatch      = 32
 	efficientMicrobatch  = 8
-	severalUnits         = 4 // for which a microbatch may be smaller than efficientMicrobatch
-	manyUnits            = 8 // for which it may be smaller than usualMicrobatch
+	heavyMicrobatchFLOPs = 500e6 // from which a microbatch is efficient with any number of samples
+	severalUnits         = 4     // for which a microbatch may be smaller than efficientMicrobatch
+	manyUnits            = 8     // for which it may be smaller than usualMicrobatch
 )
 
 // A gradient that exceeds the caches costs more. On two cores, the step of a CNN with 19 million parameters took a
@@ -40,7 +40,7 @@ type BatchPlan struct {
 // that the result changes by no more than rounding. For several, it plans as for a first job. link may be 0.
 func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (BatchPlan, error) {
 	j := withoutValidation(t)
-	normalizes := slices.ContainsFunc(t.Model.Tensors(), func(x nn.Tensor) bool { return x.Use == nn.Statistic })
+	normalizes := slices.ContainsFunc(t.BatchNorms(), func(l task.BatchNorm) bool { return !l.Synchronized })
 	if machines > 1 {
 		w, err := measureWork(ctx, t, j.Batch.Microbatch)
 		if err != nil {
@@ -53,7 +53,8 @@ func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (Batc
 	case slices.Contains(j.Given(), "batch.microbatch") || j.Sync != nil || keepsMicrobatch(j):
 		limit = fmt.Sprintf("the job has microbatches of %d", j.Batch.Microbatch)
 	case normalizes:
-		j.Batch.Microbatch, limit = j.Batch.Global, "batch normalization needs the whole batch on one node"
+		j.Batch.Microbatch = j.Batch.Global
+		limit = "batch normalization needs the whole batch on one node, unless it is synchronized"
 	default:
 		j.Batch.Microbatch, limit = splitBatch(j.Batch.Global, t)
 	}
@@ -68,7 +69,8 @@ func splitBatch(global int, t *task.Task) (microbatch int, limit string) {
 	least := max(leastMicrobatchFLOPs, leastFLOPsPerParam*params)
 	for b := (job.Batch{Global: global, Microbatch: global}); ; {
 		half, units := (b.Microbatch+1)/2, b.Microbatches()
-		wantsMore := units < severalUnits || units < manyUnits && half >= efficientMicrobatch
+		isEfficient := half >= efficientMicrobatch || float64(half)*sampleFLOPs >= heavyMicrobatchFLOPs
+		wantsMore := units < severalUnits || units < manyUnits && isEfficient
 		switch {
 		case float64(half)*sampleFLOPs < least:
 			return b.Microbatch, "the model computes too little to gain from smaller parts of a batch"

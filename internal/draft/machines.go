@@ -47,6 +47,12 @@ func (r Request) candidates(j *job.Job, w Work) (all []layout) {
 	if workers == 1 { // nothing is exchanged
 		return []layout{multiplied}
 	}
+	if w.Exchanges > 0 && divided.workers() >= workers {
+		return []layout{divided, multiplied}
+	}
+	if w.Exchanges > 0 {
+		return []layout{multiplied}
+	}
 	if divided.workers() >= workers {
 		all = append(all, divided)
 		if !w.IsTable { // for its short microbatches, the forecast is fitted only to one quantized sum per machine
