@@ -16,12 +16,12 @@ func TestABaseIsIdentifiedByItsContent(t *testing.T) {
 			w := newFineTuning(t, "bert")
 			run := w.task(nil, labeled("known"), pretrained, classLoss, version).Job.Canonical()
 			match := func(dir string) locate.Match {
-				m, _ := locate.MatchBase(t.Context(), w.at(dir), run, w.loader.Env)
+				m, _ := locate.MatchBase(t.Context(), w.At(dir), run, w.loader.Env)
 				return m
 			}
-			w.must(os.Rename(w.at("model"), w.at("moved")))
+			w.Must(os.Rename(w.At("model"), w.At("moved")))
 			moved, absent := match("moved"), match("model")
-			w.must(os.CopyFS(w.at("model"), os.DirFS("../family/testdata/bert-score")))
+			w.Must(os.CopyFS(w.At("model"), os.DirFS("../family/testdata/bert-score")))
 			if got := [3]locate.Match{moved, absent, match("model")}; got != want {
 				t.Errorf("a moved, an absent and a replaced base give %v, want %v", got, want)
 			}

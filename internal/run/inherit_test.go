@@ -16,47 +16,22 @@ import (
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
-	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/internal/testutil/testdir"
 )
 
 // workspace is a directory with data files, and a loader that records its remarks.
 type workspace struct {
-	*testing.T
-	dir     string
+	testdir.Dir
 	loader  Loader
 	remarks string
 }
 
 func newWorkspace(t *testing.T, files map[string]string) *workspace {
 	t.Parallel()
-	w := &workspace{T: t, dir: t.TempDir()}
-	w.loader = Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.at("cache")}, Notify: func(text string) { w.remarks += text + "\n" }}
-	for name, content := range files {
-		w.write(name, []byte(content))
-	}
+	w := &workspace{Dir: testdir.New(t, files)}
+	env := dataset.Env{Dir: w.Path, CacheDir: w.At("cache")}
+	w.loader = Loader{Env: env, Notify: func(text string) { w.remarks += text + "\n" }}
 	return w
-}
-
-func (w *workspace) at(name string) string { return filepath.Join(w.dir, name) }
-
-func (w *workspace) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
-}
-
-func (w *workspace) write(name string, content []byte) {
-	w.must(os.MkdirAll(filepath.Dir(w.at(name)), 0o755))
-	w.must(os.WriteFile(w.at(name), content, 0o644))
-}
-
-// job parses the lines of a job file, in which $ stands for the directory.
-func (w *workspace) job(lines ...string) *job.Job {
-	w.Helper()
-	j, err := job.Parse("job.yaml", []byte(strings.ReplaceAll(strings.Join(lines, "\n"), "$", w.dir)))
-	w.must(err)
-	return j
 }
 
 // task builds a task. For a run that starts from weights, it checks that the initial state alone gives the same run, as on a resuming
@@ -64,17 +39,17 @@ func (w *workspace) job(lines ...string) *job.Job {
 func (w *workspace) task(from *checkpoint.Snapshot, lines ...string) *step.Task {
 	w.Helper()
 	w.remarks = ""
-	t, err := w.loader.Task(w.Context(), w.job(lines...), from)
-	w.must(err)
+	t, err := w.loader.Task(w.Context(), w.Job(lines...), from)
+	w.Must(err)
 	w.Cleanup(func() { closeData(t) })
 	if start := t.ForkStart(); start != nil {
-		other := Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.TempDir()}, Notify: func(text string) {
+		other := Loader{Env: dataset.Env{Dir: w.Path, CacheDir: w.TempDir()}, Notify: func(text string) {
 			if strings.HasPrefix(text, "warning") {
 				w.Errorf("on resuming: %s", text)
 			}
 		}}
 		resumed, err := other.TaskWithoutWeights(w.Context(), t.Job, start)
-		w.must(err)
+		w.Must(err)
 		defer closeData(resumed)
 		if resumed.Trajectory != t.Trajectory {
 			w.Errorf("the resumed run differs: %q", t.Identity().Differences("start", "resume", resumed.Identity()))
@@ -86,13 +61,13 @@ func (w *workspace) task(from *checkpoint.Snapshot, lines ...string) *step.Task 
 // trained returns a checkpoint of a job, and saves it in the run directory "first".
 func (w *workspace) trained(lines ...string) *checkpoint.Snapshot {
 	snap := laterState(w.task(nil, lines...))
-	saveIn(w.T, w.at("first/checkpoints"), snap)
+	saveIn(w.T, w.At("first/checkpoints"), snap)
 	return snap
 }
 
 func (w *workspace) wantError(want string, from *checkpoint.Snapshot, lines ...string) {
 	w.Helper()
-	if _, err := w.loader.Task(w.Context(), w.job(lines...), from); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := w.loader.Task(w.Context(), w.Job(lines...), from); err == nil || !strings.Contains(err.Error(), want) {
 		w.Errorf("got the error %v, want %q", err, want)
 	}
 }
@@ -112,7 +87,7 @@ func (w *workspace) wantSamples(t *step.Task, want ...string) {
 	x, y := make([]float32, t.Train.Info().InputLen()), make([]float32, t.Train.Info().Target)
 	for i := range t.Train.Len() {
 		_, err := t.Train.Read(i, x, y)
-		w.must(err)
+		w.Must(err)
 		got = append(got, fmt.Sprint(x, y))
 	}
 	slices.Sort(got)
@@ -141,15 +116,15 @@ func TestVocabularyAndClassesComeWithEveryFormOfTheWeights(t *testing.T) {
 	first := w.trained(texts("a"), textModel(3))
 	var exported bytes.Buffer
 	_, err := onnx.WriteWeights(&exported, first, onnx.Options{})
-	w.must(err)
-	w.write("w.safetensors", exported.Bytes())
+	w.Must(err)
+	w.Write("w.safetensors", exported.Bytes())
 	model, err := onnx.Export(first, onnx.Options{})
-	w.must(err)
+	w.Must(err)
 	encoded, err := model.Encode()
-	w.must(err)
-	w.write("w.onnx", encoded)
-	file, err := WeightsFile(w.at("first"))
-	w.must(err)
+	w.Must(err)
+	w.Write("w.onnx", encoded)
+	file, err := WeightsFile(w.At("first"))
+	w.Must(err)
 
 	want := []string{"[3 2] [1]", "[0 3] [2]"}
 	w.wantSamples(w.task(first, texts("b"), textModel(3)), want...)
@@ -188,7 +163,7 @@ func TestAForkOnTheSameDataSharesItsCache(t *testing.T) {
 	w := newWorkspace(t, reviews)
 	w.task(w.trained(texts("a"), textModel(3)), texts("a"), textModel(3))
 	w.wantRemark("")
-	if cached, err := os.ReadDir(w.at("cache/decoded")); err != nil || len(cached) != 1 {
+	if cached, err := os.ReadDir(w.At("cache/decoded")); err != nil || len(cached) != 1 {
 		t.Errorf("the cache has %v, %v; want one dataset", cached, err)
 	}
 }
@@ -196,13 +171,13 @@ func TestAForkOnTheSameDataSharesItsCache(t *testing.T) {
 func TestPackedDataMustHaveThePreprocessingOfTheWeights(t *testing.T) {
 	w := newWorkspace(t, reviews)
 	first := w.trained(texts("a"), textModel(3))
-	j, env := w.job(texts("b"), textModel(3), "weights: $/first"), w.loader.Env
-	w.must(dataset.Pack(t.Context(), j.Data.(dataset.Spec), env, w.at("own")))
+	j, env := w.Job(texts("b"), textModel(3), "weights: $/first"), w.loader.Env
+	w.Must(dataset.Pack(t.Context(), j.Data.(dataset.Spec), env, w.At("own")))
 	w.wantError("already preprocessed", first, "data: {packed: {path: own}}", textModel(3))
 	var err error
 	env.Fitted, err = w.loader.Inherited(t.Context(), j)
-	w.must(err)
-	w.must(dataset.Pack(t.Context(), j.Data.(dataset.Spec), env, w.at("kept")))
+	w.Must(err)
+	w.Must(dataset.Pack(t.Context(), j.Data.(dataset.Spec), env, w.At("kept")))
 	w.wantSamples(w.task(first, "data: {packed: {path: kept}}", textModel(3)), "[3 2] [1]", "[0 3] [2]")
 }
 
@@ -237,8 +212,8 @@ func TestImageClassesKeepTheirIDs(t *testing.T) {
 	w := newWorkspace(t, nil)
 	for name, gray := range map[string]byte{"a/ant": 1, "a/bee": 2, "a/cat": 3, "b/bee": 0, "b/cat": 255} {
 		var file bytes.Buffer
-		w.must(png.Encode(&file, &image.Gray{Pix: []byte{gray}, Stride: 1, Rect: image.Rect(0, 0, 1, 1)}))
-		w.write(name+"/1.png", file.Bytes())
+		w.Must(png.Encode(&file, &image.Gray{Pix: []byte{gray}, Stride: 1, Rect: image.Rect(0, 0, 1, 1)}))
+		w.Write(name+"/1.png", file.Bytes())
 	}
 	const model = "model: [global_average_pooling2d, dense: {units: 3, activation: softmax}]\nloss: sparse_categorical_crossentropy"
 	first := w.trained("data: {image_folder: {path: a, size: [1, 1], color: gray}}", model)
@@ -276,7 +251,8 @@ func TestAForkThatWouldIgnoreAFieldWarnsAndIsNotOffered(t *testing.T) {
 	for field, want := range map[string]string{"normalize_target: log": "no effect: normalize_target", "ignore: [b]": "b is new", "on_broken: skip": ""} {
 		w.task(first, with(field))
 		w.wantRemark(want)
-		if c := w.loader.Changes(t.Context(), w.job(with(field)), w.at("first/checkpoints"), nil); c.Forks != (want == "") {
+		c := w.loader.Changes(t.Context(), w.Job(with(field)), w.At("first/checkpoints"), nil)
+		if c.Forks != (want == "") {
 			t.Errorf("%s: a fork is offered: %v", field, c.Forks)
 		}
 	}
@@ -285,8 +261,8 @@ func TestAForkThatWouldIgnoreAFieldWarnsAndIsNotOffered(t *testing.T) {
 func TestAnOlderModelKeepsItsUnits(t *testing.T) {
 	w := newWorkspace(t, nil)
 	file, err := parquetfile.Visits(2, 5)
-	w.must(err)
-	w.write("a.parquet", file)
+	w.Must(err)
+	w.Write("a.parquet", file)
 	const text = "data: {csv: {path: a.parquet, target: y, normalize: none, normalize_target: none}}\n" +
 		"model: [dense: {units: 1}]\nloss: mean_squared_error"
 	first := w.trained(text, "numerics: 10")

@@ -22,7 +22,7 @@ const (
 // newFineTuning returns a workspace with a table, and a tiny published model in the directory "model".
 func newFineTuning(t *testing.T, model string) *workspace {
 	w := newWorkspace(t, map[string]string{"t.csv": "text,pair,known,other,stars,tags\ngood film,fine,pos,x,40,a\nbad soup,the film,neg,y,10,a;b\nthe cafe,bad,neg,x,25,b\n"})
-	w.must(os.CopyFS(w.at("model"), os.DirFS("../family/testdata/"+model)))
+	w.Must(os.CopyFS(w.At("model"), os.DirFS("../family/testdata/"+model)))
 	return w
 }
 
@@ -32,22 +32,23 @@ func labeled(column string) string { return "data: {text_csv: {path: t.csv, labe
 func (w *workspace) outputs(snap *checkpoint.Snapshot, pair bool) []float32 {
 	w.Helper()
 	pre, err := dataset.DecodePreprocessing(snap.Data)
-	w.must(err)
+	w.Must(err)
 	if pair && pre.Preprocess.Table == nil {
 		pre, err = pre.OfColumns([]string{"text", "pair"}, 0)
-		w.must(err)
+		w.Must(err)
 	}
 	x := make([]float32, pre.InputLen())
 	text := "the good soup was " + strings.Repeat("bad ", 9)
 	if pair {
-		w.must(pre.Preprocess.Table.Encode(func(name string) string { return map[string]string{"text": text, "pair": "fine"}[name] }, x))
+		row := map[string]string{"text": text, "pair": "fine"}
+		w.Must(pre.Preprocess.Table.Encode(func(name string) string { return row[name] }, x))
 	} else {
 		pre.Text(text, x)
 	}
 	p, err := inference.NewPredictor(snap, pre.Input)
-	w.must(err)
+	w.Must(err)
 	y, err := p.Predict(w.Context(), x)
-	w.must(err)
+	w.Must(err)
 	pre.Restore(y)
 	return y
 }
@@ -55,10 +56,10 @@ func (w *workspace) outputs(snap *checkpoint.Snapshot, pair bool) []float32 {
 // published returns the model in a directory as a checkpoint.
 func (w *workspace) published(dir string) (*family.Model, *checkpoint.Snapshot) {
 	w.Helper()
-	m, err := family.Open(w.at(dir), family.Options{})
-	w.must(err)
-	snap, err := m.Snapshot(w.at(dir + "/model.safetensors"))
-	w.must(err)
+	m, err := family.Open(w.At(dir), family.Options{})
+	w.Must(err)
+	snap, err := m.Snapshot(w.At(dir + "/model.safetensors"))
+	w.Must(err)
 	return m, snap
 }
 
@@ -72,7 +73,7 @@ func (w *workspace) wantClose(got, want []float32) {
 func (w *workspace) wantNote(t *step.Task, want string) {
 	w.Helper()
 	notes, err := t.Notes()
-	w.must(err)
+	w.Must(err)
 	if !slices.ContainsFunc(notes, func(n dataset.Note) bool { return strings.Contains(n.Text, want) }) {
 		w.Errorf("got the notes %v, want %q", notes, want)
 	}
@@ -95,7 +96,7 @@ func TestAPublishedHeadIsKeptIfItHasTheClassesOfTheData(t *testing.T) {
 func TestAPublishedHeadIsKeptForIDsAndForLabelsInAnotherCase(t *testing.T) {
 	w := newFineTuning(t, "bert")
 	_, published := w.published("model")
-	w.write("t.csv", []byte("text,ids,upper\ngood film,0,POS\nbad soup,2,NEG\nthe cafe,1,NEG\n"))
+	w.Write("t.csv", []byte("text,ids,upper\ngood film,0,POS\nbad soup,2,NEG\nthe cafe,1,NEG\n"))
 	for _, column := range []string{"ids", "upper"} {
 		w.wantClose(w.outputs(w.task(nil, labeled(column), pretrained, classLoss).ForkStart(), false), w.outputs(published, false))
 		w.wantNote(w.task(nil, labeled(column), pretrained, classLoss, "numerics: 4"), "is dropped")
@@ -117,16 +118,16 @@ func TestARunNeedsItsPublishedModelOnlyToStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newFineTuning(t, map[bool]string{true: "llama", false: "bert"}[name == "chats"])
-			w.write("chats.jsonl", []byte(strings.Repeat(`{"prompt": "the", "completion": " soup"}`+"\n", 3)))
+			w.Write("chats.jsonl", []byte(strings.Repeat(`{"prompt": "the", "completion": " soup"}`+"\n", 3)))
 			first := w.task(nil, lines...)
-			saveIn(t, w.at("run"), first.ForkStart())
-			w.must(os.RemoveAll(w.at("model")))
+			saveIn(t, w.At("run"), first.ForkStart())
+			w.Must(os.RemoveAll(w.At("model")))
 
-			j := w.job(lines...)
-			origin, err := w.loader.FindOrigin(t.Context(), j, w.at("run"), "")
-			w.must(err)
+			j := w.Job(lines...)
+			origin, err := w.loader.FindOrigin(t.Context(), j, w.At("run"), "")
+			w.Must(err)
 			resumed, err := w.loader.Task(t.Context(), j, origin.From)
-			w.must(err)
+			w.Must(err)
 			defer closeData(resumed)
 			if resumed.Trajectory != first.Trajectory {
 				t.Errorf("the resumed run differs: %q", first.Identity().Differences("start", "resume", resumed.Identity()))
@@ -156,17 +157,17 @@ func TestAnExportComputesWhatTheRunDoes(t *testing.T) {
 					tensor.Data[i] += float32(i%7-3) / 20
 				}
 			}
-			w.must(os.RemoveAll(w.at("model")))
+			w.Must(os.RemoveAll(w.At("model")))
 			run, err := family.Restore(trained)
-			w.must(err)
-			_, err = run.Export(w.at("tuned"))
-			w.must(err)
+			w.Must(err)
+			_, err = run.Export(w.At("tuned"))
+			w.Must(err)
 			m, exported := w.published("tuned")
 			w.wantClose(w.outputs(exported, name == "pairs"), w.outputs(trained, name == "pairs"))
 			if !slices.Equal(m.Labels, c.labels) || m.Dropped != nil {
 				t.Errorf("the export has the labels %q and the unused tensors %q, want %q and none", m.Labels, m.Dropped, c.labels)
 			}
-			if _, err := run.Export(w.dir); err == nil || !strings.Contains(err.Error(), "no part of this export") {
+			if _, err := run.Export(w.Path); err == nil || !strings.Contains(err.Error(), "no part of this export") {
 				t.Errorf("got the error %v for a directory with other files", err)
 			}
 		})
@@ -179,24 +180,24 @@ func TestAJobThatDoesNotFitItsPublishedModelIsRejected(t *testing.T) {
 	w.wantError("the layer classifier is new", nil, labeled("other"), pretrained, classLoss, "lora: {rank: 2, trainable: [pooler]}")
 	w.wantError("without preprocessing of its own", nil, "data: {text_csv: {path: t.csv, label: other, tokenizer: model}}", pretrained, classLoss)
 	w.wantError("one text column or a pair of them, not 3", nil, "data: {csv: {path: t.csv, texts: [text, pair, known], target: other}}", pretrained, classLoss)
-	config, err := os.ReadFile(w.at("model/config.json"))
-	w.must(err)
+	config, err := os.ReadFile(w.At("model/config.json"))
+	w.Must(err)
 	for change, want := range map[string]string{
 		`"num_hidden_layers": 3`: "requires are missing: bert.encoder.layer.2.attention.self.query.weight",
 		`"intermediate_size": 8`: "intermediate.dense.weight has the shape [12 8], which does not fit",
 	} {
-		w.write("model/config.json", []byte(strings.Replace(string(config), "}", ", "+change+"}", 1)))
+		w.Write("model/config.json", []byte(strings.Replace(string(config), "}", ", "+change+"}", 1)))
 		w.wantError(want, nil, labeled("other"), pretrained, classLoss)
 	}
 }
 
 func TestADirectoryNamedLikeAHubModelIsMarkedAsLocalSinceNumerics5(t *testing.T) {
 	w := newFineTuning(t, "bert")
-	w.must(os.CopyFS(w.at("owner/name"), os.DirFS(w.at("model"))))
+	w.Must(os.CopyFS(w.At("owner/name"), os.DirFS(w.At("model"))))
 	for version, want := range map[string]bool{"numerics: 4": false, "numerics: 5": true} {
 		task := w.task(nil, labeled("known"), "pretrained: ./owner/name", classLoss, version)
 		origin, err := family.OriginOf(&task.Job.Maths)
-		w.must(err)
+		w.Must(err)
 		if origin.Local != want {
 			t.Errorf("%s: local is %v, want %v", version, origin.Local, want)
 		}

@@ -3,7 +3,6 @@ package runner
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,13 +10,13 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/testdir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -79,19 +78,6 @@ batch: {global: 1, microbatch: 1}`, table))
 	}
 }
 
-// crowdedFS is full for as long as a file exists.
-type crowdedFS struct {
-	checkpoint.FS
-	by string
-}
-
-func (f crowdedFS) Create(path string) (checkpoint.File, error) {
-	if files.Exists(f.by) {
-		return nil, &fs.PathError{Op: "create", Path: path, Err: syscall.ENOSPC}
-	}
-	return f.FS.Create(path)
-}
-
 func TestTheDataOfANodeThatHasEndedGivesWayToItsLastState(t *testing.T) {
 	t.Parallel()
 	if !disk.IsFull(syscall.ENOSPC) {
@@ -123,7 +109,7 @@ loss: sparse_categorical_crossentropy`, table))
 		t.Fatalf("the decoded data is %q: %v", entries, err)
 	}
 	r.Unsaved.Store = t.TempDir()
-	if _, path, err := r.Unsaved.Save(crowdedFS{checkpoint.OS(), entries[0]}); err != nil || !files.Exists(path) {
+	if _, path, err := r.Unsaved.Save(testdir.CrowdedBy(entries[0])); err != nil || !files.Exists(path) {
 		t.Errorf("got the checkpoint %q and the error %v", path, err)
 	}
 }

@@ -1,32 +1,17 @@
 package agent
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/decoded"
 	"github.com/dlnode/dlnode/internal/sys/disk"
-	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/testdir"
 )
-
-// crowdedFS is full for as long as a file exists.
-type crowdedFS struct {
-	checkpoint.FS
-	by string
-}
-
-func (f crowdedFS) Create(path string) (checkpoint.File, error) {
-	if files.Exists(f.by) {
-		return nil, &fs.PathError{Op: "create", Path: path, Err: syscall.ENOSPC}
-	}
-	return f.FS.Create(path)
-}
 
 func TestUnusedRowsGiveWayToACheckpoint(t *testing.T) {
 	t.Parallel()
@@ -45,7 +30,7 @@ func TestUnusedRowsGiveWayToACheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.fs = crowdedFS{checkpoint.OS(), filepath.Join(old, "a.rows")}
+	c.fs = testdir.CrowdedBy(filepath.Join(old, "a.rows"))
 	if r := must(Run(t.Context(), c))(t); !r.Finished || r.Checkpoint == "" {
 		t.Errorf("finished: %v, with the checkpoint %q", r.Finished, r.Checkpoint)
 	}

@@ -23,11 +23,12 @@ import (
 
 func TestAJoinedNodeRejectsAJobThatNamesAFile(t *testing.T) {
 	w := newWorkspace(t, nil)
-	j := w.job("data: {csv: {path: /etc/passwd, target: y}}", "weights: {from: ../w.safetensors}", "checkpoint: {dir: s3://bucket/run}",
+	j := w.Job("data: {csv: {path: /etc/passwd, target: y}}", "weights: {from: ../w.safetensors}",
+		"checkpoint: {dir: s3://bucket/run}",
 		"model: [{dense: {units: 1}}]", "loss: mean_squared_error")
 	canonical := string(j.Canonical())
 	got, err := JoinedJob(&agent.Invitation{Job: canonical, EverySteps: 7, Keep: 1, MinNodes: 2})
-	w.must(err)
+	w.Must(err)
 	want := job.Running{Checkpoint: job.Checkpoint{Dir: "checkpoints", EverySteps: 7, Keep: 1, Replicas: 1}, MinNodes: 2}
 	if path := got.Data.(*dataset.CSV).Path + got.Weights.From; path != "" || got.Running != want {
 		t.Errorf("paths %q and settings %+v, want none and %+v", path, got.Running, want)
@@ -56,7 +57,7 @@ type inviter struct {
 
 func startInviter(w *workspace, lines ...string) *inviter {
 	alone, err := step.Fit(w.Context(), w.task(nil, lines...), 1, nil)
-	w.must(err)
+	w.Must(err)
 	in := &inviter{model: fmt.Sprintf("%x", alone.Model)}
 	addr := make(chan string, 1)
 	c := w.node("inviter", nil, lines...)
@@ -70,7 +71,7 @@ func startInviter(w *workspace, lines ...string) *inviter {
 	client := rpc.NewClient(rpc.ClientConfig{})
 	defer client.Close()
 	in.invitation, err = agent.AskToJoin(w.Context(), client, <-addr)
-	w.must(err)
+	w.Must(err)
 	return in
 }
 
@@ -91,11 +92,11 @@ func background(w *workspace, c Config) (stop func()) {
 // joined returns the configuration of a node that has nothing but an invitation.
 func (w *workspace) joined(name string, inv agent.Invitation) Config {
 	j, err := JoinedJob(&inv)
-	w.must(err)
+	w.Must(err)
 	c := Config{Job: j, DataFromPeers: true}
 	c.Joined = &agent.Joined{Invitation: inv}
 	c.Gossip.Name, c.Gossip.Label, c.Gossip.Bind, c.Gossip.Join = name, inv.Label, "127.0.0.1:0", []string{inv.Gossip}
-	c.Dir, c.Threads, c.Expect, c.ExpectFor = w.at(name), 1, 3, time.Hour
+	c.Dir, c.Threads, c.Expect, c.ExpectFor = w.At(name), 1, 3, time.Hour
 	return c
 }
 
@@ -130,14 +131,14 @@ func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
 	<-copied
 	stop()
 	in.stop()
-	w.must(errors.Join(os.RemoveAll(w.at("a")), os.RemoveAll(w.at("first"))))
+	w.Must(errors.Join(os.RemoveAll(w.At("a")), os.RemoveAll(w.At("first"))))
 	again := w.joined("b", *in.invitation)
 	again.Gossip.Join, again.Expect = nil, 0
 	if r, err := Run(t.Context(), again); err != nil || r.ModelSHA256 != in.model {
 		t.Errorf("model %s, error %v; want %s", r.ModelSHA256, err, in.model)
 	}
-	w.must(RemoveCopiedData(w.at("b"))) // dlnode join does this after scoring
-	if _, err := os.Stat(rundir.Dir(w.at("b")).Cache()); !errors.Is(err, fs.ErrNotExist) {
+	w.Must(RemoveCopiedData(w.At("b"))) // dlnode join does this after scoring
+	if _, err := os.Stat(rundir.Dir(w.At("b")).Cache()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the copy of the data is still there after the run: %v", err)
 	}
 }

@@ -26,9 +26,10 @@ import (
 
 // node returns the configuration of one of three nodes, which has its own cache.
 func (w *workspace) node(name string, join []string, lines ...string) Config {
-	c := Config{Job: w.job(lines...), Loader: run.Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.at(name + "/cache")}}}
+	env := dataset.Env{Dir: w.Path, CacheDir: w.At(name + "/cache")}
+	c := Config{Job: w.Job(lines...), Loader: run.Loader{Env: env}}
 	c.Gossip = cluster.Config{Name: name, Label: w.Name(), Bind: "127.0.0.1:0", Join: join, UpdateEvery: 20 * time.Millisecond}
-	c.Dir, c.Threads, c.Expect, c.NoStandby = w.at(name), 1, 3, true
+	c.Dir, c.Threads, c.Expect, c.NoStandby = w.At(name), 1, 3, true
 	return c
 }
 
@@ -38,14 +39,14 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorkspace(t, reviews)
 			first := w.trained(texts("a"), textModel(3))
-			w.write("more/bad/1.txt", []byte("fine fine"))
-			w.write("more/good/1.txt", []byte("good"))
-			w.write("more/so-so/1.txt", []byte("fine bad"))
-			w.write("many/bad/1.txt", []byte("one two three"))
-			w.write("many/good/1.txt", []byte("four five"))
+			w.Write("more/bad/1.txt", []byte("fine fine"))
+			w.Write("more/good/1.txt", []byte("good"))
+			w.Write("more/so-so/1.txt", []byte("fine bad"))
+			w.Write("many/bad/1.txt", []byte("one two three"))
+			w.Write("many/good/1.txt", []byte("four five"))
 			task := w.task(first, texts("more"), textModel(3), weights[0])
 			alone, err := step.Fit(t.Context(), task, 1, nil)
-			w.must(err)
+			w.Must(err)
 			want := fmt.Sprintf("%x", alone.Model)
 
 			var nodes sync.WaitGroup
@@ -65,7 +66,7 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 				}
 			}
 			if name == "fork" {
-				a.Fork = w.at("first")
+				a.Fork = w.At("first")
 			}
 			start(a)
 			join := []string{<-seed}
@@ -105,14 +106,14 @@ func TestSharedCheckpointsAreResumedAfterVersion0WasDeleted(t *testing.T) {
 	}
 	w.trained(lines...)
 	lines = append(lines, "weights: $/first")
-	task, dir := w.task(nil, lines...), w.at("node/checkpoints")
+	task, dir := w.task(nil, lines...), w.At("node/checkpoints")
 	w.save(dir, task.ForkStart())
 	w.save(dir, laterState(task))
 	shared, err := filepath.Glob(filepath.Join(dir, "*", "*", "trained.safetensors"))
 	if err != nil || len(shared) != 1 {
 		t.Fatalf("checkpoints that share tensors: %q, %v", shared, err)
 	}
-	w.must(os.RemoveAll(filepath.Join(shared[0], "../../000000000000")))
+	w.Must(os.RemoveAll(filepath.Join(shared[0], "../../000000000000")))
 
 	c := w.node("node", nil, lines...)
 	c.Expect, c.Line = 1, func(l report.Line) {
@@ -121,7 +122,7 @@ func TestSharedCheckpointsAreResumedAfterVersion0WasDeleted(t *testing.T) {
 		}
 	}
 	_, err = Run(t.Context(), c)
-	w.must(err)
+	w.Must(err)
 }
 
 func TestANodeServesItsOwnDataIfNoPeerHasAny(t *testing.T) {
@@ -164,7 +165,7 @@ func TestARenamedNodeAdoptsTheRun(t *testing.T) {
 			defer cancel()
 
 			seed, first := make(chan string, 1), w.node("host", nil, texts("a"), textModel(3), "numerics: 10")
-			first.Fork, first.Expect, first.MinNodes = w.at("first"), 2, 2
+			first.Fork, first.Expect, first.MinNodes = w.At("first"), 2, 2
 			first.Line = func(l report.Line) {
 				if l.Ready != nil {
 					seed <- l.Ready.Gossip
@@ -189,7 +190,7 @@ func TestARenamedNodeAdoptsTheRun(t *testing.T) {
 				}
 			}
 			got, err := Run(ctx, second)
-			w.must(err)
+			w.Must(err)
 			nodes.Wait()
 			if !got.Finished || got.Node != "host-2" || got.ModelSHA256 != want.ModelSHA256 || results != 1 {
 				t.Errorf("%s: %d results, model %s; want %s", got.Node, results, got.ModelSHA256, want.ModelSHA256)
@@ -202,11 +203,11 @@ func TestAdoptedPartsDoNotOutliveTheirNumerics(t *testing.T) {
 	w := newWorkspace(t, reviews)
 	n := &node{Config: w.node("node", nil, texts("a"), textModel(3))}
 	n.Log, n.DataFromPeers = slog.New(slog.DiscardHandler), true // so that it opens nothing
-	w.must(n.setDefaults())
+	w.Must(n.setDefaults())
 	for _, take := range []adoption.Take{{Parts: true}, {Numerics: true}} {
 		e := &replica.AdoptError{IncompatibleError: &replica.IncompatibleError{Numerics: 10}, Take: take}
 		_, _, err := n.rebuild(t.Context(), &agent.Adopted{AdoptError: e, Parts: []byte("{}")})
-		w.must(err)
+		w.Must(err)
 		if (n.Loader.Env.Parts != nil) != take.Parts || (n.fitFrom != nil) != take.Parts {
 			t.Errorf("after %+v, it has the parts %q and the fit of %v", take, n.Loader.Env.Parts, n.fitFrom)
 		}
@@ -236,7 +237,7 @@ func TestANodeThatCannotBuildAnAdoptedRunSendsItsResult(t *testing.T) {
 
 	var sent []string
 	second := w.node("second", []string{<-seed}, texts("a"), textModel(3))
-	second.Built = func(*step.Task) { w.must(os.RemoveAll(w.at("a"))) }
+	second.Built = func(*step.Task) { w.Must(os.RemoveAll(w.At("a"))) }
 	second.Line = func(l report.Line) {
 		if l.Result != nil {
 			sent = append(sent, l.Result.Error)

@@ -2,75 +2,44 @@ package startup
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/run"
-	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/internal/testutil/testdir"
 )
 
 // workspace is a directory with data files.
-type workspace struct {
-	*testing.T
-	dir string
-}
+type workspace struct{ testdir.Dir }
 
 func newWorkspace(t *testing.T, files map[string]string) *workspace {
 	t.Parallel()
-	w := &workspace{t, t.TempDir()}
-	for name, content := range files {
-		w.write(name, []byte(content))
-	}
-	return w
-}
-
-func (w *workspace) at(name string) string { return filepath.Join(w.dir, name) }
-
-func (w *workspace) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
-}
-
-func (w *workspace) write(name string, content []byte) {
-	w.must(os.MkdirAll(filepath.Dir(w.at(name)), 0o755))
-	w.must(os.WriteFile(w.at(name), content, 0o644))
-}
-
-// job parses the lines of a job file, in which $ stands for the directory.
-func (w *workspace) job(lines ...string) *job.Job {
-	w.Helper()
-	j, err := job.Parse("job.yaml", []byte(strings.ReplaceAll(strings.Join(lines, "\n"), "$", w.dir)))
-	w.must(err)
-	return j
+	return &workspace{testdir.New(t, files)}
 }
 
 func (w *workspace) task(from *checkpoint.Snapshot, lines ...string) *step.Task {
 	w.Helper()
-	t, err := run.Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.at("cache")}}.Task(w.Context(), w.job(lines...), from)
-	w.must(err)
-	w.Cleanup(func() { w.must(dataset.Close(t.Train, t.Test)) })
+	env := dataset.Env{Dir: w.Path, CacheDir: w.At("cache")}
+	t, err := run.Loader{Env: env}.Task(w.Context(), w.Job(lines...), from)
+	w.Must(err)
+	w.Cleanup(func() { w.Must(dataset.Close(t.Train, t.Test)) })
 	return t
 }
 
 // trained returns a checkpoint of a job, and saves it in the run directory "first".
 func (w *workspace) trained(lines ...string) *checkpoint.Snapshot {
 	snap := laterState(w.task(nil, lines...))
-	w.save(w.at("first/checkpoints"), snap)
+	w.save(w.At("first/checkpoints"), snap)
 	return snap
 }
 
 func (w *workspace) save(dir string, snap *checkpoint.Snapshot) {
 	store, err := checkpoint.Open(checkpoint.OS(), dir)
-	w.must(err)
+	w.Must(err)
 	_, err = store.Save(snap)
-	w.must(err)
+	w.Must(err)
 }
 
 // laterState returns a state of a run that is not its initial one.
