@@ -189,6 +189,9 @@ func (a *agent) Report(e report.Event) {
 	case report.EventStandbySync:
 		a.catchUpOnStandby(e.Time)
 	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft:
+		if now := time.Now(); a.statusDue(now) { // whoever acts on the new view must not get the members of the old one
+			a.updateStatus(now)
+		}
 		a.sendProgress(e.Time)
 	}
 }
