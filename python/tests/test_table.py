@@ -158,8 +158,11 @@ def assert_same_gradients(group, is_padded, read):
         model.compile(keras.optimizers.SGD(1.0), "mse", jit_compile=False)
         train(model, branches.x, y, batch_size=SAMPLES, shuffle=False, verbose=0)
         moves.append([after - before for after, before in zip(model.get_weights(), start)])
+    # Some gradients are exactly 0, such as that of a bias before a normalization. Keras then has only the rounding
+    # errors of terms that are as large as the other gradients.
+    rounding = 1e-6 * max(1, *(np.abs(move).max() for move in moves[1]))
     for weight, got, want in zip(model.weights, *moves):
-        assert np.abs(got - want).max() <= 1e-3 * np.abs(want).max() + 1e-6, weight.path
+        assert np.abs(got - want).max() <= 1e-3 * np.abs(want).max() + rounding, weight.path
 
 
 def is_plain(weight):
