@@ -21,8 +21,10 @@ def pytest_terminal_summary(terminalreporter):
 
 
 def pytest_generate_tests(metafunc):
-    if "seed" in metafunc.fixturenames:
-        metafunc.parametrize("seed", range(*map(int, metafunc.config.getoption("seeds").split(":"))))
+    seeds = range(*map(int, metafunc.config.getoption("seeds").split(":")))
+    for name, chosen in ("seed", seeds), ("costly_seed", seeds[: max(1, len(seeds) // 4)]):
+        if name in metafunc.fixturenames:
+            metafunc.parametrize(name, chosen)
 
 
 @pytest.fixture(autouse=True)

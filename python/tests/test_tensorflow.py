@@ -5,7 +5,7 @@ import warnings
 import keras
 import numpy as np
 import pytest
-from common import fit, flat, floats, regression, stack
+from common import assert_same_training, fit, flat, floats, regression, stack
 from dlnode.keras import DifferenceWarning
 from keras import layers
 
@@ -64,3 +64,11 @@ def test_a_cast_in_another_branch_rounds_no_integers():
     start = flat(table.weights)
     fit(model, known[:, None], np.ones(2))
     assert np.flatnonzero(flat(table.weights) != start).tolist() == [1, 2]
+
+
+def test_a_layer_that_asks_for_it_is_synchronized_in_any_microbatches():
+    def program():
+        model = stack((3,), layers.Dense(4, "tanh"), layers.BatchNormalization(synchronized=True), layers.Dense(1))
+        return model, {"x": floats(20, 3), "y": floats(20, 1), "batch_size": 8}
+
+    assert_same_training(program, microbatch=2)

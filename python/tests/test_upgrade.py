@@ -16,8 +16,15 @@ from common import fit, stack
 from keras import callbacks, layers
 
 ARCHIVE = Path(__file__).parent / "testdata/fits-1.tar.gz"
+SPLIT_ANEW = "heavy", "normalized"  # the fits whose batches are now divided in another way
+KEPT = "kept", *SPLIT_ANEW
 
 pytestmark = pytest.mark.skipif(keras.backend.backend() != "jax", reason="the fits were recorded with JAX")
+
+
+def heavy(*more):
+    """Return layers that compute enough for eight microbatches, with few weights."""
+    return [layers.UpSampling2D(64), layers.Conv2D(16, 5, padding="same"), *more, layers.AveragePooling2D(256)]
 
 
 def train(name, directory, on_epoch_end=lambda epoch, logs: None):
@@ -25,10 +32,15 @@ def train(name, directory, on_epoch_end=lambda epoch, logs: None):
     first = {
         "kept": lambda: [layers.RandomZoom(0.3, fill_mode="constant"), layers.Conv2D(2, 1, activation="leaky_relu")],
         "wrong": lambda: [layers.SpatialDropout2D(0.5)],
+        "heavy": heavy,
+        "normalized": lambda: heavy(layers.BatchNormalization()),
     }[name]()
     model = stack((4, 4, 1), *first, layers.LeakyReLU(), layers.Flatten(), layers.Dense(1))
     x = np.maximum(np.arange(128, dtype="float32").reshape(8, 4, 4, 1) * 37 % 11 - 5, 0)
     hooks = [callbacks.LambdaCallback(on_epoch_end=on_epoch_end), callbacks.EarlyStopping("loss", patience=9)]
+    if name in SPLIT_ANEW:
+        x = np.concatenate([x, x + 1, x + 2, x + 3])
+        return fit(model, x, x[:, 1, 1], batch_size=32, epochs=3, callbacks=hooks, dir=directory)
     return fit(model, x, x[:, 1, 1], batch_size=4, epochs=8, callbacks=hooks, dir=directory)
 
 
@@ -39,10 +51,11 @@ def stored(tmp_path):
     return tmp_path
 
 
-def test_a_run_resumes_with_the_rules_with_which_it_began(stored):
-    wanted = json.loads((stored / "kept.json").read_text())
-    assert train("kept", stored / "kept").model_sha256 == wanted
-    assert [path.name for path in stored.glob("kept/fit-*")] == ["fit-1"]
+@pytest.mark.parametrize("name", KEPT)
+def test_a_run_resumes_with_the_rules_with_which_it_began(stored, name):
+    wanted = json.loads((stored / f"{name}.json").read_text())
+    assert train(name, stored / name).model_sha256 == wanted
+    assert [path.name for path in stored.glob(f"{name}/fit-*")] == ["fit-1"]
 
 
 def test_a_wrong_translation_starts_again_beside_its_run(stored, capsys):
@@ -54,10 +67,11 @@ def test_a_wrong_translation_starts_again_beside_its_run(stored, capsys):
 
 
 def record(directory):
-    for name in "kept", "wrong":
+    for name in *KEPT, "wrong":
         with pytest.raises(ZeroDivisionError):
             train(name, directory / name, lambda epoch, logs: 1 / (1 - epoch))
-    (directory / "kept.json").write_text(json.dumps(train("kept", None).model_sha256))
+    for name in KEPT:
+        (directory / f"{name}.json").write_text(json.dumps(train(name, None).model_sha256))
     needed = ".json", ".npy", ".safetensors", ".yaml"
     with tarfile.open(sys.argv[1], "w:gz") as archive:
         for path in sorted(directory.rglob("*")):

@@ -68,7 +68,7 @@ def fit(
         machines: The number of machines for which the batch size and `sync` are planned. This changes the model.
         link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.
         microbatch: The number of samples in a node's unit of work. This changes the rounding of the gradient, and the
-            samples over which batch normalization computes its statistics.
+            samples over which batch normalization computes its statistics, unless it has `synchronized=True`.
 
     Returns:
         Keras' `History`. Its attribute `model_sha256` is the same wherever the model was trained.

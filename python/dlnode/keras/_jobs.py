@@ -62,8 +62,8 @@ class Jobs:
         }
         if sizing.microbatch:
             job["batch"]["microbatch"] = min(sizing.microbatch, epochs.batch_size)
-        if sizing.machines == 1:  # this plan needs only the shapes of the data, and the check's batch opens faster
-            plan = ask(t, self.workspace.scratch, job | t.model_job(**dict.fromkeys(self.paths, "check")), "plan")
+        if sizing.machines == 1:
+            plan = self._split(t, job)
         else:
             passes = {"epochs": math.ceil(epochs.ends()[-1] / epochs.batches), "steps_per_epoch": 0}  # these stay
             flags = f"--machines={sizing.machines}", f"--link={sizing.link or '1Gbit'}"
@@ -73,6 +73,22 @@ class Jobs:
         if epochs.steps:
             job["steps_per_epoch"] = t.epochs.steps = math.ceil(epochs.steps / t.epochs.growth)
         return Planned(t, job, plan)
+
+    def _split(self, t: Translation, job: Json) -> Json:
+        """Return the plan that keeps the batch. If it divides a normalized batch, synchronize the job's layers."""
+        # This plan needs only the shapes of the data, and the check's batch opens faster.
+        question = job | t.model_job(**dict.fromkeys(self.paths, "check"))
+        if self.sizing.microbatch:
+            return ask(t, self.workspace.scratch, question, "plan")
+        if t.rules.synchronizes_normalizations:
+            question["model"] = [_synchronized(layer) for layer in job["model"]]
+        plan = ask(t, self.workspace.scratch, question, "plan")
+        batch = plan["batch"]
+        batch["microbatch"] = t.rules.microbatch(batch["global"], batch["microbatch"])
+        plan["nodes"] = math.ceil(batch["global"] / batch["microbatch"])
+        if plan["nodes"] > 1:
+            job["model"] = question["model"]
+        return plan
 
     def resume(self, newest: Planned) -> tuple[Planned, Run] | None:
         """Return the run that this fit continues, and the translation by the rules with which it began."""
@@ -121,6 +137,14 @@ class Jobs:
             job.pop("early_stopping", None)
         _files.write_job(directory / "job.yaml", job, t.net.origins)
         return self.workspace.add(directory, planned.key, step, t.rules.version)
+
+
+def _synchronized(layer: Json) -> Json:
+    """Return a layer of a job, which if it is a trained batch normalization uses the statistics of the whole batch."""
+    fields = layer.get("batch_normalization")
+    if fields is None or fields.get("trainable") is False:
+        return layer
+    return {"batch_normalization": fields | {"synchronized": True}}
 
 
 def _prepare(run: Run, planned: Planned) -> None:

@@ -152,15 +152,17 @@ def _softmax(net: Network, call: Call) -> Node:
     return operations.activation(net, call)
 
 
-def _along_axis(net: Network, call: Call) -> Node:
+def _along_axis(net: Network, call: Call, **changes: Any) -> Node:
     axis = operations.single_axis(net[call.x], call.operation.axis)
     x = net.swap_last(net[call.x], axis)
-    return net.swap_last(_direct(net, call, x, shape=x.shape), axis)
+    return net.swap_last(_direct(net, call, x, shape=x.shape, **changes), axis)
 
 
 def _batch_normalization(net: Network, call: Call) -> Node:
     layer = call.operation
     require(layer.trainable_weights or not layer.trainable or len(layer.weights) == 2, "freeze the whole layer")
+    if call.is_training and layer.trainable and layer.synchronized and net.rules.synchronizes_normalizations:
+        return _along_axis(net, call, synchronized=True)
     if call.is_training or not layer.trainable:
         return _along_axis(net, call)
     # The statistics are constants, while gamma and beta learn, as the kernel and the bias of a convolution.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from dataclasses import dataclass
 
@@ -55,3 +56,21 @@ class Rules:
     def compares_frozen_weights(self) -> bool:
         """Whether a call with other frozen weights is another program, which does not resume the run."""
         return self.version >= 2
+
+    @property
+    def synchronizes_normalizations(self) -> bool:
+        """Whether nodes share a batch with batch normalization by default. Otherwise it is one microbatch."""
+        return self.version >= 2
+
+    def microbatch(self, batch_size: int, planned: int) -> int:
+        """Return the microbatch, given that of `dlnode job plan`, which halves a batch again and again.
+
+        In the first version, a batch of four microbatches was never halved again into fewer than eight samples.
+        """
+        size = batch_size
+        while size > planned:
+            half = math.ceil(size / 2)
+            if self.version < 2 and half < 8 and math.ceil(batch_size / size) >= 4:
+                break
+            size = half
+        return size
