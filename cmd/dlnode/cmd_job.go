@@ -93,8 +93,13 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 		return err
 	}
 	t.WeightBytes = cmp.Or(t.WeightBytes, 4) // the estimate must be safe
-	m.stdout.printf("%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
-		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, step.ManyNodes)), byteCount(t.Memory().Worker))
+	threads := byteCount(t.Memory().Worker) + " per additional thread with a microbatch"
+	if t.Exchanges() > 0 {
+		threads = "the same with any number of threads"
+	}
+	const text = "%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s; excludes the data\n"
+	alone, inPair, inCluster := t.Resident(1, 1), t.Resident(1, 2), t.Resident(1, step.ManyNodes)
+	m.stdout.printf(text, t.Model.Table(), byteCount(alone), byteCount(inPair), byteCount(inCluster), threads)
 	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {
 		m.stdout.printf("with recomputed activations, if memory is short: %s alone, %s on each of two nodes\n", byteCount(least), byteCount(t.LeastResident(2)))
 	}

@@ -41,7 +41,7 @@ const (
 	// The share of extra samples that quantized steps need on a table without IDs (bench/tables/README.md).
 	quantizedTableSamples = 0.3
 
-	lockstepSeconds = 0.4e-3 // of each of Work.Exchanges
+	lockstepSeconds = 0.4e-3 // of each of Work.Exchanges, without the time of its bytes
 
 	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
 	rowRate = 180e6       // parameters per second
@@ -97,10 +97,7 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 	if w.IsTable && w.RowParams == 0 && l.localSteps > 0 {
 		imprecise = quantizedTableSamples
 	}
-	inLockstep := 0.
-	if l.workers() > 1 {
-		inLockstep = float64(steps * float64(w.Exchanges) * lockstepSeconds)
-	}
+	inLockstep := float64(steps * l.lockstep(w))
 	stepping := computing + exchanging + inLockstep + waiting
 	f.overheads = []overhead{
 		{"the network", exchanging},
@@ -125,6 +122,15 @@ func (l layout) exchange(j *job.Job, w Work) float64 {
 	params, inRows := float64(w.Params), float64(w.RowParams*float64(l.batch.Global))
 	dense := params/packingRate + l.link.seconds(float64(bits)*params)
 	return dense + inRows/rowRate + min(l.link, rowLink).seconds(float64(bits)*inRows)
+}
+
+// lockstep returns the seconds of Work.Exchanges in a step. Each machine receives the parts of all the others.
+func (l layout) lockstep(w Work) float64 {
+	if l.workers() == 1 {
+		return 0
+	}
+	foreignUnits := l.units() - l.units()/l.workers()
+	return float64(float64(w.Exchanges)*lockstepSeconds) + l.link.seconds(w.PartBits*float64(foreignUnits))
 }
 
 // waiting returns how much longer than the average the machine with the longest samples takes for a step, as a share

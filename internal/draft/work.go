@@ -27,6 +27,7 @@ type Work struct {
 	PrefixFLOPs   float64 // for that prefix, which each microbatch computes once
 	BackboneFLOPs float64 // for the cached features of an average sample
 	Exchanges     int     // in a step, at which all machines wait for each other; they rule out sync
+	PartBits      float64 // that a microbatch contributes to all of them
 	IsTable       bool    // the data is a table, and the model is not a published one
 }
 
@@ -54,7 +55,9 @@ func withoutValidation(t *task.Task) *job.Job {
 func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error) {
 	m := t.Model
 	w := Work{Samples: t.Train.Len(), Params: t.Trained.NumDenseParams(), FLOPs: forwardFLOPs(t.Trained)}
-	w.Exchanges = len(t.Trained.Exchanges())
+	for _, length := range t.Trained.Exchanges() {
+		w.Exchanges, w.PartBits = w.Exchanges+1, w.PartBits+float64(64*length)
+	}
 	_, hasColumns := t.Job.Data.(*dataset.CSV)
 	w.IsTable = hasColumns && t.Job.Pretrained == nil
 	if t.Job.Pretrained != nil {

@@ -75,7 +75,10 @@ func TestAnEvaluationFitsWhereTrainingDoesAndKeepsItsBits(t *testing.T) {
 		room           int64
 		workers, fused int
 		fits           bool
-	}{{task.Memory().Worker * 4, 4, 8, true}, {task.Memory().Worker / 2, 1, 8, true}, {task.leastWorkerBytes(), 1, 0, true}, {0, 1, 0, false}} {
+	}{
+		{task.Memory().Worker * 4, 4, 8, true}, {task.Memory().Worker / 2, 1, 8, true},
+		{task.leastWorkerBytes(), 1, 0, true}, {0, 1, 0, false},
+	} {
 		a, needed := task.allotEvaluation(4, func(int64) int64 { return programBytes + c.room })
 		used := int64(a.workers) * (task.sampleBytes(a.fusion) + int64(a.workspace))
 		if a.workers != c.workers || a.fusion.microbatches != c.fused || needed == 0 != c.fits || used > c.room {

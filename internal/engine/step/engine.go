@@ -320,7 +320,8 @@ func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 		}
 	}
 	c := Contribution{
-		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: e.concurrentWorkers(), Input: e.input(),
+		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean,
+		Threads: e.concurrentWorkers(), Input: e.input(),
 		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow, nextCosts: first.nextCosts(a, e.share),
 	}
 	c.DataWait = e.longestWait()
@@ -352,7 +353,8 @@ func (e *Engine) collect(a *Attempt, parallel ParallelFor) Contribution {
 func (e *Engine) input() Input {
 	before := e.readTime
 	e.readTime = e.totalReadTime()
-	return Input{Waited: (e.totalLoadTime() - e.loadTime) / time.Duration(e.concurrentWorkers()), Read: e.readTime - before}
+	waited := (e.totalLoadTime() - e.loadTime) / time.Duration(e.concurrentWorkers())
+	return Input{Waited: waited, Read: e.readTime - before}
 }
 
 // firstOfNextStep returns the microbatch that worker i will probably compute first in the step after an attempt.

@@ -92,7 +92,7 @@ func ReceiveExchange(t *Task, a *Attempt, v *view.View, ranges []shard.Range, me
 	for rank, message := range messages {
 		want := len(label) + 8*length*ranges[rank].Len()
 		if len(message) != want || !slices.Equal(message[:len(label)], label) {
-			const text = "%s is out of sync: it did not send the parts of its %d microbatches in exchange %d of step %d"
+			const text = "%s is out of sync: it did not send the contributions of %d microbatches to exchange %d of step %d"
 			return fmt.Errorf(text, v.Members[rank].ID, ranges[rank].Len(), len(a.exchanged.sums)+1, a.Step)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 //	computed incorrectly  the digest of a microbatch covers its parts, so a spot check raises a dispute
 //
 // A dispute is decided with the record of the attempt that has raised it, and not with the exchanges of the retry. Each
-// rank computes every microbatch from the recorded sums, one at a time, and compares its parts with the recorded ones.
-// A part that differs replaces the disputed microbatch, since it may have caused the overflow of a healthy rank.
+// rank computes every microbatch from the recorded sums, and compares its parts with the recorded ones. If a part
+// differs, the ranks vote on that part, and not on the disputed gradient, which it may have spoiled on a healthy rank.
 
 // exchangeReport is what a header says about the exchanges of its attempt.
 type exchangeReport struct {

@@ -184,6 +184,31 @@ func TestAnAbandonedAttemptLeavesNoTrace(t *testing.T) {
 	}
 }
 
+// A node that exits cancels its computation, and closes the pool while a pass is still in an operation.
+func TestAPoolMayBeClosedDuringAPass(t *testing.T) {
+	t.Parallel()
+	task := testTask(t, wholeJob("synchronized"))
+	s, e := task.Start(), NewEngine(task, 1)
+	p := NewPool(e)
+	ctx, cancel := context.WithCancel(t.Context())
+	isInPass, ended := make(chan struct{}), make(chan error, 1)
+	e.InjectPartFault(func(_ *Attempt, microbatch, exchange int, _ []float64) {
+		if microbatch == 1 && exchange == 1 {
+			close(isInPass)
+			<-p.started // until Close has begun
+		}
+	})
+	p.Compute(ctx, NextAttempt(task, s), shard.Range{Hi: 3}, s.params, nil, func(_ Contribution, err error) {
+		ended <- err
+	})
+	<-isInPass
+	cancel()
+	p.Close()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("the computation ends with %v", err)
+	}
+}
+
 func TestThePartsOfAStepWithExchangesCanBeRecomputed(t *testing.T) {
 	t.Parallel()
 	task := testTask(t, wholeJob("synchronized"))

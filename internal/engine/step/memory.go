@@ -36,7 +36,11 @@ const LargeState = 192 << 20
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
 //
 // Next is always 0; it remains for compatibility.
-type Memory struct{ State, Start, Copy, Sum, Next, Mean, Worker int64 }
+type Memory struct {
+	State, Start, Copy, Sum, Next, Mean, Worker int64
+
+	Lockstep int // the number of workers that a job with exchanges needs on any threads; 0 for other jobs
+}
 
 // StateBytes returns the largest size of a state of the task.
 func (t *Task) StateBytes() int64 {
@@ -78,6 +82,9 @@ func (t *Task) Memory() Memory {
 	}
 	m.Start += checksums + t.rowSumBytes() + t.exchangeBytes()
 	m.Worker = t.workerBytes(t.fusion())
+	if t.Exchanges() > 0 {
+		m.Lockstep = t.leastWorkers()
+	}
 	return m
 }
 
@@ -135,9 +142,13 @@ func (t *Task) leastWorkerBytes() int64 {
 	return int64(t.leastWorkers()) * (t.workerBytes(fusion{}) - most + least)
 }
 
-// Total returns the total for a node with the given number of threads.
+// Total returns the total for a node with the given number of threads. With 0, it excludes the workers.
 func (m Memory) Total(threads int) int64 {
-	return m.State + m.Start + m.Copy + m.Sum + m.Mean + int64(threads)*m.Worker
+	workers := threads
+	if threads > 0 && m.Lockstep > 0 {
+		workers = m.Lockstep
+	}
+	return m.State + m.Start + m.Copy + m.Sum + m.Mean + int64(workers)*m.Worker
 }
 
 // programBytes is the memory of a node with a tiny job, and the garbage of a small heap.

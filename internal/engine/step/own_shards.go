@@ -98,12 +98,14 @@ func (w *worker) clock() time.Duration {
 	return w.now()
 }
 
-// longestWait returns the longest time that a worker has waited for samples in the running attempt.
+// longestWait returns the longest time that a thread has waited for samples in the running attempt. Workers that
+// share a thread wait one after another.
 func (e *Engine) longestWait() (longest time.Duration) {
+	var total time.Duration
 	for _, w := range e.workers {
-		longest = max(longest, w.wait.spent)
+		longest, total = max(longest, w.wait.spent), total+w.wait.spent
 	}
-	return longest
+	return max(longest, total/time.Duration(e.concurrentWorkers()))
 }
 
 // AwaitedShard names the data that a worker is waiting for. It returns "" if none waits, or if the task has no

@@ -25,7 +25,8 @@ type Pool struct {
 	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
 	busy     atomic.Bool    // a computation of Compute is running
 	retired  atomic.Bool    // Retire has dropped the memory of the workers
-	wg       sync.WaitGroup
+	runner   sync.WaitGroup // of the goroutine that receives from started
+	wg       sync.WaitGroup // of the prefetchers
 }
 
 // none stands for no microbatch.
@@ -53,15 +54,17 @@ func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: e.threads
 
 // newPool is like NewPool with a configured team, which must have the threads of Engine.concurrentWorkers.
 func newPool(e *Engine, c team.Config) *Pool {
-	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, e.concurrentWorkers())}
+	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1)}
+	p.reserved = make([]atomic.Int64, e.concurrentWorkers())
+	prefetchTurns := make(chan struct{}, len(p.reserved))
 	for i, w := range e.workers {
 		w.setSubmitter(p.team.Submitter(i % len(p.reserved)))
 		w.prefetch = newPrefetcher(e.task)
 		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, p.team.HasSpareCPU()
-		w.prefetch.buffer.loans = &e.loans
+		w.prefetch.buffer.loans, w.prefetch.turns = &e.loans, prefetchTurns
 		p.wg.Go(w.prefetch.run)
 	}
-	p.wg.Go(func() {
+	p.runner.Go(func() {
 		defer p.anchor.Release()
 		for compute := range p.started {
 			compute()
@@ -257,9 +260,10 @@ func (c *computation) fail(err error) {
 	c.failed.Store(true)
 }
 
-// Close stops the workers. No computation may be running.
+// Close stops the workers, and waits for a computation that is still running. The caller should cancel that first.
 func (p *Pool) Close() {
 	close(p.started)
+	p.runner.Wait()
 	p.engine.Abandon()
 	for _, w := range p.engine.workers {
 		w.prefetch.close()

@@ -20,6 +20,7 @@ type prefetcher struct {
 	lastCost  time.Duration // load time of the last microbatch, in either goroutine
 	totalCost atomic.Int64  // total load time, as a time.Duration
 	minCost   time.Duration // minPrefetchCost, except in tests
+	turns     chan struct{} // holds a value for each prefetcher of the pool that is loading, at most one per thread
 	hasCPU    bool          // a CPU is spare, so prefetching also helps for samples in memory
 }
 
@@ -29,6 +30,7 @@ const minPrefetchCost = 200 * time.Microsecond
 
 func newPrefetcher(t *Task) *prefetcher {
 	p := &prefetcher{buffer: newSamples(t), requests: make(chan microbatch, 1), done: make(chan struct{}, 1), minCost: minPrefetchCost}
+	p.turns = make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -36,8 +38,13 @@ func newPrefetcher(t *Task) *prefetcher {
 // run serves requests until close.
 func (p *prefetcher) run() {
 	for mb := range p.requests {
-		p.buffer.ctx = p.ctx
-		_ = p.load(p.buffer, mb) // the worker loads it again and gets the error itself
+		select {
+		case p.turns <- struct{}{}:
+			p.buffer.ctx = p.ctx
+			_ = p.load(p.buffer, mb) // the worker loads it again and gets the error itself
+			<-p.turns
+		case <-p.ctx.Done():
+		}
 		p.done <- struct{}{}
 	}
 }

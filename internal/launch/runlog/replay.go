@@ -181,7 +181,7 @@ func partsAddUp(records []*journal.Record) bool {
 func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recomputed, records []*journal.Record) error {
 	all := groups(records)
 	if step.SharesExchanges(p.Run) {
-		d.add("  all microbatches share the statistics of synchronized layers, so one faulty node can spoil all parts")
+		d.add("  all microbatches share the statistics of synchronized layers, so one faulty node can spoil all")
 	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		group := all[key]

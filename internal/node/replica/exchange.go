@@ -6,7 +6,6 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/shard"
 )
 
 // In an attempt with exchanges, a computation ends at each of them. The ranks then send each other their parts, as the
@@ -55,15 +54,29 @@ func (g *generation) computeTime() time.Duration {
 	return max(g.computed.Sub(g.updated)-g.exchanging.waited, 0)
 }
 
-// lockstepTime returns what the exchanges have added to the running attempt, given the work of all ranks. The rest of
-// this rank's wait in them is the computing of the slowest rank.
-func (g *generation) lockstepTime(work []shard.Work) time.Duration {
+// lockstepTime returns what the exchanges have added to the running attempt. For the rest of this rank's wait in
+// them, the slowest rank has computed, or has waited for its data.
+func (g *generation) lockstepTime(vd *step.Verdict) time.Duration {
 	if g.exchanging.done == 0 {
 		return 0
 	}
 	var slowest time.Duration
-	for _, w := range work {
+	for _, w := range vd.Work {
 		slowest = max(slowest, time.Duration(w.Nanos))
 	}
-	return max(g.computed.Sub(g.updated)-slowest, 0)
+	return max(g.computed.Sub(g.updated)-slowest-vd.DataDelay(), 0)
+}
+
+// lockstepMemory is the speedup.Model.Lockstep that a node has measured in its last view with other members.
+type lockstepMemory struct {
+	seconds float64
+	until   time.Time // when it expires
+}
+
+// at returns the remembered time. Only a group can measure it again, so it expires, and the other nodes get a trial.
+func (m lockstepMemory) at(now time.Time) float64 {
+	if now.After(m.until) {
+		return 0
+	}
+	return m.seconds
 }

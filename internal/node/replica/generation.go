@@ -254,7 +254,8 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 		n.timeAudit(func() { n.proof.sent.Audit = step.AuditSum(n.state, n.parallel) })
 	}
 	n.proof.auditSpent += c.SpotCheckTime
-	head := step.EncodeHeader(n.task, g.attempt, c, n.proof.sent, flags, uint64(g.computeTime()), uint64(n.proof.auditSpent))
+	computing, auditing := uint64(g.computeTime()), uint64(n.proof.auditSpent)
+	head := step.EncodeHeader(n.task, g.attempt, c, n.proof.sent, flags, computing, auditing)
 	n.share = c
 	if g.reducing {
 		g.reducing = false

@@ -69,7 +69,7 @@ type measured struct {
 	undone  undoneRest      // the last one of this node as the coordinator
 	whole   wholeRun
 
-	lockstep float64 // speedup.Model.Lockstep of its last view with other members
+	lockstep lockstepMemory
 
 	uncached map[string]reportedRoom // see uncachedBy
 }
@@ -105,7 +105,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	units := step.Microbatches(n.task, g.attempt)
 	m.window.grow(len(vd.Work))
 	m.window.observe(g, vd.Work, float64(vd.Count)/float64(units))
-	m.window.lockstep += g.lockstepTime(vd.Work).Seconds()
+	m.window.lockstep += g.lockstepTime(vd).Seconds()
 	if costs := g.costs.of(g.attempt); costs != nil && len(costs) == step.MostUnits(n.task) {
 		m.costs = append(m.costs[max(0, len(m.costs)+1-keptCosts):], costs)
 	}
@@ -149,7 +149,9 @@ func (n *Node) assess(g *generation) {
 	}
 	model, _ := n.model(g, &m.all)
 	own := model.Nodes[g.rank]
-	n.measured.lockstep = model.Lockstep
+	if g.view.World() > 1 {
+		n.measured.lockstep = lockstepMemory{model.Lockstep, g.started.Add(n.undoneTime())}
+	}
 	n.measured.report = model.Report()
 	if r := n.measured.report; r != nil {
 		whole.last, whole.fastest = r, r.Factor*model.Took/model.Alone(g.rank)
@@ -196,7 +198,7 @@ func (n *Node) choose(now time.Time) {
 		if longer, _ := n.model(n.gen, m.all.stretched(steps)); longer.Choose().Call != nil {
 			n.views.Call(now, named(c.Call), c.Reason)
 			if c.Undo {
-				until := now.Add(min(undoneDecisions*n.decisionTime(), maxHold))
+				until := now.Add(n.undoneTime())
 				n.measured.undone = undoneRest{m.rested, m.window.priceWithWaits(), m.window.hasLongWaits(), until}
 			}
 		}
@@ -208,12 +210,15 @@ func (n *Node) decisionTime() time.Duration {
 	return min(max(3*windowTime, 3*windowUpdates*n.health.stepTime), maxHold)
 }
 
+// undoneTime returns for how long a choice that has turned out slower is not tried again.
+func (n *Node) undoneTime() time.Duration { return min(undoneDecisions*n.decisionTime(), maxHold) }
+
 // model returns the cost model of the members, by rank, and of the nodes on standby; and the process of each name.
 func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.Node) {
 	m := &speedup.Model{
 		Job: jobCosts(n.task), Step: n.state.Step,
 		Costs: g.meter.costs, Units: t.units, Steps: t.steps / t.updates, Took: t.took / t.updates, Update: t.update / t.updates,
-		Wait: t.waited / t.updates, Lockstep: n.measured.lockstep,
+		Wait: t.waited / t.updates, Lockstep: n.measured.lockstep.at(g.started),
 	}
 	exchange, link := max(0, t.took-t.update-t.slowest-t.lockstep)/t.updates, 0.0
 	if world := g.view.World(); world > 1 {

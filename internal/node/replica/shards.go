@@ -37,6 +37,9 @@ func (g *generation) shardedShares(t *step.Task, kind step.Kind, at uint64, rota
 // showsSpeeds reports whether the pace can learn from the running attempt.
 func (g *generation) showsSpeeds(t *step.Task) bool {
 	a := g.attempt
+	if a.Dispute != nil && step.HasExchanges(t, a) { // each rank has recomputed the whole batch
+		return false
+	}
 	return a.Kind == step.Update && (!t.Sharded() || step.Microbatches(t, a) == step.MostUnits(t))
 }
 
