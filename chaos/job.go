@@ -14,7 +14,8 @@ type Job struct {
 	Features int
 	IsLog    bool // see Log
 
-	LocalSteps int // of sync; 0 is a job without
+	LocalSteps   int  // of sync; 0 is a job without
+	Synchronized bool // the model has a synchronized batch normalization, and so its steps have exchanges
 }
 
 // MNIST is the job on handwritten digits.
@@ -99,6 +100,10 @@ func (j Job) yaml() string {
 	if j.Features > 0 {
 		flatten = ""
 	}
+	norm := ""
+	if j.Synchronized {
+		norm = "  - batch_normalization: {synchronized: true}\n"
+	}
 	sync := ""
 	if j.LocalSteps > 0 {
 		sync = fmt.Sprintf("sync: {virtual_workers: %d, local_steps: %d}\n", virtualWorkers, j.LocalSteps)
@@ -108,7 +113,7 @@ seed: 1
 data: %s
 model:
 %s  - dense: {units: 64, activation: relu}
-  - dropout: {rate: 0.2}
+%s  - dropout: {rate: 0.2}
   - dense: {units: 10, activation: softmax}
 loss: sparse_categorical_crossentropy
 metrics: [accuracy]
@@ -118,5 +123,5 @@ batch: {global: %d, microbatch: %d}
 epochs: %d
 validation: {split: 0.1}
 checkpoint: {every_steps: 100, keep: 3}
-`, j.Data, flatten, globalBatch, microbatch, j.Epochs) + sync
+`, j.Data, flatten, norm, globalBatch, microbatch, j.Epochs) + sync
 }

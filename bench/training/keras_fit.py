@@ -2,8 +2,8 @@
 
     keras_fit.py NET [--steps N] [--rounds N]
 
-NET is lstm or cnn, on random samples, or the path of mnist.npz for five epochs of an MLP. Each measurement is a new
-process that trains two new models in turn, so its second call has warm libraries.
+NET is lstm, cnn, unet, unet128 or mobilenet, on random samples, or the path of mnist.npz for five epochs of an MLP.
+Each measurement is a new process that trains two new models in turn, so its second call has warm libraries.
 
 The first round tries each backend, and stops one that is far behind. In each round, the fastest backend and dlnode
 then take turns, with the same backend. The ratios are those of these pairs.
@@ -27,6 +27,28 @@ BATCH = 32
 PATIENCE = 1.5  # times the first call of the fastest backend so far
 
 
+def unet(size: int) -> Any:
+    """Return a U-Net with 14 batch normalizations."""
+    keras = importlib.import_module("keras")
+    layers = keras.layers
+
+    def convolutions(x: Any, filters: int) -> Any:
+        for _ in range(2):
+            x = layers.ReLU()(layers.BatchNormalization()(layers.Conv2D(filters, 3, padding="same")(x)))
+        return x
+
+    x = image = keras.Input((size, size, 3))
+    skips = []
+    for filters in 16, 32, 64:
+        skips.append(convolutions(x, filters))
+        x = layers.MaxPooling2D()(skips[-1])
+    x = convolutions(x, 128)
+    for skip in reversed(skips):
+        x = layers.Conv2DTranspose(skip.shape[-1], 2, strides=2)(x)
+        x = convolutions(layers.Concatenate()([x, skip]), skip.shape[-1])
+    return keras.Model(image, layers.Conv2D(1, 1, activation="sigmoid")(x))
+
+
 def program(net: str, steps: int) -> tuple[Any, Any, Any, int]:
     """Return a compiled model, its samples, their labels and the number of epochs."""
     keras = importlib.import_module("keras")
@@ -37,6 +59,14 @@ def program(net: str, steps: int) -> tuple[Any, Any, Any, int]:
     if net == "lstm":
         x = random.integers(10_000, size=(samples, 200), dtype="int32")
         body = [layers.Embedding(10_000, 128), layers.LSTM(128)]
+    elif net in ("unet", "unet128"):
+        size = 64 if net == "unet" else 128
+        x, y = random.random((samples, size, size, 3), "float32"), random.integers(2, size=(samples, size, size, 1))
+        body, head = [], unet(size)
+    elif net in ("mobilenet", "mobilenet224"):
+        shape = (96, 96, 3) if net == "mobilenet" else (224, 224, 3)
+        x = random.random((samples, *shape), "float32")
+        body = [keras.applications.MobileNetV2(shape, include_top=False, weights=None, pooling="avg")]
     elif net == "cnn":
         x, body = random.random((samples, 150, 150, 3), "float32"), []
         for filters in 32, 64, 128:
@@ -91,7 +121,7 @@ def spread(values: list[float], digits: int = 1) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("net")
-    parser.add_argument("--steps", type=int, default=100, help="of lstm and cnn")
+    parser.add_argument("--steps", type=int, default=100, help="of the networks on random samples")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--backends", default="jax,torch,tensorflow", help="the likely fastest first saves time")
     parser.add_argument("--side", help=argparse.SUPPRESS)

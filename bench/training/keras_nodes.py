@@ -2,7 +2,7 @@
 
     keras_nodes.py NET STEPS [--kill]
 
-NET is mlp, lstm or cnn of keras_fit.py. The times are those of the epochs after the first, with STEPS steps each.
+NET is mlp, or a network of keras_fit.py. The times are those of the epochs after the first, with STEPS steps each.
 With --kill, one process is killed after the first epoch, and each side says how it has ended.
 """
 
