@@ -110,7 +110,8 @@ func TestAKeptPartitionHasTheTypeThatItsLogDeclares(t *testing.T) {
 		{"byte", "300", `"300"`},
 		{"decimal(5,2)", "0.125", `"0.125"`},
 	} {
-		schema := fmt.Sprintf(`{"fields": [{"name": "rooms"}, {"name": "town"}, {"name": "id", "type": %q}]}`, c.declared)
+		const fields = `{"fields": [{"name": "rooms"}, {"name": "town"}, {"name": "id", "type": %q}]}`
+		schema := fmt.Sprintf(fields, c.declared)
 		const log = `{"protocol": {"minReaderVersion": 1}}
 			{"metaData": {"schemaString": %q, "partitionColumns": ["id"]}}
 			{"add": {"path": "xY/a.parquet", "size": %d, "partitionValues": {"id": %q}}}`

@@ -52,8 +52,8 @@ type Output struct {
 	// Values holds the outputs of the layer: probabilities for a classifier, and the predicted values for a regression model.
 	// Targets that were normalized for training are converted back to their original units.
 	Values []float32
-	// Values64 holds the Values in float64 if float32 is too coarse for one of the layer's regression targets, whose mean
-	// is more than 1,000 standard deviations from 0, as with timestamps. It is nil otherwise.
+	// Values64 holds the Values in float64 if float32 is too coarse for one of the layer's regression targets, whose
+	// mean is more than 1,000 standard deviations from 0, as with timestamps. It is nil otherwise.
 	Values64 []float64
 	// Names holds the name of each of the Values: the target columns of a regression model, or the labels of a multi-label
 	// classifier. It is nil if they have no names. It must not be modified.

@@ -353,7 +353,10 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 			"augmentation", with("augment: {rotation_range: -1, zoom_range: [1, 2, 3], brightness_range: [a, 1], fill_mode: mirror, hue: 1}\n"),
 			"job.yaml:10: augment.zoom_range: a list (want [lower, upper] such as [0.8, 1.2], or its short form 0.2)\n" +
 				"job.yaml:10: augment.brightness_range: \"a\" is a string (want a number)\n" +
-				"job.yaml:10: augment.hue: unknown field (want rotation_range, width_shift_range, height_shift_range, shear_range, zoom_range, zoom_keeps_aspect_ratio, horizontal_flip, vertical_flip, flips_together, random_crop, fill_mode, cval, blend_edges, brightness_range or cutout)\n" +
+				"job.yaml:10: augment.hue: unknown field (want rotation_range, width_shift_range, " +
+				"height_shift_range, " +
+				"shear_range, zoom_range, zoom_keeps_aspect_ratio, horizontal_flip, vertical_flip, flips_together, " +
+				"random_crop, fill_mode, cval, blend_edges, brightness_range or cutout)\n" +
 				"job.yaml:10: augment.rotation_range: -1 is not allowed (want 0 to 360 degrees)\n" +
 				"job.yaml:10: augment.fill_mode: \"mirror\" is not allowed (want nearest, reflect, wrap or constant)",
 		},

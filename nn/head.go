@@ -150,8 +150,8 @@ func (s *stage) checkSoftmax(h *head, version int) error {
 		return nil
 	}
 	if p, ok := s.chain.plans[len(s.chain.plans)-1].(softmax); ok && p.width != h.units {
-		return fmt.Errorf("loss %s compares %d classes, but the softmax has %d units: flatten or reshape before the softmax",
-			h.loss, h.units, p.width)
+		const text = "loss %s compares %d classes, but the softmax has %d units: flatten or reshape before the softmax"
+		return fmt.Errorf(text, h.loss, h.units, p.width)
 	}
 	return nil
 }

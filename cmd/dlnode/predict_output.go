@@ -37,15 +37,18 @@ func hasResult(p *infer.Prediction) bool {
 
 // answer is the printed form of an infer.Output.
 type answer struct {
-	Class       *int                   `json:"class,omitempty"` // the predicted class; absent unless the model is a classifier
-	Name        string                 `json:"name,omitempty"`  // of the class
-	Probability *cell.Real             `json:"probability,omitempty"`
-	Top         []cell.Choice          `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
-	Steps       []cell.Choice          `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
-	Labels      []cell.Choice          `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
-	Entities    []entity               `json:"entities,omitzero"` // those in a text; Output is then empty
-	Output      []outputValue          `json:"output"`            // of the model
-	Targets     map[string]outputValue `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
+	// A classifier has the predicted class with its name, and with --top-k above 1 the most probable classes.
+	Class       *int          `json:"class,omitempty"`
+	Name        string        `json:"name,omitempty"`
+	Probability *cell.Real    `json:"probability,omitempty"`
+	Top         []cell.Choice `json:"top,omitempty"`
+
+	Steps    []cell.Choice `json:"steps,omitempty"`   // the most probable class of each time step of a sequence
+	Labels   []cell.Choice `json:"labels,omitzero"`   // those above the threshold, for a multi-label classifier
+	Entities []entity      `json:"entities,omitzero"` // those in a text; Output is then empty
+
+	Output  []outputValue          `json:"output"`            // of the model
+	Targets map[string]outputValue `json:"targets,omitempty"` // Output by name, if there are several targets or labels
 }
 
 // outputValue is the printed form of one of the values of an infer.Output.
@@ -143,7 +146,9 @@ func choicesOf(classes []infer.Class) []cell.Choice {
 }
 
 func answerOf(o infer.Output) answer {
-	a := answer{Output: outputValuesOf(o), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
+	a := answer{
+		Output: outputValuesOf(o), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels),
+	}
 	a.Entities = entitiesOf(o.Entities)
 	if len(o.Names) > 1 {
 		a.Targets = byName(o.Names, a.Output)

@@ -37,7 +37,9 @@ func TestEveryFormatNamesItsResults(t *testing.T) {
 			`"output":[1900000,-0.5],"targets":{"age":-0.5,"price":1900000}`,
 		},
 		{
-			infer.Prediction{Output: infer.Output{Layer: "at", Values: []float32{1.7e9}, Values64: []float64{1700000003.5}}},
+			infer.Prediction{Output: infer.Output{
+				Layer: "at", Values: []float32{1.7e9}, Values64: []float64{1700000003.5},
+			}},
 			"OUTPUT | 1700000003.5", "predicted_at | 1700000003.5", `"output":[1700000003.5]`,
 		},
 		{

@@ -57,8 +57,9 @@ type Spec struct {
 	FillMode string `yaml:"fill_mode"`
 	// The fill value for cutout, and for points outside the image if FillMode is "constant". Pixel values range from 0 to 1.
 	Cval float64 `yaml:"cval"`
-	// Whether points within one pixel of the edge are interpolated between the image and Cval if FillMode is "constant",
-	// as in Keras' RandomRotation, RandomTranslation and RandomZoom. Otherwise they are Cval, as in ImageDataGenerator.
+	// Whether points within one pixel of the edge are interpolated between the image and Cval if FillMode is
+	// "constant", as in Keras' RandomRotation, RandomTranslation and RandomZoom. Otherwise they are Cval, as in
+	// ImageDataGenerator.
 	BlendEdges bool `yaml:"blend_edges,later,omitempty"`
 	// The range of the brightness factor that multiplies all values. The results are clipped to [0, 1].
 	BrightnessRange Range `yaml:"brightness_range"`

@@ -127,7 +127,7 @@ const (
 	UnreportedRoom Rule = 10 // Nodes do not tell each other how many shards their caches hold.
 
 	PrefixedManifests Rule = 11 // A manifest of Redshift whose name has a prefix may be read as a part of its table.
-	NearbyLogs        Rule = 12 // The log of a table is not sought for a single file, nor above a plainly named partition.
+	NearbyLogs        Rule = 12 // A table's log is not sought for a single file, or above a plainly named partition.
 
 	ZonesOfHost Rule = 11 // The rules of a named time zone come from the host, and a model does not store them.
 
@@ -138,6 +138,6 @@ const (
 	ValuesOfJob      Rule = 11 // A job converts typed values by its own version, not by that of its initial weights.
 	ArrowHidesPandas Rule = 11 // A duration of pandas is a time of day if Arrow's schema calls it so.
 
-	ReshapedSoftmax Rule = 12 // A cross-entropy accepts a softmax that is reshaped afterwards, and reads the wrong logits.
+	ReshapedSoftmax Rule = 12 // A cross-entropy accepts a softmax that is then reshaped, and reads the wrong logits.
 	Float32Targets  Rule = 12 // Predictions are rounded to float32, even for a target that is far from 0.
 )

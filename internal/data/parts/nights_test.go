@@ -106,7 +106,9 @@ func TestANightGoesBackOnlyToRemoveAFlawWithoutAddingOne(t *testing.T) {
 
 		"scratch is not kept":   {table: "xLxxxxx", keep: 2, want: "after day 5; flaws: 2"},
 		"the night is not kept": {table: "xxxLxxx", keep: 2, want: "after day 5; flaws: 4"},
-		"a missing checkpoint":  {table: "xxxxLxx", nights: []int{6, 4}, want: "after day 4, whose checkpoint is missing"},
+		"a missing checkpoint": {
+			table: "xxxxLxx", nights: []int{6, 4}, want: "after day 4, whose checkpoint is missing",
+		},
 
 		"a new day is excluded":     {table: "xxxxxxxx", exclude: 7, want: "after day 5"},
 		"a learned day is excluded": {table: "xxxxxxx", exclude: 5, want: "after day 4"},

@@ -139,7 +139,9 @@ func TestOnlyCommittedFilesAreParts(t *testing.T) {
 		"pattern in Hudi": {files: tree{".hoodie/hoodie.properties": "", "eu/" + hudi: parquetHead},
 			dir: "eu", pattern: "*.parquet", old: hudi, said: "is a Hudi table"},
 		"copied part of Hudi": {files: tree{hudi: parquetHead}, parts: hudi, old: hudi, said: "those of a Hudi table"},
-		"Paimon":              {files: tree{"bucket-0/" + paimon: parquetHead}, parts: paimon, old: paimon, said: "a Paimon table"},
+		"Paimon": {
+			files: tree{"bucket-0/" + paimon: parquetHead}, parts: paimon, old: paimon, said: "a Paimon table",
+		},
 		"hashed directory of Iceberg": {files: tree{"metadata/v1.metadata.json": "{}"}.with("data/01/10/k=1/a.csv"),
 			dir: "data/01/10", old: "a", said: "an Iceberg table"},
 
@@ -198,7 +200,8 @@ func TestALogAppliesToEveryPathWithinItsTable(t *testing.T) {
 			}
 			check(pattern+" in a bucket", err)
 		}
-		if _, err := OpenCatalog(t.Context(), Location{Path: filepath.Join(root, c.file), Numerics: tooOld}); err != nil {
+		earlier := Location{Path: filepath.Join(root, c.file), Numerics: tooOld}
+		if _, err := OpenCatalog(t.Context(), earlier); err != nil {
 			t.Errorf("an older run cannot read %s: %v", c.file, err)
 		}
 	}

@@ -92,7 +92,8 @@ func (l *Listing) followLogs(ctx context.Context, notes *diag.Log) ([]*candidate
 func (l *Listing) checkHudiMarkers(files []*candidate) error {
 	marked := map[string]bool{} // directories
 	for _, e := range l.Entries {
-		if dir, name := path.Split(e.Name); strings.HasPrefix(name, hudiMarker) && (l.seeksLogs() || l.Selects(e.Name)) {
+		dir, name := path.Split(e.Name)
+		if strings.HasPrefix(name, hudiMarker) && (l.seeksLogs() || l.Selects(e.Name)) {
 			marked[dir] = true
 		}
 	}

@@ -95,8 +95,8 @@ func (at Location) listLocal(ctx context.Context) (*Catalog, error) {
 
 const wildcards = "*?["
 
-// listFile returns the catalog of a single file. The log of a Delta, Hudi or Iceberg table applies to it as it does to a
-// pattern, which a shell turns into single files.
+// listFile returns the catalog of a single file. The log of a Delta, Hudi or Iceberg table applies to it as it does to
+// a pattern, which a shell turns into single files.
 func (at Location) listFile(ctx context.Context, isRegular bool) (*Catalog, error) {
 	only := &File{Path: at.Path, Part: Part{Split: split.Train}}
 	c, dir, name := &Catalog{Parts: []*File{only}, single: true}, filepath.Dir(at.Path), filepath.Base(at.Path)

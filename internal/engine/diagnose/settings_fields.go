@@ -41,7 +41,9 @@ var dependencies = []dependency{
 	{"date_order", "without dates or split_by_time", func(_ *task.Task, s section) bool { return !s.sets("dates") && s.lacks("split_by_time") }},
 	{"normalize_target", "on classes", func(t *task.Task, _ section) bool { return t.Train.Info().Classes > 0 }},
 	{"cval", "without fill_mode: constant or cutout", func(_ *task.Task, s section) bool { return !s.is("fill_mode", "constant") && s.lacks("cutout") }},
-	{"blend_edges", "without fill_mode: constant", func(_ *task.Task, s section) bool { return !s.is("fill_mode", "constant") }},
+	{"blend_edges", "without fill_mode: constant", func(_ *task.Task, s section) bool {
+		return !s.is("fill_mode", "constant")
+	}},
 	{"flips_together", "without horizontal_flip and vertical_flip", func(_ *task.Task, s section) bool {
 		return s.lacks("horizontal_flip") || s.lacks("vertical_flip")
 	}},

@@ -74,7 +74,8 @@ var (
 
 	// aboutJobs matches the job file, a field in a section, an edit, and the commands that need a job or a model.
 	aboutJobs = regexp.MustCompile(`job\.yaml|job file|new job|(?:in|to) the job\b|edit the file|` +
-		`(?:^|[\s(])(?:augment|batch|checkpoint|early_stopping|lora|pretrained|sync|validation)\.[a-z_]+|weights\.from|` +
+		`(?:^|[\s(])(?:augment|batch|checkpoint|early_stopping|lora|pretrained|sync|validation)\.[a-z_]+|` +
+		`weights\.from|` +
 		`\b(?:add|as in|set|try|use|with) [a-z_.]+: |` +
 		`\bdlnode (?:checkpoint|data|eval|export|generate|init|job|join|launch|predict|run|train|tune|view)\b`)
 

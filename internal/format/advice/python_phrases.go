@@ -31,7 +31,8 @@ var phrases = []phrase{
 	// Places in the files that fit has written. The arrays of Keras are named x1, x2, y1, ... and weight.
 	forAll(`(?m)^(\s*)(?:dlnode: )?\S*job\.yaml(?::\d+)?: `, "$1"),
 	forKeras(`(?:data: )?(?:dataset arrays: )?(?:\S*[/\\])?validation[/\\](\w+\.npy): `, "the validation data: $1: "),
-	forKeras(`(?:data: dataset arrays: |dataset arrays: )?(?:\S*[/\\])?\b([xy]\d+|weight)\.npy: row `, "$1.npy: sample "),
+	forKeras(`(?:data: dataset arrays: |dataset arrays: )?(?:\S*[/\\])?\b([xy]\d+|weight)\.npy: row `,
+		"$1.npy: sample "),
 	forKeras(`\b([xy])1\.npy\b`, "$1"),
 	forKeras(`\bx(\d+)\.npy\b`, "input $1 of x"),
 	forKeras(`\by(\d+)\.npy\b`, "target $1 of y"),

@@ -30,7 +30,8 @@ func TestAPythonReaderGetsOnlyAdviceThatItCanFollow(t *testing.T) {
 		// Messages with phrases.
 		{"job.yaml:7: epochs: 0 is not allowed\njob.yaml:9: seed: bad", "epochs: 0 is not allowed\nseed: bad", same},
 		{"a can't reach b; open the ports, and repeat the command with --bind :7946 --grpc :7947",
-			`a can't reach b; open the ports, and repeat the call with flags=["--bind", ":7946", "--grpc", ":7947"]`, same},
+			`a can't reach b; open the ports, and repeat the call with flags=["--bind", ":7946", "--grpc", ":7947"]`,
+			same},
 		{"run directory /a is in use by dlnode train: stop it, or choose another directory with --dir",
 			"run directory /a is in use by another fit: stop it, or choose another directory with dir=", same},
 		{"run directory: /a/fit-1", "", same},

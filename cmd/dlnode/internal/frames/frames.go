@@ -50,7 +50,8 @@ type reply struct {
 
 	Columns []string `json:"columns,omitempty"` // the names by which the models know the features
 	Classes []string `json:"classes,omitempty"` // in the order of the outputs; none for a regression
-	Labels  []string `json:"labels,omitempty"`  // those that the run's table has declared; without them, the classes are its values
+	// The labels that the run's table has declared. Without them, the classes are its values.
+	Labels []string `json:"labels,omitempty"`
 
 	parts [][]byte
 }
