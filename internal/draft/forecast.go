@@ -41,7 +41,7 @@ const (
 	// The share of extra samples that quantized steps need on a table without IDs (bench/tables/README.md).
 	quantizedTableSamples = 0.3
 
-	lockstepSeconds = 0.4e-3 // of each of Work.Exchanges, without the time of its bytes
+	lockstepSeconds = 0.2e-3 // of each of Work.Exchanges, without the time of its bytes
 
 	// Every machine receives, adds up and updates the rows of sparse tables that all machines have used.
 	rowRate = 180e6       // parameters per second

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -137,7 +138,10 @@ func (p *Pool) computeAndWait(
 func (p *Pool) run(c *computation, workers int) (Contribution, error) {
 	if a := c.attempt; HasExchanges(p.engine.task, a) {
 		if a.InGroup {
+			// The runtime may have given a sender to another thread on this CPU. Until that runs, all other ranks wait
+			// for this rank's last part, and then this one waits for them.
 			yieldToSenders()
+			samehost.Yield()
 		}
 		message, err := p.engine.computeInLockstep(c.ctx, a, c.params, p.resumeOnThreads)
 		if message != nil || err != nil {
