@@ -202,9 +202,14 @@ func (s Subject) statisticsGap(ctx context.Context, o output, train *sample) (st
 	if err != nil || saved-training <= maxGap*o.error(few, func(int) []float32 { return constant }) {
 		return "", err
 	}
-	return fmt.Sprintf("the saved model has %s%s %.6g on %d train samples, but %.6g in training mode: the moving statistics of batch "+
-		"normalization differ from the batch statistics (train for more steps, lower momentum, or increase batch.microbatch)",
-		o.prefix, o.Metric, o.value(saved), few.N, o.value(training)), nil
+	batch := "batch.global"
+	if slices.ContainsFunc(s.Task.BatchNorms(), func(l task.BatchNorm) bool { return !l.Synchronized }) {
+		batch = "batch.microbatch"
+	}
+	const text = "the saved model has %s%s %.6g on %d train samples, but %.6g in training mode: the moving " +
+		"statistics of batch normalization differ from the batch statistics " +
+		"(train for more steps, lower momentum, or increase %s)"
+	return fmt.Sprintf(text, o.prefix, o.Metric, o.value(saved), few.N, o.value(training), batch), nil
 }
 
 // guarded calls f, and returns a panic as an error. Custom layers and datasets must not end a run that has succeeded.

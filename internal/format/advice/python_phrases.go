@@ -64,6 +64,8 @@ var phrases = []phrase{
 	forKeras(` \(batch\.global / batch\.microbatch\)| \(sync\)`, ""),
 	forKeras(`a smaller batch\.microbatch, shorter samples, frozen layers or LoRA`,
 		"a smaller batch_size or microbatch, shorter samples or frozen layers"),
+	forKeras(`a smaller batch\.global, shorter samples, frozen layers or LoRA`,
+		"a smaller batch_size, shorter samples or frozen layers"),
 	forKeras(`\bincrease batch\.microbatch\b`, "increase batch_size and any microbatch"),
 	forKeras(`\bbatch\.global\b`, "batch_size"),
 	forKeras(`\bbatch\.microbatch\b`, "microbatch"),
