@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
 // exchangeWorkload returns a workload whose steps have six microbatches and five exchanges.
@@ -18,10 +19,28 @@ func exchangeWorkload(t *testing.T) *Workload {
 	return wholeWorkload(t, "synchronized")
 }
 
+// shardedExchanges borrows microbatches in its disputes, and has the rows of a sparse table in its headers.
+func shardedExchanges(t *testing.T) *Workload {
+	t.Helper()
+	return workloadOfTestJob(t, testjobs.File{Name: "sharded exchanges", Text: []byte(`
+data: {synthetic: {samples: 90, test_samples: 1, features: 4, classes: 3, vocabulary: 30}}
+model:
+  - embedding: {input_dim: 30, output_dim: 3, sparse: true}
+  - flatten
+  - batch_normalization: {synchronized: true}
+  - dense: {units: 3, activation: softmax}
+loss: sparse_categorical_crossentropy
+optimizer: {adam: {learning_rate: 0.1}}
+batch: {global: 12, microbatch: 3}
+shuffle: shards
+epochs: 8
+checkpoint: {every_steps: 4}`)})
+}
+
 // The flags -from, -seeds and -seed select the schedules, as for TestSeeds.
 func TestExchangesSurviveRandomFaults(t *testing.T) {
 	t.Parallel()
-	loads, start := []*Workload{exchangeWorkload(t)}, time.Now()
+	loads, start := []*Workload{exchangeWorkload(t), shardedExchanges(t)}, time.Now()
 	if *seed >= 0 {
 		runOne(t, Draw(uint64(*seed), loads))
 		return
@@ -106,7 +125,7 @@ func TestACorruptPartNamesItsNodeAndNoOther(t *testing.T) {
 				c.checks.flipped = &bitFlip{node: bad, what: "a part", gradient: true, element: -1}
 				isSpent := false
 				bad.engine.InjectPartFault(func(_ *step.Attempt, _, exchange int, part []float64) {
-					if exchange == 3 && !isSpent { // the first one of the backward pass
+					if exchange == 4 && !isSpent { // the last one of the backward pass
 						part[1], isSpent = f.change(part[1]), f.isOnce
 					}
 				})
