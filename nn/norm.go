@@ -19,7 +19,9 @@ type BatchNormalization struct {
 	Center   bool    `yaml:"center" json:"center"`     // whether to add the learned offset beta
 	Scale    bool    `yaml:"scale" json:"scale"`       // whether to multiply by the learned scale gamma
 	// Whether training uses the statistics of the global batch, and not those of each microbatch. The nodes then wait
-	// for each other twice per layer and step, and each keeps the activations of all its microbatches.
+	// for each other twice per layer and step, and each keeps the activations of all its microbatches. The size of a
+	// microbatch changes only the rounding, so a small one, such as 4 of 32, can give work to many nodes. A job with
+	// such a layer cannot have a sync section.
 	Synchronized bool `yaml:"synchronized,later,omitempty" json:"synchronized,omitempty"`
 	Common       `yaml:",inline"`
 }

@@ -22,9 +22,9 @@ func (p *process) betweenExchanges(a *step.Attempt, whole time.Duration) time.Du
 // sendParts lets the hook and a bit flip change the message of an exchange. It reports whether the process still runs.
 // As in flipSums, at most one bit flips in each version.
 func (p *process) sendParts(message []byte) bool {
-	const partBytes = 8 // of which the message has at least so many at its end, or else none
+	const labelBytes, partBytes = 14, 8 // a message has only its label, or also at least one value
 	version := p.state().Transition
-	if p.flipNextSum && p.hasParts && !p.c.flippedVersions[version] && p.c.chance(0.1) {
+	if p.flipNextSum && len(message) > labelBytes && !p.c.flippedVersions[version] && p.c.chance(0.1) {
 		p.flipNextSum, p.c.flippedVersions[version] = false, true
 		bit := p.c.rnd.IntN(8 * partBytes)
 		p.logf("bit %d of the last value of an exchange flips", bit)

@@ -89,6 +89,62 @@ func TestANodeMayDieAtEachExchange(t *testing.T) {
 	}
 }
 
+// largeExchanges returns a workload with two exchanges of 2 MB, in two rounds each.
+func largeExchanges(t *testing.T) *Workload {
+	t.Helper()
+	return workloadOfTestJob(t, testjobs.File{Name: "large exchanges", Text: []byte(`
+data: {synthetic: {samples: 12, test_samples: 1, features: 4, classes: 3}}
+model:
+  - dense: 32
+  - repeat_vector: {n: 4000}
+  - flatten
+  - batch_normalization: {synchronized: true, center: false, scale: false}
+  - reshape: {target_shape: [4000, 32]}
+  - global_average_pooling1d
+  - dense: {units: 3, activation: softmax}
+loss: sparse_categorical_crossentropy
+batch: {global: 6, microbatch: 2}
+epochs: 3`)})
+}
+
+func TestAnExchangeOfMegabytesSurvivesEachFault(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	w := largeExchanges(t)
+	run := func(seed uint64, inject func(c *Cluster, p *process)) []string {
+		o := quietOptions(seed, w, 4)
+		o.SegmentBytes = 256 << 10
+		return mustRun(t, o, func(c *Cluster) {
+			c.begin(1)
+			inject(c, c.running()[1])
+		}).Trace
+	}
+	trace := run(0, func(c *Cluster, _ *process) {
+		isSpent := false
+		c.observe(func(_ *process, e any) {
+			if sums, ok := e.(localSums); ok && !isSpent && len(sums) > 2*step.LargeExchange {
+				sums[2], isSpent = sums[2]+1, true
+			}
+		})
+	})
+	if count(trace, "checksum mismatch after an exchange") == 0 || count(trace, "fault: ") > 0 {
+		t.Errorf("a corrupt term: want a retry, and no faulty node\n%s", tail(trace, 60))
+	}
+	for round := range 4 {
+		run(uint64(round), func(c *Cluster, p *process) {
+			c.atExchange(p, round, func(exchangeMessage) { p.kill(killed) })
+		})
+	}
+	var bad *process
+	trace = run(5, func(c *Cluster, p *process) {
+		bad, c.checks.flipped = p, &bitFlip{node: p, what: "a part", gradient: true, element: -1}
+		p.engine.InjectPartFault(func(_ *step.Attempt, _, _ int, part []float64) { part[7] = math.NaN() })
+	})
+	if named := count(trace, "fault: "+bad.id+" computed the contrib"); named == 0 || named != count(trace, "fault: ") {
+		t.Errorf("a corrupt part: want that only %s is named\n%s", bad.id, tail(trace, 60))
+	}
+}
+
 func TestAPartThatIsCorruptedInTransitIsSentAgain(t *testing.T) {
 	t.Parallel()
 	r := mustRun(t, quietOptions(1, exchangeWorkload(t), 3), func(c *Cluster) {

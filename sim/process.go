@@ -30,7 +30,6 @@ type process struct {
 	task        *step.Task // the workload's task, with datasets that record what is read
 	engine      *step.Engine
 	paused      *step.Attempt // whose computation has paused at an exchange
-	hasParts    bool          // the process has microbatches in that attempt
 
 	alive        bool
 	exit         *replica.Exit // nil while it runs and after a kill
@@ -576,7 +575,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		p.hasOnlyMean = false
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
 		if p.paused = nil; c.Exchange != nil {
-			if p.paused, p.hasParts = a, r.Len() > 0; p.sendParts(c.Exchange) {
+			if p.paused = a; p.sendParts(c.Exchange) {
 				done(c, nil)
 			}
 			return

@@ -101,7 +101,7 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 	stepping := computing + exchanging + inLockstep + waiting
 	f.overheads = []overhead{
 		{"the network", exchanging},
-		{"the exchanges of the synchronized layers", inLockstep},
+		{"the exchanges for batch normalization", inLockstep},
 		{"waiting for the machine with the most work", waiting},
 		{"the extra samples that larger updates need for the same loss", extra * stepping},
 		{"the extra samples that quantized gradients need for the same loss", imprecise * stepping},
@@ -130,7 +130,8 @@ func (l layout) lockstep(w Work) float64 {
 		return 0
 	}
 	foreignUnits := l.units() - l.units()/l.workers()
-	return float64(float64(w.Exchanges)*lockstepSeconds) + l.link.seconds(w.PartBits*float64(foreignUnits))
+	bits := float64(w.PartBits*float64(foreignUnits)) + w.SummedBits
+	return float64(float64(w.Exchanges)*lockstepSeconds) + l.link.seconds(bits)
 }
 
 // waiting returns how much longer than the average the machine with the longest samples takes for a step, as a share

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -27,7 +28,8 @@ type Work struct {
 	PrefixFLOPs   float64 // for that prefix, which each microbatch computes once
 	BackboneFLOPs float64 // for the cached features of an average sample
 	Exchanges     int     // in a step, at which all machines wait for each other; they rule out sync
-	PartBits      float64 // that a microbatch contributes to all of them
+	PartBits      float64 // that a microbatch contributes to the small ones
+	SummedBits    float64 // that a machine sends for the large ones
 	IsTable       bool    // the data is a table, and the model is not a published one
 }
 
@@ -56,7 +58,11 @@ func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error
 	m := t.Model
 	w := Work{Samples: t.Train.Len(), Params: t.Trained.NumDenseParams(), FLOPs: forwardFLOPs(t.Trained)}
 	for _, length := range t.Trained.Exchanges() {
-		w.Exchanges, w.PartBits = w.Exchanges+1, w.PartBits+float64(64*length)
+		if length > step.LargeExchange {
+			w.Exchanges, w.SummedBits = w.Exchanges+2, w.SummedBits+float64(2*(64+32)*length)
+		} else {
+			w.Exchanges, w.PartBits = w.Exchanges+1, w.PartBits+float64(64*length)
+		}
 	}
 	_, hasColumns := t.Job.Data.(*dataset.CSV)
 	w.IsTable = hasColumns && t.Job.Pretrained == nil

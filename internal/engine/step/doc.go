@@ -41,6 +41,7 @@
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads
 //	exchange.go, exchange_checks.go         sums over all microbatches within a pass; how corrupt ones are found
+//	exchange_large.go                       such sums of long vectors, as integer all-reduces
 //	lockstep.go                             the passes of a rank that wait for each other at these exchanges
 //	own_shards.go, loans.go                 the shards of a rank; borrowing a microbatch of another rank
 //	row_groups.go                           the digests and the skipped rows of data that is decoded on demand
@@ -64,8 +65,8 @@
 //
 //   - I2: The job fixes the units of work. A rank may have any number of them, including none.
 //   - I3: Random numbers are functions of seed, purpose, step or epoch, and sample.
-//   - I4: Sums over units are fixed-point sums of integers, so their order doesn't matter. An exchange adds its parts
-//     in the order of the microbatches instead.
+//   - I4: Sums over units are fixed-point sums of integers, so their order doesn't matter. A small exchange adds its
+//     parts in the order of the microbatches instead.
 //   - I6: Judge checks that the loaded samples are the planned ones, by their count and the sum of their ids.
 //   - I8: Only Commit changes a state, and it can't fail. An interrupted attempt leaves no trace.
 //   - I9: Headers carry checksums of the state and of the gradient sums, and spot checks repeat microbatches on other ranks. All ranks

@@ -2,7 +2,6 @@ package step
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -23,7 +22,8 @@ import (
 //	                          exchange 0    exchange 1
 //
 // The parts of a rank travel as the header of an all-reduce without a vector. lockstep.go runs the microbatches of a
-// rank up to each exchange, and exchange_checks.go finds corrupt parts.
+// rank up to each exchange, and exchange_checks.go finds corrupt parts. Large parts are summed in another way: see
+// exchange_large.go.
 
 // Exchanges returns the number of exchanges in an update.
 func (t *Task) Exchanges() int { return len(t.Trained.Exchanges()) }
@@ -31,22 +31,16 @@ func (t *Task) Exchanges() int { return len(t.Trained.Exchanges()) }
 // HasExchanges reports whether the microbatches of an attempt depend on each other.
 func HasExchanges(t *Task, a *Attempt) bool { return a.Kind == Update && t.Exchanges() > 0 }
 
-// checkExchanges returns an error if the job has units of work that cannot exchange.
-func (t *Task) checkExchanges() error {
-	if t.Exchanges() == 0 || t.Job.Sync == nil {
-		return nil
-	}
-	const text = "virtual workers compute independently, so they cannot share the statistics of a layer with " +
-		"synchronized: true (remove one of the two)"
-	return t.Job.Blame("sync", errors.New(text))
-}
-
 // exchangeRecord holds what the exchanges of an attempt have delivered so far. Given the complete record, the gradient
 // of a microbatch is a pure function again, so any rank can compute it alone.
 type exchangeRecord struct {
 	sums     [][]float64 // the result of each exchange
 	checksum uint32      // of all of these
 	senders  []claim     // by microbatch: the rank that has sent its parts, and their checksum as they have arrived
+
+	// Of large exchanges.
+	large              *largeSum // while one is in its second round
+	sentSum, totalsSum uint64    // of this rank's integers, and of the totals, mod 2^64
 }
 
 func newExchangeRecord(t *Task, a *Attempt) *exchangeRecord {
@@ -66,31 +60,40 @@ func (a *Attempt) exchangeLabel() []byte {
 
 const exchangeLabelLen = 2 + 8 + 4
 
-// longestExchangeMessage returns the most bytes that a rank sends in an exchange, or 0 if the task has none.
-func (t *Task) longestExchangeMessage() int {
-	if t.Exchanges() == 0 {
-		return 0
+// exchangeSizes returns the most bytes of a rank's message in an exchange, and the most elements of its vector.
+func (t *Task) exchangeSizes() (message, vector int) {
+	for _, length := range t.Trained.Exchanges() {
+		message = max(message, exchangeLabelLen+sentBytes(length)*MostUnits(t))
+		if length > LargeExchange {
+			vector = max(vector, 2*length)
+		}
 	}
-	return exchangeLabelLen + 8*slices.Max(t.Trained.Exchanges())*MostUnits(t)
+	return message, vector
 }
 
-// exchangeBytes returns the memory of the exchanges on a node: two records, and some copies of all messages of an
-// exchange.
+// exchangeBytes returns the memory of the exchanges on a node: two records, and what the largest exchange needs.
 func (t *Task) exchangeBytes() (bytes int64) {
-	const copies = 3 // as sent, as received, and as received early for the next exchange
+	const (
+		copies       = 3         // of all messages: as sent, as received, and as received early for the next exchange
+		elementBytes = 8 + 4 + 8 // a term, a total, and a term of another rank that arrives early
+	)
 	for _, length := range t.Trained.Exchanges() {
 		bytes += 2 * 8 * int64(length)
 	}
-	return bytes + copies*int64(t.longestExchangeMessage())
+	message, vector := t.exchangeSizes()
+	return bytes + copies*int64(message) + elementBytes*int64(vector)
 }
 
-// ReceiveExchange completes the next exchange of an attempt. messages holds the Contribution.Exchange of each rank, and
-// ranges its share. The engine continues when it is given the attempt again. An error means that the ranks are out of
-// sync.
+// ReceiveExchange is called when the all-reduce of [PrepareExchange] is complete. messages holds the
+// Contribution.Exchange of each rank, and ranges its share. The engine continues when it is given the attempt again. An
+// error means that the ranks are out of sync.
 func ReceiveExchange(t *Task, a *Attempt, v *view.View, ranges []shard.Range, messages [][]byte) error {
 	label, length := a.exchangeLabel(), t.Trained.Exchanges()[len(a.exchanged.sums)]
 	for rank, message := range messages {
-		want := len(label) + 8*length*ranges[rank].Len()
+		want := len(label)
+		if a.exchanged.large == nil {
+			want += sentBytes(length) * ranges[rank].Len()
+		}
 		if len(message) != want || !slices.Equal(message[:len(label)], label) {
 			const text = "%s is out of sync: it did not send the contributions of %d microbatches to exchange %d of step %d"
 			return fmt.Errorf(text, v.Members[rank].ID, ranges[rank].Len(), len(a.exchanged.sums)+1, a.Step)
@@ -100,24 +103,48 @@ func ReceiveExchange(t *Task, a *Attempt, v *view.View, ranges []shard.Range, me
 	return nil
 }
 
-// addExchange adds up the parts in valid messages, and records the result.
+// addExchange records a complete round of an exchange, given its valid messages.
 func (a *Attempt) addExchange(length int, ranges []shard.Range, messages [][]byte) {
+	switch r := a.exchanged; {
+	case r.large != nil:
+		sum, checksum := r.large.result()
+		r.large, r.totalsSum = nil, r.totalsSum+checksum
+		r.addSum(sum)
+	case length > LargeExchange:
+		r.large = newLargeSum(length, a.receiveParts(sentBytes(length), ranges, messages))
+	default:
+		r.addSum(sumInOrder(length, a.receiveParts(sentBytes(length), ranges, messages)))
+	}
+}
+
+// receiveParts returns what each microbatch has sent, and records its checksum. A rehearsal has only some microbatches,
+// and the others are nil.
+func (a *Attempt) receiveParts(size int, ranges []shard.Range, messages [][]byte) [][]byte {
 	r := a.exchanged
-	parts := make([][]byte, len(r.senders)) // by microbatch; a rehearsal has only some
+	parts := make([][]byte, len(r.senders))
 	for rank, share := range ranges {
 		for i := range share.Len() {
 			mb := a.Unit(share.Lo + i)
-			parts[mb] = messages[rank][exchangeLabelLen+8*length*i:][:8*length]
+			parts[mb] = messages[rank][exchangeLabelLen+size*i:][:size]
 			checksum := kernel.CRC32C(uint32(r.senders[mb].Digest), parts[mb])
 			r.senders[mb] = claim{rank, mb, uint64(checksum)}
 		}
 	}
+	return parts
+}
+
+// sumInOrder adds up encoded parts of some length.
+func sumInOrder(length int, parts [][]byte) []float64 {
 	sum := make([]float64, length)
 	for _, part := range parts {
 		for i := range len(part) / 8 {
 			sum[i] += math.Float64frombits(binary.LittleEndian.Uint64(part[8*i:]))
 		}
 	}
+	return sum
+}
+
+func (r *exchangeRecord) addSum(sum []float64) {
 	unifyNaNs(sum)
 	r.sums = append(r.sums, sum)
 	r.checksum = kernel.CRC32C(r.checksum, tensors.Bytes(sum))

@@ -22,8 +22,8 @@ import (
 
 // exchangeReport is what a header says about the exchanges of its attempt.
 type exchangeReport struct {
-	Sent     uint64 // the sum of partsTerm over the rank's microbatches, as it has computed their parts
-	Received uint64 // likewise over all microbatches, as their parts have arrived
+	Sent     uint64 // the sum of partsTerm over the rank's microbatches, and of its integers in large exchanges
+	Received uint64 // likewise over all microbatches, as their parts and totals have arrived
 	Sums     uint64 // exchangeRecord.checksum
 
 	// In a dispute, the first microbatch whose parts differ from the record, 1-based; 0 is none.
@@ -82,7 +82,7 @@ func (w *worker) noteParts() {
 
 // exchangeReport returns the report on a complete attempt.
 func (e *Engine) exchangeReport(a *Attempt) exchangeReport {
-	r := exchangeReport{Sums: uint64(a.exchanged.checksum)}
+	r := exchangeReport{Sent: a.exchanged.sentSum, Received: a.exchanged.totalsSum, Sums: uint64(a.exchanged.checksum)}
 	for _, w := range e.workers {
 		r.Sent += w.sentParts
 	}

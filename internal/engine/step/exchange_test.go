@@ -86,52 +86,50 @@ func TestAnOffsetOfTheInputDoesNotSpoilTheVariance(t *testing.T) {
 	}
 }
 
-// computeOnRanks computes an attempt on an engine for each share, and returns the sum of the ranks' integers.
-func computeOnRanks(t *testing.T, task *Task, s *State, shares []shard.Range) (sum uint64) {
-	t.Helper()
-	engines, attempts := make([]*Engine, len(shares)), make([]*Attempt, len(shares))
-	for rank := range shares {
-		engines[rank], attempts[rank] = NewEngine(task, 1), NextAttempt(task, s)
-		attempts[rank].InGroup = true
+func TestALargeExchangeTrainsAsOneWholeBatch(t *testing.T) {
+	t.Parallel()
+	const layers = "  - up_sampling2d: {size: 20}\n  - prelu\n  - flatten\n  - batch_normalization: {%s}\n" +
+		"  - reshape: {target_shape: [400, 48]}\n  - global_average_pooling1d\n"
+	task := textTask(t, normalizedJob, fmt.Sprintf(layers, synchronized), 3, "")
+	if lengths := task.Trained.Exchanges(); len(lengths) != 2 || slices.Min(lengths) <= LargeExchange {
+		t.Fatalf("the exchanges have the lengths %v", lengths)
 	}
-	for exchange := 0; exchange <= task.Exchanges(); exchange++ {
-		var messages [][]byte
-		for rank, e := range engines {
-			c := must(e.Compute(t.Context(), attempts[rank], shares[rank], s.params, nil))(t)
-			if messages = append(messages, c.Exchange); c.Exchange == nil {
-				sum += c.Grad.Ints()
-			}
-		}
-		for _, a := range attempts {
-			if exchange == task.Exchanges() {
-				break
-			}
-			if err := ReceiveExchange(task, a, AnonymousView(len(shares)), shares, messages); err != nil {
-				t.Fatal(err)
-			}
+	want := finalState(t, textTask(t, normalizedJob, fmt.Sprintf(layers, "synchronized: false"), 20, "")).params
+	for i, got := range finalState(t, task).params {
+		if !(math.Abs(float64(got-want[i])) < 1e-5) {
+			t.Fatalf("parameter %d is %v, want %v", i, got, want[i])
 		}
 	}
-	return sum
 }
 
-func TestAnExchangeCarriesMegabytes(t *testing.T) {
+func TestALargeSumIsPreciseInEachBlock(t *testing.T) {
 	t.Parallel()
-	task := textTask(t, `data: {synthetic: {samples: 6, test_samples: 1, features: 100000, classes: 2}}
-model: [batch_normalization: {synchronized: true}, dense: {units: 2, activation: softmax}]
-loss: sparse_categorical_crossentropy
-batch: {global: 6, microbatch: 2}
-epochs: 2`)
-	s := solo(t, task, 2)
-	s.advance(t) // so that the grids fit
-	for s.state.Next != Update {
-		s.advance(t)
+	const seed, length, microbatches = 126, LargeExchange + 300, 9
+	r := rand.New(rand.NewPCG(seed, 0))
+	scales := []float64{0, 1e-300, 1e-30, 1, 1e30, 1e300, math.Inf(1), math.NaN()}
+	scaleOf := func(i int) float64 { return scales[i/gridBlock%len(scales)] }
+	parts, summaries, want := make([][]float64, microbatches), make([][]byte, microbatches), make([]float64, length)
+	for mb := range parts {
+		for i := range length {
+			parts[mb] = append(parts[mb], scaleOf(i)*(2*r.Float64()-1))
+			want[i] += parts[mb][i]
+		}
+		summaries[mb] = encodePart(parts[mb])
 	}
-	alone := computeOnRanks(t, task, s.state, []shard.Range{{Hi: 3}})
-	if shared := computeOnRanks(t, task, s.state, []shard.Range{{Hi: 1}, {}, {Lo: 1, Hi: 3}}); shared != alone {
-		t.Errorf("three ranks have the sum %x, and one has %x", shared, alone)
+	s, sent := newLargeSum(length, summaries), uint64(0)
+	for _, part := range parts {
+		sent += s.add(part)
 	}
-	if bytes := task.longestExchangeMessage(); bytes < 4<<20 {
-		t.Errorf("a message has only %d bytes", bytes)
+	splitTotals(0, len(s.terms), s.terms, nil, s.totals)
+	got, received := s.result()
+	if received != sent {
+		t.Errorf("seed %d: the totals sum to %x, and the terms to %x", seed, received, sent)
+	}
+	for i := range got {
+		isFinite := !math.IsNaN(scaleOf(i)) && !math.IsInf(scaleOf(i), 0)
+		if math.IsNaN(got[i]) == isFinite || math.Abs(got[i]-want[i]) > 2e-12*scaleOf(i)+1e-280 {
+			t.Fatalf("seed %d: value %d is %v, want %v", seed, i, got[i], want[i])
+		}
 	}
 }
 

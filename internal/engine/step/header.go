@@ -191,7 +191,8 @@ func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	c.MaxElements, c.MaxHeader = SumLen(t), max(t.headerLen(Update), t.headerLen(Evaluate))
 	c.MaxHeader, c.SplitHeaders = c.MaxHeader+int(t.attachedLen()), len(t.tables()) > 0
 	if t.Exchanges() > 0 {
-		c.MaxHeader, c.SplitHeaders = max(c.MaxHeader, t.longestExchangeMessage()), true
+		message, vector := t.exchangeSizes()
+		c.MaxElements, c.MaxHeader, c.SplitHeaders = max(c.MaxElements, vector), max(c.MaxHeader, message), true
 	}
 	return c
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -30,6 +29,7 @@ type lockstepPass struct {
 	done     int             // exchanges so far
 	checksum uint32          // of its parts so far
 	part     []float64       // that it has paused with
+	encoded  []byte          // as it is sent
 
 	resume func() (struct{}, bool) // runs the coroutine; nil if there is none
 	stop   func()
@@ -52,7 +52,8 @@ func (w *worker) exchange(part []float64) {
 	}
 	w.injectPartFault(part)
 	unifyNaNs(part)
-	p.checksum = kernel.CRC32C(p.checksum, tensors.Bytes(part))
+	p.encoded = encodePart(part)
+	p.checksum = kernel.CRC32C(p.checksum, p.encoded)
 	index := p.done
 	p.done++
 	if p.record == nil {
@@ -130,7 +131,7 @@ func (e *Engine) computeInLockstep(
 		}
 	}
 	for e.paused = a; ; {
-		if len(workers) > 0 {
+		if len(workers) > 0 && a.exchanged.large == nil {
 			resume(ctx, workers)
 		}
 		for _, w := range workers {
@@ -148,18 +149,26 @@ func (e *Engine) computeInLockstep(
 		if a.InGroup {
 			return message, nil
 		}
+		if s := a.exchanged.large; s != nil {
+			splitTotals(0, len(s.terms), s.terms, nil, s.totals)
+		}
 		a.addExchange(lengths[len(a.exchanged.sums)], []shard.Range{e.share}, [][]byte{message})
 	}
 }
 
-// exchangeMessage encodes the parts with which some workers have paused.
+// exchangeMessage encodes the parts with which some workers have paused. In the second round of a large exchange, it
+// adds them to this rank's terms instead.
 func exchangeMessage(a *Attempt, workers []*worker) []byte {
 	message := a.exchangeLabel()
 	for _, w := range workers {
 		if w.lockstep.resume == nil {
 			panic("step: a pass has ended before the last exchange that its model has planned")
 		}
-		message = append(message, tensors.Bytes(w.lockstep.part)...)
+		if r := a.exchanged; r.large != nil {
+			r.sentSum += r.large.add(w.lockstep.part)
+		} else {
+			message = append(message, w.lockstep.encoded...)
+		}
 	}
 	return message
 }

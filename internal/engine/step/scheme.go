@@ -1,7 +1,6 @@
 package step
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -46,7 +45,7 @@ func (t *Task) setScheme() error {
 		}
 		t.windows = append(t.windows, exact.Window{Lo: start, Hi: end})
 	}
-	if err := cmp.Or(t.checkAttachedLen(), t.checkExchanges()); err != nil {
+	if err := t.checkAttachedLen(); err != nil {
 		return err
 	}
 	switch s := t.Job.Sync; {

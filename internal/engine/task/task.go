@@ -78,6 +78,11 @@ func newTask(j *job.Job, train, test dataset.Dataset, evaluates bool) (_ *Task, 
 	if err := t.buildModel(); err != nil {
 		return nil, err
 	}
+	if t.Job.Sync != nil && len(t.Trained.Exchanges()) > 0 {
+		const text = "virtual workers compute independently, so they cannot share the statistics of a layer with " +
+			"synchronized: true (remove one of the two)"
+		return nil, t.Job.Blame("sync", errors.New(text))
+	}
 	return t, nil
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // In an attempt with exchanges, a computation ends at each of them. The ranks then send each other their parts, as the
-// headers of an all-reduce without a vector, and the next computation continues with the sum:
+// headers of an all-reduce, and the next computation continues with the sum:
 //
 //	Compute ─► Reduce ─► Compute ─► Reduce ─► ... ─► Compute ─► Reduce of the gradient
 //
@@ -18,7 +18,7 @@ import (
 
 // exchanging is the progress of the running attempt through its exchanges.
 type exchanging struct {
-	done         int           // complete exchanges
+	done         int           // complete exchanges; a large one counts twice
 	waitingSince time.Time     // when this rank sent its parts of the running exchange; zero between exchanges
 	waited       time.Duration // in the complete ones, which is no computing
 }
@@ -30,7 +30,9 @@ func (n *Node) startExchange(now time.Time, message []byte) {
 	g := n.gen
 	g.exchanging.waitingSince = now
 	g.seq++
-	n.emit(Reduce{View: g.name, Op: allreduce.Op{Seq: g.seq, Header: message}})
+	op := allreduce.Op{Seq: g.seq, Header: message, Each: n.parallel}
+	step.PrepareExchange(&op, g.attempt)
+	n.emit(Reduce{View: g.name, Op: op})
 }
 
 // exchanged receives the parts of all ranks, and continues the computation.

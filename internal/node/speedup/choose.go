@@ -178,9 +178,9 @@ func (m *Model) describeNetwork(c cost) string {
 
 func (m *Model) exchanges() string {
 	if m.Job.Exchanges == 1 {
-		return "exchange for synchronized layers"
+		return "exchange for batch normalization"
 	}
-	return fmt.Sprintf("%d exchanges for synchronized layers", m.Job.Exchanges)
+	return fmt.Sprintf("%d exchanges for batch normalization", m.Job.Exchanges)
 }
 
 func (m *Model) units() string {
