@@ -27,7 +27,7 @@ var (
 	only    = flag.String("kinds", "", "kinds of faults, comma-separated (default all that work here)")
 	epochs  = flag.Int("epochs", 0, "number of epochs; 0 trains long enough to outlast the script")
 	local   = flag.Int("local-steps", 0, "local steps per round; 0 omits the job's sync section")
-	kind    = flag.String("job", "images", "images, synchronized (with exchanges), or log (shards, a sparse table, periods)")
+	kind    = flag.String("job", "images", "images, synchronized (exchanges), or log (shards, a sparse table, periods)")
 	standby = flag.Bool("standby", false, "let nodes go on standby")
 	program = flag.String("program", "../bin/dlnode", "path of the dlnode binary to test")
 	dir     = flag.String("dir", "", "directory for the files of the run (default a temporary one, deleted if the run was correct)")

@@ -290,7 +290,8 @@ func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 	}
 	rows := float64(len(dy) / b.c)
 	if b.synchronized && b.own {
-		if rows = b.global[0]; !w.exchange(b.gradients) {
+		rows = b.global[0]
+		if !w.exchange(b.gradients) {
 			return nil
 		}
 	}

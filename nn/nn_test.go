@@ -474,10 +474,10 @@ func TestInitialWeightsDependOnSeedAndTensorAlone(t *testing.T) {
 func TestTensorsAndSummaryDescribeTheModel(t *testing.T) {
 	m := mustBuild(t, tutorial(), []int{28, 28}, Target{Len: 1, Classes: 10})
 	wantTensors := []Tensor{
-		{"dense/kernel", []int{784, 128}, 0, 100352, Weight, 0, Regularizer{}, false, nil},
-		{"dense/bias", []int{128}, 100352, 128, Weight, 0, Regularizer{}, false, nil},
-		{"dense_1/kernel", []int{128, 10}, 100480, 1280, Weight, 0, Regularizer{}, false, nil},
-		{"dense_1/bias", []int{10}, 101760, 10, Weight, 0, Regularizer{}, false, nil},
+		{"dense/kernel", []int{784, 128}, 0, 100352, Weight, 0, Regularizer{}, false, false, nil},
+		{"dense/bias", []int{128}, 100352, 128, Weight, 0, Regularizer{}, false, false, nil},
+		{"dense_1/kernel", []int{128, 10}, 100480, 1280, Weight, 0, Regularizer{}, false, false, nil},
+		{"dense_1/bias", []int{10}, 101760, 10, Weight, 0, Regularizer{}, false, false, nil},
 	}
 	if got := m.Tensors(); !reflect.DeepEqual(got, wantTensors) {
 		t.Errorf("tensors %v, want %v", got, wantTensors)

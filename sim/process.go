@@ -574,8 +574,10 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		}
 		p.hasOnlyMean = false
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
-		if p.paused = nil; c.Exchange != nil {
-			if p.paused = a; p.sendParts(c.Exchange) {
+		p.paused = nil
+		if c.Exchange != nil {
+			p.paused = a
+			if p.sendParts(c.Exchange) {
 				done(c, nil)
 			}
 			return

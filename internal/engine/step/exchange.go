@@ -26,7 +26,12 @@ import (
 // exchange_large.go.
 
 // Exchanges returns the number of exchanges in an update.
-func (t *Task) Exchanges() int { return len(t.Trained.Exchanges()) }
+func (t *Task) Exchanges() int {
+	if t.Trained == nil { // a Drill has no model
+		return 0
+	}
+	return len(t.Trained.Exchanges())
+}
 
 // HasExchanges reports whether the microbatches of an attempt depend on each other.
 func HasExchanges(t *Task, a *Attempt) bool { return a.Kind == Update && t.Exchanges() > 0 }
@@ -95,7 +100,7 @@ func ReceiveExchange(t *Task, a *Attempt, v *view.View, ranges []shard.Range, me
 			want += sentBytes(length) * ranges[rank].Len()
 		}
 		if len(message) != want || !slices.Equal(message[:len(label)], label) {
-			const text = "%s is out of sync: it did not send the contributions of %d microbatches to exchange %d of step %d"
+			const text = "%s is out of sync: it did not send %d contributions to exchange %d of step %d"
 			return fmt.Errorf(text, v.Members[rank].ID, ranges[rank].Len(), len(a.exchanged.sums)+1, a.Step)
 		}
 	}

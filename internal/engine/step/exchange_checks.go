@@ -122,7 +122,8 @@ func (j *judge) checkExchanges() {
 	if !HasExchanges(j.task, j.attempt) {
 		return
 	}
-	if j.compareDisputedParts(); j.verdict.hasFailed() {
+	j.compareDisputedParts()
+	if j.verdict.hasFailed() {
 		return
 	}
 	var sent uint64

@@ -102,10 +102,12 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	if vd.Fatal = cmp.Or(j.checkRowGroups(), j.checkSamples(ranges)); vd.Fatal != nil {
 		return vd
 	}
-	if j.checkExchanges(); vd.hasFailed() {
+	j.checkExchanges()
+	if vd.hasFailed() {
 		return vd
 	}
-	if j.compareSpotChecks(); vd.hasFailed() {
+	j.compareSpotChecks()
+	if vd.hasFailed() {
 		return vd
 	}
 	j.checkExponents()
@@ -275,7 +277,8 @@ func (j *judge) resolveDispute(now []claim) {
 	if a.Dispute.Virtual {
 		what = fmt.Sprintf("the gradients of virtual worker %d at step %d", a.Dispute.Microbatch, a.Step)
 	}
-	if j.blameOddClaims(what, a.Dispute.Claims, now); vd.hasFailed() {
+	j.blameOddClaims(what, a.Dispute.Claims, now)
+	if vd.hasFailed() {
 		return
 	}
 	// This is an overflow that all ranks confirm, or all were wrong in the same way.

@@ -60,7 +60,8 @@ func (w *worker) exchange(part []float64) {
 		return
 	}
 	if index == len(p.record.sums) {
-		if p.part = part; !p.pause(struct{}{}) {
+		p.part = part
+		if !p.pause(struct{}{}) {
 			return
 		}
 	}

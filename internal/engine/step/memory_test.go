@@ -57,11 +57,16 @@ func TestMemoryOfEngines(t *testing.T) {
 		p := NewPool(NewEngine(task, 2))
 		p.Close()
 		need := task.Memory()
-		if got, want := engineBytes(p.engine), need.Sum+2*need.Worker; got != want && task.Job.Sync == nil { // with sync it always has Sums
+		workers := need.Total(2) - need.Total(0)
+		if task.Exchanges() == 0 && workers != 2*need.Worker {
+			t.Errorf("%s: two threads take %d bytes, and a worker %d", f.Name, workers, need.Worker)
+		}
+		hasSums := task.Job.Sync != nil
+		if got, want := engineBytes(p.engine), need.Sum+workers; got != want && !hasSums {
 			t.Errorf("%s: the engine holds %d bytes, Memory returns %d", f.Name, got, want)
 		}
 		p.engine.Sums()
-		if got, want := engineBytes(p.engine), need.Sum+need.Mean+2*need.Worker; got != want {
+		if got, want := engineBytes(p.engine), need.Sum+need.Mean+workers; got != want {
 			t.Errorf("%s: with Sums the engine holds %d bytes, Memory returns %d", f.Name, got, want)
 		}
 	}
