@@ -79,7 +79,7 @@ func (t *Task) exchangeSizes() (message, vector int) {
 // exchangeBytes returns the memory of the exchanges on a node: two records, and what the largest exchange needs.
 func (t *Task) exchangeBytes() (bytes int64) {
 	const (
-		copies       = 3         // of all messages: as sent, as received, and as received early for the next exchange
+		copies       = 4         // of all messages: in the passes, as sent, as received, and as received early
 		elementBytes = 8 + 4 + 8 // a term, a total, and a term of another rank that arrives early
 	)
 	for _, length := range t.Trained.Exchanges() {

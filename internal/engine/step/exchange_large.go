@@ -41,17 +41,16 @@ func sentBytes(length int) int {
 	return 4 + 2*((length+gridBlock-1)/gridBlock)
 }
 
-// encodePart returns these bytes: the part itself, or its summary.
-func encodePart(part []float64) []byte {
+// appendPart appends these bytes: the part itself, or its summary.
+func appendPart(b []byte, part []float64) []byte {
 	if len(part) <= LargeExchange {
-		return tensors.Bytes(part)
+		return append(b, tensors.Bytes(part)...)
 	}
-	summary := make([]byte, 0, sentBytes(len(part)))
-	summary = binary.LittleEndian.AppendUint32(summary, kernel.CRC32C(0, tensors.Bytes(part)))
+	b = binary.LittleEndian.AppendUint32(b, kernel.CRC32C(0, tensors.Bytes(part)))
 	for block := range slices.Chunk(part, gridBlock) {
-		summary = binary.LittleEndian.AppendUint16(summary, uint16(largestExponent(block)))
+		b = binary.LittleEndian.AppendUint16(b, uint16(largestExponent(block)))
 	}
-	return summary
+	return b
 }
 
 // largestExponent returns an exponent e such that all values are below 2^e in magnitude.

@@ -114,7 +114,7 @@ func TestALargeSumIsPreciseInEachBlock(t *testing.T) {
 			parts[mb] = append(parts[mb], scaleOf(i)*(2*r.Float64()-1))
 			want[i] += parts[mb][i]
 		}
-		summaries[mb] = encodePart(parts[mb])
+		summaries[mb] = appendPart(nil, parts[mb])
 	}
 	s, sent := newLargeSum(length, summaries), uint64(0)
 	for _, part := range parts {

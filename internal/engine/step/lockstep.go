@@ -52,7 +52,7 @@ func (w *worker) exchange(part []float64) {
 	}
 	w.injectPartFault(part)
 	unifyNaNs(part)
-	p.encoded = encodePart(part)
+	p.encoded = appendPart(p.encoded[:0], part)
 	p.checksum = kernel.CRC32C(p.checksum, p.encoded)
 	index := p.done
 	p.done++
