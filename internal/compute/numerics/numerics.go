@@ -24,7 +24,8 @@ var versions = [...]struct {
 	10: {decoder: 12}, // released as 404a3d6
 	11: {decoder: 13}, // released as 8229f68
 	12: {decoder: 14}, // released as 8097d6d
-	13: {decoder: 15},
+	13: {decoder: 15}, // released as 2e9b390
+	14: {decoder: 16},
 }
 
 const (
