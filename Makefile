@@ -40,7 +40,7 @@ RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 # STRESSED also has the packages whose tests have goroutines, processes or sockets.
 STRESSED ?= $(RACED) . ./allreduce/exact ./e2e ./examples ./nn ./observe/metrics ./optim ./sim \
 	$(addprefix ./internal/,compute/kernel engine/locate format/advice launch/access launch/slurm) \
-	$(addprefix ./internal/,net/bucket/s3test net/iface node/inbox node/pull testutil/arch testutil/release)
+	$(addprefix ./internal/,net/bucket/s3test net/iface net/secret node/inbox node/pull testutil/arch testutil/release)
 
 # The part of STRESSED in which nodes talk to each other.
 CLUSTER = . ./allreduce/rpc ./cluster ./e2e ./internal/launch/runner ./train \

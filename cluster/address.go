@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/net/iface"
+	"github.com/dlnode/dlnode/internal/net/secret"
 )
 
 // BindIP returns the address of Bind, on which the node's gRPC server can listen too. It is 0.0.0.0 for all addresses.
@@ -22,8 +23,8 @@ func (c Config) BindIP() (netip.Addr, error) {
 	return at.Addr(), nil
 }
 
-// bind returns the address to listen on. Without a secret it has to be a loopback address, since any program that reaches
-// the port could join the cluster.
+// bind returns the address to listen on. Without a strong secret it has to be a loopback address, since any program
+// that reaches the port could join the cluster.
 func (c Config) bind() (netip.AddrPort, error) {
 	text, err := iface.Resolve(c.Bind)
 	if err != nil {
@@ -44,10 +45,13 @@ func (c Config) bind() (netip.AddrPort, error) {
 		addr = firstLocal(addrs)
 	}
 	at := netip.AddrPortFrom(addr, s.port)
-	if !addr.IsLoopback() && len(c.Secret) == 0 && !c.Insecure {
+	if addr.IsLoopback() || c.Insecure {
+		return at, nil
+	}
+	if len(c.Secret) == 0 {
 		return netip.AddrPort{}, fmt.Errorf("gossip on %s needs a secret, since any program that can reach the port could join and change the model: give all nodes the same --secret-file, or accept the risk with --insecure", at)
 	}
-	return at, nil
+	return at, secret.CheckStrong("gossip on "+c.Bind, c.Secrets())
 }
 
 // Bracket returns [fd00::5]:7946 for fd00::5:7946 if fd00::5 is an address of this machine, and other addresses as they are.

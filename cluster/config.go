@@ -49,9 +49,9 @@ type Config struct {
 	// event, from any goroutine. If it is nil, facts are announced unchanged.
 	Reached func(ip netip.Addr) (server string)
 
-	Secret   []byte   // of any length; its SHA-256 is the AES-256-GCM key of gossip. Empty: no encryption
+	Secret   []byte   // its SHA-256 is the AES-256-GCM key of gossip. Empty: no encryption
 	Accept   [][]byte // additional secrets to accept during secret rotation
-	Insecure bool     // allows addresses other than loopback without a Secret
+	Insecure bool     // allows addresses other than loopback without a Secret, or with one that is easy to guess
 	Label    string   // the same on all nodes of a cluster; separates clusters on the same network
 
 	// Receive is called with each message that another node has sent with Send. It must return quickly, and must not call Send.

@@ -85,7 +85,7 @@ func TestAConfigurationIsCheckedBeforeAnythingIsOpened(t *testing.T) {
 	}
 	for name, cfg := range map[string]Config{
 		"defaults": {Name: "a", Incarnation: 1},
-		"secret":   {Name: "a", Incarnation: 1, Bind: "0.0.0.0:7946", Secret: []byte("x"), Advertise: "10.0.0.1"},
+		"secret":   {Name: "a", Incarnation: 1, Bind: "0.0.0.0:7946", Secret: []byte("a secret for this test only"), Advertise: "10.0.0.1"},
 		"insecure": {Name: "a", Incarnation: 1, Bind: ":0", Insecure: true, Advertise: "[fd00::1]:7"},
 		"by name":  {Name: "a", Incarnation: 1, Bind: "localhost:0"},
 	} {

@@ -22,7 +22,7 @@ type office struct {
 func (o office) node(machine int, id string, through []string, args ...string) *process {
 	dir := filepath.Join(o.dir, id)
 	return o.add(rig.Command{
-		Name: id, Log: dir + ".log", Env: append(o.environment(), "DLNODE_SECRET="+strings.Repeat("s3cret", 8)),
+		Name: id, Log: dir + ".log", Env: append(o.environment(), "DLNODE_SECRET="+strings.Repeat("s3cret-one", 8)),
 		Argv: slices.Concat(through, o.Exec(machine), []string{program}, args, []string{"--events", "--supervised", "--threads=1", "--no-standby", "--dir", dir}),
 	}.Start())
 }
@@ -50,7 +50,7 @@ func TestARunIsStoppedOnAllMachinesAndResumedByTheFirst(t *testing.T) {
 		return o.node(0, "a", nil, "run", "--listen", "--expect=2", "--expect-for=60s", "--left-code=75", o.job.file)
 	}
 	isIdle := func() bool {
-		code, out := o.command(1, "s3cret", "status", "127.0.0.1")
+		code, out := o.command(1, "s3cret-one", "status", "127.0.0.1")
 		return code == 0 && strings.HasPrefix(out, "no run: idle\n")
 	}
 	stays := o.node(1, "b", nil, "join", "--stay", "--health=:7948", o.IP(0))
@@ -63,7 +63,7 @@ func TestARunIsStoppedOnAllMachinesAndResumedByTheFirst(t *testing.T) {
 	if code, out := o.command(0, "wrong!", "stop", o.IP(0)); code != 4 || !strings.Contains(out, "different secret") {
 		t.Errorf("stop with a wrong secret: exit code %d, %s", code, out)
 	}
-	code, out := o.command(2, "s3cret", "stop", o.IP(1))
+	code, out := o.command(2, "s3cret-one", "stop", o.IP(1))
 	if code != 0 || a.exit() != 0 || leaves.exit() != 0 {
 		t.Fatalf("stop: exit code %d, %s", code, out)
 	}

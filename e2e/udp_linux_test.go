@@ -31,7 +31,7 @@ func (o office) loseUDP(machine int) {
 // step. It returns "" if the node does not answer.
 func (o office) runAt(machine int) string {
 	var s train.Status
-	code, out := o.command(machine, "s3cret", "status", "--json", o.IP(machine))
+	code, out := o.command(machine, "s3cret-one", "status", "--json", o.IP(machine))
 	if code != 0 || json.Unmarshal([]byte(out), &s) != nil {
 		return ""
 	}
@@ -83,7 +83,7 @@ func TestStatusAndStopAreTheSameAtAnyNodeAndWithoutUDP(t *testing.T) {
 			}
 			start := func(machine int) *process {
 				n := rig.Node{Place: o.Place(machine), Standby: c.standby, Flags: []string{"--min-nodes=3"}}
-				n.Env = []string{"DLNODE_SECRET=" + strings.Repeat("s3cret", 8)}
+				n.Env = []string{"DLNODE_SECRET=" + strings.Repeat("s3cret-one", 8)}
 				return o.start(names[machine], n)
 			}
 			trains := func(answer string) bool {
@@ -110,7 +110,7 @@ func TestStatusAndStopAreTheSameAtAnyNodeAndWithoutUDP(t *testing.T) {
 			nodes[gone] = start(gone)
 			o.awaitAgreement("training again", all, trains)
 
-			code, out := o.command(0, "s3cret", "stop", o.IP(follower()))
+			code, out := o.command(0, "s3cret-one", "stop", o.IP(follower()))
 			for _, p := range nodes {
 				exit := p.exit()
 				saved, err := locate.ProgressOf(rundir.Dir(filepath.Join(o.dir, p.ID)))

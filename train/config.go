@@ -54,6 +54,7 @@ type Config struct {
 
 	// Gossip holds the node's name, its address, the nodes to join and the cluster's secret. By default the node listens on a free
 	// loopback port, and is named after the host, with a number if that name is taken. Run sets Reached, Exited and Nodes.
+	// A node on loopback that has no secret takes its user's local secret, which keeps other users out.
 	Gossip cluster.Config
 	// GRPC is the listen address of the gRPC server; "" means a free port on the host of Gossip.Bind.
 	GRPC string

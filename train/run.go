@@ -30,6 +30,9 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, &ConfigError{Err: err}
 	}
+	if node.Gossip, err = agent.WithLocalSecret(node.Gossip); err != nil {
+		return Result{}, publicError(err)
+	}
 	var warnings []string
 	collect := Observer{Warning: func(text string) { warnings = append(warnings, text) }}
 	cfg.Observers = append(slices.Clip(cfg.Observers), collect)

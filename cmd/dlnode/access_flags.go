@@ -16,11 +16,13 @@ import (
 
 const secretFileUsage = "`file` with the cluster secret, which protects gossip and gRPC (default the environment variable DLNODE_SECRET)"
 
+const insecureUsage = "need no secret, or no strong one: anyone who reaches a port can then read and change the model"
+
 const advertiseHTTPUsage = "`host:port` at which other machines reach --http, if different"
 
 // credentials returns credentials with the secret in a file, or in the environment if secretFile is "".
 func (m *Main) credentials(secretFile string) access.Credentials {
-	return access.Credentials{SecretFile: secretFile, Secret: m.getenv("DLNODE_SECRET")}
+	return access.Credentials{SecretFile: secretFile, Secret: strings.TrimSpace(m.getenv("DLNODE_SECRET"))}
 }
 
 // addAccessFlags adds the flags of a command that calls nodes.

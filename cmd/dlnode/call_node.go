@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
@@ -20,9 +20,10 @@ import (
 
 // A calledNode is a node that has reported its status. The caller closes the client.
 type calledNode struct {
-	addr   string
-	client access.Client
-	status *train.Status
+	addr        string
+	credentials access.Credentials // those that the node has accepted
+	client      access.Client
+	status      *train.Status
 }
 
 // An authority is what entitles a command to call a node.
@@ -36,8 +37,26 @@ const (
 // statusTimeout is how long a node may take to report its status. Users often ask a node because it is overloaded.
 const statusTimeout = 5 * time.Second
 
-// callNode asks the node at an address for its status.
+// callNode asks the node at an address for its status. If c has no secret, it finds the one that the node took by
+// default.
 func callNode(ctx context.Context, addr string, c access.Credentials, as authority) (*calledNode, error) {
+	return callWithAny(ctx, addr, c.ToCall(addr), as)
+}
+
+// callWithAny tries credentials in turn. If the node rejects all, it returns the first rejection.
+func callWithAny(ctx context.Context, addr string, candidates []access.Credentials, as authority) (*calledNode, error) {
+	var rejected error
+	for _, candidate := range candidates {
+		node, err := callWith(ctx, addr, candidate, as)
+		if !is[access.RejectedError](err) {
+			return node, err
+		}
+		rejected = cmp.Or(rejected, err)
+	}
+	return nil, rejected
+}
+
+func callWith(ctx context.Context, addr string, c access.Credentials, as authority) (*calledNode, error) {
 	config, err := c.ClientConfig()
 	if err != nil {
 		return nil, err
@@ -49,14 +68,13 @@ func callNode(ctx context.Context, addr string, c access.Credentials, as authori
 		client.Close()
 		return nil, err
 	}
-	return &calledNode{addr, client, s}, nil
+	return &calledNode{addr, c, client, s}, nil
 }
 
 // errNoNode reports that a run directory lists no nodes.
 var errNoNode = errors.New("no node is training")
 
-// callRun returns the first node of a run directory that answers. If c has no secret, it finds the one that the run
-// took by default.
+// callRun returns the first node of a run directory that answers.
 func callRun(ctx context.Context, dir rundir.Dir, c access.Credentials, as authority) (*calledNode, error) {
 	roster, err := fleet.ReadRoster(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -64,19 +82,13 @@ func callRun(ctx context.Context, dir rundir.Dir, c access.Credentials, as autho
 	} else if err != nil {
 		return nil, err
 	}
-	c, _ = c.OrShared(string(dir)) // most directories are not shared
-	users, _ := c.OrUsers()        // only --listen and join take the user's secret
+	var ofDir []access.Credentials
+	if shared, err := c.OrShared(string(dir)); err == nil && shared != c { // most directories are not shared
+		ofDir = append(ofDir, shared)
+	}
 	failed := fmt.Errorf("the nodes of the run in %s are still starting: try again", dir)
 	for _, n := range roster.Nodes {
-		// A node warns of a caller with the wrong secret, so the likelier credentials come first.
-		first, second := c, users
-		if as == asMember && !net.ParseIP(access.HostOf(n.GRPC)).IsLoopback() {
-			first, second = users, c
-		}
-		node, err := callNode(ctx, n.GRPC, first, as)
-		if is[access.RejectedError](err) && first.SecretFile != second.SecretFile {
-			node, err = callNode(ctx, n.GRPC, second, as)
-		}
+		node, err := callWithAny(ctx, n.GRPC, slices.Concat(ofDir, c.ToCall(n.GRPC)), as)
 		// A node that has not published a status yet reports no incarnation.
 		if err == nil && cmp.Or(node.status.Incarnation, n.Incarnation) == n.Incarnation {
 			return node, nil

@@ -25,6 +25,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
@@ -318,6 +319,11 @@ func (cmd *benchWorkerCommand) run(ctx context.Context, _ []string) error {
 		return usage("--bind: %s is a wildcard address: specify one that the other machines can reach", cmd.bind)
 	case !ip.IsLoopback() && config.TLS == nil && !cmd.insecure:
 		return usage("--bind: other machines can reach %s and start measurements: give all workers the same --secret-file, or accept the risk with --insecure", cmd.bind)
+	case !ip.IsLoopback() && !cmd.insecure:
+		secrets, err := cmd.credentials(cmd.secretFile).Secrets()
+		if err = cmp.Or(err, secret.CheckStrong("the worker on "+cmd.bind, secrets)); err != nil {
+			return exit(codeUsage, err)
+		}
 	}
 	ctx, stop := cmd.untilStopped(ctx, cmd.supervised)
 	defer stop()

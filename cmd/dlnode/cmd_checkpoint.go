@@ -198,15 +198,17 @@ func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 		return usage("checkpoint pull: --addr is required: " +
 			"the host:port of a node's gRPC server, which it logs at startup")
 	}
-	client, err := cmd.access.Client()
+	node, err := callNode(ctx, cmd.from, cmd.access, asOwner)
+	if err != nil {
+		return err
+	}
+	node.client.Close() // its calls have a short timeout
+	client, err := node.credentials.Client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	s, err := client.NodeStatus(ctx, cmd.from)
-	if err != nil {
-		return err
-	}
+	s := node.status
 	run, err := hex.DecodeString(s.Trajectory)
 	if err != nil || len(run) != 32 {
 		return fmt.Errorf("%s has not started a run yet", s.Node)

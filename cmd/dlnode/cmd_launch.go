@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -285,7 +286,7 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 		http = ""
 	}
 	return fleet.Config{
-		HTTP: http, Ready: printPage(d),
+		HTTP: http, Ready: printPage(d, cmd.credentials("")),
 		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: rundir.Dir(cmd.dir),
 		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.dataArgs, Display: d,
 		Policy: supervise.Policy{
@@ -309,14 +310,20 @@ func (cmd *launchCommand) dataArgs(node string) (args []string) {
 	return args
 }
 
-// printPage returns a function that prints the address of the first node's live page, which has the port of --http.
-func printPage(d *ui.Display) func(train.Ready) {
+// printPage returns a function that prints the link to the first node's live page, which has the port of --http.
+func printPage(d *ui.Display, c access.Credentials) func(train.Ready) {
 	printed := false
 	return func(r train.Ready) {
-		if r.HTTP != "" && r.Node == rundir.NodeName(1) && !printed {
-			printed = true
-			d.Event("live page: " + r.HTTP)
+		if r.HTTP == "" || r.Node != rundir.NodeName(1) || printed {
+			return
 		}
+		printed = true
+		link, err := c.Link(r.HTTP)
+		if err != nil {
+			d.Event("warning: the link to the live page lacks its token: " + err.Error())
+			link = r.HTTP
+		}
+		d.Event("live page: " + link)
 	}
 }
 

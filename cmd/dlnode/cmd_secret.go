@@ -1,9 +1,13 @@
 package main
 
 import (
+	"fmt"
+	"os"
+
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/net/secret"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe/web"
 )
 
@@ -15,41 +19,65 @@ func newSecretCommand(m *Main) *cobra.Command {
 		Short: "Generate a cluster secret, or a token for monitoring",
 		Long: "Print a new secret: 256 random bits, as one line. All nodes of a cluster need the same secret,\n" +
 			"so copy the file to all machines:\n\n" +
-			"  (umask 077; dlnode secret > secret)\n" +
+			"  dlnode secret > secret\n" +
 			"  dlnode run --secret-file secret ...\n\n" +
 			"Read-only access needs only a token derived from the secret. The token does not reveal the secret:\n\n" +
-			"  dlnode secret --http-token --secret-file secret",
+			"  dlnode secret --http-token --secret-file secret\n\n" +
+			"Without a secret, --http-token and --http-ca are for the runs that you start without one.\n" +
+			"If a secret or a token is redirected to a file, only its owner can read that file afterwards.",
 		RunE: func(*cobra.Command, []string) error {
-			if token || authority {
-				return printMonitoringAccess(m, file, authority)
+			switch {
+			case authority:
+				return printAuthority(m, file)
+			case token:
+				return printToken(m, file)
 			}
-			m.stdout.printf("%s", access.NewSecret())
-			return nil
+			return m.stdout.writePrivately(secret.New())
 		},
 	}
 	fl := c.Flags()
-	fl.BoolVar(&token, "http-token", false, "print the token for the live pages and the metrics of a cluster that has a secret")
+	fl.BoolVar(&token, "http-token", false, "print the token for the live pages and the metrics")
 	fl.BoolVar(&authority, "http-ca", false, "print the CA certificate with which browsers and scrapers verify the nodes, as PEM")
 	fl.StringVar(&file, "secret-file", "", secretFileUsage)
 	c.MarkFlagsMutuallyExclusive("http-token", "http-ca")
 	return c
 }
 
-// printMonitoringAccess prints the token of the pages of a cluster, or the certificate of their issuer.
-func printMonitoringAccess(m *Main, file string, authority bool) error {
-	secrets, err := m.credentials(file).Secrets()
+// printToken prints the token of the pages that have a secret.
+func printToken(m *Main, secretFile string) error {
+	secrets, err := m.credentials(secretFile).PageSecrets()
 	if err != nil {
 		return err
 	}
-	if len(secrets) == 0 {
-		return usage("secret: the cluster secret is missing: specify --secret-file, or set DLNODE_SECRET")
+	return m.stdout.writePrivately([]byte(web.Token(secrets[0]) + "\n"))
+}
+
+// printAuthority prints the certificate of the issuer of the pages that have a secret.
+func printAuthority(m *Main, secretFile string) error {
+	secrets, err := m.credentials(secretFile).PageSecrets()
+	if err != nil {
+		return err
 	}
-	out := []byte(web.Token(secrets[0]) + "\n")
-	if authority {
-		if out, err = web.Authority(secrets[0]); err != nil {
-			return err
+	certificate, err := web.Authority(secrets[0])
+	if err != nil {
+		return err
+	}
+	_, err = m.stdout.Write(certificate)
+	return err
+}
+
+// writePrivately writes a credential. A shell creates the file of a redirection with the umask, which usually lets all
+// users read it, so their rights are removed first.
+func (p *printer) writePrivately(credential []byte) error {
+	if f, isFile := p.w.(*os.File); isFile {
+		info, err := f.Stat()
+		if err == nil && info.Mode().IsRegular() && files.WorldReadable(info) {
+			err = f.Chmod(0o600)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot keep other users from reading the output: %w", err)
 		}
 	}
-	_, err = m.stdout.Write(out)
+	_, err := p.Write(credential)
 	return err
 }

@@ -75,7 +75,6 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 	run := strings.Join(args, "")
 	if addr, ok := asNodeAddress(ctx, run); ok {
 		cmd.addr = addr
-		cmd.access, _ = cmd.access.OrUsers() // on its own machine, a node needs none
 	}
 	s, err := cmd.findStatus(ctx, run)
 	switch {

@@ -197,7 +197,7 @@ func (cmd *stopCommand) findNode(ctx context.Context, arg string) (*calledNode, 
 		if errors.Is(err, errNoNode) {
 			err = nothingToStop(dir)
 		}
-		if isPath || err == nil {
+		if isPath || err == nil || is[access.RejectedError](err) {
 			return node, err
 		}
 		// By default, dlnode run names its directory after its host.
@@ -210,8 +210,7 @@ func (cmd *stopCommand) findNode(ctx context.Context, arg string) (*calledNode, 
 	if err != nil {
 		return nil, err
 	}
-	credentials, _ := cmd.access.OrUsers() // a cluster may have none
-	return callNode(ctx, addr, credentials, asMember)
+	return callNode(ctx, addr, cmd.access, asMember)
 }
 
 // nothingToStop returns the error for a directory that lists no nodes.

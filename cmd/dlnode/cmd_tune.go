@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -97,7 +98,7 @@ func newTuneCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.advertise, "advertise", "", "`host` or host:port at which other machines reach --bind, if different")
 	fl.StringVar(&cmd.name, "name", host, "`name` of this machine, for messages")
 	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
-	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	fl.BoolVar(&cmd.insecure, "insecure", false, insecureUsage)
 	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage+"; not with --hosts or --kubernetes")
 	cmd.addInitFlags(c)
 	cmd.machines.add(fl)
@@ -327,6 +328,9 @@ func (cmd *tuneCommand) gossip() (*cluster.Config, error) {
 	}
 	if len(secrets) > 0 {
 		cfg.Secret, cfg.Accept = secrets[0], secrets[1:]
+	}
+	if *cfg, err = agent.WithLocalSecret(*cfg); err != nil {
+		return nil, err
 	}
 	return cfg, exit(codeUsage, cfg.Validate())
 }

@@ -42,7 +42,7 @@ func newViewCommand(m *Main) *cobra.Command {
 	m.addAccessFlags(c, &cmd.access)
 	c.Flags().StringVar(&cmd.http.Addr, "http", "", "`host:port` of the page (default a free port on loopback)")
 	c.Flags().StringVar(&cmd.http.Advertise, "advertise-http", "", advertiseHTTPUsage)
-	c.Flags().BoolVar(&cmd.access.Insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	c.Flags().BoolVar(&cmd.access.Insecure, "insecure", false, "serve the page without a token and without TLS, unless a secret is given")
 	return c
 }
 
@@ -60,9 +60,9 @@ func (cmd *viewCommand) run(ctx context.Context, dirs []string) error {
 	if err != nil {
 		return err
 	}
-	link := s.URL(cmp.Or(cmd.http.Advertise, reachable(s.Addr())))
-	if token := s.Token(); token != "" {
-		link += "/#token=" + token
+	link, err := cmd.access.Link(s.URL(cmp.Or(cmd.http.Advertise, reachable(s.Addr()))))
+	if err != nil {
+		return errors.Join(err, s.Close())
 	}
 	cmd.stdout.printf("%s\n", link)
 	<-ctx.Done()

@@ -10,34 +10,56 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/train"
 )
 
 // stream DIR NODE PATTERN... waits until what a new reader of a node's live page gets matches all patterns.
 func stream(ts *testscript.TestScript, args []string) {
+	ts.Check(ts.Exec("dlnode", "secret", "--http-token"))
+	token := strings.TrimSpace(ts.ReadFile("stdout"))
 	poll(ts, fmt.Sprintf("%q on the page of %s", args[2:], args[1]), func() bool {
 		var line string
 		for _, n := range rosterOf(ts, args[0]).Nodes {
 			if n.Node == args[1] {
-				line, _ = firstLine(context.Background(), n.HTTP) // the node may still be starting
+				line, _ = firstLine(context.Background(), n.HTTP+"/#token="+token) // the node may still be starting
 			}
 		}
 		return !slices.ContainsFunc(args[2:], func(pattern string) bool { return !regexp.MustCompile(pattern).MatchString(line) })
 	})
 }
 
-// firstLine returns what a new reader of a page gets.
-func firstLine(ctx context.Context, page string) (string, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(page, "/")+"/api/stream", nil)
-	if err != nil {
-		return "", err
+// get CODE DIR PATH [TOKEN] checks the status with which the first node of a run answers a request for a path.
+func getPage(ts *testscript.TestScript, args []string) {
+	link := rosterOf(ts, args[1]).Nodes[0].HTTP + "/#token=" + strings.Join(args[3:], "")
+	answer, err := request(context.Background(), link, args[2])
+	ts.Check(err)
+	defer answer.Body.Close()
+	if strconv.Itoa(answer.StatusCode) != args[0] {
+		ts.Fatalf("%s answers with %s", args[2], answer.Status)
 	}
-	answer, err := http.DefaultClient.Do(r)
+}
+
+// request gets a path from the server of a link, with the link's token.
+func request(ctx context.Context, link, path string) (*http.Response, error) {
+	page, token, _ := strings.Cut(link, "/#token=")
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, page+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Authorization", "Bearer "+token)
+	return http.DefaultClient.Do(r)
+}
+
+// firstLine returns what a new reader of a link gets.
+func firstLine(ctx context.Context, link string) (string, error) {
+	answer, err := request(ctx, link, "/api/stream")
 	if err != nil {
 		return "", err
 	}
@@ -98,7 +120,7 @@ func TestAPageShowsOneSearch(t *testing.T) {
 func TestLaunchPrintsThePageOfTheFirstNode(t *testing.T) {
 	var out strings.Builder
 	d := plainDisplay(&out)
-	ready := printPage(d)
+	ready := printPage(d, access.Credentials{Insecure: true})
 	for _, node := range []string{"2", "1", "1"} {
 		ready(train.Ready{Node: "node-" + node, HTTP: "http://127.0.0.1:700" + node})
 	}

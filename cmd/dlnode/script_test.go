@@ -129,7 +129,8 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	"numbered FILE N LINE": numbered, "clicklog FILE FROM TO [HOW]": writeClickLog, "daylog FILE DATE": writeDayLog,
 	"restamp CHECKPOINT VERSION STEP [STORE]": restamp, "forge FILE STEP FIELD VALUE [sealed]": forge,
 	// Variables and checks.
-	"saved RUN": saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,
+	"capture NAME FILE PATTERN": capture,
+	"saved RUN":                 saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,
 	"exits CODE COMMAND...": exits, "same A B...": same, "said FILE LINES": said, "lacks FILE OTHER": lacks, "rows FILE N": benchRows, "conforms FILE": conforms,
 	"scores MODEL [--on=DATA] [--against=MODEL]": sameScoresInGo,
 	"finalscore SEARCH TRAIN":                    finalScore,
@@ -138,9 +139,20 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	// Waiting.
 	"await FILE [TEXT]": await, "until DIR STEP [saved]": until, "joined DIR NODE": joined, "ended RUN N": ended, "stream DIR NODE PATTERN...": stream,
 	"training DIR NODE...": awaitTraining,
+	// The live page.
+	"get CODE DIR PATH [TOKEN]": getPage,
 	// Servers and faults.
 	"bucket NAME [DIR]": startBucket, "listen": listen, "hold DIR WHAT": hold, "brake DIR FROM TO": applyBrake, "release": releaseBrake,
 	"interrupt DIR": interruptTwice, "sigkill DIR NODE": sigkill, "harass OUT RUN KILLS SEED ARGUMENT...": harass,
+}
+
+// capture NAME FILE PATTERN sets a variable to what the group of a pattern matches in a file.
+func capture(ts *testscript.TestScript, args []string) {
+	match := regexp.MustCompile("(?m)" + args[2]).FindStringSubmatch(ts.ReadFile(args[1]))
+	if match == nil {
+		ts.Fatalf("%s does not match %s", args[1], args[2])
+	}
+	ts.Setenv(args[0], match[1])
 }
 
 // poll waits until a condition holds. It gives up at once when all of the script's background commands have ended.
@@ -190,6 +202,7 @@ func isolate(env *testscript.Env) error {
 	env.Setenv("PATH", bin)
 	env.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	env.Setenv("HF_HUB_OFFLINE", "1")
+	env.Setenv("XDG_CONFIG_HOME", filepath.Join(env.WorkDir, ".config"))
 	env.Setenv("HF_HOME", filepath.Join(env.WorkDir, "huggingface"))
 	env.Setenv(longtest.Variable, os.Getenv(longtest.Variable))
 	env.Setenv("GORACE", "atexit_sleep_ms=0")

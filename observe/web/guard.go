@@ -7,18 +7,23 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
-// guard controls access. On loopback, every user of this machine may read, but not a page of another server that is open in their browser:
-// Origin reveals such a page, and Host reveals DNS rebinding. Remote clients need a token.
+// guard controls access. Every client needs a token, unless the server is insecure. Even then, a page of another server
+// that is open in a user's browser may not read: Origin reveals such a page, and Host reveals DNS rebinding.
 type guard struct {
-	name   string // host name under which others reach this server; may be empty
-	tokens tokens
-	source Source
+	name    string   // host name under which others reach this server; may be empty
+	ports   []string // at which clients reach this server
+	secrets [][]byte // of the accepted tokens; empty if the server is insecure
+	source  Source
 }
+
+const tokenRequired = "authentication required: send the header 'Authorization: Bearer TOKEN'. " +
+	"'dlnode secret --http-token' prints the token; add the --secret-file of the run, if it has one"
 
 // protect returns a handler that serves only authorized clients.
 func (g *guard) protect(h http.Handler) http.Handler {
@@ -36,9 +41,9 @@ func (g *guard) protect(h http.Handler) http.Handler {
 			w.Header().Set("Access-Control-Allow-Headers", "Authorization")
 			w.Header().Set("Access-Control-Max-Age", "600")
 			w.WriteHeader(http.StatusNoContent)
-		case !g.tokens.shown(r):
+		case !g.authorizes(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "authentication required: send the header 'Authorization: Bearer TOKEN'; 'dlnode secret --http-token' prints the token", http.StatusUnauthorized)
+			http.Error(w, tokenRequired, http.StatusUnauthorized)
 		default:
 			g.pass(r)
 			h.ServeHTTP(w, r)
@@ -58,21 +63,33 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 
 // pass marks the connection as authenticated if the request has a valid token.
 func (g *guard) pass(r *http.Request) {
-	if c, ok := r.Context().Value(connKey{}).(*gate.Conn); ok && len(g.tokens) > 0 {
+	if c, ok := r.Context().Value(connKey{}).(*gate.Conn); ok && len(g.secrets) > 0 {
 		c.Pass()
 	}
 }
 
+// authorizes reports whether a request has a valid token, or needs none. A tab whose node has failed shows the token of
+// its link to the other nodes of the cluster.
+func (g *guard) authorizes(r *http.Request) bool {
+	ports := g.ports
+	if origin, err := url.Parse(r.Header.Get("Origin")); err == nil && g.isOfCluster(origin) {
+		ports = append(slices.Clip(ports), origin.Port())
+	}
+	return len(g.secrets) == 0 || showsToken(r, g.secrets, ports)
+}
+
 // mayRead reports whether the page at an origin may read this server. The token decides that if there is one.
 func (g *guard) mayRead(origin string, r *http.Request) bool {
-	if origin == "" || len(g.tokens) > 0 {
+	if origin == "" || len(g.secrets) > 0 {
 		return true
 	}
 	at, err := url.Parse(origin)
-	if err != nil || at.Host == "" {
-		return false
-	}
-	if at.Host == r.Host || g.source.Knows(origin) {
+	return err == nil && (at.Host != "" && at.Host == r.Host || g.isOfCluster(at))
+}
+
+// isOfCluster reports whether an origin is, or was, the page of a node of this cluster.
+func (g *guard) isOfCluster(at *url.URL) bool {
+	if g.source.Knows(at.String()) {
 		return true
 	}
 	if !isLoopback(at.Hostname()) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/gate"
+	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 )
 
@@ -26,19 +27,20 @@ type Config struct {
 	Live, Ready func() bool  // for /healthz and /readyz; nil means always true
 	Metrics     http.Handler // for /metrics; optional
 
-	// Secrets holds the cluster secrets: the first is the current one, and the others are also accepted. Without a secret, only local
-	// clients may read, unless Insecure is set.
+	// Secrets holds the secrets from which tokens are derived: the first is the current one, and the others are also
+	// accepted. A server without a secret must be Insecure, and anyone can then read it.
 	Secrets  [][]byte
 	Insecure bool
 
 	// Certificate returns the certificate for remote clients. If it is nil, a certificate is derived from the secret.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 
-	Name string // host name under which other machines reach this one; "" if they use its IP address
-	Log  *slog.Logger
+	Name       string // host name under which other machines reach this one; "" if they use its IP address
+	Advertised string // host:port at which clients reach Address; "" if they use Address
+	Log        *slog.Logger
 }
 
-// ErrNoSecret means that remote clients could read the page without a token.
+// ErrNoSecret means that clients could read the page without a token.
 var ErrNoSecret = errors.New("anyone who can reach this address could view the run's data")
 
 // Server serves a page until Close.
@@ -75,27 +77,33 @@ func Serve(cfg Config) (*Server, error) {
 func serveOn(l net.Listener, cfg Config) (_ *Server, err error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s := &Server{
-		cfg: cfg, guard: &guard{name: cfg.Name, source: cfg.Source}, feed: newFeed(cfg.Source, cfg.Log),
+		cfg: cfg, feed: newFeed(cfg.Source, cfg.Log),
 		gate: gate.NewGate(), addr: l.Addr().String(), scheme: "http",
 	}
-	l = s.gate.Listener(l)
-	if at, ok := l.Addr().(*net.TCPAddr); !ok || !at.IP.IsLoopback() {
-		if l, err = s.protect(l); err != nil {
-			return nil, errors.Join(err, l.Close())
+	s.guard = &guard{name: cfg.Name, secrets: cfg.Secrets, source: cfg.Source}
+	for _, addr := range []string{s.addr, cfg.Advertised} {
+		if _, port, err := net.SplitHostPort(addr); err == nil {
+			s.guard.ports = append(s.guard.ports, port)
 		}
+	}
+	if l, err = s.protect(s.gate.Listener(l)); err != nil {
+		return nil, errors.Join(err, l.Close())
 	}
 	s.start(l)
 	return s, nil
 }
 
-// protect requires TLS and a token.
+// protect requires a secret and, on an address that other machines reach, TLS.
 func (s *Server) protect(l net.Listener) (net.Listener, error) {
+	at, isTCP := l.Addr().(*net.TCPAddr)
 	switch {
-	case len(s.cfg.Secrets) > 0:
-	case s.cfg.Insecure:
-		return l, nil
-	default:
+	case len(s.cfg.Secrets) == 0 && !s.cfg.Insecure:
 		return l, ErrNoSecret
+	case len(s.cfg.Secrets) == 0, isTCP && at.IP.IsLoopback():
+		return l, nil
+	}
+	if err := secret.CheckStrong("the page on "+s.cfg.Address, s.cfg.Secrets); err != nil && !s.cfg.Insecure {
+		return l, err
 	}
 	get := s.cfg.Certificate
 	if get == nil {
@@ -105,7 +113,7 @@ func (s *Server) protect(l net.Listener) (net.Listener, error) {
 		}
 		get = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) { return a.issue(s.nameFor(h), time.Now()) }
 	}
-	s.scheme, s.guard.tokens = "https", tokensOf(s.cfg.Secrets)
+	s.scheme = "https"
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: get}), nil
 }
 
@@ -146,14 +154,6 @@ func (s *Server) Addr() string { return s.addr }
 
 // URL returns the base URL of the page, with the advertised address or else the listen address, whose host can be a wildcard.
 func (s *Server) URL(advertised string) string { return s.scheme + "://" + cmp.Or(advertised, s.addr) }
-
-// Token returns the bearer token for remote clients, or "" if none is needed.
-func (s *Server) Token() string {
-	if len(s.guard.tokens) == 0 {
-		return ""
-	}
-	return s.guard.tokens[0]
-}
 
 // Close sends the last changes to the readers, and returns when the server has shut down. It drops readers that don't receive them within a
 // second.

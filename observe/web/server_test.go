@@ -16,13 +16,15 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/dlnode/dlnode/internal/net/secret"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testPage = `<!doctype html><style>p{}</style><script type="module">start()</script>`
 
-// serve starts a server that ends with the test.
+// serve starts a server that ends with the test. Without a secret, it is insecure.
 func serve(t *testing.T, cfg Config) *Server {
 	t.Helper()
 	if cfg.Address == "" {
@@ -31,7 +33,7 @@ func serve(t *testing.T, cfg Config) *Server {
 	if cfg.Source == nil {
 		cfg.Source = newPlay(1)
 	}
-	cfg.Page = []byte(testPage)
+	cfg.Page, cfg.Insecure = []byte(testPage), len(cfg.Secrets) == 0
 	s, err := Serve(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +116,7 @@ func TestAKilledNodeLooksLikeTheEndOfTheStream(t *testing.T) {
 	}
 }
 
-func TestWhoMayReadOnLoopback(t *testing.T) {
+func TestWhoMayReadAnInsecurePage(t *testing.T) {
 	s := serve(t, Config{Name: "node.example", Metrics: http.NotFoundHandler()})
 	_, port, _ := net.SplitHostPort(s.Addr())
 	c := newClient(t, nil)
@@ -154,7 +156,7 @@ func TestWhoMayReadOnLoopback(t *testing.T) {
 
 func TestOtherMachinesNeedATokenAndGetTLS(t *testing.T) {
 	secret := []byte("0123456789abcdef0123456789abcdef")
-	s := serve(t, Config{Address: "0.0.0.0:0", Secrets: [][]byte{secret, []byte("the one before")}})
+	s := serve(t, Config{Address: "0.0.0.0:0", Secrets: [][]byte{secret, []byte("the secret that it had before")}})
 	_, port, _ := net.SplitHostPort(s.Addr())
 	pem, err := Authority(secret)
 	if err != nil {
@@ -173,7 +175,7 @@ func TestOtherMachinesNeedATokenAndGetTLS(t *testing.T) {
 		{"a wrong token", "GET", "/api/stream", []string{"Authorization: Bearer " + Token([]byte("x"))}, 401},
 		{"the secret itself", "GET", "/api/stream", []string{"Authorization: Bearer " + string(secret)}, 401},
 		{"the token", "GET", "/api/stream", []string{"Authorization: Bearer " + Token(secret)}, 200},
-		{"that of the secret before", "GET", "/api/stream", []string{"Authorization: Bearer " + Token([]byte("the one before"))}, 200},
+		{"that of the secret before", "GET", "/api/stream", []string{"Authorization: Bearer " + Token([]byte("the secret that it had before"))}, 200},
 		{"the page of a dead node asks first", "OPTIONS", "/api/stream", []string{"Origin: https://192.0.2.7:7001"}, 204},
 		{"then it has the token", "GET", "/api/stream", []string{"Origin: https://192.0.2.7:7001", "Authorization: Bearer " + Token(secret)}, 200},
 		{"a health check", "GET", "/readyz", nil, 200},
@@ -187,9 +189,43 @@ func TestOtherMachinesNeedATokenAndGetTLS(t *testing.T) {
 	}
 }
 
-func TestWithoutASecretOnlyThisMachineMayRead(t *testing.T) {
-	if _, err := Serve(Config{Address: "0.0.0.0:0", Source: newPlay(1)}); !errors.Is(err, ErrNoSecret) {
-		t.Errorf("error %v, want %v", err, ErrNoSecret)
+func TestALinkOpensOnlyThePagesOfItsCluster(t *testing.T) {
+	key := secret.New()
+	s := serve(t, Config{Secrets: [][]byte{key}, Advertised: "node.example:3", Metrics: http.NotFoundHandler()})
+	bearer := func(page string) string {
+		link, err := Link(page, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return "Authorization: Bearer " + strings.TrimPrefix(link, page+"/#token=")
+	}
+	const peer, earlier = "http://127.0.0.1:1", "http://127.0.0.1:2" // the source knows only the first
+	c := newClient(t, nil)
+	for _, tt := range []struct {
+		name, path string
+		headers    []string
+		want       int
+	}{
+		{"no token", "/api/stream", nil, 401},
+		{"a scraper without a token", "/metrics", nil, 401},
+		{"the token for programs", "/api/stream", []string{"Authorization: Bearer " + Token(key)}, 200},
+		{"its link", "/api/stream", []string{bearer(s.URL(""))}, 200},
+		{"its advertised link", "/api/stream", []string{bearer(s.URL("node.example:3"))}, 200},
+		{"the tab of another node", "/api/stream", []string{bearer(peer), "Origin: " + peer}, 200},
+		{"the link of an earlier run", "/api/stream", []string{bearer(earlier)}, 401},
+		{"the tab of an earlier run", "/api/stream", []string{bearer(earlier), "Origin: " + earlier}, 401},
+	} {
+		if answer := call(t, c, "GET", s.URL("")+tt.path, tt.headers...); answer.StatusCode != tt.want {
+			t.Errorf("%s: status %d, want %d", tt.name, answer.StatusCode, tt.want)
+		}
+	}
+}
+
+func TestAPageNeedsASecretUnlessItIsInsecure(t *testing.T) {
+	for _, addr := range []string{"127.0.0.1:0", "0.0.0.0:0"} {
+		if _, err := Serve(Config{Address: addr, Source: newPlay(1)}); !errors.Is(err, ErrNoSecret) {
+			t.Errorf("%s: error %v, want %v", addr, err, ErrNoSecret)
+		}
 	}
 	serve(t, Config{Address: "0.0.0.0:0", Insecure: true})
 }
@@ -219,7 +255,7 @@ func (p pipes) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1),
 func TestWhoStopsReadingIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(pipes)
-		s, err := serveOn(l, Config{Source: newPlay(1)})
+		s, err := serveOn(l, Config{Insecure: true, Source: newPlay(1)})
 		if err != nil {
 			t.Fatal(err)
 		}

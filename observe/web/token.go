@@ -6,13 +6,31 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 )
 
-// Token returns the bearer token with which remote clients read the pages of a cluster. It is derived from the cluster secret but doesn't
-// reveal it, so it can be given to users who only monitor the run.
+// Token returns the bearer token with which programs read all pages that have a secret. It is derived from the secret
+// but doesn't reveal it, so it can be given to users who only monitor the run.
 func Token(secret []byte) string {
 	return base64.RawURLEncoding.EncodeToString(derive(secret, "dlnode: token of the live page, 1"))
+}
+
+// Link returns the URL with which a browser opens the page at a base URL.
+//
+// Its token is valid only in clusters that have a page on the same port. Links stay in logs, and an open tab sends its
+// token to whoever takes the port next. Neither must give access to all later runs that have this secret.
+func Link(page string, secret []byte) (string, error) {
+	at, err := url.Parse(page)
+	if err != nil {
+		return "", err
+	}
+	return page + "/#token=" + linkToken(secret, at.Port()), nil
+}
+
+func linkToken(secret []byte, port string) string {
+	return base64.RawURLEncoding.EncodeToString(derive(secret, "dlnode: token of a link to port "+port+", 1"))
 }
 
 // derive derives 32 bytes for one purpose from a secret.
@@ -24,22 +42,14 @@ func derive(secret []byte, purpose string) []byte {
 	return b
 }
 
-// tokens are the accepted tokens. If there are none, no token is required.
-type tokens []string
-
-func tokensOf(secrets [][]byte) (all tokens) {
-	for _, s := range secrets {
-		all = append(all, Token(s))
-	}
-	return all
-}
-
-// shown reports whether a request has one of the tokens.
-func (t tokens) shown(r *http.Request) bool {
+// showsToken reports whether a request has the token of one of the secrets, or that of a link to one of the ports.
+func showsToken(r *http.Request, secrets [][]byte, ports []string) bool {
 	kind, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	found := 0
-	for _, want := range t {
-		found |= subtle.ConstantTimeCompare([]byte(strings.TrimSpace(given)), []byte(want))
+	isGiven := func(token string) bool {
+		return subtle.ConstantTimeCompare([]byte(strings.TrimSpace(given)), []byte(token)) == 1
 	}
-	return len(t) == 0 || found == 1 && strings.EqualFold(kind, "Bearer")
+	return strings.EqualFold(kind, "Bearer") && slices.ContainsFunc(secrets, func(secret []byte) bool {
+		isOfLink := func(port string) bool { return isGiven(linkToken(secret, port)) }
+		return isGiven(Token(secret)) || slices.ContainsFunc(ports, isOfLink)
+	})
 }

@@ -51,10 +51,28 @@ type Page struct{ Addr, Advertise string }
 // Off reports whether no page is wanted.
 func (p Page) Off() bool { return p.Addr == "" || p.Addr == "off" }
 
-// ServePage serves the live page described by cfg. Other machines may read it with the token derived from the secret.
+// Link returns the URL with which a browser opens the live page at a base URL. It has a token, unless c is insecure.
+func (c Credentials) Link(page string) (string, error) {
+	secrets, err := c.PageSecrets()
+	if err != nil || len(secrets) == 0 {
+		return page, err
+	}
+	return web.Link(page, secrets[0])
+}
+
+// PageSecrets returns the secrets from which the tokens of a live page are derived.
+func (c Credentials) PageSecrets() ([][]byte, error) {
+	c, err := c.OrLocal()
+	if err != nil {
+		return nil, err
+	}
+	return c.Secrets()
+}
+
+// ServePage serves the live page described by cfg. Its readers need a token, unless c is insecure.
 func (c Credentials) ServePage(at Page, cfg web.Config) (*web.Server, error) {
 	var err error
-	if cfg.Secrets, err = c.Secrets(); err != nil {
+	if cfg.Secrets, err = c.PageSecrets(); err != nil {
 		return nil, err
 	}
 	certs, err := c.TLS(nil) // the gRPC server logs changes
@@ -65,10 +83,8 @@ func (c Credentials) ServePage(at Page, cfg web.Config) (*web.Server, error) {
 		cfg.Certificate = certs.GetCertificate
 	}
 	cfg.Address, cfg.Page, cfg.Insecure, cfg.Name = at.Addr, page.Document(), c.Insecure, cmp.Or(cfg.Name, HostOf(at.Advertise))
+	cfg.Advertised = at.Advertise
 	s, err := web.Serve(cfg)
-	if errors.Is(err, web.ErrNoSecret) {
-		return nil, run.Invalid("--http: %s needs a secret, since %w: give --secret-file, or accept the risk with --insecure", at.Addr, err)
-	}
 	if errors.As(err, new(*os.SyscallError)) { // such as a port that another process has taken
 		return nil, fmt.Errorf("--http: %w", err)
 	}

@@ -28,7 +28,7 @@ func TestATakenPortOfAPageIsNoWrongFlag(t *testing.T) {
 	}
 	defer taken.Close()
 	for addr, wrong := range map[string]bool{taken.Addr().String(): false, "127.0.0.1": true, "127.0.0.1:x": true} {
-		_, err := Credentials{}.ServePage(Page{Addr: addr}, web.Config{})
+		_, err := Credentials{Insecure: true}.ServePage(Page{Addr: addr}, web.Config{})
 		if err == nil || errors.As(err, new(*run.ConfigError)) != wrong {
 			t.Errorf("%s: %v", addr, err)
 		}

@@ -3,17 +3,17 @@ package access
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -23,7 +23,7 @@ import (
 type Credentials struct {
 	SecretFile string
 	Secret     string // used if there is no SecretFile: the value of DLNODE_SECRET, or what the user has entered
-	Insecure   bool   // addresses other than loopback need no secret
+	Insecure   bool   // no secret is taken by default, and no address needs one
 
 	// Cert, Key and CA name CA-issued certificates, which gRPC uses instead of the certificates derived from the
 	// secret.
@@ -76,22 +76,10 @@ func splitSecrets(text []byte) ([][]byte, error) {
 	return [][]byte{text}, nil
 }
 
-// A secret below one of these limits is weak: anyone who can reach a node's port can brute-force it offline.
-const (
-	leastSecretBytes = 20
-	minCharacters    = 8 // different ones
-)
-
-// Warn logs a warning for each weak secret, and another if every user of the machine can read the secret file.
+// Warn logs a warning if a secret is weak, and another if every user of the machine can read the secret file.
 func (c Credentials) Warn(log *slog.Logger, secrets [][]byte) {
-	for _, s := range secrets {
-		different := map[byte]bool{}
-		for _, b := range s {
-			different[b] = true
-		}
-		if len(s) < leastSecretBytes || len(different) < minCharacters {
-			log.Warn("the secret is easy to guess: generate a strong one with 'dlnode secret'", "characters", len(s), "different", len(different))
-		}
+	if slices.ContainsFunc(secrets, secret.IsWeak) {
+		log.Warn("the secret is easy to guess: generate a strong one with 'dlnode secret'")
 	}
 	if info, err := os.Stat(c.SecretFile); err == nil && files.WorldReadable(info) {
 		log.Warn("every user of this machine can read the secret: "+advice.Program("chmod", "600").Arg(c.SecretFile).String(),
@@ -99,14 +87,8 @@ func (c Credentials) Warn(log *slog.Logger, secrets [][]byte) {
 	}
 }
 
-// Each user has a file for a secret, which 'run --listen' and join write. They and 'status ADDRESS' read it if no secret is given.
-
-// NewSecret returns 256 random bits as a line of text.
-func NewSecret() []byte {
-	b := make([]byte, 32)
-	_, _ = rand.Read(b) // never fails
-	return fmt.Appendf(nil, "%x\n", b)
-}
+// Each user has a file for the secret of their clusters, which 'run --listen' and join write. They and the commands
+// that call nodes read it if no secret is given. Other machines know that secret, unlike the local one.
 
 // userSecretFile returns the path of the user's secret.
 func userSecretFile() (string, error) {
@@ -116,22 +98,11 @@ func userSecretFile() (string, error) {
 
 // CreateUserSecret writes the user's default secret file, readable only by the user. It never replaces an existing
 // file.
-func CreateUserSecret(secret []byte) (file string, err error) {
+func CreateUserSecret(text []byte) (file string, err error) {
 	if file, err = userSecretFile(); err != nil {
 		return "", err
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return "", err
-	}
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return "", err
-	}
-	_, err = f.Write(secret)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return "", errors.Join(err, files.Remove(file))
-	}
-	return file, nil
+	return file, files.CreatePrivate(file, text)
 }
 
 func (c Credentials) hasSecret() bool { return c.SecretFile != "" || c.Secret != "" }
@@ -160,10 +131,44 @@ func (c Credentials) ToListen() (_ Credentials, err error) {
 	if found {
 		return c, nil
 	}
-	if c.SecretFile, err = CreateUserSecret(NewSecret()); err != nil {
+	if c.SecretFile, err = CreateUserSecret(secret.New()); err != nil {
 		return c, run.Invalid("--listen: cannot save a new secret: %w (specify --secret-file, or set DLNODE_SECRET)", err)
 	}
 	return c, nil
+}
+
+// OrLocal returns c, falling back to the user's local secret if c has no secret and is not insecure.
+func (c Credentials) OrLocal() (Credentials, error) {
+	if c.hasSecret() || c.Insecure {
+		return c, nil
+	}
+	local, err := secret.Local()
+	if err != nil {
+		return c, &run.ConfigError{Err: err}
+	}
+	c.Secret = string(local)
+	return c, nil
+}
+
+// ToCall returns the credentials to try in turn on the node at an address. If c has no secret, they are those that a
+// node may have taken by default. A node warns of a caller with a wrong secret, so the likelier ones come first.
+func (c Credentials) ToCall(addr string) []Credentials {
+	if c.hasSecret() {
+		return []Credentials{c}
+	}
+	var all []Credentials
+	if users, found := c.OrUsers(); found {
+		all = append(all, users)
+	}
+	if text := secret.FindLocal(); text != nil {
+		local := c
+		local.Secret = string(text)
+		all = append(all, local)
+	}
+	if net.ParseIP(HostOf(addr)).IsLoopback() {
+		slices.Reverse(all)
+	}
+	return append(all, c) // for a node with --insecure
 }
 
 // OrShared returns c, falling back to the secret of a shared run directory if c has no secret and is not insecure. On

@@ -48,17 +48,22 @@ func openPage(o runner.Options, log *slog.Logger) (*livePage, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	p.url = server.URL(o.Page.Advertise)
+	link, err := o.Access.Link(p.url)
+	if err != nil {
+		return nil, errors.Join(err, server.Close())
+	}
 	var polling sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
 	polling.Go(func() { p.node.Run(ctx) })
-	p.url, p.close = server.URL(o.Page.Advertise), func() {
+	p.close = func() {
 		if err := server.Close(); err != nil {
 			log.Debug("the live page was not shut down cleanly", "error", err)
 		}
 		cancel()
 		polling.Wait()
 	}
-	log.Info("live page", "url", p.url)
+	log.Info("live page", "url", link)
 	return p, nil
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -81,7 +82,7 @@ func (m *Machine) newLogs(dir rundir.Dir) {
 
 func newRecord(dir rundir.Dir) *record {
 	return &record{
-		ID: randomID(), Secret: strings.TrimSpace(string(access.NewSecret())),
+		ID: randomID(), Secret: strings.TrimSpace(string(secret.New())),
 		Label: host.Label{Owner: localOwner(), Name: rundir.Name(string(dir)), Started: time.Now().UTC().Truncate(time.Second)},
 	}
 }
@@ -145,7 +146,7 @@ func (r *record) restore(o host.Orders) {
 }
 
 // randomID returns 48 random bits as letters and digits.
-func randomID() string { return string(access.NewSecret()[:12]) }
+func randomID() string { return string(secret.New()[:12]) }
 
 // readRecord returns nil if a run directory has no record.
 func readRecord(dir rundir.Dir) (*record, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -45,11 +46,25 @@ func (n *node) logReady(r *train.Ready) {
 		n.log.Info("listening", "gossip", r.Gossip, "grpc", r.GRPC)
 	}
 	if r.HTTP != "" {
-		n.log.Info("live page", "url", r.HTTP)
+		n.logPage(r.HTTP)
 	}
 	if operated && n.Listen {
 		n.logHowToJoin(r.GRPC)
 	}
+}
+
+// logPage logs the link to the live page. If other machines can reach the page, only a person gets the token, since the
+// log of a service or a pod has many readers.
+func (n *node) logPage(page string) {
+	link := page
+	if isRemote := strings.HasPrefix(page, "https:"); !isRemote || n.Mode == Solo || n.out.Interactive() {
+		var err error
+		if link, err = n.Access.Link(page); err != nil {
+			n.log.Warn("the link to the live page lacks its token", "error", err)
+			link = page
+		}
+	}
+	n.log.Info("live page", "url", link)
 }
 
 // logKernels logs which kernels are in use, as a warning if this CPU supports only the slow ones. quiet omits all but that warning.

@@ -45,7 +45,11 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 		n.recordExamples(ctx, p)
 		return p, nil
 	}
-	peers, err := n.Access.Client()
+	credentials, err := n.Access.OrLocal()
+	if err != nil {
+		return nil, err
+	}
+	peers, err := credentials.Client()
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +58,7 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	p.node = web.NewNode(web.NodeConfig{
 		Dir: dir, Open: func() (web.History, error) { return observe.Open(dir) }, Status: peers.NodeStatus, Ask: cfg.Past.Ask, Samples: p.examples, Log: cfg.Log,
 	})
-	p.server, err = n.Access.ServePage(n.Page, web.Config{
+	p.server, err = credentials.ServePage(n.Page, web.Config{
 		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: access.HostOf(cmp.Or(n.Page.Advertise, n.AdvertiseGRPC)), Log: cfg.Log,
 		Metrics: metrics.NewHandler(metrics.Config{
 			Status: func(context.Context) (*train.Status, error) { return p.node.Status(), nil },

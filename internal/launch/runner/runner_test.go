@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
+	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
@@ -171,7 +172,7 @@ func TestTheChoiceOfASharedDirectory(t *testing.T) {
 			t.Chdir(t.TempDir())
 			check(t, errors.Join(os.WriteFile("a.yaml", []byte("a"), 0o644), os.WriteFile("other.yaml", []byte("other"), 0o644)))
 			for dir, file := range c.shared {
-				_, err := rendezvous.Open(dir, file, access.NewSecret())
+				_, err := rendezvous.Open(dir, file, secret.New())
 				check(t, err)
 			}
 			for dir, file := range c.alone {

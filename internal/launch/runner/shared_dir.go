@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -45,7 +45,7 @@ func (o Options) inArray(usual rundir.Dir) rundir.Dir {
 // openShared opens the shared run directory. That is Dir if it is set, or the directory in which a single node has
 // begun this job, or else the first of usual, usual-2, ... that no other job has taken.
 func (o Options) openShared(jobFile string, usual rundir.Dir) (rendezvous.Dir, error) {
-	open := func(path string) (rendezvous.Dir, error) { return rendezvous.Open(path, jobFile, access.NewSecret()) }
+	open := func(path string) (rendezvous.Dir, error) { return rendezvous.Open(path, jobFile, secret.New()) }
 	if o.Dir != "" {
 		return open(o.Dir)
 	}

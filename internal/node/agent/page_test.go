@@ -25,7 +25,7 @@ func TestAPageForOtherMachinesIsNotReportedOnLoopback(t *testing.T) {
 	node := cluster.Config{Name: "n", Incarnation: 1}
 	got := Config{HTTP: "https://0.0.0.0:7001", Gossip: node}.pageOutside()
 	at := must(url.Parse(got))(t)
-	node.Bind, node.Secret = "0.0.0.0:0", []byte("x")
+	node.Bind, node.Secret = "0.0.0.0:0", []byte("a secret for this test only")
 	own := Config{HTTP: "https://0.0.0.0:7001", Gossip: node}
 	if got := own.pageOutside(); got != own.HTTP {
 		t.Errorf("%s, though the node has an address that others use", got)

@@ -22,3 +22,6 @@ func CheckPrivate(path string) error {
 	}
 	return nil
 }
+
+// CheckPersonal is CheckPrivate for a file in the user's configuration directory or in the temporary directory.
+func CheckPersonal(path string) error { return CheckPrivate(path) }

@@ -29,7 +29,7 @@ var outsideRuns = strings.Fields(`
 	// Outputs that the user names, the user's configuration, and directories that only dlnode creates.
 	`cmd/dlnode/output_files.go cmd/dlnode/cmd_bench.go cmd/dlnode/cmd_demo.go cmd/dlnode/cmd_manual.go
 	cmd/dlnode/internal/bench/ internal/launch/access/secrets.go internal/net/mutualtls/files.go
-	internal/data/hub/settings.go internal/data/hub/repository.go internal/data/hub/ollama*.go
+	internal/data/hub/settings.go internal/data/hub/repository.go internal/data/hub/ollama*.go internal/net/secret/
 	internal/launch/builds/ internal/launch/dispatch/manifests.go internal/launch/host/dir.go
 	internal/launch/host/keep_report.go internal/node/swarm/cache.go cmd/dlnode/internal/frames/jobs.go ` +
 

@@ -13,13 +13,13 @@ import (
 )
 
 // Start returns the context of a tab in a new Chromium, which is found on PATH. The function ends both.
-func Start(ctx context.Context) (context.Context, context.CancelFunc) {
+func Start(ctx context.Context, further ...chromedp.ExecAllocatorOption) (context.Context, context.CancelFunc) {
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // Chromium's sandbox does not run as root
 	}
-	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
+	ctx, stop := chromedp.NewExecAllocator(ctx, append(options, further...)...)
 	ctx, closeTab := chromedp.NewContext(ctx)
 	return ctx, func() { closeTab(); stop() }
 }

@@ -26,7 +26,7 @@ func TestThePageOfARunOnHosts(t *testing.T) {
 	t.Setenv("PATH", dir+":"+built+":"+os.Getenv("PATH"))
 	run := filepath.Join(dir, "run")
 	lines := program(t, "merged", "train", filepath.Join(dir, "job.yaml"), "--dir", run, "--hosts", "alder,birch", "--bind", "127.0.0.1:0", "--threads", "1")
-	p := open(t, address(t, lines)+"/")
+	p := open(t, address(t, lines))
 	await[bool](p, `['alder', 'birch'].every((host) => document.querySelector('.nodes')?.textContent.includes(host))`)
 	p.do(chromedp.Click(chromedp.CSS(".epochs summary")))
 	await[bool](p, fmt.Sprintf(`%s > %d`, epochs, await[int](p, epochs)))

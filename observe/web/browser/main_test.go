@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -63,16 +64,18 @@ func program(t testing.TB, name string, args ...string) *bufio.Scanner {
 	return bufio.NewScanner(out)
 }
 
+var linkPattern = regexp.MustCompile(`https?://[^\s"]+`)
+
 // address returns the first address of a page in lines, and keeps reading them.
 func address(t testing.TB, lines *bufio.Scanner) string {
 	t.Helper()
 	for lines.Scan() {
-		if _, at, found := strings.Cut(lines.Text(), "http://"); found {
+		if link := linkPattern.FindString(lines.Text()); link != "" {
 			go func() {
 				for lines.Scan() {
 				}
 			}()
-			return "http://" + strings.TrimSuffix(strings.TrimSpace(at), "/")
+			return strings.TrimSuffix(link, "/")
 		}
 	}
 	t.Fatal("the program has printed no address")

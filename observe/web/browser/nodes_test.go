@@ -61,13 +61,14 @@ func TestThePageStaysAfterTheRun(t *testing.T) {
 }
 
 // launch trains a job with four nodes, and returns the address of a live page.
-func launch(t *testing.T, run, job string) string {
+func launch(t *testing.T, run, job string, flags ...string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "job.yaml")
 	if err := os.WriteFile(file, []byte(job), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return address(t, program(t, "dlnode", "launch", "--no-standby", "-n", "4", "--dir", run, file)) + "/"
+	args := append([]string{"launch", "--no-standby", "-n", "4", "--dir", run, file}, flags...)
+	return address(t, program(t, "dlnode", args...))
 }
 
 // kill ends the process of a node at once.
