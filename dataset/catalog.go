@@ -114,6 +114,7 @@ func (e Entry) download(ctx context.Context, env Env, from string, files ...File
 		return "", err
 	}
 	c := download.Config{Dir: filepath.Join(cache, e.Name), From: from, Module: e.Module, Mirrors: e.Mirrors, Offline: env.Offline, Log: env.log()}
+	c.Private = slices.ContainsFunc(files, func(f File) bool { return !slices.Contains(e.Files, f) }) // the user's own
 	if env.Mirrors != nil {
 		c.Mirrors = env.Mirrors
 	}

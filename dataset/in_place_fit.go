@@ -12,7 +12,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -197,14 +196,14 @@ func (e Env) tableDir(table *parts.Table, path string) (string, error) {
 		}
 	}
 	version := table.Version()
-	dir := filepath.Join(root, "parts-"+hex.EncodeToString(version[:12]))
+	dir := files.CacheEntry(filepath.Join(root, "parts-"+hex.EncodeToString(version[:12])))
 	if files.Exists(filepath.Join(dir, decoded.SourcesName)) {
 		return dir, nil
 	}
 	const fitBytes = 256 << 10 // for the description of the table, if other files have filled the disk
 	decoded.MakeRoom(root, root, fitBytes)
 	read := source.Versions{"parts at " + path: hex.EncodeToString(version[:])}
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := files.MkdirPrivate(dir); err != nil {
 		return "", err
 	}
 	e.markCache(root)

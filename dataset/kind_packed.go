@@ -15,8 +15,10 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/access"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/urls"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Packed reads a dataset that was created with the "dlnode data pack" command. The dataset can be stored in a directory, on a web
@@ -40,7 +42,7 @@ func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err er
 		return openSet(env.at(p.Path))
 	}
 	if env.Offline {
-		return nil, nil, fmt.Errorf("%s: %w", p.Path, ErrOffline)
+		return nil, nil, fmt.Errorf("%s: %w", urls.HideSecrets(p.Path), ErrOffline)
 	}
 	src, err := env.remote(p.Path)
 	if err != nil {
@@ -125,7 +127,20 @@ func openRemote(
 	})
 }
 
+// permOfPack returns the permissions of a directory to which the data of a spec is packed.
+func permOfPack(spec Spec, env Env, dir string) fs.FileMode {
+	if table, ok := spec.(*CSV); ok && len(table.Pictures) > 0 { // its images may be anywhere
+		return files.Private
+	}
+	sources := trait.Paths(spec)
+	if env.Packed != "" {
+		sources = []string{env.Packed}
+	}
+	return files.PermOfCopy(dir, mapped(sources, env.at)...)
+}
+
 // Pack writes a dataset to a new directory, which [Packed] can read. Values, IDs and fingerprints are preserved.
+// Other users can read the directory only if they can read the files of the dataset.
 func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(fmt.Errorf("%s already exists (specify a new directory)", dir), err)
@@ -138,7 +153,7 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 		return err
 	}
 	defer Close(train, test) // only read from
-	return writeSet(spec, dir, "packing", env, func(w *setWriter) error {
+	return writeSet(spec, dir, permOfPack(spec, env, dir), "packing", env, func(w *setWriter) error {
 		w.manifest.describe(train)
 		if err := w.copyKeys(ctx, train); err != nil {
 			return err

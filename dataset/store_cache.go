@@ -50,7 +50,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 			return nil, nil, err
 		}
 	}
-	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
+	err = writeSet(spec, dir, files.Private, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
 		env.markCache(root)
 		if err := decode(w); err != nil {
@@ -96,7 +96,7 @@ func (k cacheKey) dir(env Env) string {
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d.%d\n%s\n%s%s%s\n%x",
 		cacheLayout, numerics.Decoder(env.Numerics), k.spec.Kind(), k.fields, losses, env.Fitted.Encode(), k.sources))
-	return filepath.Join(k.decoded, k.spec.Kind()+"-"+hex.EncodeToString(key[:12]))
+	return files.CacheEntry(filepath.Join(k.decoded, k.spec.Kind()+"-"+hex.EncodeToString(key[:12])))
 }
 
 // find is like dir, but prefers data that was decoded with fewer settings, if these settings would not change it.
@@ -164,7 +164,7 @@ func (e Env) keep(s *manifest) (func(manifestPart) pack.Keep, error) {
 	if e.KeepBytes == 0 {
 		cache, err := e.cache()
 		return func(p manifestPart) pack.Keep {
-			return pack.Keep{Dir: filepath.Join(cache, "remote", p.Index.String()[:24])}
+			return pack.Keep{Dir: files.CacheEntry(filepath.Join(cache, "remote", p.Index.String()[:24]))}
 		}, err
 	}
 	if e.KeepDir == "" {

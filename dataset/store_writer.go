@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -135,7 +136,7 @@ func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fil
 }
 
 // writeSet writes a packed dataset to dir atomically. If dir exists, it is kept, and the error is fs.ErrExist.
-func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error) (err error) {
+func writeSet(spec Spec, dir string, perm fs.FileMode, doing string, env Env, fill func(*setWriter) error) (err error) {
 	m, err := newManifest(spec)
 	if err != nil {
 		return err
@@ -150,7 +151,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	if err := os.Mkdir(tmp, 0o777); err != nil {
+	if err := os.Mkdir(tmp, perm); err != nil {
 		return err
 	}
 	w := &setWriter{dir: tmp, doing: doing, env: env, manifest: *m}

@@ -271,8 +271,11 @@ func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
 	for _, args := range [][]string{{"history", "runs/chats"}, {"eval", "runs/chats"}, {"checkpoint", "verify", "runs/chats"}} {
 		s.start(args...).exits(0)
 	}
-	if pieces, _ := os.ReadDir(filepath.Join(s.home("c"), ".dlnode", "bases")); len(pieces) == 0 || !files.Exists(filepath.Join(s.laptop, "runs", "chats", "curves.svg")) {
-		t.Errorf("c has kept %d pieces of the base, or the curves are missing", len(pieces))
+	if pieces, _ := os.ReadDir(filepath.Join(s.home("c"), ".dlnode", "bases")); len(pieces) > 0 {
+		t.Errorf("c has kept %d pieces of a local base", len(pieces))
+	}
+	if !files.Exists(filepath.Join(s.laptop, "runs", "chats", "curves.svg")) {
+		t.Error("the curves are missing")
 	}
 	s.train("--hosts", "a,b,c").exits(0, "has already finished")
 

@@ -95,7 +95,7 @@ func printReport(out *printer, r interface{ Table() [][]any }, file string, fail
 		return failed
 	}
 	b, err := json.MarshalIndent(r, "", "  ")
-	if err != nil {
+	if err := cmp.Or(err, protectInputs(file)); err != nil {
 		return err
 	}
 	return writeInPlace(file, append(b, '\n'))
@@ -348,7 +348,7 @@ func profile(file string) (end func() error, err error) {
 	if file == "" {
 		return func() error { return nil }, nil
 	}
-	if err := makeFolderOf(file); err != nil {
+	if err := cmp.Or(protectInputs(file), makeFolderOf(file)); err != nil {
 		return nil, err
 	}
 	f, err := os.Create(file)

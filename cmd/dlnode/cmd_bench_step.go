@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // benchStepCommand is dlnode bench step.
@@ -77,6 +78,9 @@ func (cmd *benchStepCommand) run(ctx context.Context, args []string) (err error)
 		return err
 	}
 	if err := cmd.check(j); err != nil {
+		return err
+	}
+	if err := protectInputs(cmd.json, append(run.JobSources(j), sourcesAt(args[0])...)...); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("", "dlnode-bench-")

@@ -229,6 +229,9 @@ func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := files.MkdirPrivate(args[0]); err != nil {
+		return err
+	}
 	saved, err := store.Save(snap)
 	if err != nil {
 		return err
@@ -249,7 +252,8 @@ func newCheckpointTarCommand(m *Main) *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return writeTar(m, strings.Join(args, ""), whole) },
 	}
-	c.Flags().BoolVar(&whole, "run", false, "write the given run directory as a whole, with its newest checkpoint, journal, curves and scores")
+	c.Flags().BoolVar(&whole, "run", false,
+		"write the given run with its newest checkpoint, job, journal, curves and scores, but without records")
 	return c
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -56,6 +57,10 @@ func (cmd *dataShowCommand) run(ctx context.Context, args []string) error {
 		return usage("--augmented: %s is not a job file; a job with an augment field is required", args[0])
 	case cmd.augmented != "" && arg.job.Augment == nil:
 		return usage("--augmented: %s has no augment field", args[0])
+	}
+	inputs := append(run.DataSources(arg.spec), sourcesAt(args[0])...)
+	if err := cmp.Or(protectInputs(cmd.sheet, inputs...), protectInputs(cmd.augmented, inputs...)); err != nil {
+		return err
 	}
 	var train, test dataset.Dataset
 	if arg.job != nil && arg.job.Pretrained != nil { // the model provides the preprocessing
@@ -319,5 +324,5 @@ func drawImages(path string, d dataset.Dataset, augmenting *job.Job, n int) erro
 	if err := png.Encode(&file, img); err != nil {
 		return err
 	}
-	return writeInPlace(path, artifact.MarkPNG(file.Bytes()))
+	return writeInPlaceAs(path, artifact.MarkPNG(file.Bytes()), files.Private)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -253,5 +254,6 @@ func (cmd *evalCommand) writeFiles(r *evaluate.Result) (err error) {
 	if cmd.answersFile == "" {
 		return nil
 	}
-	return createNew(cmd.answersFile, func(file io.Writer) error { return r.WriteAnswers(file, cmd.answersFile) })
+	write := func(file io.Writer) error { return r.WriteAnswers(file, cmd.answersFile) }
+	return createNew(cmd.answersFile, files.Private, write)
 }

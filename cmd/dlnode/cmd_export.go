@@ -47,7 +47,7 @@ func newExportCommand(m *Main) *cobra.Command {
 			"                    transformers, sentence-transformers or timm loads it\n\n" +
 			"Except in GGUF, the weights of a published model keep their original names and layouts. Other files store the\n" +
 			"preprocessing in their metadata. LoRA adapters are merged into their base weights.\n" +
-			"Existing files are replaced.\n\n" +
+			"An earlier export is replaced, but no file that the run needs.\n\n" +
 			checkpointHelp,
 		RunE: does(cmd.run),
 	}
@@ -88,6 +88,9 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 		return usage("%s: the file name must end in .onnx or .gguf, or in .safetensors to export only the weights, or in / for a directory", to)
 	case cmd.Opset < onnx.OldestOpset || cmd.Opset > onnx.NewestOpset:
 		return usage("--opset: %d is not allowed (want %d to %d)", cmd.Opset, onnx.OldestOpset, onnx.NewestOpset)
+	}
+	if err := protectRun(to, args[0]); err != nil {
+		return err
 	}
 	replaces := holdsExport(to)
 	err := cmd.write(ctx, args[0], to)

@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -90,7 +91,8 @@ func importModel(out *printer, file, dir string, o onnx.ImportOptions) error {
 	if _, err := job.Parse("the new job", []byte(content)); err != nil {
 		return fmt.Errorf("%w\nThis is a bug in dlnode import, please report it", err)
 	}
-	if err := createNew(tensors, func(w io.Writer) error { _, err := model.WriteWeights(w); return err }); err != nil {
+	writeWeights := func(w io.Writer) error { _, err := model.WriteWeights(w); return err }
+	if err := createNew(tensors, files.Shared, writeWeights); err != nil {
 		return err
 	}
 	if err := writeNew(text, []byte(content)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -44,6 +45,9 @@ func newJobEvalCommand(m *Main) *cobra.Command {
 func (cmd *jobEvalCommand) run(ctx context.Context, path string) (err error) {
 	j, err := loadJob(path)
 	if err != nil {
+		return err
+	}
+	if err := protectInputs(cmd.outputs, append(run.JobSources(j), sourcesAt(path)...)...); err != nil {
 		return err
 	}
 	t, err := cmd.loader().Task(ctx, j, nil)

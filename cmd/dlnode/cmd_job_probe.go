@@ -44,6 +44,9 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	if err := checkPlanningFlags(cmd.machines, 0); err != nil {
 		return err
 	}
+	if err := protectInputs(results, sourcesAt(programPath, inputs)...); err != nil {
+		return err
+	}
 	text, err := files.ReadFile(programPath, program.MaxFileBytes)
 	if err != nil {
 		return err

@@ -51,6 +51,11 @@ func plot(m *Main, dirs []string, out string) error {
 	case out == "" && len(dirs) == 1:
 		out = rundir.Dir(dirs[0]).Curves()
 	}
+	for _, dir := range dirs {
+		if err := protectRun(out, dir); err != nil {
+			return err
+		}
+	}
 	runs, _, err := m.readRuns(dirs)
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)

@@ -129,6 +129,9 @@ func (cmd *predictCommand) run(ctx context.Context, args []string) error {
 	if err := cmd.check(args[1:]); err != nil {
 		return err
 	}
+	if err := cmp.Or(protectRun(cmd.output, args[0]), protectInputs(cmd.output, sourcesAt(cmd.tools)...)); err != nil {
+		return err
+	}
 	model, err := cmd.openModel(ctx, args[0])
 	if err != nil {
 		return err

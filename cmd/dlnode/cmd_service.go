@@ -141,7 +141,11 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	if err != nil {
 		return err
 	}
-	if err := writeServiceFile(filepath.Join(dir, name+".yaml"), b); err != nil {
+	copied, write := filepath.Join(dir, name+".yaml"), writeServiceFile
+	if files.PermOfCopy(copied, job) == files.Private {
+		write = writePrivateServiceFile
+	}
+	if err := write(copied, b); err != nil {
 		return err
 	}
 	secret := m.serviceCredentials(flags)
@@ -162,6 +166,19 @@ func (m *Main) serviceCredentials(flags *pflag.FlagSet) access.Credentials {
 
 // writeServiceFile ignores the umask: the user of the service must be able to read the file, and only root may change it.
 func writeServiceFile(path string, text []byte) error { return files.ReplaceAs(path, text, 0o644, -1) }
+
+// writePrivateServiceFile is like writeServiceFile for a file that no other user may read.
+func writePrivateServiceFile(path string, text []byte) error {
+	group, err := user.LookupGroup("dlnode")
+	if err != nil {
+		return fmt.Errorf("%w: install the dlnode package, which creates it", err)
+	}
+	gid, err := strconv.Atoi(group.Gid)
+	if err != nil {
+		return fmt.Errorf("group dlnode: %w", err)
+	}
+	return files.ReplaceAs(path, text, 0o640, gid)
+}
 
 // hasServiceSecret reports whether an earlier call has written the secret of a unit.
 func hasServiceSecret(dir, name string) bool { return files.Exists(filepath.Join(dir, name+".secret")) }
@@ -184,22 +201,15 @@ func writeServiceFlags(dir, name string, c access.Credentials, flags *pflag.Flag
 		}
 	}
 	if len(secret) > 0 {
-		group, err := user.LookupGroup("dlnode")
-		if err != nil {
-			return fmt.Errorf("%w: install the dlnode package, which creates it", err)
-		}
-		gid, err := strconv.Atoi(group.Gid)
-		if err != nil {
-			return fmt.Errorf("group dlnode: %w", err)
-		}
-		if err := files.ReplaceAs(file, secret, 0o640, gid); err != nil {
+		if err := writePrivateServiceFile(file, secret); err != nil {
 			return err
 		}
 		args = append(args, "--secret-file="+file)
 	}
 	text := "# Flags of dlnode@" + name + ". After a change: systemctl restart dlnode@" + name + "\n" +
 		"DLNODE_FLAGS=" + quoted(append(args, arguments...)) + "\n"
-	return writeServiceFile(filepath.Join(dir, name+".env"), []byte(text))
+	// A flag may have a URL with a password. systemd reads this file as root.
+	return files.ReplaceAs(filepath.Join(dir, name+".env"), []byte(text), 0o600, -1)
 }
 
 // serviceFlags returns the flags that are set, but the secret's. The service has another working directory, so files that are there

@@ -47,6 +47,9 @@ func newTokenizerTrainCommand(m *Main) *cobra.Command {
 }
 
 func trainTokenizer(ctx context.Context, m *Main, paths []string, encoding string, o tokenizer.Training, out string) error {
+	if err := protectInputs(out, sourcesAt(paths...)...); err != nil {
+		return err
+	}
 	t, err := tokenizer.NewTrainer(o)
 	if err != nil {
 		return usage("tokenizer train: %w", err)

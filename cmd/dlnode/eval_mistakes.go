@@ -6,10 +6,14 @@ import (
 
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/launch/chart"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // plotMistakes plots the confusion matrix and, for images, the worst mistakes. It returns the paths of the files.
 func plotMistakes(dir, title string, p *evaluate.Plots) ([]string, error) {
+	if err := files.MkdirPrivate(dir); err != nil { // the plots show samples
+		return nil, err
+	}
 	info := p.Data
 	figure, err := chart.Confusion(title, p.Confusion, info.ClassNames)
 	if err != nil {

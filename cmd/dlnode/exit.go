@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/launch/runner"
@@ -130,12 +131,13 @@ func (m *Main) fail(err error) int {
 	} else if is[*job.Error](err) {
 		prefix = ""
 	}
+	text := urls.HideSecrets(err.Error())
 	switch {
 	case errors.Is(err, runner.ErrLeft):
 	case m.client != nil: // the text becomes an exception
-		m.stderr.messagef("%s\n", cmp.Or(m.client.reword(err.Error()), err.Error()))
+		m.stderr.messagef("%s\n", cmp.Or(m.client.reword(text), text))
 	default:
-		m.stderr.messagef("%s%v\n", prefix, err)
+		m.stderr.messagef("%s%s\n", prefix, text)
 	}
 	if files.IsRefusal(err) { // a restart would find the same file
 		return cmp.Or(codeOf(err), codeData)

@@ -89,21 +89,6 @@ func (cmd *predictCommand) protectInput(file string, inputs []string) error {
 	return nil
 }
 
-// covers reports whether a directory or a pattern includes a path, which need not exist.
-func covers(input, path string) bool {
-	dir, _ := os.Stat(input) // as above
-	pattern, _ := filepath.Abs(input)
-	path, _ = filepath.Abs(path) // without a working directory, a relative path can't be written either
-	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
-		info, _ := os.Stat(path)
-		matches, _ := filepath.Match(pattern, path) // an invalid pattern matches nothing
-		if matches || os.SameFile(info, dir) {
-			return true
-		}
-	}
-	return false
-}
-
 // contentFunc is an io.WriterTo that doesn't count its bytes.
 type contentFunc func(io.Writer) error
 
@@ -114,9 +99,8 @@ func (cmd *predictCommand) writeOutput(ctx context.Context, model *infer.Model, 
 	var progress rowProgress
 	cmd.Progress, cmd.IgnorePauses = progress.set, true
 	stop := progress.showOn(cmd.progress)
-	err := files.Write(cmd.output, contentFunc(func(w io.Writer) error {
-		return cmd.writeAll(ctx, model, inputs, cmd.writerTo(w))
-	}))
+	content := contentFunc(func(w io.Writer) error { return cmd.writeAll(ctx, model, inputs, cmd.writerTo(w)) })
+	err := files.WriteAs(cmd.output, content, files.PermOfCopy(cmd.output, inputs...))
 	stop()
 	if err != nil && ctx.Err() != nil {
 		err = errInterrupted

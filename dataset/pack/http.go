@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/httprange"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
@@ -23,7 +24,8 @@ type HTTP struct {
 	Retry   time.Duration // delay before the first retry, doubled for each further one; 0 means 200 ms
 }
 
-func (h *HTTP) String() string { return strings.TrimSuffix(h.Base, "/") }
+// String returns the URL without its credentials.
+func (h *HTTP) String() string { return urls.HideSecrets(strings.TrimSuffix(h.Base, "/")) }
 
 // Whole implements Source.
 func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) (text []byte, err error) {
@@ -76,7 +78,8 @@ func (h *HTTP) once(ctx context.Context, name string, off int64, n int, use func
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %v", limit))
 	defer cancel()
 	identity := http.Header{"Accept-Encoding": {"identity"}} // offsets refer to the uncompressed file
-	resp, err := httprange.Client{HTTP: cmp.Or(h.Client, http.DefaultClient), Header: identity}.Get(ctx, h.String()+"/"+name, off, int64(n))
+	client := httprange.Client{HTTP: cmp.Or(h.Client, http.DefaultClient), Header: identity}
+	resp, err := client.Get(ctx, strings.TrimSuffix(h.Base, "/")+"/"+name, off, int64(n))
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ type origin struct {
 
 // OpenFrom opens the pack in src whose index has the digest want. It caches the blocks that it downloads.
 func OpenFrom(ctx context.Context, src Source, want Sum, keep Keep) (*Reader, error) {
-	if err := os.MkdirAll(keep.Dir, 0o777); err != nil {
+	if err := files.MkdirPrivate(keep.Dir); err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
 	text, err := cachedFile(ctx, src, keep.Dir, IndexName, want, maxIndexBytes)

@@ -23,7 +23,8 @@ copy() { # from a pod
 		return
 	fi
 	rm -rf -- "$to.partial"
-	mkdir -p -- "$to.partial"
+	mkdir -p -- "$(dirname -- "$to")"
+	mkdir -m 700 -- "$to.partial" # as private as any run
 	"${kubectl[@]}" exec "$1" -- /dlnode checkpoint tar --run "/data/runs/$run" | (cd -- "$to.partial" && tar x)
 	mv -- "$to.partial" "$to"
 }

@@ -2,6 +2,8 @@ package run
 
 import (
 	"archive/tar"
+	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -11,13 +13,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// WriteArchive writes a run directory as a tar archive, even while its node trains. It includes only the newest
-// checkpoint and the files that this checkpoint needs. It omits the copy of the data, and the files that only a running
-// process needs.
+// WriteArchive writes a run as a tar archive for other people, even while its node trains. The archive has the newest
+// checkpoint, the files that this checkpoint needs, and [rundir.Dir.History] without the secrets of URLs.
 func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	if err := dir.CheckCheckpoints(); err != nil {
 		return err
@@ -29,63 +32,80 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	if err := store.Verify(newest.Newest.Path); err != nil {
 		return StateError{err}
 	}
-	omitted := []string{dir.Cache(), dir.Roster(), dir.Peers(), dir.Machines()}
-	isOther := func(path string) bool { // an older checkpoint
-		return rundir.StoreOf(path) == filepath.Clean(dir.Checkpoints()) && path != filepath.Clean(newest.Newest.Path) && path != filepath.Clean(store.Path(newest.ID, 0))
+	paths, err := filesOfCheckpoints(dir.Checkpoints(), newest.Newest.Path, store.Path(newest.ID, 0))
+	if err != nil {
+		return err
 	}
+	root, history := filepath.Clean(string(dir)), dir.History()
 	var opened []archivedFile // open all files before writing any, since the node may remove the checkpoint meanwhile
 	defer func() {
 		for _, f := range opened {
 			_ = f.Close() // it was only read
 		}
 	}()
-	root := filepath.Clean(string(dir))
-	const throughLink = string(filepath.Separator) // after a path, it makes WalkDir follow a link there
-	var visit fs.WalkDirFunc
-	visit = func(path string, e fs.DirEntry, err error) error {
-		path = filepath.Clean(path)
-		skipped := path != root && strings.HasPrefix(filepath.Base(path), ".") || slices.Contains(omitted, path)
-		if filepath.Dir(path) == filepath.Clean(dir.Checkpoints()) && !rundir.IsInStore(filepath.Base(path)) {
-			skipped = true // the disk of moved checkpoints may hold other files
-		}
-		switch {
-		case e != nil && e.IsDir() && (skipped || isOther(path)):
-			return fs.SkipDir
-		case err == nil && path == filepath.Clean(dir.Checkpoints()) && e.Type() == fs.ModeSymlink:
-			return filepath.WalkDir(path+throughLink, visit) // the user has moved the checkpoints
-		case err != nil || skipped || !isArchived(root, path, e):
-			return err
+	for _, path := range append(paths, history...) {
+		if !isArchived(root, path) {
+			continue
 		}
 		f, err := files.OpenStored(path)
-		if err == nil {
-			opened = append(opened, archivedFile{f, path})
+		if err != nil {
+			return err
 		}
-		return err
+		isText := slices.Contains(history, path) && filepath.Ext(path) != ".png"
+		opened = append(opened, archivedFile{f, path, isText})
 	}
-	err := filepath.WalkDir(root+throughLink, visit)
 	archive := tar.NewWriter(w)
 	for _, f := range opened {
-		if err == nil {
-			err = addFile(archive, root, f)
+		if err := addFile(archive, root, f); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
-	}
 	return archive.Close()
+}
+
+// filesOfCheckpoints returns the files of some checkpoints in a store, and those of its ledger and its shared bases.
+func filesOfCheckpoints(store string, checkpoints ...string) ([]string, error) {
+	bases, err := fs.Glob(os.DirFS(store), "base-*")
+	if err != nil {
+		return nil, err
+	}
+	dirs := slices.Compact(checkpoints)
+	for _, base := range bases {
+		if rundir.IsInStore(base) { // the disk of moved checkpoints may hold other files
+			dirs = append(dirs, filepath.Join(store, base))
+		}
+	}
+	paths := []string{filepath.Join(store, ledger.Name)}
+	for _, dir := range dirs {
+		entries, err := os.ReadDir(dir)
+		if files.IgnoreMissing(err) != nil { // only some runs keep their initial state
+			return nil, err
+		}
+		for _, e := range entries {
+			if !strings.HasPrefix(e.Name(), ".") {
+				paths = append(paths, filepath.Join(dir, e.Name()))
+			}
+		}
+	}
+	return paths, nil
 }
 
 // An archivedFile is an open file of a run.
 type archivedFile struct {
 	*os.File
-	path string // in the run; the file has another name if this path is a link
+	path   string // in the run; the file has another name if this path is a link
+	isText bool   // it may have URLs
 }
 
-// isArchived reports whether an entry of a run is a regular file, or a link to a file outside the run that it may read.
+// isArchived reports whether a path in a run is a regular file, or a link to a file outside the run that it may read.
 // A link within the run could lead to a file that the archive omits.
-func isArchived(root, path string, e fs.DirEntry) bool {
-	if e.Type() != fs.ModeSymlink {
-		return e.Type().IsRegular()
+func isArchived(root, path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist) // opening the file reports the error
+	}
+	if info.Mode().Type() != fs.ModeSymlink {
+		return info.Mode().IsRegular()
 	}
 	root, errRoot := files.Resolve(root)
 	target, errTarget := files.Resolve(path)
@@ -105,9 +125,43 @@ func addFile(archive *tar.Writer, root string, f archivedFile) error {
 	if err != nil {
 		return err
 	}
-	if err := archive.WriteHeader(&tar.Header{Name: filepath.ToSlash(name), Size: info.Size(), Mode: 0o644, ModTime: info.ModTime().Truncate(time.Second)}); err != nil {
+	content := func(w io.Writer) (int64, error) { return io.Copy(w, io.NewSectionReader(f, 0, info.Size())) }
+	size := info.Size()
+	if f.isText { // its size is known only after a first pass
+		content = func(w io.Writer) (int64, error) { return copyWithoutSecrets(w, io.NewSectionReader(f, 0, info.Size())) }
+		if size, err = content(io.Discard); err != nil {
+			return fmt.Errorf("%s: %w", f.path, err)
+		}
+	}
+	header := tar.Header{Name: filepath.ToSlash(name), Size: size, Mode: 0o644}
+	header.ModTime = info.ModTime().Truncate(time.Second)
+	if err := archive.WriteHeader(&header); err != nil {
 		return err
 	}
-	_, err = io.CopyN(archive, f, info.Size())
+	_, err = content(archive)
 	return err
+}
+
+// copyWithoutSecrets is like io.Copy for lines of text, but hides the secrets of the URLs in them.
+func copyWithoutSecrets(w io.Writer, r io.Reader) (written int64, err error) {
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, files.MaxJSON)
+	lines.Split(linesWithEnds)
+	for lines.Scan() {
+		n, err := io.WriteString(w, urls.HideSecrets(lines.Text()))
+		written += int64(n)
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, lines.Err()
+}
+
+// linesWithEnds is like bufio.ScanLines, but keeps the line breaks.
+func linesWithEnds(data []byte, atEOF bool) (advance int, line []byte, _ error) {
+	advance, _, err := bufio.ScanLines(data, atEOF)
+	if advance == 0 {
+		return 0, nil, err
+	}
+	return advance, data[:advance], err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -143,9 +144,12 @@ func descendsFromRun(snap *checkpoint.Snapshot) bool {
 	return json.Unmarshal(snap.Meta, &meta) == nil && meta.Inherited > 0
 }
 
-// HasPublishedBase reports whether a task starts from a published model, and not from another run.
-func HasPublishedBase(t *step.Task) bool {
-	return t.Job.Pretrained != nil && t.ForkStart() != nil && IsPublished(t.Job.Pretrained.From) && !descendsFromRun(t.ForkStart())
+// HasPublicBase reports whether a task starts from a model that anyone can download from the Hugging Face Hub.
+func HasPublicBase(ctx context.Context, t *step.Task) bool {
+	if t.Job.Pretrained == nil || t.ForkStart() == nil || descendsFromRun(t.ForkStart()) {
+		return false
+	}
+	return hub.IsPublic(ctx, t.Job.Pretrained.From)
 }
 
 // KeepLedger stores the ledger of a task's run in its directory of checkpoints, unless it is there. own is [Prepared.Ledger], or nil.

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -102,6 +103,9 @@ func (p *Prepared) Close() { closeData(p.Task) }
 func (p *Prepared) Keep(ctx context.Context) error {
 	if !p.Accepts(p.Task) {
 		return nil
+	}
+	if err := files.MkdirPrivate(p.store.Dir()); err != nil { // it may be outside the run directory
+		return fmt.Errorf("the directory of the checkpoints: %w", err)
 	}
 	if err := p.Task.KeepStart(p.store); err != nil {
 		return fmt.Errorf("the initial state of the fork: %w", err)

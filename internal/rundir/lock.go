@@ -34,11 +34,11 @@ func (e *InUseError) Error() string {
 	return fmt.Sprintf("run directory %s is in use by %s: stop it, or choose another directory with --dir", e.Dir, by)
 }
 
-// Acquire creates the directory if necessary and locks it. what describes this process, such
+// Acquire locks a directory, which it creates as a private one if necessary. what describes this process, such
 // as "node a". The error is an *InUseError if another process has the lock, or shows by its heartbeat that it has
 // only lost it. Acquire rejects a directory that fails [Dir.CheckLinks].
 func Acquire(dir, what string) (*Lock, error) {
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := files.MkdirPrivate(dir); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	if err := Dir(dir).CheckLinks(); err != nil {

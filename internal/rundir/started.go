@@ -1,6 +1,7 @@
 package rundir
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"io/fs"
@@ -36,9 +37,10 @@ func (d Dir) RememberJob(file string) error {
 	if err != nil {
 		return err
 	}
+	copied := d.path(jobCopyName)
 	return errors.Join(
 		files.Replace(d.path(JobPointerName), []byte(absolute(file)+"\n")),
-		files.Replace(d.path(jobCopyName), text),
+		files.WriteAs(copied, bytes.NewReader(text), files.PermOfCopy(copied, file)),
 		files.Replace(d.path(workDirName), []byte(filepath.ToSlash(relative)+"\n"+work+"\n")))
 }
 

@@ -282,7 +282,7 @@ func (r *Recorder) save() {
 		return
 	}
 	r.written = time.Now()
-	if err := files.WriteJSON(r.path, results); err != nil {
+	if err := files.WritePrivateJSON(r.path, results); err != nil {
 		r.warn(err)
 	}
 }

@@ -33,6 +33,7 @@ type Config struct {
 	Module   Module   // tried first, if Path is set
 	Mirrors  []string // base URLs
 	Offline  bool     // use neither Module nor Mirrors
+	Private  bool     // as in Transfer
 	Progress func(source string, f File, done int64)
 	Log      *slog.Logger
 }
@@ -88,6 +89,7 @@ func (f *downloader) run(ctx context.Context, wanted []File) error {
 func (f *downloader) download(ctx context.Context, file File, cached error) error {
 	path, hidden := filepath.Join(f.Dir, file.Name), filepath.Join(f.Dir, "."+file.Name)
 	t := &Transfer{Path: path, Part: hidden + ".partial", Size: file.Size, Check: file.check, Patience: f.patience}
+	t.Private = f.Private
 	if len(f.sources) > 0 {
 		release, err := t.Lock(ctx, hidden+".lock", f.Log.With("file", file.Name))
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/httprange"
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -146,7 +147,7 @@ func newMirrorSource(base string, stall time.Duration) *mirrorSource {
 	return &mirrorSource{strings.TrimSuffix(base, "/") + "/", httprange.Client{HTTP: &http.Client{Transport: t}, Stall: stall}}
 }
 
-func (m *mirrorSource) String() string { return m.base }
+func (m *mirrorSource) String() string { return urls.HideSecrets(m.base) }
 
 // open implements source. If the server supports ranges but rejects this one, its file has changed since the download started, and
 // the error is corruptError.

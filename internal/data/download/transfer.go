@@ -22,6 +22,7 @@ import (
 type Transfer struct {
 	Path     string // the destination
 	Part     string // the partial file, in the same directory
+	Private  bool   // only this user may read the file
 	Size     int64
 	Check    func(content io.Reader) error // verifies the content, which may have one byte too many
 	Progress func(done int64)
@@ -72,7 +73,11 @@ func (t *Transfer) Lock(ctx context.Context, path string, log *slog.Logger) (rel
 
 // Run completes the download. It starts again if a resumed one is corrupt.
 func (t *Transfer) Run(ctx context.Context) error {
-	part, err := os.OpenFile(t.Part, os.O_RDWR|os.O_CREATE, 0o666)
+	mode := fs.FileMode(0o666)
+	if t.Private {
+		mode = 0o600
+	}
+	part, err := os.OpenFile(t.Part, os.O_RDWR|os.O_CREATE, mode)
 	if err != nil {
 		return err
 	}

@@ -5,13 +5,16 @@ package httprange
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"math"
 	"net/http"
+	"net/url"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
@@ -24,10 +27,10 @@ type Client struct {
 
 // Get requests n bytes of a file from an offset, or all of the rest if n is 0. The server may ignore the range. The caller must close the
 // body of the response. If the request stalls or ctx is canceled, Get and the body return the cause.
-func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Response, error) {
-	req, err := c.request(url, from, n)
+func (c Client) Get(ctx context.Context, address string, from, n int64) (*http.Response, error) {
+	req, err := c.request(address, from, n)
 	if err != nil {
-		return nil, err
+		return nil, withoutSecrets(err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	body := &watchedBody{ctx: ctx, cancel: cancel, stall: cmp.Or(c.Stall, math.MaxInt64)}
@@ -35,6 +38,7 @@ func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Respo
 	resp, err := c.HTTP.Do(req.WithContext(ctx))
 	if err != nil {
 		defer body.stop()
+		err = withoutSecrets(err)
 		isRedirectLoop := resp != nil // no other error comes with a response, whose body is closed
 		if isRedirectLoop || retry.IsMisconfigured(err) {
 			return nil, err
@@ -43,6 +47,14 @@ func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Respo
 	}
 	body.body, resp.Body = resp.Body, body
 	return resp, nil
+}
+
+// withoutSecrets hides the secrets of the URL in an error. Package net/http hides at most its password.
+func withoutSecrets(err error) error {
+	if at, ok := errors.AsType[*url.Error](err); ok {
+		at.URL = urls.HideSecrets(at.URL)
+	}
+	return err
 }
 
 // StatusError returns the error for a response with an unexpected status.
@@ -54,8 +66,8 @@ func StatusError(resp *http.Response) error {
 	return err
 }
 
-func (c Client) request(url string, from, n int64) (*http.Request, error) {
-	req, err := http.NewRequest(http.MethodGet, url, nil)
+func (c Client) request(address string, from, n int64) (*http.Request, error) {
+	req, err := http.NewRequest(http.MethodGet, address, nil)
 	if err != nil {
 		return nil, err
 	}

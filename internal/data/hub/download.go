@@ -28,6 +28,7 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 			r.env.Progress(dataset.Progress{Doing: "fetching", Source: r.id, File: name, Done: done, Total: f.Size})
 		}
 	}
+	t.Private = r.hasCredentials() && !r.isPublic(ctx)
 	var host string // that has sent the last response
 	t.Open = func(from int64) (io.ReadCloser, int64, error) {
 		resp, err := r.getFile(ctx, name, from)

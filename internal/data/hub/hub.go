@@ -81,6 +81,11 @@ func IsName(s, dir string) bool {
 	return parts != nil && parts[1] != rundir.Parent && !exists(filepath.Join(dir, parts[1]))
 }
 
+// isOnHub is like IsName, but false for the names of Ollama and for paths of GGUF files.
+func isOnHub(s, dir string) bool {
+	return !IsOllama(s) && (!HasGGUFName(s) || quantizedName.MatchString(s)) && IsName(s, dir)
+}
+
 // IsLocal reports whether the model was opened by a path.
 func (m *Model) IsLocal() bool { return !pinnedName.MatchString(m.Name) }
 
@@ -105,7 +110,7 @@ func open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 		}
 		return m, nil
 	}
-	if HasGGUFName(name) && !quantizedName.MatchString(name) || !IsName(name, env.Dir) {
+	if !isOnHub(name, env.Dir) {
 		return openLocal(name, env)
 	}
 	if env.Log == nil {

@@ -250,7 +250,12 @@ func TestTheTokenGoesOnlyToTheEndpoint(t *testing.T) {
 		write(t, filepath.Join(os.Getenv("HF_HOME"), "token"), "stored\n")
 		t.Setenv("HF_TOKEN", strings.TrimPrefix(token, "stored"))
 		mustLoad(t, name)
+		asksIfPublic := func(r string) bool { return r == "hub /api/models/"+name+"/revision/main" }
 		all := m.take("")
+		if asksIfPublic(all[0]) {
+			t.Errorf("token %s: the first request is anonymous", token)
+		}
+		all = slices.DeleteFunc(all, asksIfPublic)
 		for _, r := range all {
 			if strings.HasPrefix(r, "hub") != strings.HasSuffix(r, " Bearer "+token) {
 				t.Errorf("token %s: request %q", token, r)

@@ -37,6 +37,7 @@ type repository struct {
 
 	unlisted     error // why it is not
 	canDoWithout bool  // the cache can stand in for the answer to the current request
+	public       *bool // the result of isPublic; nil until it is known
 }
 
 // tree is the file list of a commit, in the format of the cache.

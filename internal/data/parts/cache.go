@@ -75,7 +75,7 @@ const (
 // openCache opens the cache in a directory. It takes at most limit bytes unless that is 0, and not all free space. The
 // caller closes it.
 func openCache(dir string, limit int64, s space) (c *cache, err error) {
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := files.MkdirPrivate(dir); err != nil {
 		return nil, err
 	}
 	c = &cache{dir: dir, limit: cmp.Or(limit, unlimited), space: s, entries: map[string]*entry{}}
@@ -184,7 +184,7 @@ func (c *cache) put(name string, digest record.Key, records []byte) error {
 
 // write writes a file, and calls unreserve when its entry counts its bytes.
 func (c *cache) write(name string, digest record.Key, records []byte, unreserve func()) (err error) {
-	if err := os.MkdirAll(c.dir, 0o777); err != nil { // the user may have cleared the cache
+	if err := files.MkdirPrivate(c.dir); err != nil { // the user may have cleared the cache
 		return err
 	}
 	path := filepath.Join(c.dir, name)

@@ -9,6 +9,21 @@ import (
 	"github.com/dlnode/dlnode/internal/data/supply"
 )
 
+// Paths returns the files, directories, patterns and URLs from which a spec reads its records. spec may be nil.
+func Paths(spec any) (all []string) {
+	v := reflect.Indirect(reflect.ValueOf(spec))
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		isPath := f.Tag.Get("json") == "-" && f.Type.Kind() == reflect.String // a job's canonical form has no paths
+		if isPath && f.Name != "Tokenizer" && !v.FieldByIndex(f.Index).IsZero() {
+			all = append(all, v.FieldByIndex(f.Index).String())
+		}
+	}
+	return all
+}
+
 // Samples says what a sample is. The value names such data in messages.
 type Samples string
 

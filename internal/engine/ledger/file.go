@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -36,7 +35,7 @@ const version = 1
 // Write replaces the ledger in a directory of checkpoints, which it creates if necessary.
 func (l *Ledger) Write(dir string) error {
 	content, err := json.Marshal(header{version, l, uint32(len(l.Train)), uint32(len(l.HeldOut)), uint32(len(l.Traces.Forms)), uint32(len(l.Traces.Starts))})
-	if err := cmp.Or(err, os.MkdirAll(dir, 0o777)); err != nil {
+	if err := cmp.Or(err, files.MkdirPrivate(dir)); err != nil {
 		return err
 	}
 	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Train, l.HeldOut, l.Inherited, l.Traces.Forms, l.Traces.Starts))

@@ -218,7 +218,7 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 			return nil, err
 		}
 	}
-	m.Dir = filepath.Join(cache, "merged", fmt.Sprintf("%.16x", key.Sum(nil)))
+	m.Dir = files.CacheEntry(filepath.Join(cache, "merged", fmt.Sprintf("%.16x", key.Sum(nil))))
 	now := time.Now()
 	if os.Chtimes(m.Dir, now, now) == nil {
 		return m, nil
@@ -237,6 +237,9 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
+	if err := files.MkdirPrivate(temp); err != nil {
+		return nil, err
+	}
 	if err := write(temp); err != nil {
 		return nil, err
 	}

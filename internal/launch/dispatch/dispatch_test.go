@@ -72,6 +72,7 @@ func TestNodesHaveSafeAndDistinctNames(t *testing.T) {
 	if want := []string{"a", "a-2", "a-22", "fe80-1", "gr-e", "host", long, long + "-2"}; !slices.Equal(got, want) || r.add("a") != nil {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	becomeNewUser(t)
 	dir := rundir.Dir(t.TempDir())
 	for _, node := range []string{"a", "a;b"} {
 		r.Machines[0].Node = node

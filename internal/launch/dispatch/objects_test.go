@@ -148,6 +148,7 @@ func TestVolumesWithoutPodsAreDeletedOnlyWithDiscard(t *testing.T) {
 }
 
 func TestADirectoryCanGiveUpItsCluster(t *testing.T) {
+	becomeNewUser(t)
 	calls := standInKubectl(t, "")
 	dir, pods := t.TempDir(), &Pods{Context: "default", Server: "three", Name: "x", Created: &Kubernetes{}}
 	if err := pods.whyMissing(t.Context(), "x-0"); errors.Is(err, errNoVolume) {

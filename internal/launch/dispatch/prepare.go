@@ -29,7 +29,7 @@ func (o *Options) PrepareHosts(ctx context.Context, dir string, log *slog.Logger
 	if err := cmp.Or(h.addPrograms(o.Programs), h.finder.ReadRunning()); err != nil {
 		return nil, err
 	}
-	if rec, _ := readRecord(rundir.Dir(dir)); rec != nil { // the command reports an invalid record later
+	if rec, _ := ownRecord(rundir.Dir(dir), o.Hosts); rec != nil { // the command reports an invalid record later
 		h.recallPrograms(rec.Programs)
 	}
 	h.early = startLogins(context.WithoutCancel(ctx), o.Hosts)

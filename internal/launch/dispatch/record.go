@@ -48,6 +48,8 @@ type record struct {
 	Seeded   bool `json:"Seeded,omitempty"`   // a machine has received the whole run, and may have trained
 	Stopping bool `json:"Stopping,omitempty"` // a stop was requested, and the result is not yet fetched
 	Resumes  int  `json:"Resumes,omitempty"`  // as in host.Orders
+
+	Seal string `json:"Seal,omitempty"` // proves that this user has written the record: see seal.go
 }
 
 // A Machine is a host or a pod of a run.
@@ -148,7 +150,8 @@ func (r *record) restore(o host.Orders) {
 // randomID returns 48 random bits as letters and digits.
 func randomID() string { return string(secret.New()[:12]) }
 
-// readRecord returns nil if a run directory has no record.
+// readRecord returns nil if a run directory has no record. The record may be someone else's, so a command that logs in
+// to its machines calls ownRecord instead.
 func readRecord(dir rundir.Dir) (*record, error) {
 	r, err := files.ReadOptionalJSON[*record](dir.Machines())
 	if err != nil || r == nil {
@@ -160,9 +163,9 @@ func readRecord(dir rundir.Dir) (*record, error) {
 	return r, nil
 }
 
-// requireRecord is like readRecord, but fails without a record.
+// requireRecord is like ownRecord, but fails without a record.
 func requireRecord(dir rundir.Dir) (*record, error) {
-	r, err := readRecord(dir)
+	r, err := ownRecord(dir, nil)
 	if r == nil && err == nil {
 		err = run.Invalid("%s has no run on other machines", dir)
 	}
@@ -183,7 +186,11 @@ func (r *record) check() error {
 
 // write saves the record. Only its owner can read the file, since it contains the secret.
 func (r *record) write(dir rundir.Dir) error {
-	text, err := json.MarshalIndent(r, "", "  ")
+	sealed, err := r.sealed()
+	if err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(sealed, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -201,6 +201,9 @@ func Adopt(ctx context.Context, id, owner string, dir rundir.Dir, o Options, r r
 	if err != nil {
 		return "", err
 	}
+	if received, _ := readRecord(dir); received != nil && received.ID == id && !received.isOwn(dir) {
+		return dir, c.save()
+	}
 	if IsDispatched(string(dir)) {
 		return "", run.Invalid("%s already has a run: choose another directory with --dir", dir)
 	}

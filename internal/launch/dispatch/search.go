@@ -52,7 +52,8 @@ func Search(ctx context.Context, cfg tuner.Config, bind string, o Options, r run
 	}
 	if rec == nil {
 		rec = newRecord(rundir.Dir(cfg.Dir))
-		rec.Kind, rec.Invitation, rec.KeepBase = host.SearchKind, agent.Invite(source.task), run.HasPublishedBase(source.task)
+		rec.Kind, rec.Invitation = host.SearchKind, agent.Invite(source.task)
+		rec.KeepBase = run.HasPublicBase(loading, source.task)
 		if rec.Spec, err = json.Marshal(source.spec); err != nil {
 			return nil, err
 		}
@@ -81,7 +82,7 @@ func SearchManifests(ctx context.Context, cfg tuner.Config, k Kubernetes) ([]byt
 // trials the same, such as their number.
 func (s *site) reconcileSearch(ctx context.Context, source *searchSource) (*record, error) {
 	dir := rundir.Dir(source.cfg.Dir)
-	rec, err := readRecord(dir)
+	rec, err := ownRecord(dir, s.Hosts)
 	if rec == nil {
 		return nil, err
 	}

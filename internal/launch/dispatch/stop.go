@@ -41,7 +41,7 @@ func Stop(ctx context.Context, dir rundir.Dir, o Options, r runner.Reporter) (Fe
 		return Fetched{}, err
 	}
 	defer lock.Release()
-	rec, err := readRecord(dir)
+	rec, err := ownRecord(dir, nil)
 	if err != nil {
 		return Fetched{}, err
 	}

@@ -34,7 +34,7 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 		return result, err
 	}
 	defer lock.Release()
-	rec, err := readRecord(dir)
+	rec, err := ownRecord(dir, o.Hosts)
 	if err != nil {
 		return result, err
 	}
@@ -59,7 +59,7 @@ func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporte
 	}
 	if rec == nil {
 		rec = newRecord(dir)
-		rec.Invitation, rec.KeepBase = agent.Invite(l.task), run.HasPublishedBase(l.task)
+		rec.Invitation, rec.KeepBase = agent.Invite(l.task), run.HasPublicBase(loading, l.task)
 	}
 	if err := rec.bindTable(l); err != nil {
 		return result, err

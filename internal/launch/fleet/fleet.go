@@ -157,7 +157,7 @@ func start(cfg Config) (*Fleet, error) {
 			return nil, fmt.Errorf("no free port on loopback: %w", err)
 		}
 	}
-	if err := os.MkdirAll(string(cfg.Dir), 0o777); err != nil {
+	if err := files.MkdirPrivate(string(cfg.Dir)); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	var err error

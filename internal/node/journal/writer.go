@@ -3,13 +3,13 @@ package journal
 import (
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/disk"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -48,7 +48,7 @@ func Open(dir string) (*Writer, error) { return OpenThrough(dir, nil) }
 // OpenThrough is like Open, but passes each file that it opens to through, and writes to the result. That lets tests
 // inject faults. through may be nil.
 func OpenThrough(dir string, through func(file io.Writer) io.Writer) (*Writer, error) {
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := files.MkdirPrivate(dir); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	path := rundir.Dir(dir).Journal()

@@ -60,7 +60,7 @@ func Open(run, jobFile string, secret []byte) (Dir, error) {
 
 // create relies on the failure of a rename onto a directory that has files.
 func create(run, jobFile string, secret []byte) (err error) {
-	if err := os.MkdirAll(run, 0o777); err != nil {
+	if err := files.MkdirPrivate(run); err != nil {
 		return err
 	}
 	temp, err := os.MkdirTemp(run, filepath.Base(rundir.Dir(run).Rendezvous())+"-")

@@ -35,11 +35,14 @@ func ReplaceAs(path string, text []byte, mode fs.FileMode, gid int) error {
 }
 
 // Write is Replace for content that may be larger than memory. It creates the file's directory if necessary.
-func Write(path string, content io.WriterTo) error {
+func Write(path string, content io.WriterTo) error { return WriteAs(path, content, Shared) }
+
+// WriteAs is like Write, with the permissions [Private] or [Shared] for the file.
+func WriteAs(path string, content io.WriterTo, perm fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	return replace(path, 0o666, writing(content))
+	return replace(path, perm&0o666, writing(content))
 }
 
 func writing(content io.WriterTo) func(*os.File) error {

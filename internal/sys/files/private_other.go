@@ -2,7 +2,11 @@
 
 package files
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"time"
+)
 
 // CheckPrivate always fails, since access lists decide who may read a file.
 func CheckPrivate(path string) error {
@@ -12,3 +16,6 @@ func CheckPrivate(path string) error {
 // CheckPersonal accepts a file in the user's configuration directory or in the temporary directory. Both are in the
 // user's profile, which others cannot read.
 func CheckPersonal(string) error { return nil }
+
+// Arrived always fails, since an archive can choose all times of a file on this system.
+func Arrived(string) (time.Time, error) { return time.Time{}, errors.ErrUnsupported }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // CheckPrivate returns an error unless a file or directory belongs to this user, and no other user has access to it.
@@ -25,3 +28,13 @@ func CheckPrivate(path string) error {
 
 // CheckPersonal is CheckPrivate for a file in the user's configuration directory or in the temporary directory.
 func CheckPersonal(path string) error { return CheckPrivate(path) }
+
+// Arrived returns when a file has last been written, renamed or given other permissions. Unlike the time of its
+// modification, no archive can choose that time.
+func Arrived(path string) (time.Time, error) {
+	var stat unix.Stat_t
+	if err := unix.Lstat(path, &stat); err != nil {
+		return time.Time{}, &os.PathError{Op: "lstat", Path: path, Err: err}
+	}
+	return time.Unix(stat.Ctim.Unix()), nil
+}

@@ -151,7 +151,7 @@ class Jobs:
         t, optimizer = planned.t, planned.t.model.optimizer
         step = _optimizer.iterations(optimizer)
         directory = self.workspace.scratch / "run"
-        directory.mkdir()
+        directory.mkdir(mode=0o700)
         if fed := t.training.fed:
             store_batch(directory / EXAMPLE, t.arrays(fed.example, is_training=isinstance(t, Tracing)))
         _files.save(directory / _files.WEIGHTS, t.start())

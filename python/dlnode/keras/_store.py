@@ -90,7 +90,7 @@ class _Table:
     """Columns in a directory."""
 
     def __init__(self, directory: Path) -> None:
-        directory.mkdir(parents=True)
+        directory.mkdir(mode=0o700, parents=True)
         self.directory = directory
         self.columns: dict[str, _Column] = {}
         self.rows = 0

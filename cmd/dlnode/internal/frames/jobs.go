@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 const (
@@ -77,7 +78,7 @@ func classNames(labels []string) (names []string) {
 }
 
 func writeTable(ctx context.Context, dir string, f frame, rows []int) error {
-	if err := os.Mkdir(dir, 0o777); err != nil {
+	if err := os.Mkdir(dir, files.Private); err != nil {
 		return err
 	}
 	file, err := os.Create(filepath.Join(dir, tableFile))

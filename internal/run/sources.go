@@ -1,0 +1,67 @@
+package run
+
+import (
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/job"
+)
+
+// A Source is a file, a directory or a pattern that a command or a run reads.
+type Source struct {
+	Path    string
+	IsTable bool // any file with records that Path includes becomes a part of the table
+}
+
+// DataSources returns the sources that the data of a job names.
+func DataSources(data any) (all []Source) {
+	spec, _ := data.(dataset.Spec) // a run that a Go program has trained may have none
+	for _, path := range trait.Paths(spec) {
+		all = append(all, Source{path, dataset.Describe(spec).Table && path != imageDir(spec)})
+	}
+	return all
+}
+
+func imageDir(spec dataset.Spec) string {
+	if table, ok := spec.(*dataset.CSV); ok {
+		return table.Directory
+	}
+	return ""
+}
+
+// JobSources returns the sources of a job's data and of its initial weights.
+func JobSources(j *job.Job) []Source {
+	all := DataSources(j.Data)
+	if j.Pretrained != nil {
+		all = append(all, Source{Path: j.Pretrained.From})
+	}
+	if j.Weights != nil {
+		all = append(all, Source{Path: j.Weights.From})
+	}
+	return all
+}
+
+// SourcesOf returns the job files and the [JobSources] of a run or of one of its checkpoints, in all places where they
+// may be. It returns nil for any other path.
+func SourcesOf(path string) (all []Source) {
+	dir := rundir.Of(path)
+	for _, file := range dir.JobFiles() {
+		all = append(all, Source{Path: file})
+		j, err := job.Load(file)
+		if err != nil { // the user may be editing the original
+			continue
+		}
+		for _, source := range JobSources(j) {
+			if filepath.IsAbs(source.Path) {
+				all = append(all, source)
+				continue
+			}
+			for _, work := range dir.WorkDirs() {
+				all = append(all, Source{filepath.Join(work, source.Path), source.IsTable})
+			}
+		}
+	}
+	return all
+}
