@@ -46,6 +46,10 @@ type Hints struct {
 	Where    string // selects the rows of a table, as in [Table]
 	Task     string // as in dlnode init --task, for data that can be read in several ways; guessed if empty
 
+	// DateOrder is "day" or "month", whichever comes first in the dates of a table, such as 1/2/2024. If it is empty,
+	// the dates must show their order.
+	DateOrder string
+
 	// IDs names columns of a table that get an embedding, besides those that are detected, separated by commas.
 	IDs string
 
@@ -157,12 +161,22 @@ func (p *probe) applyHints(g *Guess) error {
 		return fmt.Errorf("prompt: %s is not read as chats for a published language model", p.path)
 	case p.IDs != "" && d.Samples != trait.Rows:
 		return fmt.Errorf("ids names columns of a table, but %s is read as %s", p.path, diag.DataName(g.Spec.Kind()))
+	case p.DateOrder != "" && !hasDateOrder(g.Spec):
+		return fmt.Errorf("date_order: %s is read as %s, which has no dates", p.path, diag.DataName(g.Spec.Kind()))
 	case p.wantsPeriods() && d.Periods == nil:
 		return fmt.Errorf("periods: %s is not a table of Parquet files with numeric and categorical columns", p.path)
 	case p.Encoding != "":
 		*d.encoding = p.Encoding
 	}
 	return nil
+}
+
+func hasDateOrder(spec Spec) bool {
+	switch spec.(type) {
+	case *CSV, *TextCSV:
+		return true
+	}
+	return false
 }
 
 // hasChatsWithoutModel reports whether err means that the files are chats, but no language model was given to train on

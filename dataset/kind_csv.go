@@ -137,6 +137,8 @@ func (t *labeledRows) csvGuess() *Guess {
 	spec.NonNegative = t.NonNegative
 	spec.Normalize = cmp.Or(t.Normalize, spec.Normalize)
 	spec.IDLists = mapped(t.IDLists, listOf)
+	spec.NAValues, spec.Indicator = t.Markers, t.Indicator
+	spec.DateOrder = cmp.Or(t.DateOrder, spec.DateOrder)
 	if t.Impute {
 		spec.Missing = "median"
 	}
@@ -182,8 +184,14 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 	f.Add("non_negative", c.NonNegative, "targets whose predictions are at least 0")
 	f.Add("normalize_target", unless(c.NormalizeTarget, "standard"), "the model learns relative errors; with standard, it learns the mean")
 	f.Add("names", c.Names, "columns that are categorical although they hold numbers")
+	_, markers := c.NAValues.Strings()
+	f.Add("na_values", markers, `numbers that mark missing values; [""] declares them real`)
+	if c.Indicator {
+		f.Add("indicator", true, "a further feature tells the model which values are missing")
+	}
 	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
 	f.Add("dates", unless(c.Dates, "ignore"), "the year, month, day, weekday and hour are features")
+	f.Add("date_order", unless(c.DateOrder, "auto"), "which comes first in dates such as 1/2/2024")
 	f.Add("cycles", c.Cycles, "the cycles that the dates cover several times")
 	f.Add("trends", c.Trends, "times, which are clamped to the range of the training data")
 	if len(c.Ignore) > 0 {

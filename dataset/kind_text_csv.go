@@ -50,6 +50,7 @@ func detectTextCSV(_ context.Context, p *probe) (*Guess, error) {
 		return nil, err
 	}
 	spec := &TextCSV{Table: t.rows, RowRoles: t.roles(), Text: t.Texts[0], Label: t.Targets[0], Options: t.TextOptions}
+	spec.DateOrder = t.DateOrder
 	return t.guess(spec), nil
 }
 
@@ -58,6 +59,7 @@ func (t *TextCSV) jobFields(published bool) trait.Fields {
 	f.Add("text", t.Text, "the text column")
 	f.Add("label", t.Label, "the column to predict")
 	addTextOptions(&f, &t.Options, published)
+	f.Add("date_order", t.DateOrder, "which comes first in dates such as 1/2/2024")
 	t.RowRoles.addTo(&f)
 	addSplit(&f, t.TestSplit, t.OnBroken)
 	return f

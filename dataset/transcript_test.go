@@ -85,7 +85,9 @@ func (s *script) execute(c transcript.Command) error {
 		}
 		return err
 	case "guess": // PATH [TARGET]
-		return s.guess(c.Args[0], strings.Join(c.Args[1:], ""))
+		return s.guess(c.Args[0], Hints{Target: strings.Join(c.Args[1:], "")})
+	case "guess-dates": // PATH ORDER
+		return s.guess(c.Args[0], Hints{DateOrder: c.Args[1]})
 	case "pack": // packs the last data, and reads them from the pack and from a peer
 		s.pack()
 	case "splits": // lists the first targets by split, with a fifth of the training set for validation
@@ -328,9 +330,9 @@ func encodeFile(m *Preprocessing, file []byte) ([]float32, error) {
 }
 
 // guess prints the fields of the guessed spec that differ from the defaults, and whether it can be opened.
-func (s *script) guess(path, target string) error {
+func (s *script) guess(path string, known Hints) error {
 	env := Env{Dir: s.dir, CacheDir: s.cache}
-	g, err := GuessSpec(s.Context(), path, Hints{Target: target}, env)
+	g, err := GuessSpec(s.Context(), path, known, env)
 	if err != nil {
 		return err
 	}

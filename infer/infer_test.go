@@ -139,7 +139,7 @@ func TestWarningsHaveTheirCauses(t *testing.T) {
 		kind   dataset.WarningKind
 		column string
 	}{
-		{"houses", infer.Row{"rooms": -999, "town": "Ulm"}, dataset.OutOfRange, "rooms"},
+		{"houses", infer.Row{"rooms": -950, "town": "Ulm"}, dataset.OutOfRange, "rooms"},
 		{"houses", infer.Row{"rooms": 2, "town": "Paris"}, dataset.UnseenCategory, "town"},
 		{"reviews", infer.Text("the good good good film"), dataset.TruncatedText, ""},
 	} {

@@ -36,6 +36,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -46,6 +47,10 @@ import (
 // ErrIncompatible is matched, with [errors.Is], by errors about input of a type or shape that the model doesn't accept, such as a
 // text for an image classifier.
 var ErrIncompatible = inference.ErrIncompatible
+
+// ErrAmbiguousDate is matched by the error for a date such as 07/01/2024, if neither the data nor [Options.DateOrder]
+// gives the order of day and month.
+var ErrAmbiguousDate = tabular.ErrAmbiguousDate
 
 // A Model is a trained network with its preprocessing. Its fields are informational and must not be modified.
 type Model struct {
@@ -151,6 +156,9 @@ type Options struct {
 	// Missing is "median" to impute a missing value in a column that had none in training, or "error" to reject the row. By
 	// default, the value is imputed only if the job imputes missing values.
 	Missing string
+	// DateOrder is "day" or "month", whichever comes first in dates such as 07/01/2024. By default, a file's other dates
+	// decide that, or else the training rows. If neither does, the row is rejected with [ErrAmbiguousDate].
+	DateOrder string
 	// Pair names two text columns that a published text model reads as one sequence, such as the query and the passage of a
 	// cross-encoder. The model then takes tables and [Row] inputs.
 	Pair [2]string
@@ -164,7 +172,8 @@ type Options struct {
 // [Model.Score].
 func (m *Model) With(o Options) (*Model, error) {
 	err := errors.Join(checkThreshold("Options.Threshold", o.Threshold),
-		field.OneOf("Options.Missing", cmp.Or(o.Missing, "error"), "error", "median"))
+		field.OneOf("Options.Missing", cmp.Or(o.Missing, "error"), "error", "median"),
+		field.OneOf("Options.DateOrder", cmp.Or(o.DateOrder, "auto"), "auto", "day", "month"))
 	if err != nil {
 		return nil, err
 	}

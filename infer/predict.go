@@ -305,7 +305,7 @@ func (m *Model) reader(o FileOptions) *samples.Reader {
 		ModelName: m.name(), Job: m.job, Preprocessing: m.pre,
 		Kind: o.Kind, Column: o.Column, Decimal: cmp.Or(o.Decimal, "auto"), ImageDir: o.ImageDir, Stdin: o.Stdin, Note: o.Note,
 		Keep: o.Keep, BlankLines: o.BlankLines, Chat: dataset.ChatOptions{Tools: m.options.Tools, NoThinking: m.options.NoThinking},
-		Buckets: o.Buckets,
+		Buckets: o.Buckets, DateOrder: m.options.DateOrder,
 	}
 	if r.Note == nil {
 		r.Note = func(string, string) {}

@@ -2,6 +2,7 @@ package infer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,7 +39,11 @@ type Row map[string]any
 func (r Row) sample(ctx context.Context, m *Model) (samples.Sample, error) {
 	table := m.preprocess().Table
 	return m.raw(table != nil, "a table row", func(x []float32, warn func(dataset.Warning)) error {
-		m.rows.once.Do(func() { m.rows.init(table) })
+		m.rows.once.Do(func() {
+			ordered := *table
+			ordered.Columns = tabular.WithDateOrder(table.Columns, m.options.DateOrder)
+			m.rows.init(&ordered)
+		})
 		return m.rows.encode(ctx, r, x, warn)
 	})
 }
@@ -70,8 +75,8 @@ func (r *rowReader) init(t *dataset.Columns) {
 			f.read, f.isNumeric = *c.Read, len(c.Names) == 0
 		}
 	}
-	for _, at := range places[len(places)-len(t.IDs):] {
-		r.formats[at].isID = true
+	for k, at := range places[len(places)-len(t.IDs):] {
+		r.formats[at].id = &t.IDs[k]
 	}
 	for _, at := range places[len(places)-len(t.IDs)-len(t.IDLists):][:len(t.IDLists)] {
 		r.formats[at].isNested = true
@@ -99,12 +104,23 @@ func (r *rowReader) encode(ctx context.Context, row Row, x []float32, warn func(
 			return fmt.Errorf("column %s: %w", r.names[i], err)
 		}
 		fields[i] = slices.Clip(text[start:])
-		if doubt := format.check(fields[i], value); doubt != nil && warn != nil {
+		doubt := format.check(fields[i], value)
+		if err := tabular.RejectRounding(format.id, doubt); err != nil {
+			return fmt.Errorf("column %s: %w", r.names[i], err)
+		}
+		if doubt != nil && warn != nil {
 			doubt.Column, doubt.Value = r.names[i], column.Short(fields[i])
 			warn(*doubt)
 		}
 	}
-	return r.encoder.Encode(ctx, "", fields, x, warn)
+	err = r.encoder.Encode(ctx, "", fields, x, warn)
+	if errors.Is(err, ErrAmbiguousDate) {
+		return fmt.Errorf("%w (set Options.DateOrder to day or month)", err)
+	}
+	if errors.Is(err, tabular.ErrAmbiguousNumber) {
+		return fmt.Errorf("%w (pass a number instead of a string)", err)
+	}
+	return err
 }
 
 // valuesOf returns the value for each of r.names.

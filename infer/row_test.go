@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -91,6 +92,35 @@ func TestARowIsReadByItsValues(t *testing.T) {
 				t.Errorf("%#v gives %v (%v, %v), but %q gives %v", value, got, warnings, err, c.field, want)
 			}
 		}
+	}
+}
+
+func TestARowIsRejectedIfItsMeaningIsUnknown(t *testing.T) {
+	t.Parallel()
+	table := &dataset.Columns{IDs: []tabular.IDColumn{{Name: "id", Long: true}}, IDBins: 1}
+	table.Columns = []dataset.Column{{Name: "day", Scale: 1, Read: &column.Reading{Date: "month", Open: true}}}
+	month := func(order string, row Row) (float32, error) {
+		pre := &dataset.Preprocessing{Input: []int{2}, Preprocess: &dataset.Preprocess{Table: table}}
+		sample, err := row.sample(t.Context(), &Model{pre: pre, options: Options{DateOrder: order}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		x := make([]float32, 2)
+		err = sample.Decode(x, nil)
+		return x[1], err
+	}
+	row := Row{"id": 1, "day": "07/01/2024"}
+	if _, err := month("", row); !errors.Is(err, ErrAmbiguousDate) {
+		t.Errorf("without an order: got %v", err)
+	}
+	for order, want := range map[string]float32{"day": 1, "month": 7} {
+		if got, err := month(order, row); got != want || err != nil {
+			t.Errorf("with the %s first: got %v (%v), want %v", order, got, err, want)
+		}
+	}
+	_, err := month("", Row{"id": 1234567890123456789.0, "day": "2024-07-01"})
+	if !strings.Contains(fmt.Sprint(err), "lost digits") {
+		t.Errorf("with a rounded ID: got %v", err)
 	}
 }
 

@@ -158,8 +158,9 @@ func plainElement(v reflect.Value, depth int) (any, error) {
 
 // A fieldFormat says how the model reads a column.
 type fieldFormat struct {
-	read                      column.Reading
-	isNumeric, isID, isNested bool
+	read                column.Reading
+	id                  *tabular.IDColumn // nil unless the column has IDs
+	isNumeric, isNested bool
 }
 
 // append appends the field for a result of plainValue.
@@ -226,7 +227,7 @@ func (f *fieldFormat) layoutOf(t time.Time) string {
 
 // check returns a warning if the field of an ID comes from a float that cannot hold all its digits.
 func (f *fieldFormat) check(field []byte, value any) *column.Warning {
-	if v := reflect.ValueOf(value); f.isID && v.CanFloat() {
+	if v := reflect.ValueOf(value); f.id != nil && v.CanFloat() {
 		return tabular.CheckRounding(field, v.Type().Bits())
 	}
 	return nil

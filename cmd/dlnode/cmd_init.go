@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -52,6 +53,7 @@ type initCommand struct {
 	settings draft.Settings // the values of the flags in draft.SettingNames that were given
 
 	optimizer string // as in draft.Request
+	dateOrder string // as in dataset.Hints
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
@@ -109,6 +111,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	addWhereFlag(c, &cmd.where)
 	addPlanningFlags(c, &cmd.machines, &cmd.link)
 	addEncodingFlag(c, &cmd.encoding)
+	addDateOrderFlag(c, &cmd.dateOrder)
 	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
@@ -160,6 +163,7 @@ func (cmd *initCommand) flags() (args []string) {
 	add("periods", cmd.periods, "")
 	add("where", strings.Join(cmd.where, "; "), "")
 	add("encoding", cmd.encoding, "")
+	add("date-order", cmd.dateOrder, "")
 	add("optimizer", cmd.optimizer, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
 	add("link", strings.ReplaceAll(cmp.Or(cmd.link, draft.Gigabit).String(), " ", ""), "1Gbit/s")
@@ -225,6 +229,8 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 		return "", exit(codeUsage, wrong)
 	} else if errors.Is(err, draft.ErrNeedsBase) {
 		return "", fmt.Errorf("%w\nTo fine-tune a small one:\n  %s", err, cmd.command().Flag("from", smallChatModel))
+	} else if errors.Is(err, tabular.ErrAmbiguousDate) {
+		return "", fmt.Errorf("%w\nFor this command, add --date-order day or --date-order month", err)
 	} else if err != nil {
 		return "", suggestEncoding(err)
 	}
@@ -303,7 +309,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 
 		Optimizer: cmd.optimizer,
 	}
-	r.Hints.IDs, r.Hints.Periods = strings.Join(cmd.ids, ","), cmd.periods
+	r.Hints.IDs, r.Hints.Periods, r.Hints.DateOrder = strings.Join(cmd.ids, ","), cmd.periods, cmd.dateOrder
 	if cmd.opened != nil {
 		r.Opened, r.Notify = cmd.opened, cmd.notify
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/format/cell"
@@ -37,8 +38,8 @@ type predictCommand struct {
 	progress *progressMeter
 	file     string // of the latest prediction
 	warnings warningSummary
-	skipped  int  // files and samples that could not be read
-	missing  bool // a row was skipped for a missing value
+	skipped  int      // files and samples that could not be read
+	remedies []string // for the skipped rows
 }
 
 func newPredictCommand(m *Main) *cobra.Command {
@@ -81,6 +82,7 @@ func newPredictCommand(m *Main) *cobra.Command {
 	alias(fl, "top-k", "top")
 	alias(fl, "image-dir", "directory")
 	fl.StringVar(&cmd.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
+	addDateOrderFlag(c, &cmd.DateOrder)
 	fl.IntVar(&cmd.Sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens in a language model's answer")
 	fl.Float64Var(&cmd.Sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
 	fl.StringVar(&cmd.tools, "tools", "", "JSON `file` with the definitions of tools for all prompts")
@@ -217,7 +219,9 @@ func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 	}
 	switch {
 	case one.Err != nil:
-		cmd.missing = cmd.missing || errors.Is(one.Err, column.ErrMissing)
+		if remedy := cmd.remedyFor(one.Err); remedy != "" && !slices.Contains(cmd.remedies, remedy) {
+			cmd.remedies = append(cmd.remedies, remedy)
+		}
 		if cmd.skipped++; cmd.skipped <= maxReported {
 			cmd.progress.end()
 			cmd.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", files).Error()))
@@ -249,11 +253,24 @@ func (cmd *predictCommand) reportFormulas(one *infer.Prediction) {
 	}
 }
 
+// remedyFor names the flag with which an invalid row can be predicted, or returns "".
+func (cmd *predictCommand) remedyFor(err error) string {
+	switch {
+	case errors.Is(err, column.ErrMissing) && cmd.Missing != "median":
+		return "--missing median imputes missing values"
+	case errors.Is(err, tabular.ErrAmbiguousDate):
+		return "--date-order day or --date-order month says which comes first"
+	case errors.Is(err, tabular.ErrAmbiguousNumber):
+		return "--decimal point or --decimal comma names the decimal separator"
+	}
+	return ""
+}
+
 // skippedError returns an error if anything was skipped.
 func (cmd *predictCommand) skippedError() error {
 	hint := ""
-	if cmd.missing && cmd.Missing != "median" {
-		hint = " (--missing median imputes missing values)"
+	if cmd.remedies != nil {
+		hint = " (" + strings.Join(cmd.remedies, "; ") + ")"
 	}
 	switch {
 	case cmd.skipped > maxReported:

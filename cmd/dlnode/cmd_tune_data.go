@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,7 +12,7 @@ import (
 
 // tuneInitFlags are the flags that tune shares with init.
 var tuneInitFlags = slices.Concat(
-	[]string{"from", "task", "target", "ids", "where", "periods", "prompt", "encoding", "optimizer", "output"},
+	strings.Fields("from task target ids where periods prompt encoding date-order optimizer output"),
 	draft.SettingNames,
 )
 

@@ -23,6 +23,7 @@ func flagValues() map[string][]string {
 	return map[string][]string{
 		"--after-end":  {afterExit, afterStay},
 		"--all-reduce": {"auto", "ring", "direct", "exchange", "binomial", "two-level"},
+		"--date-order": {"day", "month"},
 		"--decimal":    {"auto", "point", "comma"},
 		"--dtype":      {"auto", "float32", "bfloat16", "float16", "q8_0"},
 		"--kinds":      {"train", "bare", "tcp", "unix"},

@@ -133,6 +133,19 @@ func addEncodingFlag(c *cobra.Command, encoding *string) {
 	c.Flags().Var(funcFlag{"name", set}, "encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)")
 }
 
+// addDateOrderFlag adds the flag of commands that read tables without a job. It is called like the field of jobs.
+func addDateOrderFlag(c *cobra.Command, order *string) {
+	set := func(text string) error {
+		if text != "day" && text != "month" {
+			return errors.New("want day or month")
+		}
+		*order = text
+		return nil
+	}
+	const help = "`part` that comes first in dates such as 07/01/2024: day or month (default detected)"
+	c.Flags().Var(funcFlag{"string", set}, "date-order", help)
+}
+
 // suggestEncoding adds a hint about --encoding to the error of a text whose encoding can't be detected.
 func suggestEncoding(err error) error {
 	if errors.Is(err, dataset.ErrEncoding) {

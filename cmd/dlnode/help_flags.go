@@ -30,7 +30,8 @@ var usualFlags = map[string]string{
 // flagGroups sorts flags by their purpose. The help shows the groups, and the flags of each, in this order.
 var flagGroups = []struct{ title, flags string }{
 	{"Hyperparameters", strings.Join(draft.SettingNames, " ") + " optimizer"},
-	{"Data", "task ids periods prompt where encoding job data data-cache as column pair image-dir decimal missing"},
+	{"Data", "task ids periods prompt where encoding job data data-cache as column pair image-dir " +
+		"decimal date-order missing"},
 	{"Scores", "records threshold worst answers plots"},
 	{"Generation", "system tools no-thinking max-tokens temperature top-k top-p repetition-penalty seed"},
 	{"Measurement", "kinds time rounds transport tls rate"},

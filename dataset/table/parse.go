@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
@@ -156,7 +157,11 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 	const most = 512 // bytes of padding that old programs append to a file
 	text := bytes.TrimRight(t.text, "\x00\x1a")
 	if n := len(t.text) - len(text); n > most {
-		t.notes.Warn("the last %d bytes of the file are zeros (was it copied completely?)", n)
+		const text = "the last %d bytes of the file are zeros, so rows may be lost (copy it again, or cut them off)"
+		if !numerics.UnfinishedFiles.In(t.version) {
+			return fmt.Errorf(text, n)
+		}
+		t.notes.Warn(text, n)
 	}
 	t.text = text
 	if mark := []byte("\n\ufeff"); bytes.Contains(t.text, mark) {

@@ -94,8 +94,12 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 	}
 	fields := data.Content[1]
 	replaced := strings.Fields(`path in_place periods test where encoding test_split on_broken missing
-		split_by_time split_by_group sample_weight`)
+		date_order split_by_time split_by_group sample_weight`)
 	keepFields(fields, func(name string) bool { return !slices.Contains(replaced, name) })
+	dateOrder := t.DateOrder
+	if dateOrder == "auto" { // the default
+		dateOrder = ""
+	}
 	var own yaml.Node
 	err := own.Encode(struct {
 		Path      string  `yaml:"path"`
@@ -105,12 +109,13 @@ func (e *earlierJob) setTable(t *dataset.CSV) error {
 		TestSplit float64 `yaml:"test_split,omitempty"`
 		OnBroken  string  `yaml:"on_broken"`
 		Missing   string  `yaml:"missing"`
+		DateOrder string  `yaml:"date_order,omitempty"`
 		Time      string  `yaml:"split_by_time,omitempty"`
 		Group     string  `yaml:"split_by_group,omitempty"`
 		Weight    string  `yaml:"sample_weight,omitempty"`
 	}{
 		filepath.ToSlash(t.Path), t.InPlace, t.Where, t.Encoding, t.TestSplit, t.OnBroken, t.Missing,
-		t.SplitByTime, t.SplitByGroup, t.SampleWeight,
+		dateOrder, t.SplitByTime, t.SplitByGroup, t.SampleWeight,
 	})
 	if err != nil {
 		return err
@@ -171,6 +176,7 @@ func (r Request) continuing(ctx context.Context, e *earlierJob, path string) (st
 	spec.Path, spec.Test, spec.TestSplit, spec.Periods = path, "", 0, nil
 	spec.InPlace = urls.IsBucket(path) || spec.InPlace && parts.AreAt(path)
 	spec.Where, spec.Encoding = cmp.Or(r.Hints.Where, spec.Where), cmp.Or(r.Hints.Encoding, spec.Encoding)
+	spec.DateOrder = cmp.Or(r.Hints.DateOrder, spec.DateOrder)
 	if spec.Missing == "error" { // any later table may have the first gap
 		spec.Missing = "median"
 	}

@@ -124,6 +124,9 @@ func (r Request) checkClasses(ctx context.Context, e *earlierJob, t dataset.CSV,
 	if t.Encoding != "" {
 		train = train.Flag("encoding", t.Encoding)
 	}
+	if r.Hints.DateOrder != "" {
+		train = train.Flag("date-order", r.Hints.DateOrder)
+	}
 	if IsJobFile(r.File) && r.Name != rundir.Name(t.Path) {
 		train = train.Flag("output", r.File)
 	}

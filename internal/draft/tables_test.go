@@ -105,8 +105,6 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 			[]string{"split_by_time: when"}, nil},
 		{"unsorted dates", "born,x,y", "", func(i int) []any { return []any{day(i * 37 % 101), i % 7, 0.5 * float64(i%9)} },
 			[]string{"trends: [born]"}, []string{"split_by"}},
-		{"ambiguous dates", "when,x,y", "", func(i int) []any { return []any{fmt.Sprintf("%d/%d/2024", i%12+1, i/12+1), i % 7, 0.5 * float64(i%9)} },
-			nil, []string{"split_by", "trends:", "cycles:"}},
 		{"repeated IDs", "ward_id,PatientID,x,label", "", func(i int) []any { return []any{i / 6, i / 4, i % 7, i / 4 % 2} },
 			[]string{"split_by_group: PatientID"}, nil},
 		{"repeated IDs in time order", "day,customer_id,x,label", "", func(i int) []any { return []any{fmt.Sprintf("%d-01-15", 1900+i), i % 25, i % 7, i % 2} },

@@ -102,7 +102,7 @@ func sameJSON(a, b any) bool {
 var (
 	textFields  = regexp.MustCompile(`^(num_words|lower|filters|split|oov_token|padding|truncating|char_level)\b`)
 	arrayFields = regexp.MustCompile(`^normalize\b`)
-	tableFields = regexp.MustCompile(`^(numeric|categorical|names|ignore|normalize|indicator|dates|date_order|` +
+	tableFields = regexp.MustCompile(`^(numeric|categorical|names|ignore|normalize|indicator|dates|` +
 		`non_negative|cycles|trends|id_lists|texts|text_options|pictures|size|filter|color)\b`)
 )
 

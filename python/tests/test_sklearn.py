@@ -462,16 +462,17 @@ PRICES = np.random.default_rng(1).uniform(1, 9, 300).round(3).tolist()
     "values, y, want",
     [
         (PRICES, ["b"] + ["a", "c", "d"] * 99 + ["a"] * 2, 'column y: only one row has the class "b"'),
-        ([-999] * 9 + PRICES[9:], None, "column unit price: -999 occurs .* use NaN instead"),
+        ([-999] * 9 + PRICES[9:], None, "column unit price, -999 is assumed to mark a missing value"),
+        ([500] * 9 + PRICES[9:], None, "column unit price: 500 occurs .* use NaN instead"),
         (["(set x: 1) in line 2", *PRICES[1:]], None, 'unit price: "VALUE" is not a number'),
         (list(range(300)), None, "column unit price looks like a row index; if it is one, drop it from X"),
         ([f"{p} {'kg' if p > 5 else 'm'}" for p in PRICES], None, "^the table has no feature"),
-        ([f"{1 + i % 12}/{1 + i // 25}/2024" for i in range(300)], None, "column unit price"),
+        ([f"{1 + i % 12}/{1 + i // 25}/2024" for i in range(300)], None, "column unit price.*convert the"),
         ([f"photos/{i}.png" for i in range(300)], None, "column unit price"),
         ([7] * 300, None, "column unit price is not used as a feature: it is always 7"),
         (PRICES, np.arange(300) // 2 + 5, "no samples of class"),
     ],
-    ids=["single row", "marker", "word", "index", "units", "dates", "images", "constant", "many classes"],
+    ids=["single row", "marker", "outlier", "word", "index", "units", "dates", "images", "constant", "many classes"],
 )
 def test_messages_speak_of_the_frame(values, y, want, capsys):
     y = [0, 1] * 150 if y is None else y
@@ -503,3 +504,18 @@ def test_a_stray_word_costs_only_its_row():
     with pytest.warns(DataWarning, match='the first: column amount.*"unknown"'):
         model = Classifier(n_estimators=1, epochs=20).fit(frame, amounts > 20)
     assert model.score(frame[6:], amounts[6:] > 20) > 0.9
+
+
+def test_a_marker_in_y_is_not_learned() -> None:
+    x = np.random.default_rng(1).normal(size=(300, 1))
+    y = np.where(np.arange(300) % 30, 15 + 5 * x[:, 0], -999)
+    with pytest.warns(DataWarning, match="column y: the value is missing"):
+        model = Regressor(n_estimators=1, epochs=20).fit(x, y)
+    assert abs(model.predict([[0.0]])[0] - 15) < 1
+
+
+def test_an_ambiguous_date_is_not_guessed() -> None:
+    days = pd.DataFrame({"day": pd.date_range("2024-01-01", periods=100)})
+    model = Regressor(n_estimators=1, epochs=1).fit(days, np.arange(100.0))
+    with pytest.raises(ValueError, match=r'"02/01/2024" is ambiguous.*\(convert the column to dates\)'):
+        model.predict(pd.DataFrame({"day": ["02/01/2024"]}))

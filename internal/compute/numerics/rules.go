@@ -140,4 +140,10 @@ const (
 
 	ReshapedSoftmax Rule = 12 // A cross-entropy accepts a softmax that is then reshaped, and reads the wrong logits.
 	Float32Targets  Rule = 12 // Predictions are rounded to float32, even for a target that is far from 0.
+
+	LiteralMarkers  Rule = 13 // Undeclared missing-value markers, such as -999 or the class `NA`, are learned.
+	GuessedFields   Rule = 13 // Ambiguous dates and numbers and rounded IDs are valid, and forks ignore `date_order`.
+	FlooredForks    Rule = 13 // A model with `non_negative` may be trained further on many negative targets.
+	UnfinishedFiles Rule = 13 // A text table that ends in many zero bytes is read as far as it goes.
+	MergedSpellings Rule = 13 // Frequent categories that differ only in case, such as `AA` and `aa`, are merged.
 )

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
@@ -34,7 +35,7 @@ func (l *evidence) guessTime(ctx context.Context) error {
 	var fine, coarse, sorted string // the first column of each kind
 	for i, name := range l.Header {
 		s := &l.surveys[i]
-		order, known := dateOrder(s)
+		order, known := l.dateOrder(s)
 		if l.used[i] || !l.canSplit(i) || !known || fine != "" {
 			continue
 		}
@@ -47,7 +48,7 @@ func (l *evidence) guessTime(ctx context.Context) error {
 		}
 		sorted = cmp.Or(sorted, name)
 		switch {
-		case l.randomSplit || s.Missing.N > 0:
+		case l.randomSplit:
 		case minTimes*slices.Max(counts) <= len(l.sample):
 			fine = name
 		case !l.isSample && leavesTrainingRows(counts):
@@ -103,15 +104,43 @@ func (l *evidence) groupPairs(ctx context.Context) error {
 }
 
 // dateOrder returns the order of day and month in a column. known is false if the column has no dates, or ambiguous ones.
-func dateOrder(s *column.Survey) (order column.Order, known bool) {
-	if s.Kind() != column.Date {
+func (l *evidence) dateOrder(s *column.Survey) (order column.Order, known bool) {
+	switch {
+	case s.Kind() != column.Date:
 		return column.AnyOrder, false
+	case l.DateOrder == "day":
+		return column.DayFirst, true
+	case l.DateOrder == "month":
+		return column.MonthFirst, true
 	}
 	day, month, either := s.Orders()
 	if month.N > 0 {
 		return column.MonthFirst, day.N == 0
 	}
 	return column.DayFirst, day.N > 0 || either.N == 0
+}
+
+// checkDates fails if the order of day and month is unknown in a column. The job could then neither use its dates,
+// nor hold out the latest rows. A constant column is not needed, and a published model reads no dates.
+func (l *evidence) checkDates() error {
+	if l.input != "" {
+		return nil
+	}
+	for _, i := range l.unused(func(i int) bool { return len(l.surveys[i].Names()) > 1 }) {
+		s := &l.surveys[i]
+		if _, known := l.dateOrder(s); known || s.Kind() != column.Date {
+			continue
+		}
+		const remedy = "set date_order: day or month"
+		day, month, either := s.Orders()
+		if day.N > 0 {
+			const text = "column %s has the dates %q and %q: %w (%s; rows in the other order are invalid)"
+			return fmt.Errorf(text, l.Header[i], day.Field, month.Field, tabular.ErrAmbiguousDate, remedy)
+		}
+		const text = "column %s: the date %q is ambiguous: %w (%s)"
+		return fmt.Errorf(text, l.Header[i], either.Field, tabular.ErrAmbiguousDate, remedy)
+	}
+	return nil
 }
 
 // sortedTimes returns the number of rows at each time of a date column, from the earliest on. It returns nil unless the
@@ -145,6 +174,9 @@ func (l *evidence) ignoreLeaks(ctx context.Context, target int) error {
 	if err != nil {
 		return err
 	}
+	if err := l.ignoreRowNumbers(ctx, target); err != nil {
+		return err
+	}
 	for _, i := range copies {
 		ignore(i)
 		hint := ""
@@ -165,6 +197,42 @@ func (l *evidence) ignoreLeaks(ctx context.Context, target int) error {
 		} else if value, found := g.missing.onlyValue(g.present); found {
 			ignore(g.column)
 			l.note(text, l.Header[g.column], "missing", l.Header[target], column.Short([]byte(value)))
+		}
+	}
+	return nil
+}
+
+// ignoreRowNumbers excludes the columns that number the rows of a table which is sorted by its classes. They give the
+// target away, whatever their names are.
+func (l *evidence) ignoreRowNumbers(ctx context.Context, target int) error {
+	counters := l.unused(func(i int) bool {
+		s := &l.surveys[i]
+		stats := s.Stats(false)
+		spansRows := (stats.Low == 0 || stats.Low == 1) && stats.High-stats.Low == float64(len(l.Train)-1)
+		return s.Numbers() == s.Rows && s.AllIntegers() && spansRows && !tabular.IsID(l.Header[i])
+	})
+	if counters == nil || len(l.unused(l.isFeature)) <= len(counters) {
+		return nil
+	}
+	classes, runs, last := map[string]bool{}, 0, ""
+	err := l.EachOf(ctx, l.sample, []int{target}, func(_ int, fields [][]byte) error {
+		if class := string(column.Trim(fields[target])); class != last {
+			classes[class], runs, last = true, runs+1, class
+		}
+		return nil
+	})
+	if err != nil || runs > len(classes) || !tabular.AreClasses(len(classes), len(l.sample)) {
+		return err
+	}
+	for _, i := range counters {
+		values, err := l.distinct(ctx, i)
+		if err != nil {
+			return err
+		}
+		if len(values) == len(l.sample) {
+			l.Ignore, l.used[i] = append(l.Ignore, l.Header[i]), true
+			const text = "Column %s numbers the rows, which are sorted by %s, so it would leak the target"
+			l.note(text, l.Header[i], l.Header[target])
 		}
 	}
 	return nil

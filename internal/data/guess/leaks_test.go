@@ -30,7 +30,7 @@ func TestAColumnThatIsNamedForSampleWeightsHoldsThem(t *testing.T) {
 	for _, c := range []struct{ columns, want, note string }{
 		{"x:number kind:class sample_weight:byClass", "[kind] sample_weight []", "assumed to hold sample weights"},
 		{"x:number SampleWeight:number y:class", "[y] SampleWeight []", "assumed to hold sample weights"},
-		{"x:number sample_weight:gaps y:class", "[y]  [sample_weight]", "must be numbers of at least 0, in every row"},
+		{"x:number sample_weight:gaps y:class", "[y] sample_weight []", "assumed to hold sample weights"},
 		{"x:number weight:byClass y:class", "[y]  [weight]", "add sample_weight: weight to the data"},
 		{"x:group weight:number y:class", "[y]  []", ""},
 	} {

@@ -2,6 +2,8 @@ package guess
 
 import (
 	"context"
+	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
@@ -33,6 +35,25 @@ func (l *evidence) guessSeries(ctx context.Context) error {
 	}
 	return nil
 }
+
+// guessCodes makes categories of the integers that have leading zeros and repeat often, such as postal codes. Their
+// order means nothing. The parts of a date or a time are padded too, but stay numeric.
+func (l *evidence) guessCodes() {
+	const rowsPerCode = 10
+	for _, i := range l.unused(l.isFeature) {
+		s, name := &l.surveys[i], l.Header[i]
+		isPadded := s.Kind() == column.Number && s.AllIntegers() && s.LeadingZeros().N > 0
+		hasRole := slices.Contains(l.Categories, name) || slices.Contains(l.IDs, name) || name == l.SplitByTime
+		isTime := timePart.MatchString(plainName(name))
+		isFew := s.Distinct() < manyValues && l.repeats(i, 2, rowsPerCode)
+		if isPadded && isFew && !hasRole && !isTime && l.input == "" {
+			l.Categories = append(l.Categories, name)
+			l.Columns[i] = fmt.Sprintf("%s: %d categories", tabular.ShownName(name), s.Distinct())
+		}
+	}
+}
+
+var timePart = regexp.MustCompile(`year|month|week|day|hour|minute|second|time`)
 
 // guessLongTails selects the logarithm of the features that are not negative, and vary by more than their mean, as
 // counts do. Only a table with many IDs or with periods has too few passes to learn such a curve itself.

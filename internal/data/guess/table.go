@@ -40,6 +40,10 @@ type Task struct {
 	TextOptions text.Options
 	OnlyText    bool // one text column is the only feature
 
+	Markers   []tabular.NAValue // numbers that mark missing values
+	Indicator bool              // a feature has such markers, which may tell something
+	DateOrder string            // as in Known
+
 	Impute bool      // some features have missing values
 	Ignore []string  // columns that leak a target
 	Images []string  // the image column, if any
@@ -73,7 +77,7 @@ type evidence struct {
 	used    []bool    // whether each column is a target, a copy of one, a text, an image or only an ID
 
 	hasSeries  bool // some integer columns identify time series
-	takesDates bool // the model can use dates, and none are ambiguous
+	takesDates bool // the model can use dates
 
 	input       string // as in Known
 	task        string // likewise
@@ -102,6 +106,8 @@ type Known struct {
 	IDs    string // columns of IDs that are features besides those that are guessed, separated by commas
 	Input  string // "text", "pair" (of a reranker) or "image" if the model takes nothing else
 	Task   string // Classification or Regression; any other value leaves that to the targets
+
+	DateOrder string // "day" or "month", whichever comes first in dates such as 1/2/2024; detected if empty
 
 	Rows        int  // of the whole table, if the records are only a sample of it
 	RandomSplit bool // the rows can be split neither by time nor by group
@@ -167,18 +173,24 @@ func (l *evidence) note(format string, args ...any) {
 }
 
 func (l *evidence) guess(ctx context.Context, path string, known Known) error {
-	for i, name := range l.Header {
-		l.Columns = append(l.Columns, fmt.Sprintf("%s: %s", tabular.ShownName(name), l.describe(i)))
-	}
 	targets, err := l.findTargets(known.Target)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
+	}
+	if err := l.guessMarkers(ctx, targets); err != nil {
+		return err
+	}
+	for i, name := range l.Header {
+		l.Columns = append(l.Columns, fmt.Sprintf("%s: %s", tabular.ShownName(name), l.describe(i)))
 	}
 	for _, at := range targets {
 		l.Targets, l.used[at] = append(l.Targets, l.Header[at]), true
 	}
 	if err := l.guessNested(ctx); err != nil {
 		return err
+	}
+	if err := l.checkDates(); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	l.guessWeights()
 	if l.isFrame {
@@ -189,6 +201,7 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	if err := l.guessIDs(ctx, known.IDs, targets); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	l.guessCodes()
 	l.guessFeatures()
 	l.guessLongTails()
 	if err := l.guessTimeFeatures(ctx); err != nil {
@@ -306,10 +319,8 @@ func labelSeparator(s *column.Survey) string {
 // is the only feature.
 func (l *evidence) guessFeatures() {
 	var texts, others []int
-	ambiguous := false
 	for i, name := range l.Header {
 		s := &l.surveys[i]
-		_, known := dateOrder(s)
 		switch {
 		case l.used[i]:
 			continue
@@ -319,7 +330,7 @@ func (l *evidence) guessFeatures() {
 			texts, l.Texts, l.used[i] = append(texts, i), append(l.Texts, name), true
 			continue
 		case s.Kind() == column.Date:
-			l.takesDates, ambiguous = true, ambiguous || !known
+			l.takesDates = true
 		}
 		others = append(others, i)
 		l.Impute = l.Impute || s.Missing.N > 0 && s.Missing.N < s.Rows
@@ -328,7 +339,6 @@ func (l *evidence) guessFeatures() {
 		texts, l.Texts, l.used[others[k]] = []int{others[k]}, []string{l.Header[others[k]]}, true
 		others = slices.Delete(others, k, k+1)
 	}
-	l.takesDates = l.takesDates && !ambiguous
 	l.TextOptions = Texts(len(texts)*len(l.Train), func(k int) string {
 		fields, err := l.Fields(l.Train[k%len(l.Train)], nil)
 		if err != nil {
@@ -559,6 +569,8 @@ func (l *evidence) probableTarget() int {
 func Table(ctx context.Context, t *source.Records, path string, known Known) (*Task, error) {
 	l := &evidence{Table: tabular.Table{Records: t}, input: known.Input, task: known.Task, randomSplit: known.RandomSplit}
 	l.isSample, l.periods, l.isFrame = known.Rows > 0, known.Periods, known.Frame
+	l.DateOrder = known.DateOrder
+	defer func() { t.Clean, t.CleanNumbers = nil, nil }() // guessMarkers sets them
 	l.growth = max(1, float64(known.Rows)/float64(len(t.Train)))
 	if err := l.look(ctx); err != nil {
 		return nil, err

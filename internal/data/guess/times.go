@@ -65,7 +65,7 @@ func placeIn(cycle string, t time.Time) (value, turn int) {
 // guessTimeFeatures gives each feature that holds times a trend, and each column of dates the cycles that it covers.
 func (l *evidence) guessTimeFeatures(ctx context.Context) error {
 	for i, name := range l.Header {
-		order, isDate := dateOrder(&l.surveys[i])
+		order, isDate := l.dateOrder(&l.surveys[i])
 		isTime := isDate && l.takesDates || l.hasNumericTimes(i)
 		if l.used[i] || slices.Contains(l.Ignore, name) || !isTime {
 			continue

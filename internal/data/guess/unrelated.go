@@ -29,7 +29,7 @@ func (l *evidence) ignoreUnrelated(ctx context.Context, ids, kept, targets []int
 		return isFree(i) && (slices.Contains(ids, i) || isText(i) || l.hasRareCategories(i))
 	})
 	others := l.unused(func(i int) bool {
-		_, isDate := dateOrder(&l.surveys[i])
+		_, isDate := l.dateOrder(&l.surveys[i])
 		return isFree(i) && (l.isFeature(i) || isDate) && !slices.Contains(suspects, i)
 	})
 	if len(suspects) > mostSuspects {
@@ -106,7 +106,7 @@ func (l *evidence) studyOf(
 		return nil, err
 	}
 	s := &study{}
-	byValue := func(i int) grouping { return groupByValue(values[i], &l.surveys[i]) }
+	byValue := func(i int) grouping { return l.groupByValue(values[i], &l.surveys[i]) }
 	for _, i := range others {
 		s.others = append(s.others, byValue(i))
 	}
@@ -128,8 +128,8 @@ func (l *evidence) studyOf(
 }
 
 // groupByValue groups the rows of a column. Numbers and dates are ordered by size, and other values as texts.
-func groupByValue(values []string, s *column.Survey) (g grouping) {
-	order, isDate := dateOrder(s)
+func (l *evidence) groupByValue(values []string, s *column.Survey) (g grouping) {
+	order, isDate := l.dateOrder(s)
 	decimalComma := s.Seen(column.Comma).N > 0
 	numbers, rows := make([]float64, len(values)), make([]int, len(values))
 	for row, value := range values {

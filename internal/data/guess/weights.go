@@ -9,17 +9,16 @@ func (l *evidence) namesWeights(i int) bool {
 }
 
 // guessWeights makes the column that is named for them the sample weights. It is never a feature, since weights often
-// depend on the target.
+// depend on the target. The reader rejects each row that has no valid weight.
 func (l *evidence) guessWeights() {
 	for _, i := range l.unused(l.namesWeights) {
 		name, s := l.Header[i], &l.surveys[i]
-		stats := s.Stats(false)
-		areWeights := s.Kind() == column.Number && s.Numbers() == s.Rows && stats.Low >= 0 && stats.High > 0
+		areWeights := s.Kind() == column.Truth || s.Numbers() > 0 && s.Stats(false).High > 0
 		l.used[i] = true
 		switch {
 		case !areWeights:
 			l.Ignore = append(l.Ignore, name)
-			l.note("Column %s is not used: sample weights must be numbers of at least 0, in every row", name)
+			l.note("Column %s is not used: no row has a positive sample weight", name)
 		case l.SampleWeight != "":
 			l.Ignore = append(l.Ignore, name)
 			l.note("Column %s is not used: column %s has the sample weights", name, l.SampleWeight)

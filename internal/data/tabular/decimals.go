@@ -70,7 +70,7 @@ func (g Table) writtenByProgram(s *column.Survey) bool {
 }
 
 func (g Table) ambiguous(at int, t column.Tally) error {
-	return fmt.Errorf("column %s: %s is ambiguous: the separator may mark decimals or thousands", g.Header[at], g.example(t))
+	return fmt.Errorf("column %s: %s is ambiguous: %w", g.Header[at], g.example(t), ErrAmbiguousNumber)
 }
 
 // AdaptDecimals adapts fitted columns to the rows of another file, which may use a different decimal separator. declared is
@@ -107,7 +107,7 @@ func (g Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column, 
 			read.Comma = comma > 0
 		case points > 0 && commas == 0, commas > 0 && points == 0:
 			read.Comma = commas > 0
-		case either.N == 0: // the encoder warns about ambiguous values in later rows, unless the delimiter fits the training set
+		case either.N == 0: // the encoder reports later ambiguous values, unless the delimiter fits the training set
 			read.Open = c.Read.Open || read.Comma == g.Commas
 		case !c.Read.Open && g.fits(s, read.Comma):
 		default:

@@ -66,6 +66,8 @@ func withGiven(ctx context.Context, t *source.Records, o Options) (*Fitted, erro
 		if err := r.adaptGiven(ctx); err != nil { // the preprocessing may be that of a text file
 			return nil, err
 		}
+	} else if !r.guessesFields() {
+		r.adapted = WithDateOrder(r.adapted, r.DateOrder)
 	}
 	r.labels = make([]*column.Survey, len(r.TargetNames()))
 	weights := r.SampleWeight

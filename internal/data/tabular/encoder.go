@@ -26,6 +26,7 @@ type Encoder struct {
 	length, compact int // of the two forms of x
 
 	ownTexts bool // the vocabulary was built from this table, whose texts Fitted.TextStats reports on
+	guesses  bool // ambiguous fields and markers only get a warning, under numerics.GuessedFields
 }
 
 // NewEncoder returns an encoder for rows that have the columns of [Fields] at the given indices.
@@ -87,6 +88,11 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 	}
 	for k, at := range c.idPlaces() {
 		v, doubt := c.id(k, fields[at])
+		if doubt != nil {
+			if err := RejectRounding(&c.IDs[k], CheckRounding(fields[at], c.idFloats[k])); err != nil {
+				return fmt.Errorf("column %s: %w", c.IDs[k].Name, err)
+			}
+		}
 		if doubt != nil && warn != nil {
 			doubt.Column, doubt.Value = c.IDs[k].Name, column.Short(fields[at])
 			warn(*doubt)
@@ -134,6 +140,11 @@ func (c *Encoder) feature(k int, field []byte) (x float32, doubt *column.Warning
 		doubt = warning(column.MissingValue, "the value is missing and is imputed, but no training row lacked it")
 	case err == nil:
 		doubt = col.check(v, field)
+		if doubt != nil && !c.guesses {
+			if err := col.reject(v, field); err != nil {
+				return 0, nil, err
+			}
+		}
 	case c.Impute && col.Seen != nil && errors.Is(err, column.ErrMissing):
 		v = col.Seen.Median
 		doubt = warning(column.MissingValue, "the value is missing and is replaced by the median of the training rows")
@@ -156,8 +167,7 @@ func (c *Column) check(v float64, field []byte) *column.Warning {
 				"(write times as they did, without an offset)"
 			return warning(column.AmbiguousValue, text, column.Short(field))
 		}
-		yearFirst := len(field) > 4 && isInteger(field[:4]) // fast path
-		if c.Read.Open && !yearFirst && column.TwoOrders(column.Trim(field)) {
+		if c.Read.Open && hasTwoOrders(column.Trim(field)) {
 			return warning(column.AmbiguousValue, "the date %q is ambiguous and is read with the day first (write dates as 2024-01-31)", column.Short(field))
 		}
 		return nil
@@ -171,6 +181,38 @@ func (c *Column) check(v float64, field []byte) *column.Warning {
 		if n, ok := column.Parse(column.Trim(field)); ok && (n.Mark == column.PointOrGroup || n.Mark == column.CommaOrGroup) {
 			return warning(column.AmbiguousValue, "%q is read as %v, but the separator may mark decimals or thousands", column.Short(field), v)
 		}
+	}
+	return nil
+}
+
+// ErrAmbiguousNumber is matched by the error for a number such as 1,234, if nothing shows the decimal separator.
+var ErrAmbiguousNumber = errors.New("the separator may mark decimals or thousands")
+
+// reject returns an error if a doubtful field, which was read as v, may well mean something else.
+func (c *Column) reject(v float64, field []byte) error {
+	b := column.Trim(field)
+	if c.Read.Date != "" {
+		if c.Read.Open && hasTwoOrders(b) {
+			return ambiguousDate(b)
+		}
+		if c.Read.Date == "hour" && c.Read.IgnoresOffset(b) {
+			const text = "%q has a time zone, but the training rows had none, so its hour is ambiguous " +
+				"(write times as they did, without an offset)"
+			return fmt.Errorf(text, column.Short(b))
+		}
+		return nil
+	}
+	if c.Seen != nil && c.marksFeature(v) {
+		const text = "%q seems to mark a missing value, since the training rows have %.6g to %.6g " +
+			"(leave the field empty)"
+		return fmt.Errorf(text, column.Short(b), c.Seen.Low, c.Seen.High)
+	}
+	thousands := column.CommaOrGroup // 1.234 is how programs write decimals, and is no reason to reject a row
+	if c.Read.Comma {
+		thousands = column.PointOrGroup
+	}
+	if n, ok := column.Parse(b); ok && c.Read.Open && n.Mark == thousands {
+		return fmt.Errorf("%q is ambiguous: %w", column.Short(b), ErrAmbiguousNumber)
 	}
 	return nil
 }

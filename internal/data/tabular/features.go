@@ -195,7 +195,8 @@ func (r *Fitted) monthFirst(at int, s *column.Survey) (bool, error) {
 		return false, fmt.Errorf("column %s: mixed date formats: %s is day-first, but %s is month-first (set date_order: day or month; rows in the other order are invalid)",
 			r.Header[at], r.example(day), r.example(month))
 	case day.N+month.N == 0 && either.N > 0:
-		return false, fmt.Errorf("column %s: the date %s is ambiguous (set date_order: day or month)", r.Header[at], r.example(either))
+		const text = "column %s: the date %s is ambiguous: %w (set date_order: day or month)"
+		return false, fmt.Errorf(text, r.Header[at], r.example(either), ErrAmbiguousDate)
 	default:
 		return month.N > 0, nil
 	}
@@ -311,7 +312,7 @@ func (r *Fitted) mayHaveInvalidRows(plans []featurePlan) bool {
 		s := &r.surveys[i]
 		return s.Missing.N > 0 || s.Endless.N > 0 || kind == column.Date || kind == column.Number && (s.Others.N > 0 || s.Seen(column.Point).N > 0 && s.Seen(column.Comma).N > 0 || outOfRange(s.Stats(r.comma[i])))
 	}
-	return r.SampleWeight != "" || r.Given.Targets != nil ||
+	return r.SampleWeight != "" || r.Given.Targets != nil || r.hasTargetMarkers() ||
 		slices.ContainsFunc(plans, func(p featurePlan) bool { return odd(p.at, p.kind) }) ||
 		slices.ContainsFunc(r.target.columns, func(l labelColumn) bool { return odd(l.at, column.Name) || l.number != nil && odd(l.at, column.Number) })
 }
@@ -325,7 +326,7 @@ func (r *Fitted) lacksOnlyImputedValues(plans []featurePlan) bool {
 	}
 	mayFail := func(p featurePlan) bool { return p.kind != column.Name && (p.kind != column.Number || !plain(p.at)) }
 	mayLack := func(l labelColumn) bool { return r.surveys[l.at].Missing.N > 0 || l.number != nil && !plain(l.at) }
-	fitsTargets := r.SampleWeight == "" && r.MultiLabel == "" && r.Given.Targets == nil
+	fitsTargets := r.SampleWeight == "" && r.MultiLabel == "" && r.Given.Targets == nil && !r.hasTargetMarkers()
 	return r.imputes() && fitsTargets &&
 		!slices.ContainsFunc(plans, mayFail) && !slices.ContainsFunc(r.target.columns, mayLack)
 }
@@ -548,7 +549,8 @@ func (r *Fitted) findCategories(col *Column, s *column.Survey) error {
 	for name := range seen {
 		col.Read.Signs = col.Read.Signs || column.HasSign(name) && r.foldsSigns()
 	}
-	same, merged := column.MergeNamesBy(folding(col.Read.Signs), seen, false)
+	rules := r.spelling(col.Read.Signs)
+	same, merged := rules.mergeCategories(seen)
 	for _, m := range merged {
 		r.log.Note("column %s: merged %q into one category", col.Name, []string(m))
 	}
@@ -565,6 +567,7 @@ func (r *Fitted) findCategories(col *Column, s *column.Survey) error {
 		col.Names = append(col.Names, "") // missing is its own category
 	}
 	slices.Sort(col.Names)
+	col.Usual = rules.usual(col.Names, seen)
 	return nil
 }
 

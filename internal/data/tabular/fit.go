@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -76,6 +77,12 @@ func (c *Options) Listed() bool {
 	isOther := func(name string) bool { return !slices.Contains(c.IDs, name) }
 	onlyIDs := len(c.Numeric) > 0 && !slices.ContainsFunc(c.Numeric, isOther)
 	return c.Numeric != nil && !onlyIDs || c.Categorical != nil
+}
+
+// guessesFields reports whether doubtful fields are still read as an older run has read them. Other data on which its
+// model is evaluated need not be.
+func (c *Options) guessesFields() bool {
+	return numerics.GuessedFields.In(c.Numerics) && !c.Given.Evaluation
 }
 
 // imputes reports whether missing features are imputed.
@@ -184,6 +191,9 @@ func (r *Fitted) fit(ctx context.Context) error {
 		err = r.confirmFeatures(ctx, plans)
 	}
 	if err == nil {
+		err = r.rejectFeatureMarkers(ctx, plans)
+	}
+	if err == nil {
 		err = r.warnAboutMarkers(ctx, plans)
 	}
 	if err != nil {
@@ -224,8 +234,11 @@ func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
 		r.Select(r.Given.Part)
 		r.keys = nil
 	}
-	if err := r.adaptGiven(ctx); err != nil || r.Given.Features != nil {
-		return uses, err
+	if err := r.adaptGiven(ctx); err != nil {
+		return nil, err
+	}
+	if r.Given.Features != nil {
+		return uses, r.checkGivenDates(ctx)
 	}
 	return uses, r.findImages(ctx)
 }
@@ -476,6 +489,15 @@ func (r *Fitted) Skipped(least int) (skipped []string, n int, err error) {
 			fillable := errors.Is(b.err, column.ErrMissing) && !errors.Is(b.err, errNoTarget) && !errors.Is(b.err, imagefile.ErrMissing)
 			if fillable && r.Missing == "error" {
 				part.all.Hint = "; to handle missing values, set missing: mean, median or drop"
+			}
+			if marked, ok := errors.AsType[*markedTarget](b.err); ok {
+				part.all.Hint = "; " + r.keepRemedy(marked.column, marked.value)
+			}
+			if errors.Is(b.err, ErrAmbiguousDate) {
+				part.all.Hint = "; to read their dates, set date_order: day or month"
+			}
+			if errors.Is(b.err, ErrAmbiguousNumber) {
+				part.all.Hint = "; to read their numbers, set decimal: point or comma"
 			}
 			if errors.As(b.err, new(*unknownClass)) && r.Given.Features != nil && r.Given.Targets != nil && !r.Given.Evaluation {
 				part.all.Hint = "; to learn other classes, replace the last layer of the model"

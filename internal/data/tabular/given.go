@@ -118,7 +118,22 @@ func (r *Fitted) adaptGiven(ctx context.Context) (err error) {
 	if err == nil && r.DateOrder == "auto" && !numerics.InheritedDateOrder.In(r.Numerics) {
 		r.adapted, err = r.AdaptDates(ctx, r.Train, r.adapted)
 	}
+	if !r.guessesFields() {
+		r.adapted = WithDateOrder(r.adapted, r.DateOrder)
+	}
 	return err
+}
+
+// checkGivenDates fails if neither the table, the job nor the model shows the order of day and month.
+func (r *Fitted) checkGivenDates(ctx context.Context) error {
+	if r.guessesFields() {
+		return nil
+	}
+	remedy := "set date_order: day or month"
+	if r.Given.Evaluation {
+		remedy = `specify it with --on "csv: {path: FILE, target: NAME, date_order: month}", or date_order: day`
+	}
+	return r.checkDates(ctx, slices.Concat(r.Train, r.Test), r.adapted, remedy)
 }
 
 // givenTarget returns the reader of given target k, whose fields are at index at.
@@ -130,6 +145,7 @@ func (r *Fitted) givenTarget(k, at int) labelColumn {
 		l.given, l.separator = match.NewClasses(t.Names, 0), t.Read.Separator
 	case t.Classes == nil:
 		l.number = &r.adapted[k]
+		l.isStrict = !r.guessesFields() && !keepsCodes(r.marksOf(r.Header[at]))
 		return l
 	}
 	if r.foldsSigns() {
@@ -147,6 +163,6 @@ func (r *Fitted) encoder() *Encoder {
 		t.Columns, t.Impute = r.adapted[len(r.Given.Targets):], r.imputes()
 	}
 	c := newEncoder(&t, r.places(featureNames(&t)), r.images.room)
-	c.ownTexts = r.Given.Features == nil
+	c.ownTexts, c.guesses = r.Given.Features == nil, r.guessesFields()
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -34,6 +36,8 @@ type IDColumn struct {
 	Gaps     float64 `json:"gaps,omitempty"`     // share of the rows without an ID
 	Complete bool    `json:"complete,omitempty"` // all had an ID
 	Integers bool    `json:"integers,omitempty"` // all IDs were integers
+
+	Long bool `json:"long,omitempty"` // some IDs were integers that a float64 would round; false before version 14
 }
 
 // index returns the row of a field in a table of bins rows.
@@ -66,6 +70,15 @@ func (c *IDColumn) check(field []byte, floatBits int) *column.Warning {
 		return warning(column.AlteredID, text, column.Short(field))
 	}
 	return nil
+}
+
+// RejectRounding returns an error if a warning of [CheckRounding] means that the model cannot recognize an ID, because
+// it has learned the IDs with all their digits.
+func RejectRounding(c *IDColumn, doubt *column.Warning) error {
+	if doubt == nil || !c.Long {
+		return nil
+	}
+	return errors.New(doubt.Text)
 }
 
 // isInteger reports whether an ID consists of digits, after an optional minus sign.
@@ -135,6 +148,7 @@ func (r *Fitted) describeIDs(ctx context.Context, t *Transform, rows []int) erro
 		c := &t.IDs[k]
 		c.Gaps, c.Complete = float64(n.gaps)/float64(len(rows)), n.gaps == 0
 		c.Integers = n.texts == 0 && n.gaps < len(rows)
+		c.Long = n.long > 0 && !numerics.GuessedFields.In(r.Numerics)
 		if 2*n.lists > len(rows)-n.gaps {
 			r.log.Warn("column %s has lists, each of which is hashed as one ID (to embed their elements, "+
 				"move the column from ids to id_lists, and add an embedding for it)", ShownName(c.Name))
@@ -143,11 +157,16 @@ func (r *Fitted) describeIDs(ctx context.Context, t *Transform, rows []int) erro
 	return err
 }
 
-// idCounts counts the rows that have no ID, those whose ID is no integer, and those whose ID is in brackets.
-type idCounts struct{ gaps, texts, lists int }
+// idCounts counts the rows by the form of their ID.
+type idCounts struct {
+	gaps  int // no ID
+	texts int // no integer
+	lists int // in brackets
+	long  int // an integer that a float64 would round; counting stops at the first one of a batch
+}
 
 func (n *idCounts) add(o idCounts) {
-	*n = idCounts{n.gaps + o.gaps, n.texts + o.texts, n.lists + o.lists}
+	*n = idCounts{n.gaps + o.gaps, n.texts + o.texts, n.lists + o.lists, n.long + o.long}
 }
 
 func (c *IDColumn) count(fields *columnar.Column) (n idCounts) {
@@ -157,10 +176,14 @@ func (c *IDColumn) count(fields *columnar.Column) (n idCounts) {
 		rows[at]++
 	}
 	for at, value := range values {
-		if c.lacks(value) {
+		const floatDigits = 16 // every longer integer exceeds 2^53
+		switch id := column.CanonicalID(value); {
+		case c.lacks(value):
 			n.gaps += int(rows[at])
-		} else if !isInteger(column.CanonicalID(value)) {
+		case !isInteger(id):
 			n.texts += int(rows[at])
+		case n.long == 0 && len(id) > floatDigits && !isRoundedInteger(id, 64):
+			n.long += int(rows[at])
 		}
 		if bytes.HasPrefix(value, []byte("[")) && bytes.HasSuffix(value, []byte("]")) {
 			n.lists += int(rows[at])

@@ -42,18 +42,24 @@ func (r *Fitted) applyMarkers() error {
 			marks[i] = r.marksOf(name)
 		}
 	}
-	r.CleanNumbers = func(i int, numbers []float64) { markersOf(marks[i]).blank(numbers) }
-	r.Clean = func(i int, field []byte) []byte {
-		if marks[i].Has(column.Trim(field), r.comma != nil && r.comma[i]) {
+	r.HideMarkers(marks, func(i int) bool { return r.comma != nil && r.comma[i] })
+	return nil
+}
+
+// HideMarkers makes the table return empty fields for the markers of each column. hasComma reports whether a column
+// has a decimal comma.
+func (g Table) HideMarkers(marks []column.Marks, hasComma func(column int) bool) {
+	g.CleanNumbers = func(i int, numbers []float64) { markersOf(marks[i]).blank(numbers) }
+	g.Clean = func(i int, field []byte) []byte {
+		if marks[i].Has(column.Trim(field), hasComma(i)) {
 			return nil
 		}
 		return field
 	}
-	return nil
 }
 
-// warnAboutMarkers warns about numeric values and classes that look like undeclared missing-value markers. It examines a subset of the
-// rows.
+// warnAboutMarkers warns about the outliers and classes that may be missing-value markers, but may as well be real.
+// It examines a subset of the rows.
 func (r *Fitted) warnAboutMarkers(ctx context.Context, plans []featurePlan) error {
 	columns := slices.Clone(plans)
 	for _, l := range r.target.columns {
@@ -67,6 +73,9 @@ func (r *Fitted) warnAboutMarkers(ctx context.Context, plans []featurePlan) erro
 	}
 	columns = slices.DeleteFunc(columns, func(p featurePlan) bool {
 		s := &r.surveys[p.at]
+		if keepsCodes(r.marksOf(r.Header[p.at])) {
+			return true
+		}
 		return p.kind != column.Number || p.read.Truth || s.Numbers() == 0 || !mayHaveMark(s.Stats(p.read.Comma))
 	})
 	const some = 20_000

@@ -1,6 +1,15 @@
 package tabular
 
 import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -19,8 +28,97 @@ func folding(signs bool) func(string) string {
 
 // foldedNames returns the index of each category by its folded form.
 func (c *Column) foldedNames() map[string]int {
+	folded := match.Folded
 	if c.Read.Signs {
-		return match.FoldedSigned(c.Names)
+		folded = match.FoldedSigned
 	}
-	return match.Folded(c.Names)
+	places := folded(c.Names)
+	for _, name := range c.Usual {
+		places[folding(c.Read.Signs)(name)] = slices.Index(c.Names, name)
+	}
+	return places
+}
+
+// spelling holds the rules that decide which values of a column are one category or class.
+type spelling struct {
+	signs bool // as for folding
+	cases bool // frequent spellings that differ in case may stay apart
+}
+
+func (c *Options) spelling(signs bool) spelling {
+	return spelling{signs, !numerics.MergedSpellings.In(c.Numerics)}
+}
+
+// mergeCategories is like [column.MergeNames], but keeps frequent spellings apart if they differ in case. A model
+// soon learns that Male and male are alike, but it could never tell AA from aa once they are merged.
+func (s spelling) mergeCategories(seen map[string]*column.Tally) (same map[string]string, merged []column.Merged) {
+	return s.merge(seen, false, func(string) bool { return true })
+}
+
+// mergeClasses is like mergeCategories for a target. There, a needless split makes predictions count as wrong, so only
+// short codes and names such as AaBb stay apart.
+func (s spelling) mergeClasses(seen map[string]*column.Tally) (same map[string]string, merged []column.Merged) {
+	return s.merge(seen, true, func(name string) bool {
+		_, isTruth := column.ParseTruth([]byte(name))
+		isWord := isTruth || strings.EqualFold(name, "ok")
+		return utf8.RuneCountInString(name) == 2 && !isWord || innerCapital.MatchString(name)
+	})
+}
+
+var innerCapital = regexp.MustCompile(`\p{Ll}\p{Lu}`)
+
+// merge groups the spellings of a column. In a group with a member that isCode, each frequent way to capitalize the
+// letters becomes a group of its own. The rare ways stay with the most frequent one.
+func (s spelling) merge(seen map[string]*column.Tally, truths bool, isCode func(string) bool) (
+	same map[string]string, merged []column.Merged,
+) {
+	const frequent = 5 // rows
+	same, groups := column.MergeNamesBy(folding(s.signs), seen, truths)
+	if !s.cases {
+		return same, groups
+	}
+	clear(same)
+	for _, group := range groups {
+		parts := []column.Merged{{group[0]}}
+		for _, name := range group[1:] { // from the most frequent on
+			k := slices.IndexFunc(parts, func(part column.Merged) bool { return letters(part[0]) == letters(name) })
+			differsInCase := k < 0 && strings.EqualFold(letters(name), letters(group[0]))
+			if differsInCase && seen[name].N >= frequent && slices.ContainsFunc(group, isCode) {
+				parts = append(parts, column.Merged{name})
+				continue
+			}
+			k = max(k, 0)
+			parts[k] = append(parts[k], name)
+			same[name] = parts[k][0]
+		}
+		merged = append(merged, slices.DeleteFunc(parts, func(part column.Merged) bool { return len(part) == 1 })...)
+	}
+	return same, merged
+}
+
+// letters returns the letters of a name, in their case.
+func letters(name string) string {
+	isOther := func(r rune) bool { return !unicode.IsLetter(r) }
+	return strings.Join(strings.FieldsFunc(norm.NFKC.String(name), isOther), "")
+}
+
+// usual returns the value of [Column.Usual] for some categories.
+func (s spelling) usual(names []string, seen map[string]*column.Tally) []string {
+	if !s.cases {
+		return nil
+	}
+	groups := map[string][]string{}
+	for _, name := range names {
+		if seen[name] != nil { // the category of missing values has no spelling
+			folded := folding(s.signs)(name)
+			groups[folded] = append(groups[folded], name)
+		}
+	}
+	var all []string
+	for _, folded := range slices.Sorted(maps.Keys(groups)) {
+		if group := groups[folded]; len(group) > 1 {
+			all = append(all, slices.MaxFunc(group, func(a, b string) int { return seen[a].N - seen[b].N }))
+		}
+	}
+	return all
 }

@@ -36,6 +36,12 @@ func (g Table) SurveyAll(ctx context.Context, rows []int) ([]column.Survey, erro
 	return all, err
 }
 
+// Survey collects the statistics of one column in the given rows.
+func (g Table) Survey(ctx context.Context, rows []int, at int) (column.Survey, error) {
+	all, err := g.survey(ctx, rows, []int{at}, func(int) column.Survey { return column.Survey{} })
+	return all[0], err
+}
+
 // SurveyText surveys the text of a column. In other surveys, [column.Survey.Distinct] misses the fractions that a file
 // stores as numbers, unless it declares them categorical.
 func (g Table) SurveyText(ctx context.Context, rows []int, at int) (s column.Survey, err error) {
@@ -120,14 +126,14 @@ func (g Table) LabelClasses(ctx context.Context, log *diag.Log, at int) (names [
 	if err != nil {
 		return nil, nil, err
 	}
-	names, place, err = g.classes(log, at, labels, column.Fold, remedy)
+	names, place, err = g.classes(log, at, labels, spelling{}, remedy)
 	warnAboutUnknown(log, g, g.Header[at], labels, func(string) string { return remedy })
 	return names, place, err
 }
 
 // classes derives the classes of a column from its distinct values in the training rows. place maps each spelling to its class ID.
 // remedy tells the user what to do about a class that looks like a missing label.
-func (g Table) classes(log *diag.Log, at int, s *column.Survey, fold func(string) string, remedy string) (
+func (g Table) classes(log *diag.Log, at int, s *column.Survey, rules spelling, remedy string) (
 	names []string, place map[string]int, err error,
 ) {
 	seen, name := s.Names(), g.Header[at]
@@ -137,13 +143,13 @@ func (g Table) classes(log *diag.Log, at int, s *column.Survey, fold func(string
 	if err := g.repeatedHeader(*s); err != nil {
 		return nil, nil, err
 	}
-	same, merged := column.MergeNamesBy(fold, seen, true)
+	same, merged := rules.mergeClasses(seen)
 	for _, m := range merged {
 		log.Warn("column %s: merged %q into one class, %s", name, []string(m), m[0])
 	}
-	for spelling := range seen {
-		if _, other := same[spelling]; !other {
-			names = append(names, spelling)
+	for class := range seen {
+		if _, other := same[class]; !other {
+			names = append(names, class)
 		}
 	}
 	column.Sort(names)
@@ -151,8 +157,8 @@ func (g Table) classes(log *diag.Log, at int, s *column.Survey, fold func(string
 		return nil, nil, errors.Join(fmt.Errorf("column %s: expected at least 2 classes, found only [%s]", name, diag.List(names)), g.Failures.Err(0))
 	}
 	place = match.Index(names)
-	for spelling, usual := range same {
-		place[spelling] = place[usual]
+	for variant, usual := range same {
+		place[variant] = place[usual]
 	}
 	for _, class := range names {
 		if column.IsMissing([]byte(class)) {

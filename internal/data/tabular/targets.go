@@ -33,6 +33,9 @@ type labelColumn struct {
 	class     map[string]int // class ID of each spelling
 	given     *match.Classes // matches the spellings that class lacks; nil if only those of the training rows are valid
 	separator string         // between the labels of a multi-label target; empty for any other
+
+	markers  column.Marks // the undeclared missing-value markers in the training rows
+	isStrict bool         // number is that of a trained model, and a marker that it does not list is invalid too
 }
 
 // errNoTarget is the error of a row without a label, which cannot be imputed.
@@ -112,10 +115,12 @@ func (l *labelColumn) encode(field []byte, marks bool, y []float32) error {
 		return err
 	case l.number != nil:
 		v, _, err := l.number.Read.Number(field)
-		if errors.Is(err, column.ErrMissing) {
+		switch isMissing := errors.Is(err, column.ErrMissing); {
+		case isMissing && column.IsMissing(column.Trim(field)):
 			return errNoTarget
-		}
-		if err == nil {
+		case isMissing, err == nil && l.isStrict && l.number.marksTarget(v):
+			return &markedTarget{l.name, column.Short(field)}
+		case err == nil:
 			y[0], err = l.number.normalized(v, field)
 		}
 		return err
@@ -123,6 +128,9 @@ func (l *labelColumn) encode(field []byte, marks bool, y []float32) error {
 	name := column.Trim(field)
 	if len(name) == 0 || marks && isNoClass(name) {
 		return errNoTarget
+	}
+	if l.markers != nil && slices.Contains(l.markers, string(name)) {
+		return &markedTarget{l.name, column.Short(name)}
 	}
 	class, err := l.find(name)
 	y[0] = float32(class)
@@ -200,7 +208,9 @@ func (r *Fitted) findTarget(ctx context.Context) (err error) {
 			l.separator = r.MultiLabel
 			l.seen, err = r.surveyLabels(ctx, l.at)
 		default:
-			err = r.findType(&l)
+			if err = r.findType(&l); err == nil {
+				err = r.findTargetMarkers(ctx, &l)
+			}
 		}
 		if err != nil {
 			return err
@@ -303,8 +313,10 @@ func (r *Fitted) isNonNegative(name string, lowest float64) bool {
 	return isListed && lowest >= 0
 }
 
-// checkGivenFloors warns of training rows that a model with given targets cannot predict, since they are negative.
+// checkGivenFloors reports the training rows that a model with given targets cannot predict, since they are negative.
+// A few of them, such as refunds, leave the expected value positive, and only get a warning.
 func (r *Fitted) checkGivenFloors(ctx context.Context, rows []int) error {
+	const rowsPerNegative = 20
 	for _, l := range r.target.columns {
 		if l.number == nil || !l.number.NonNegative || r.Given.Evaluation {
 			continue
@@ -313,10 +325,15 @@ func (r *Fitted) checkGivenFloors(ctx context.Context, rows []int) error {
 		if err != nil {
 			return err
 		}
-		if k := slices.IndexFunc(values[0], func(v float64) bool { return v < 0 }); k >= 0 {
-			const text = "a training row has %v in %s, but the model was fitted with non_negative, and predicts at " +
-				"least 0 (to learn negative values, train a new model)"
-			r.log.Warn(text, values[0][k], l.name)
+		all := len(values[0])
+		negative := slices.DeleteFunc(values[0], func(v float64) bool { return v >= 0 })
+		const reason = "but the model was fitted with non_negative, and predicts at least 0 " +
+			"(to learn negative values, train a new model)"
+		if n := len(negative); n > 1 && rowsPerNegative*n > all && !numerics.FlooredForks.In(r.Numerics) {
+			return fmt.Errorf("%d of %d training rows are negative in %s, %s", n, all, l.name, reason)
+		}
+		if len(negative) > 0 {
+			r.log.Warn("a training row has %v in %s, %s", negative[0], l.name, reason)
 		}
 	}
 	return nil
@@ -344,7 +361,7 @@ func (r *Fitted) findClasses() (err error) {
 			continue
 		}
 		remedy := r.labelRemedy("set missing: drop to skip these rows")
-		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, folding(r.foldsSigns()), remedy); err != nil {
+		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, r.spelling(r.foldsSigns()), remedy); err != nil {
 			return err
 		}
 		l.nameClasses(r.Type(l.at).Classes)

@@ -62,6 +62,10 @@ type Column struct {
 
 	Gaps float64 `json:"gaps,omitempty"` // share of the training rows without a value; 0 before numerics version 11
 
+	// Usual has the most frequent one of each set of categories that differ only in case. Any further spelling of the
+	// set is read as that category.
+	Usual []string `json:"usual,omitempty"`
+
 	// NonNegative marks a target whose predictions are at least 0.
 	NonNegative bool `json:"non_negative,omitempty"`
 	// Clamp marks a trend: the value is limited to the range of Seen before it is normalized.

@@ -19,7 +19,7 @@ func TestAModelStoresOneTimeZone(t *testing.T) {
 		{"-03:30", "-0330", 11, "-03:30", 8},
 		{"+01:00", "+02:00", 11, "+02:00", 14},
 		{"-05:00", "+02:00", 11, "UTC", 12},
-		{"", "", 11, "", 5},
+		{"", "", 11, "", 0}, // the instant is rejected
 		{"Z", "Z", 10, "", 5},
 	} {
 		rows := "2024-01-01T08:00" + c.first + " 2024-01-01T11:00" + c.second
@@ -29,7 +29,7 @@ func TestAModelStoresOneTimeZone(t *testing.T) {
 		}
 		x, read := make([]float32, transform.Len()), transform.Columns[0].Read
 		err = transform.Encode(func(string) string { return instant }, x)
-		if err != nil || read.Zone != c.zone || !slices.Equal(x, []float32{c.hour}) {
+		if (err != nil) != (c.first == "") || read.Zone != c.zone || !slices.Equal(x, []float32{c.hour}) {
 			t.Errorf("%+v: got the zone %q and the hour %v (%v)", c, read.Zone, x, err)
 		}
 		if got := read.IgnoresOffset([]byte(instant)); got != (c.first == "") {

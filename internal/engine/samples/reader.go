@@ -88,6 +88,7 @@ type Reader struct {
 	Kind        string    // of all files; "" detects it for each
 	Column      string    // the text column of tables; "" is that of the job
 	Decimal     string    // decimal separator in tables: "point", "comma" or "auto"
+	DateOrder   string    // of dates such as 1/2/2024: "day" or "month"; any other value detects it
 	ImageDir    string    // base directory of image paths in tables; "" tries the table's directory, then JobImageDir
 	JobImageDir string    // the base directory in the job file, if any
 	Stdin       io.Reader // is read for the path "-"; if nil, "-" is an ordinary file name

@@ -83,6 +83,7 @@ func (p *partReader) adapt(ctx context.Context, b *source.Block) (err error) {
 		return err
 	}
 	f.Columns, err = t.AdaptDates(ctx, t.Train, f.Columns)
+	f.Columns = tabular.WithDateOrder(f.Columns, p.DateOrder)
 	p.features, p.imageDir = f, p.findImages(t, filepath.Dir(b.Path))
 	return err
 }
