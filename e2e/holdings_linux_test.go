@@ -38,7 +38,7 @@ func TestAMachineWithoutTheStateWaitsAndThenWarns(t *testing.T) {
 		t.Fatalf("the first machine takes the second for a holder:\n%s", a.log())
 	}
 	b.await("a wait", func(o rig.Output) bool { return strings.HasPrefix(o.Progress.Waiting, "the state of step ") })
-	if _, out := o.command(1, "s3cret", "status", "127.0.0.1"); !strings.Contains(out, "waiting   for the state of step ") || b.progress().Step > 0 {
+	if _, out := o.command(1, "s3cret-one", "status", "127.0.0.1"); !strings.Contains(out, "waiting   for the state of step ") || b.progress().Step > 0 {
 		t.Errorf("the second machine is at step %d, and its status is:\n%s", b.progress().Step, out)
 	}
 	b.kill()
@@ -53,12 +53,12 @@ func TestAStoppedRunIsResumedWithoutItsFirstMachineOnlyOnRequest(t *testing.T) {
 	b := o.node(1, "b", nil, "join", o.IP(0))
 	a.await("its release", hasEvent("the run continues if this machine is turned off"))
 	var status train.Status
-	_, out := o.command(1, "s3cret", "status", "--json", o.IP(0))
+	_, out := o.command(1, "s3cret-one", "status", "--json", o.IP(0))
 	check(t, json.Unmarshal([]byte(out), &status))
 	if h := status.Holdings; len(h) != 2 || !h[0].MayTurnOff || !h[1].MayTurnOff {
 		t.Errorf("the holdings are %+v", h)
 	}
-	if code, out := o.command(0, "s3cret", "stop", o.IP(0)); code != 0 || a.exit() != 0 || b.exit() != 0 {
+	if code, out := o.command(0, "s3cret-one", "stop", o.IP(0)); code != 0 || a.exit() != 0 || b.exit() != 0 {
 		t.Fatalf("stop: exit code %d, %s", code, out)
 	}
 	b = o.node(1, "b", nil, "join", o.IP(0))
@@ -91,7 +91,7 @@ func TestJoinedMachinesEndWithScoresThatOneOfThemComputes(t *testing.T) {
 		_, printed, _ := strings.Cut(p.log(), " dir=")
 		dir := strings.Fields(printed)[0]
 		for _, args := range [][]string{{"eval", dir}, {"history", dir}, {"export", dir, filepath.Join(o.dir, p.ID+".onnx")}} {
-			if code, out := o.command(i+1, "s3cret", args...); code != 0 {
+			if code, out := o.command(i+1, "s3cret-one", args...); code != 0 {
 				t.Errorf("%s: exit code %d, %s", args, code, out)
 			}
 		}
