@@ -165,6 +165,26 @@ func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
 	})
 }
 
+func TestEachNodeReportsTheLossOfANodeOnStandbyOnce(t *testing.T) {
+	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+		r := mustRun(t, standbyOptions(seed, standbyWorkload(t), 3), func(c *Cluster) {
+			trainer := c.beginAlone()
+			c.awaitCopy(c.standbys()[0])
+			victim := c.standbys()[0]
+			victim.kill(diskLost)
+			c.await(time.Minute, "both nodes report the loss", func() bool {
+				return count(c.trace.lines, victim.id+" lost: it was on standby") == 2
+			})
+			if lost := trainer.host.Node().Views().Lost(); len(lost) != 1 || lost[0].ID != victim.id {
+				c.failf("the lost nodes are %v", lost)
+			}
+		})
+		if n := count(r.Trace, "it was on standby"); n != 2 { // the exits at the end of the run are no losses
+			t.Errorf("%d reports of a loss on standby, want 2", n)
+		}
+	})
+}
+
 func TestNodesReturnOnceWhenTheirLinksRecover(t *testing.T) {
 	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		nodes := 2 + int(seed%2)

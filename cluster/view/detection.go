@@ -42,6 +42,9 @@ func (ps *peers) onDown(f Fact, left, bound bool) bool {
 	} else if ps.inGroup(n) {
 		p.down = true // see enterView
 	} else if !p.gone {
+		if !left {
+			ps.noteStandbyLoss(p)
+		}
 		ps.markDead(p)
 	}
 	return true
@@ -158,6 +161,7 @@ func (ps *peers) lose(n Node, reason string) {
 		p.excludedUntil = ps.now.Add(ps.cfg.Retry << min(p.losses, 8))
 		ps.expireAt(p, p.excludedUntil)
 	}
+	ps.noteStandbyLoss(p)
 	ps.markDead(p)
 	ps.strain(p)
 	if ps.inGroup(n) {

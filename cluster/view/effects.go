@@ -47,7 +47,7 @@ type (
 	Fail struct{ Err error }
 	// Note is for the log and the journal.
 	Note struct {
-		Kind string // refused, waiting, unreachable, link, expelled, fault, standby, recompute
+		Kind string // refused, waiting, unreachable, link, expelled, fault, standby, standby lost, recompute
 		Node Node
 		Text string
 	}

@@ -195,6 +195,12 @@ func (m *Machine) Failure(n Node) string {
 // not announced an exit, so they may only be overloaded or cut off, and train on alone.
 func (m *Machine) Lost() []Fact { return m.peers.lostNodes() }
 
+// Failed returns the nodes of this run that have exited with an error in the last ten minutes and have not returned,
+// by name. [Machine.Failure] returns their errors.
+func (m *Machine) Failed() []Fact {
+	return m.peers.deadNodes(func(p *peer) bool { return p.failure != "" })
+}
+
 // --- events ---
 
 // maxStride is the maximum time by which the machine's clock advances between two events.

@@ -228,14 +228,21 @@ func (ps *peers) leaves(n Node) bool {
 
 // lostNodes is Machine.Lost.
 func (ps *peers) lostNodes() []Fact {
+	return ps.deadNodes(func(p *peer) bool { return !ps.leaves(p.fact.Node()) && !p.fact.Finished })
+}
+
+// deadNodes returns the dead nodes of this run that fulfil a condition, and whose name no live node has.
+func (ps *peers) deadNodes(condition func(*peer) bool) []Fact {
+	if len(ps.dead) == 0 {
+		return nil
+	}
 	running := map[string]bool{ps.self.ID: true}
 	for _, p := range ps.byNode {
 		running[p.fact.ID] = running[p.fact.ID] || !p.gone
 	}
 	return ps.facts(func(p *peer) bool {
-		wasLost := p.gone && !p.diedAt.IsZero() // a node of Config.Earlier is gone from the start
-		mayTrain := !ps.leaves(p.fact.Node()) && !p.fact.Finished && p.fact.Trajectory == ps.self.Trajectory
-		return wasLost && mayTrain && !running[p.fact.ID]
+		hasDied := p.gone && !p.diedAt.IsZero() // a node of Config.Earlier is gone from the start
+		return hasDied && p.fact.Trajectory == ps.self.Trajectory && !running[p.fact.ID] && condition(p)
 	})
 }
 
@@ -248,6 +255,7 @@ func (ps *peers) learn(f Fact) {
 	}
 	p := ps.byNode[f.Node()]
 	if p == nil {
+		ps.suspectReplaced(f.ID)
 		p = &peer{pingTimeout: ps.cfg.PingAfter, gone: true}
 		ps.byNode[f.Node()] = p
 	}

@@ -170,6 +170,26 @@ func (s *standby) noteLastLoss() {
 	}
 }
 
+// noteStandbyLoss reports the loss of p if it is on standby, since no view change does that. All nodes report the same
+// text, which the incarnation distinguishes from a later loss of that node.
+func (ps *peers) noteStandbyLoss(p *peer) {
+	if p.marks&reserve == 0 || p.left || ps.self.Leaving || ps.self.Finished {
+		return
+	}
+	text := fmt.Sprintf("%s lost: it was on standby (incarnation %d)", p.fact.ID, p.fact.Incarnation)
+	ps.emit(Note{"standby lost", p.fact.Node(), text})
+}
+
+// suspectReplaced pings the nodes on standby that have the name of a new node. A node that is killed and restarted
+// returns seconds before gossip reports its death.
+func (ps *peers) suspectReplaced(id string) {
+	for _, f := range ps.marked(reserve) {
+		if f.ID == id {
+			ps.suspect(f.Node())
+		}
+	}
+}
+
 // watchEvery is the time between two pings of a node on standby.
 func (ps *peers) watchEvery() time.Duration { return 2 * ps.pace(ps.count(reserve)) }
 

@@ -281,7 +281,7 @@ func valueText(v train.Value) string { return ui.Value{Name: v.Name, Value: floa
 func printMembers(w *printer, s *train.Status) {
 	t := table{{"NODE", "ROLE", "ADDRESS", "ZONE", "RANK", "VERSION", "SAMPLES/S", "MEMBER SINCE"}}
 	members := slices.SortedFunc(slices.Values(s.Members), func(a, b train.MemberStatus) int { return a.Rank - b.Rank })
-	for _, m := range append(members, s.Others...) {
+	for _, m := range slices.Concat(members, s.Others, s.Lost) {
 		name := m.Node
 		if m.Self {
 			name += " *"
@@ -293,6 +293,11 @@ func printMembers(w *printer, s *train.Status) {
 	for _, m := range s.Others {
 		if m.Role == "standby" {
 			w.printf("%s is on standby: its state is %.1f s behind, and is refreshed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
+		}
+	}
+	for _, m := range s.Lost {
+		if m.Error != "" {
+			w.printf("%s has failed: %s\n", m.Node, ui.Clean(m.Error))
 		}
 	}
 }

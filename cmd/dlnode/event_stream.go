@@ -97,6 +97,7 @@ var warningMark = regexp.MustCompile(`^(\S+: )?(?:warning|error): `)
 // troubles are the events with the level warn, besides those that a node logs as warnings.
 var troubles = []report.EventKind{
 	report.EventLost, report.EventStuck, report.EventFault, report.EventExpelled, report.EventSkipped,
+	report.EventStandbyLost,
 }
 
 // Event prints an event with its level, unless a person would not be shown it.

@@ -11,6 +11,7 @@ type Status struct {
 	View       string         `json:"view"`                     // name of the current view, in hex; "" between views
 	Members    []MemberStatus `json:"members"`                  // nodes in the current view
 	Others     []MemberStatus `json:"others"`                   // live nodes outside the view
+	Lost       []MemberStatus `json:"lost,omitempty"`           // nodes that failed in the last ten minutes
 	Holdings   []Holding      `json:"holdings,omitempty"`       // what each live node has; absent while no nodes train
 	Rate       float64        `json:"samples_per_second"`       // throughput of the whole cluster, as in Progress
 	Speedup    *Speedup       `json:"speedup,omitempty"`        // relative to the fastest node alone; absent for one node, and in the first second
@@ -56,7 +57,7 @@ type MemberStatus struct {
 	Addr        string  `json:"addr"`                      // host:port of its gRPC server
 	Zone        string  `json:"zone,omitempty"`            // its rack or region, if configured
 	Rank        int     `json:"rank"`                      // its rank in the all-reduce; -1 outside the view
-	Role        string  `json:"role"`                      // coordinator, worker, standby, joining, leaving, or finished (it has the final state)
+	Role        string  `json:"role"`                      // coordinator, worker, standby, joining, leaving, lost, or finished (it has the final state)
 	Transition  uint64  `json:"transition"`                // its state version
 	Entry       uint64  `json:"entry"`                     // generation in which it became a member; 0 if it is not a member yet
 	Speed       float64 `json:"samples_per_second"`        // its own throughput
@@ -64,6 +65,8 @@ type MemberStatus struct {
 	Incarnation uint64  `json:"incarnation"`               // random number that changes each time the node starts
 	Lag         float64 `json:"lag_seconds,omitempty"`     // on standby: age of its state, which is the training time lost if all members fail
 	MaxLag      float64 `json:"max_lag_seconds,omitempty"` // on standby: the lag at which it expects a newer state
+
+	Error string `json:"error,omitempty"` // with which a lost node has exited; a long one lacks its start
 }
 
 // Holding says which parts of a run a node has, and whether the run depends on its machine.

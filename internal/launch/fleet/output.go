@@ -237,6 +237,8 @@ func keyOf(e train.Event) eventKey {
 		key.text = e.Text
 	case e.EventKind() == report.EventWaiting: // each node reports itself as Node
 		key.node, key.step, key.text = "", e.Step, e.Text
+	case e.EventKind() == report.EventStandbyLost: // its text names the incarnation
+		key.generation, key.text = 0, e.Text
 	case e.Generation == 0:
 		key.step, key.text = e.Step, e.Text
 	}

@@ -70,7 +70,7 @@ func (a *agent) updateStatus(now time.Time) {
 func (a *agent) setState(state, waiting string) {
 	s := *cmp.Or(a.server.status.Load(), &report.Status{Since: a.started})
 	s.Ready, s.State, s.View, s.Members, s.Others, s.Events = a.ready(), state, "", nil, nil, slices.Clip(a.report.events)
-	s.Holdings, s.AllReduce = nil, ""
+	s.Lost, s.Holdings, s.AllReduce = nil, nil, ""
 	s.Progress.Node, s.Progress.Waiting, s.Progress.World, s.Progress.Activity, s.Rate = a.self.ID, waiting, 0, report.Activity{}, 0
 	if a.host == nil {
 		s.Job = a.cfg.FromPeers.Job.Name
@@ -123,7 +123,7 @@ func (s *server) completeStatus(ctx context.Context, own report.Status) report.S
 	run.Progress.Node, run.Progress.Waiting = own.Node, waiting
 	own.Progress, own.View, own.Members, own.Others = run.Progress, run.View, run.Members, run.Others
 	own.Rate, own.Speedup, own.LR, own.History, own.Holdings = run.Rate, run.Speedup, run.LR, run.History, run.Holdings
-	own.AllReduce = run.AllReduce
+	own.AllReduce, own.Lost = run.AllReduce, run.Lost
 	for _, nodes := range [][]report.MemberStatus{own.Members, own.Others} {
 		for i := range nodes {
 			nodes[i].Self = nodes[i].Incarnation == own.Incarnation
@@ -236,6 +236,26 @@ func (a *agent) addMembers(now time.Time, status *report.Status) {
 			status.Others = append(status.Others, m)
 		}
 	}
+	status.Lost = lostNodes(n)
+}
+
+// lostNodes returns Status.Lost, with one incarnation of each node.
+func lostNodes(n *replica.Node) (all []report.MemberStatus) {
+	facts := n.Views().Failed()
+	// When all nodes exit, a broken connection can overtake the announcement of an exit.
+	if isEnding := n.Views().Fact().Leaving || n.Ended(); !isEnding {
+		facts = append(facts, n.Views().Lost()...)
+	}
+	slices.SortStableFunc(facts, func(a, b view.Fact) int {
+		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(b.Transition, a.Transition))
+	})
+	for _, f := range slices.CompactFunc(facts, func(a, b view.Fact) bool { return a.ID == b.ID }) {
+		all = append(all, report.MemberStatus{
+			Node: f.ID, Addr: f.Addr, Zone: f.Zone, Rank: -1, Role: "lost", Transition: f.Transition,
+			Incarnation: f.Incarnation, Error: n.Views().Failure(f.Node()),
+		})
+	}
+	return all
 }
 
 func tenths(x float32) float64 { return math.Round(10*float64(x)) / 10 }

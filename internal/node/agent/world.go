@@ -188,7 +188,7 @@ func (a *agent) Report(e report.Event) {
 		a.diagnoseNetwork()
 	case report.EventStandbySync:
 		a.catchUpOnStandby(e.Time)
-	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft:
+	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft, report.EventStandbyLost:
 		if now := time.Now(); a.statusDue(now) { // whoever acts on the new view must not get the members of the old one
 			a.updateStatus(now)
 		}

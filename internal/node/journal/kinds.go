@@ -11,6 +11,7 @@ var (
 	shared   = append([]report.EventKind{
 		report.EventPace, report.EventNonfinite, report.EventSumMismatch, report.EventSkipped, report.EventEarlyStop, report.EventWaiting,
 		report.EventFault, report.EventRollback, report.EventData, report.EventViewRejected, report.EventStandby, report.EventBase,
+		report.EventStandbyLost,
 	}, openings...)
 	routine  = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync, report.EventCheckpointPause}
 	warnings = []report.EventKind{

@@ -153,6 +153,8 @@ func (t *Timeline) keyOf(r *Record) eventKey {
 		k.node, k.generation.number = "", 0
 	case kind == report.EventStandby && r.Generation > 0: // the members learn of it in different steps
 		k.node, k.step = "", 0
+	case kind == report.EventStandbyLost: // its text names the incarnation
+		k = eventKey{kind: r.Kind, about: r.Text}
 	case Shared(kind):
 		k.node = ""
 	}
