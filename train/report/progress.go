@@ -64,7 +64,7 @@ type Activity struct {
 	Doing string  `json:"doing,omitempty"`              // "training", or a text such as "validating" or "copying the state"; absent in steps of less than a second
 	Part  float64 `json:"part,omitempty"`               // the fraction of that step, validation or copy that is done on this node
 	Left  float64 `json:"seconds_left,omitempty"`       // estimated time until the last step is validated, or until the model is copied; absent if it is not known
-	Rate  float64 `json:"samples_per_second,omitempty"` // training throughput of the whole cluster over the last seconds, or the last steps if they are slow
+	Rate  float64 `json:"samples_per_second,omitempty"` // training samples of the whole cluster per second of wall-clock time, which includes validation
 }
 
 // Training is the value of [Activity.Doing] during a step.

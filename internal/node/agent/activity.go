@@ -120,7 +120,7 @@ func (a *agent) fillsCache(s *step.State) bool {
 
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.
 func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
-	if s.Next != step.Update && s.Next != step.Evaluate {
+	if s.Next != step.Update && s.Next != step.Evaluate && s.Next != step.Pause {
 		return p
 	}
 	if t.HasPeriods() {

@@ -19,6 +19,9 @@ type Forecast struct {
 	nodes             int     // on which the tallies were measured
 	train, validation meter
 	recent            meter // like train, but over a short time, and with the time that retries have lost
+
+	// The seconds in which these nodes have only validated, and all their other seconds.
+	validating, training float64
 }
 
 // Point is the progress of a run at some time.
@@ -50,10 +53,12 @@ type tally struct {
 	busy, backbone    float64 // see Point
 }
 
+// RateHorizon is the time in seconds over which a throughput is averaged, unless two updates take longer.
+const RateHorizon = 3
+
 // Times in seconds. Prices are averaged over the time measured so far, up to an hour, so that the ETA of a long run is steady.
 const (
 	minHorizon, maxHorizon = 5, 3600
-	rateHorizon            = 3    // of Rate, unless two updates take longer
 	minMeasured            = 0.15 // before there is an estimate
 	minValidated           = 2    // before the price of validation counts as measured
 
@@ -77,9 +82,13 @@ func (f *Forecast) Observe(p Point) {
 		f.train.running, f.validation.running, f.recent.running = tally{}, tally{}, tally{} // the attempt is lost
 		return
 	}
+	if p.Train+p.Validation == 0 { // early stopping drops the samples that were left, so they are no progress
+		return
+	}
 	features := f.featuresLeft(last) - f.featuresLeft(p)
 	if cached := features > 0 && f.featuresLeft(p) == 0; cached || p.Nodes != f.nodes {
 		f.nodes, f.train, f.validation, f.recent = p.Nodes, meter{}, meter{}, meter{}
+		f.validating, f.training = 0, 0
 		return
 	}
 	// The work that is left grows in a rollback.
@@ -90,7 +99,12 @@ func (f *Forecast) Observe(p Point) {
 	}
 	spent.seconds, spent.features = p.At.Sub(last.At).Seconds(), max(0, features)
 	spent.busy, spent.backbone = (p.Busy - last.Busy).Seconds(), (p.Backbone - last.Backbone).Seconds()
-	f.recent.running.add(train, math.Inf(1))
+	if last.Validating && train.samples == 0 {
+		f.validating += spent.seconds
+	} else { // with short epochs, an interval has both steps and validations
+		f.training += spent.seconds
+		f.recent.running.add(tally{seconds: spent.seconds, samples: train.samples}, math.Inf(1))
+	}
 	if !retrying { // retries are too rare to predict
 		f.train.running.add(train, math.Inf(1))
 		f.validation.running.add(validation, math.Inf(1))
@@ -98,7 +112,7 @@ func (f *Forecast) Observe(p Point) {
 	if p.Version != last.Version {
 		f.train.settle(f.train.complete.horizon())
 		f.validation.settle(f.validation.complete.horizon())
-		f.recent.settle(max(rateHorizon, 2*f.recent.running.seconds))
+		f.recent.settle(max(RateHorizon, 2*f.recent.running.seconds))
 	}
 }
 
@@ -145,7 +159,8 @@ func (f *Forecast) Left() float64 {
 	return float64(p.Train*train) + float64(p.Validation*validation) + float64(f.featuresLeft(p)*feature)
 }
 
-// Rate returns the training samples per second. It is 0 during a pause, and until a cluster has completed a step.
+// Rate returns the training samples per second of wall-clock time. The time of long validations is spread over the
+// steps, so that the rate is steady. It is 0 during a pause, and until a cluster has completed a step.
 func (f *Forecast) Rate() float64 {
 	p, m := f.last, f.recent
 	t := m.measured(minPart * p.Update)
@@ -153,7 +168,7 @@ func (f *Forecast) Rate() float64 {
 		return 0
 	}
 	ifDoneNow := (m.complete.samples + p.Update) / (m.complete.seconds + m.running.seconds) // lower if the step is overdue
-	return min(t.samples/t.seconds, ifDoneNow)
+	return min(t.samples/t.seconds, ifDoneNow) * f.training / (f.training + f.validating)
 }
 
 // known reports whether there are prices. With a backbone, that takes a complete microbatch.

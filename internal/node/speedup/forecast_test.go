@@ -125,3 +125,35 @@ func TestASlowFirstStepIsForgotten(t *testing.T) {
 		t.Errorf("%v samples/s and %v s left, for 97 steps of 10 s", r.Rate(), r.Left())
 	}
 }
+
+func TestTheRateIsPerWallClockTime(t *testing.T) {
+	// An epoch has 1000 samples. Each is reported in its validation, after which a run may stop early.
+	for name, c := range map[string]struct{ training, validation int }{ // in ticks of 0.1 s
+		"validation takes as long as training": {100, 100},
+		"an epoch between two reports":         {1, 0},
+	} {
+		var f Forecast
+		p := Point{Nodes: 1, Update: 10, Train: 1e6, Validation: 1e5}
+		tick := func(samples float64, validating bool) {
+			p.At, p.Version = p.At.Add(time.Second/10), p.Version+1
+			p.Train, p.Validating = p.Train-samples, validating
+			f.Observe(p)
+		}
+		for range 50 {
+			for i := range c.training {
+				tick(1000/float64(c.training), i == c.training-1)
+			}
+			for i := range c.validation {
+				tick(0, i < c.validation-1)
+			}
+		}
+		want := 1000 / (0.1 * float64(c.training+c.validation))
+		if !within(f.Rate(), want, 0.02) {
+			t.Errorf("%s: %v samples/s, want %v", name, f.Rate(), want)
+		}
+		p.Validation = 0
+		if tick(p.Train, false); !within(f.Rate(), want, 0.02) {
+			t.Errorf("%s: %v samples/s after an early stop, want %v", name, f.Rate(), want)
+		}
+	}
+}
