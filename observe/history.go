@@ -31,7 +31,8 @@ type merged struct {
 	steps    curve
 	epochs   epochs
 	events   events
-	activity journal.Record // the latest progress record
+	activity journal.Record       // the latest progress record
+	lostAt   map[string]time.Time // when each node was last reported as lost
 
 	known Run // what Poll has returned, without lists
 	clock clock
@@ -80,6 +81,13 @@ type nodeJournal struct {
 	step  time.Time // when the state changed last; zero if the process has not changed it yet
 	world int       // number of nodes in the last step
 
+	updated    time.Time // when the process completed its last update; zero before its first
+	lastUpdate uint64    // the step of that update
+
+	running bool            // a process has started training, and has not recorded its end
+	end     *journal.Record // of the last process that has started training; nil if it has none
+	standby bool            // the node has not trained since it was on standby
+
 	first int     // its first microbatch in the last step, which increases with its rank
 	work  float64 // microbatches that it computes in a step, as a moving average
 }
@@ -91,11 +99,12 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 	}
 	switch r.T {
 	case "start":
-		j.step = time.Time{}
+		j.step, j.updated, j.running, j.end, j.standby = time.Time{}, time.Time{}, true, nil, false
 		if !r.Time.Before(h.start.Time) {
 			h.start = *r
 		}
 	case "end":
+		j.running, j.end = false, new(*r)
 		if r.Model != "" && j.Run == h.merger.Fingerprint() {
 			h.result.ModelSHA256, h.result.BestEpoch, h.result.RestoredBase = r.Model, r.Epoch, r.RestoredBase
 		}
@@ -108,11 +117,13 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 	case "base":
 		h.base = byName(r.Values)
 	case "progress":
+		j.standby = r.Text == journal.OnStandby
 		if r.Activity != nil && !r.Time.Before(h.activity.Time) {
 			h.activity = *r
 		}
 	case "event":
 		h.events.add(j.Node, r)
+		h.addLoss(r)
 	case "epoch":
 		if !h.isUndone(j, r) {
 			h.epochs.add(r, j.world)
@@ -124,10 +135,13 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 
 func (h *History) addStep(j *nodeJournal, r *journal.Record) {
 	took := r.Took()
-	if !j.step.IsZero() {
-		took = max(took, r.Time.Sub(j.step)) // with attempts that a failure has interrupted
+	if r.IsUpdate() {
+		if !j.updated.IsZero() && j.lastUpdate == r.Step-r.UpdateSteps() {
+			took = max(took, r.Time.Sub(j.updated)) // with validation, and attempts that a failure has interrupted
+		}
+		j.updated, j.lastUpdate = r.Time, r.Step
 	}
-	j.step = r.Time
+	j.step, j.standby = r.Time, false
 	if h.isUndone(j, r) {
 		return
 	}

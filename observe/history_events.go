@@ -31,6 +31,8 @@ func NewEvent(node string, e train.Event) (_ Event, vague, ok bool) {
 		out.Text = fmt.Sprintf("checkpoint of step %d", e.Step)
 	case e.EventKind() == report.EventStandby: // the members learn of it in different steps
 		out.ID = fmt.Sprintf("standby %s %s", e.Node, cmp.Or(e.View, fmt.Sprint(e.Step)))
+	case e.EventKind() == report.EventStandbyLost: // its text names the incarnation
+		out.ID, out.Kind = e.Text, string(report.EventLost)
 	case journal.Shared(e.EventKind()):
 		out.ID = fmt.Sprintf("%s %s %d", e.Kind, e.View, e.Step)
 	default:
@@ -68,6 +70,8 @@ func (all *events) add(node string, r *journal.Record) {
 		all.thin()
 	case old.vague && !vague:
 		*old = event{e, old.at, false, true}
+	case r.EventKind() == report.EventStandbyLost && e.Step > old.Step: // a node on standby reports its own, older step
+		old.Step, old.changed = e.Step, true
 	}
 	if old != nil && r.Time.Before(old.at) {
 		old.at = r.Time

@@ -3,14 +3,18 @@ package observe
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Roles of a node that is known only from its journal. A node that exited at the end of the run is finished.
 const (
 	worker  = "worker"
+	standby = "standby"
 	leaving = "leaving"
 	lost    = "lost"
 )
@@ -59,8 +63,31 @@ func (h *History) role(j *nodeJournal, state string) string {
 		return finished
 	case j.Process.Ended:
 		return leaving
-	case state != training, h.newest.Sub(j.Process.Last) > h.silence():
+	case state != training, h.newest.Sub(j.Process.Last) > h.silence(), h.isDead(j):
 		return lost
+	case j.standby:
+		return standby
 	}
 	return worker
+}
+
+// addLoss records the time of an event that reports nodes as lost.
+func (m *merged) addLoss(r *journal.Record) {
+	if kind := r.EventKind(); kind != report.EventLost && kind != report.EventStandbyLost {
+		return
+	}
+	if m.lostAt == nil {
+		m.lostAt = map[string]time.Time{}
+	}
+	for name := range strings.SplitSeq(r.About, ", ") {
+		if r.Time.After(m.lostAt[name]) {
+			m.lostAt[name] = r.Time
+		}
+	}
+}
+
+// isDead reports whether the last process of a node is known to be gone, although it may not have recorded its end.
+// Either another node has lost it since its last record, or it ran on this machine and no longer exists.
+func (h *History) isDead(j *nodeJournal) bool {
+	return h.lostAt[j.Node].After(j.Process.Last) || rundir.Dir(j.Dir).HolderHasDied()
 }

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // States of a run that is read from its journals.
@@ -70,6 +72,9 @@ func (h *History) summary(clock clock) Run {
 	r.Base, r.Tokens, r.Periods = h.base, h.start.Tokens, h.periods()
 	r.Progress = h.progress(clock, r.State)
 	r.Nodes = h.nodes(r.State, r.Progress)
+	if r.State != training {
+		r.Error = h.Failure()
+	}
 	if r.State == finished {
 		r.Result = new(h.result)
 	}
@@ -107,11 +112,42 @@ func (h *History) state() string {
 	if h.over {
 		return finished
 	}
-	alive := slices.ContainsFunc(h.journals, func(j *nodeJournal) bool { return !j.Process.Ended })
+	alive := slices.ContainsFunc(h.journals, func(j *nodeJournal) bool { return !j.Process.Ended && !h.isDead(j) })
 	if alive && h.now().Sub(h.newest) < h.silence() {
 		return training
 	}
 	return stopped
+}
+
+// Abandoned reports whether the journals end without saying how the run has ended: its last nodes were killed, or have
+// been silent for long.
+func (h *History) Abandoned() bool {
+	var last *nodeJournal // the one that has trained last
+	for _, j := range h.journals {
+		if last == nil || j.step.After(last.step) {
+			last = j
+		}
+	}
+	endedLater := func(j *nodeJournal) bool { return j.end != nil && j.end.Time.After(last.Process.Last) }
+	return h.state() == stopped && last != nil && last.running && !slices.ContainsFunc(h.journals, endedLater)
+}
+
+// Failure returns the latest error of a node that the run has not outlived, or "" if there is none. The run outlives an
+// error if other nodes train beyond its step or save the final model, or if a node starts afterwards.
+func (h *History) Failure() string {
+	var newest journal.Record
+	for _, j := range h.journals {
+		switch end := j.end; {
+		case end == nil:
+		case end.Failure() == "":
+			if h.over && end.Model != "" {
+				return ""
+			}
+		case end.Time.After(h.start.Time) && end.Time.After(newest.Time) && !h.steps.isAhead(end):
+			newest = *end
+		}
+	}
+	return newest.Failure()
 }
 
 func (h *History) progress(clock clock, state string) *Progress {
@@ -128,8 +164,7 @@ func (h *History) progress(clock clock, state string) *Progress {
 	if state != training {
 		return p
 	}
-	_, newest := h.steps.newest()
-	p.Rate, p.World = newest.rate(), h.steps.world
+	p.Rate, p.World = h.steps.rate(), h.steps.world
 	if r := h.activity; r.Time.After(h.start.Time) {
 		p.Rate, p.Left = r.Activity.Rate, max(0, r.Activity.Left-h.newest.Sub(r.Time).Seconds())
 		if r.Time.Equal(h.newest) {
@@ -148,6 +183,7 @@ func (r Run) since(old Run) Run {
 	r.Base = changed(r.Base, old.Base)
 	r.Periods = changed(r.Periods, old.Periods)
 	r.State = changed(r.State, old.State)
+	r.Error = changed(r.Error, old.Error)
 	r.Progress = changed(r.Progress, old.Progress)
 	r.Result = changed(r.Result, old.Result)
 	r.Nodes = changed(r.Nodes, old.Nodes)

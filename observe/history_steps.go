@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/speedup"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -121,6 +122,7 @@ func (c *curve) order() {
 // columns returns the points that wanted accepts. An incomplete point is omitted while the run is training.
 func (c *curve) columns(clock clock, resting bool, wanted func(*point) bool) *Steps {
 	s := &Steps{}
+	rates := c.rates()
 	for i := range c.points {
 		p := &c.points[i]
 		complete := resting || i < len(c.points)-1 || p.last == uint64(i+1)*c.width
@@ -130,7 +132,7 @@ func (c *curve) columns(clock clock, resting bool, wanted func(*point) bool) *St
 		s.Step = append(s.Step, p.last)
 		s.At = append(s.At, clock.at(p.at))
 		s.Loss = append(s.Loss, train.Number(p.losses/float64(p.steps)))
-		s.Rate = append(s.Rate, p.rate())
+		s.Rate = append(s.Rate, rates[i])
 		s.World = append(s.World, p.world)
 	}
 	if len(s.Step) == 0 {
@@ -147,36 +149,50 @@ func number(n *train.Number) float64 {
 	return float64(*n)
 }
 
-// rate returns the samples per second of the point's steps.
-func (p *point) rate() float64 {
-	if p.seconds == 0 {
+// rates returns the throughput at each point: the samples per second of wall-clock time, over the point and as many
+// earlier ones as span speedup.RateHorizon. The rates of single steps would not do, since their mean is dominated by
+// the fast steps, while the slow ones take most of the time.
+func (c *curve) rates() []float64 {
+	all := make([]float64, len(c.points))
+	var samples uint64
+	var seconds float64
+	first := 0
+	for i, p := range c.points {
+		samples, seconds = samples+p.samples, seconds+p.seconds
+		for ; first < i && seconds-c.points[first].seconds >= speedup.RateHorizon; first++ {
+			samples, seconds = samples-c.points[first].samples, seconds-c.points[first].seconds
+		}
+		if seconds > 0 {
+			all[i] = float64(samples) / seconds
+		}
+	}
+	return all
+}
+
+// rate returns the throughput at the last point, or 0 if there is none.
+func (c *curve) rate() float64 {
+	if len(c.points) == 0 {
 		return 0
 	}
-	return float64(p.samples) / p.seconds
+	return c.rates()[len(c.points)-1]
 }
 
-// recent is the number of points over which the current speed of a run is measured.
+// recent is the number of points over which the current duration of a step is measured.
 const recent = 50
-
-// newest returns the first of the newest points, and their sum.
-func (c *curve) newest() (first, sum point) {
-	from := len(c.points)
-	for found := 0; from > 0 && found < recent; from-- {
-		found += min(1, c.points[from-1].steps) // most are empty if rounds are long
-	}
-	for _, p := range c.points[from:] {
-		if first.steps == 0 {
-			first = p
-		}
-		sum = sum.join(p)
-	}
-	return first, sum
-}
 
 // stepTime returns the mean duration of the newest steps.
 func (c *curve) stepTime() time.Duration {
-	_, sum := c.newest()
+	var sum point
+	for i, found := len(c.points)-1, 0; i >= 0 && found < recent; i-- {
+		found += min(1, c.points[i].steps) // most are empty if rounds are long
+		sum = sum.join(c.points[i])
+	}
 	return time.Duration(sum.seconds / float64(max(1, sum.steps)) * float64(time.Second))
+}
+
+// isAhead reports whether the last step was completed after a record, and is later than that record's step.
+func (c *curve) isAhead(r *journal.Record) bool {
+	return c.last > r.Step && c.points[len(c.points)-1].at.After(r.Time)
 }
 
 // begin returns when the first step began, if a journal has it.

@@ -6,7 +6,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Update is one line of the stream that the live page reads. The first line is complete; later lines hold only the changes.
+// Update is one line of the stream that the live page reads. A line with "reset": true is complete, and replaces all
+// earlier ones: the first line, and any line after a run has been replaced. Other lines hold only the changes.
 type Update struct {
 	Runs   []Run   `json:"runs,omitempty"`
 	Search *Search `json:"search,omitempty"` // always complete
@@ -23,8 +24,10 @@ type Run struct {
 	Name string `json:"name,omitempty"` // of the run directory, or else of the job
 	Job  string `json:"job,omitempty"`
 
-	State    string         `json:"state,omitempty"` // as in train.Status; "finished" or "stopped" for an inactive run that is read from files
+	// State is as in train.Status. An inactive run is "finished" or "stopped", or "unreachable" if no node reports on it.
+	State    string         `json:"state,omitempty"`
 	Waiting  string         `json:"waiting,omitempty"`
+	Error    string         `json:"error,omitempty"` // why the run or the page's node has failed, with the remedy
 	Progress *Progress      `json:"progress,omitempty"`
 	Result   *Result        `json:"result,omitempty"`  // once the run is finished
 	Scalars  []string       `json:"scalars,omitempty"` // names of the training loss and metrics: "loss", "accuracy"
@@ -34,7 +37,7 @@ type Run struct {
 	Nodes    []Node         `json:"nodes,omitempty"` // all known nodes
 	Speedup  *Speedup       `json:"speedup,omitempty"`
 	Classes  []string       `json:"classes,omitempty"`
-	Confused *Confusion     `json:"confusion,omitempty"` // confusion matrix of the last evaluated epoch
+	Confused *Confusion     `json:"confusion,omitempty"` // of the saved model, or else the newest
 	Samples  *Predictions   `json:"predictions,omitempty"`
 	Layers   []Layer        `json:"layers,omitempty"`
 	Settings map[string]any `json:"settings,omitempty"` // hyperparameters: "batch", "optimizer.learning_rate"
@@ -89,7 +92,7 @@ type Steps struct {
 	Step  []uint64       `json:"step"`
 	At    []float64      `json:"at"`                 // never decreases
 	Loss  []train.Number `json:"loss"`               // mean over the steps since the previous point
-	Rate  []float64      `json:"samples_per_second"` // throughput in these steps
+	Rate  []float64      `json:"samples_per_second"` // per wall-clock time, over at least the last three seconds
 	World []int          `json:"world"`              // number of nodes in the step
 }
 
@@ -117,6 +120,9 @@ type Node struct {
 	Self   bool               `json:"self,omitempty"`        // the node that serves the page
 
 	Holding *report.Holding `json:"holding,omitempty"` // what the node has, and whether it may be turned off; nil for a single node
+
+	// Incarnation identifies the node's process. It is absent if the run is read from files.
+	Incarnation uint64 `json:"incarnation,omitempty,string"`
 }
 
 // Speedup compares the cluster with its fastest node alone, in the sentences of train.Speedup. Both are empty for a single node.
@@ -141,7 +147,7 @@ const (
 
 // Predictions holds the predictions of one epoch's model for a fixed set of samples.
 type Predictions struct {
-	Epoch   int          `json:"epoch"`          // 0 is before training, which only chats have
+	Epoch   int          `json:"epoch"`          // 0 is before training
 	Part    string       `json:"part,omitempty"` // as in Confusion
 	Samples []Prediction `json:"samples"`
 

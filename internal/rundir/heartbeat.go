@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -69,6 +70,10 @@ func isBeating(path string) bool {
 	}
 	return false
 }
+
+// HolderHasDied reports whether the last process that locked the directory ran on this machine, and no longer exists.
+// It does not touch the lock.
+func (d Dir) HolderHasDied() bool { return hasDied(readHolder(filepath.Join(string(d), LockName))) }
 
 // hasDied reports whether a holder was a process of this machine that no longer exists.
 func hasDied(holder string) bool {

@@ -23,6 +23,7 @@ type panel struct {
 	counted  []int                // those in the confusion matrix
 	batch    int                  // samples that are predicted together
 	examples []recipe.Example     // for chats, the prompt of each preview
+	askedIDs bool                 // see Recorder.addIDs
 }
 
 // newPanel chooses the samples. first is the model's first output, or nil for chats.

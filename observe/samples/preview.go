@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 const (
@@ -28,7 +29,7 @@ func preview(info dataset.Info, x []float32) (imageURL, text string) {
 	case p != nil && p.Windows != nil:
 		text = ending(p.Windows, x)
 	case p != nil && p.Table != nil:
-		text = row(p.Table.Cells(x))
+		text = row(tabular.CellsWithIDs(p.Table, x, nil))
 	case imageURL == "":
 		text = list(x)
 	}

@@ -34,6 +34,9 @@ type Recorder struct {
 	written time.Time  // when the file was written last
 	failed  bool       // an error was logged
 
+	findIDs FindIDs     // may be nil
+	watched func() bool // see ShowIDs
+
 	// Epochs can be short, so both are throttled to 1 % of a processor in total. The last epoch always has both.
 	predictions, matrices throttle
 
@@ -160,6 +163,17 @@ func (r *Recorder) Inherit(run observe.Run) {
 	r.unsaved = r.unsaved || run.Samples != nil
 }
 
+// Merge adds the results that other nodes of the run have written.
+func (r *Recorder) Merge(others *Files) {
+	found, err := others.Read()
+	if err != nil {
+		r.log.Debug("the live page lacks example predictions of other nodes", "error", err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.results = r.results.join(found)
+}
+
 // Close writes any unsaved results. Call it after the last epoch.
 func (r *Recorder) Close() {
 	r.stop()
@@ -189,6 +203,7 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 	if err := r.choose(ctx, e.Task, m); err != nil {
 		return now, err
 	}
+	r.addIDs(ctx)
 	chats := isChats(e.Task)
 	if chats && e.Last() {
 		r.log.Info("generating example answers")
@@ -228,7 +243,7 @@ func (r *Recorder) choose(ctx context.Context, t *train.Task, m *train.Predictor
 	return err
 }
 
-// addRestored adds the predictions of the best epoch's model, if the run restores it.
+// addRestored adds the predictions and the confusion matrix of the best epoch's model, if the run restores it.
 func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	m, epoch := e.Restored()
 	if m == nil || r.panel == nil || epoch == e.Epoch.Epoch {
@@ -241,10 +256,19 @@ func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 		return err
 	}
 	predicted.Epoch = epoch
+	restored := Results{Samples: predicted, Restored: epoch}
+	if counts := bridge.Of(&e).RestoredConfusion(); counts != nil {
+		restored.RestoredConfusion = &observe.Confusion{Counts: counts}
+	} else if !isChats(e.Task) {
+		restored.RestoredConfusion, _, err = r.panel.confusion(ctx, m, outputsOf(e.Task, m))
+	}
+	if restored.RestoredConfusion != nil {
+		restored.RestoredConfusion.Epoch = epoch
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.results, r.unsaved = r.results.join(Results{Samples: predicted, Restored: epoch}), true
-	return nil
+	r.results, r.unsaved = r.results.join(restored), true
+	return err
 }
 
 // add adds the results of an epoch. If it has just ended, results of later epochs belong to an earlier run, or were rolled back.

@@ -13,10 +13,14 @@ type Results struct {
 	Confusion *observe.Confusion   `json:"confusion,omitempty"`
 	Samples   *observe.Predictions `json:"predictions,omitempty"`
 	Restored  int                  `json:"restored_epoch,omitempty"` // the epoch whose weights the run restores at its end, if that is not the last one
+
+	// RestoredConfusion is the matrix of those weights, while Confusion is that of the last epoch.
+	RestoredConfusion *observe.Confusion `json:"restored_confusion,omitempty"`
 }
 
 // AddTo adds the results to a run, unless they belong to an epoch that the run doesn't have: one of an earlier run in the same directory,
-// or one that was rolled back. It keeps the run's confusion matrix if that is at least as recent.
+// or one that was rolled back. It prefers the confusion matrix of the restored weights, and otherwise keeps the run's
+// if that is at least as recent.
 func (r Results) AddTo(run *observe.Run) {
 	newest := 0
 	if len(run.Epochs) > 0 {
@@ -25,7 +29,12 @@ func (r Results) AddTo(run *observe.Run) {
 	if r.Samples != nil && r.Samples.Epoch <= newest {
 		run.Samples = r.Samples
 	}
-	if c := r.Confusion; c != nil && c.Epoch <= newest && (run.Confused == nil || run.Confused.Epoch < c.Epoch) {
+	isSaved := run.Confused != nil && run.Result != nil && run.Confused.Epoch == run.Result.BestEpoch
+	switch c := r.Confusion; {
+	case c == nil || c.Epoch > newest || isSaved:
+	case r.RestoredConfusion != nil && run.State == "finished":
+		run.Confused = r.RestoredConfusion
+	case run.Confused == nil || run.Confused.Epoch < c.Epoch:
 		run.Confused = c
 	}
 	if run.Confused != nil && len(r.Classes) == len(run.Confused.Counts) {
@@ -48,7 +57,7 @@ func (r Results) before(epoch int) Results {
 	if r.Confusion != nil && r.Confusion.Epoch >= epoch {
 		r.Confusion = nil
 	}
-	r.Restored = 0 // the run continues
+	r.Restored, r.RestoredConfusion = 0, nil // the run continues
 	all := epochsOf(r.Samples)
 	i := slices.IndexFunc(all, func(p observe.Predictions) bool { return p.Epoch >= epoch })
 	if i >= 0 {
@@ -63,6 +72,7 @@ func (r Results) join(other Results) Results {
 		r.Confusion, r.Classes = other.Confusion, other.Classes
 	}
 	r.Restored = max(r.Restored, other.Restored)
+	r.RestoredConfusion = cmp.Or(r.RestoredConfusion, other.RestoredConfusion)
 	all := slices.Concat(epochsOf(r.Samples), epochsOf(other.Samples))
 	slices.SortStableFunc(all, func(a, b observe.Predictions) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	r.Samples = together(slices.CompactFunc(all, func(a, b observe.Predictions) bool { return a.Epoch == b.Epoch }), r.Restored)
@@ -108,8 +118,11 @@ func together(all []observe.Predictions, restored int) *observe.Predictions {
 	return &newest
 }
 
+// sameSample reports whether two predictions are for the same sample. Its text may differ, since not every node knows
+// the IDs of a row. The text of a chat, which has no output, is its prompt.
 func sameSample(a, b observe.Prediction) bool {
-	return a.Sample == b.Sample && a.Picture == b.Picture && a.Text == b.Text && a.Label == b.Label
+	sameText := a.Text == b.Text || len(a.Output) > 0
+	return a.Sample == b.Sample && a.Picture == b.Picture && sameText && a.Label == b.Label
 }
 
 // maxEpochs is how many earlier epochs are kept.

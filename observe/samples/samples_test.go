@@ -371,4 +371,10 @@ func TestTheModelOfTheBestEpochIsShown(t *testing.T) {
 	if cmp.Equal(got.Samples.Earlier[0].Samples[0].Output, got.Samples.Samples[0].Output) {
 		t.Error("the best epoch has the predictions of the last one")
 	}
+	for state, want := range map[string]int{"training": last, "finished": got.Restored} {
+		run := observe.Run{State: state, Epochs: []observe.Epoch{{Number: last}}}
+		if got.AddTo(&run); run.Confused.Epoch != want {
+			t.Errorf("a %s run has the confusion matrix of epoch %d, want %d", state, run.Confused.Epoch, want)
+		}
+	}
 }

@@ -12,16 +12,22 @@ type line struct {
 	Runs   []runLine       `json:"runs,omitempty"`
 	Search *observe.Search `json:"search,omitempty"`
 	Pages  []string        `json:"pages,omitempty"`
+	Reset  bool            `json:"reset,omitempty"`
 }
 
-// runLine is the wire form of an observe.Run. The reader keeps absent fields, so the end of waiting is sent as an empty string.
+// runLine is the wire form of an observe.Run. The reader keeps absent fields, so the end of waiting or of an
+// error is sent as an empty string.
 type runLine struct {
 	observe.Run
 	Waiting *string `json:"waiting,omitempty"`
+	Error   *string `json:"error,omitempty"`
 }
 
 // changes returns the difference between two Updates.
 func changes(from, to observe.Update) (l line) {
+	if !continues(from, to) {
+		from, l.Reset = observe.Update{}, true
+	}
 	known := map[string]observe.Run{}
 	for _, r := range from.Runs {
 		known[r.ID] = r
@@ -36,14 +42,38 @@ func changes(from, to observe.Update) (l line) {
 	return l
 }
 
+// continues reports whether a reader can merge the changes between two Updates. It cannot if a run is gone or has lost
+// steps, since a reader removes nothing.
+func continues(from, to observe.Update) bool {
+	lastSteps := map[string]uint64{}
+	for _, r := range to.Runs {
+		lastSteps[r.ID] = lastStep(r)
+	}
+	return !slices.ContainsFunc(from.Runs, func(r observe.Run) bool {
+		last, isShown := lastSteps[r.ID]
+		return !isShown || last < lastStep(r)
+	})
+}
+
+// lastStep returns the last step of a run's curves, or 0 if it has none.
+func lastStep(r observe.Run) uint64 {
+	if r.Steps == nil || len(r.Steps.Step) == 0 {
+		return 0
+	}
+	return r.Steps.Step[len(r.Steps.Step)-1]
+}
+
 // empty reports whether nothing has changed.
-func (l line) empty() bool { return l.Runs == nil && l.Search == nil && l.Pages == nil }
+func (l line) empty() bool { return l.Runs == nil && l.Search == nil && l.Pages == nil && !l.Reset }
 
 // runChanges is changes for a run.
 func runChanges(from, to observe.Run) runLine {
 	c := runLine{Run: observe.Run{ID: to.ID}}
 	if from.ID == "" || from.Waiting != to.Waiting {
 		c.Waiting = &to.Waiting
+	}
+	if from.ID == "" || from.Error != to.Error {
+		c.Error = &to.Error
 	}
 	replace(&c.Name, from.Name, to.Name)
 	replace(&c.Job, from.Job, to.Job)
@@ -120,17 +150,18 @@ func newSteps(from, to *observe.Steps) *observe.Steps {
 	return added
 }
 
-// newEvents returns the events that are new or whose time changed. They can be at any position, since the clocks of nodes differ.
+// newEvents returns the events that are new or have changed. They can be at any position, since the clocks of
+// nodes differ.
 func newEvents(from, to []observe.Event) (added []observe.Event) {
 	if slices.Equal(from, to) {
 		return nil
 	}
-	known := map[string]float64{}
+	known := map[string]observe.Event{}
 	for _, e := range from {
-		known[e.ID] = e.At
+		known[e.ID] = e
 	}
 	for _, e := range to {
-		if at, ok := known[e.ID]; !ok || at != e.At {
+		if known[e.ID] != e {
 			added = append(added, e)
 		}
 	}
@@ -148,7 +179,8 @@ func newPredictions(from, to *observe.Predictions) *observe.Predictions {
 	}
 	added := *to
 	added.Earlier = slices.DeleteFunc(slices.Clone(to.Earlier), func(p observe.Predictions) bool { return known[p.Epoch] })
-	if known[to.Epoch] && len(added.Earlier) == 0 {
+	sameText := func(a, b observe.Prediction) bool { return a.Text == b.Text } // the IDs of a row may come later
+	if known[to.Epoch] && len(added.Earlier) == 0 && slices.EqualFunc(from.Samples, to.Samples, sameText) {
 		return nil
 	}
 	return &added

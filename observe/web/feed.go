@@ -187,7 +187,9 @@ func (r *reader) take() ([]byte, <-chan struct{}, error) {
 // all returns the whole state as a line. The caller holds the mutex.
 func (f *feed) all() (b []byte, err error) {
 	if f.whole == nil {
-		f.whole, err = encode(changes(observe.Update{}, f.state))
+		l := changes(observe.Update{}, f.state)
+		l.Reset = true
+		f.whole, err = encode(l)
 	}
 	return f.whole, err
 }

@@ -64,22 +64,29 @@ func (f *Files) warn(err error) {
 // aged returns the run, with the age of its progress if that is stale.
 func (r *File) aged() observe.Run {
 	shown := r.run
-	h, ok := r.History.(interface{ Age() time.Duration })
+	h, ok := r.History.(interface {
+		Age() time.Duration
+		Abandoned() bool
+	})
 	if !ok || shown.Progress == nil {
 		return shown
 	}
-	if age := h.Age(); age > 0 && shown.State == "stopped" { // only its silence says so, and it may be an old copy
-		shown.Waiting = ageText(age)
-	} else {
+	age := h.Age()
+	if shown.State != "stopped" || !h.Abandoned() {
 		markStale(&shown, age)
+		return shown
+	}
+	shown.State = unreachable // its nodes were killed, or this is an old copy of its directory
+	if age > 0 {
+		shown.Waiting = ageText(age)
 	}
 	return shown
 }
 
-// id returns the ID on the page of a run that was read from the journals. A directory with periods gets another run
-// each night, whose steps and epochs must not be merged with those of the earlier one.
+// id returns the ID on the page of a run that was read from the journals. A directory may get another run, as it does
+// each night with periods, whose steps and epochs must not be merged with those of the earlier one.
 func (r *File) id(read observe.Run) string {
-	if r.first = cmp.Or(r.first, read.ID); read.Periods == nil || read.ID == r.first {
+	if r.first = cmp.Or(r.first, read.ID); read.ID == r.first {
 		return r.ID
 	}
 	return r.ID + " " + read.ID

@@ -16,12 +16,13 @@ type silentHistory struct {
 func (h *silentHistory) Poll() (observe.Run, error) { return observe.Run{}, nil }
 func (h *silentHistory) Run() observe.Run           { return h.run }
 func (h *silentHistory) Age() time.Duration         { return h.age }
+func (h *silentHistory) Abandoned() bool            { return h.age > 0 }
 
 func TestAnOldJournalIsShownWithItsAge(t *testing.T) {
 	t.Parallel()
 	for state, want := range map[string]string{
 		"training": "waiting: a node to answer; the progress is as of 20s ago",
-		"stopped":  "stopped: the progress is as of 20s ago",
+		"stopped":  "unreachable: the progress is as of 20s ago",
 	} {
 		current := observe.Progress{Rate: 100, Doing: "training"}
 		h := &silentHistory{observe.Run{State: state, Progress: new(current)}, 20 * time.Second}

@@ -76,5 +76,5 @@ func (f *historyReader) poll() (news bool, err error) {
 // isNews reports whether what Poll has returned has any changes.
 func isNews(r observe.Run) bool {
 	hasResults := r.Steps != nil || r.Epochs != nil || r.Base != nil || r.Periods != nil
-	return hasResults || r.Events != nil || r.Progress != nil || r.Nodes != nil || r.State != ""
+	return hasResults || r.Events != nil || r.Progress != nil || r.Nodes != nil || r.State != "" || r.Error != ""
 }

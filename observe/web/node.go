@@ -30,6 +30,7 @@ type Node struct {
 	joined  notify.Signal // there may be a node to backfill from
 	read    notify.Signal // the page was read while the node is on standby
 
+	ending atomic.Pointer[Ending]      // nil until End is called
 	about  atomic.Pointer[observe.Run] // what doesn't change: see Describe
 	readAt atomic.Pointer[time.Time]   // of the last call of Read
 }
@@ -68,7 +69,7 @@ func (n *Node) Describe(about observe.Run) { n.about.Store(&about) }
 func (n *Node) Report(s *train.Status) {
 	n.heardAt.Store(new(time.Now()))
 	if last := n.status.Swap(s); last == nil || !sameNodes(last, s) {
-		n.peers.changed(s, time.Now())
+		n.peers.changed(s)
 		n.joined.Send()
 	}
 }
@@ -121,6 +122,13 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	about := cmp.Or(n.about.Load(), &observe.Run{})
 	r.Job, r.Layers, r.Settings, r.Given, r.Tokens = about.Job, about.Layers, about.Settings, about.Given, about.Tokens
 	describe(&r, s)
+	if s.State == "standby" { // its own state is old
+		r.Progress = withPosition(r.Progress, n.peers.newestProgress(s.Progress))
+	}
+	r.Error = ""
+	if e := n.ending.Load(); e != nil {
+		e.mark(&r, s)
+	}
 	markStale(&r, s.Progress.AgeDuration())
 	n.addSamples(&r)
 	if err := addScores(&r, n.cfg.Dir); err != nil {
@@ -154,15 +162,27 @@ func describe(r *observe.Run, s *train.Status) {
 	if p := s.Progress; p.Period > 0 {
 		r.Periods = cmp.Or(r.Periods, &observe.Periods{Earlier: p.Period - p.Epoch}).With(s.Periods, s.Scalars)
 	}
-	for _, e := range s.History {
-		if e.Confusion != nil {
-			r.Confused = &observe.Confusion{Epoch: e.Epoch, Counts: e.Confusion}
-		}
-	}
 	result := *cmp.Or(r.Result, &observe.Result{})
 	result.ModelSHA256, r.Result = cmp.Or(result.ModelSHA256, s.Model), nil
 	if s.State == "finished" && result.ModelSHA256 != "" {
 		r.Result = &result
+	}
+	for _, e := range s.History {
+		hasSaved := r.Confused != nil && r.Result != nil && r.Confused.Epoch == r.Result.BestEpoch
+		if e.Confusion != nil && !hasSaved {
+			r.Confused = &observe.Confusion{Epoch: e.Epoch, Counts: e.Confusion}
+		}
+	}
+}
+
+// withPosition returns the progress p with the epoch, the step and the pace that another node has reported.
+func withPosition(p *observe.Progress, other train.Progress) *observe.Progress {
+	if other.World == 0 {
+		return p
+	}
+	return &observe.Progress{
+		Epoch: other.Epoch, Epochs: other.Epochs, Step: other.Step, Steps: other.Steps, At: p.At,
+		Left: other.Left, Rate: other.Rate, World: other.World,
 	}
 }
 
@@ -171,10 +191,15 @@ const staleAfter = 15 * time.Second
 
 // markStale shows the age of an old status in place of its state, its rate and its ETA, unless the run has ended.
 func markStale(r *observe.Run, age time.Duration) {
-	if age < staleAfter || r.State == "finished" || r.State == "stopped" {
+	if age < staleAfter || r.State == "finished" || r.State == "stopped" || r.State == unreachable {
 		return
 	}
 	r.State, r.Waiting = "waiting", "a node to answer; "+ageText(age)
+	dropPace(r)
+}
+
+// dropPace removes what only a training node can know from the progress of a run.
+func dropPace(r *observe.Run) {
 	r.Progress = new(*r.Progress) // earlier updates may share it
 	r.Progress.Rate, r.Progress.Left = 0, 0
 	r.Progress.Doing, r.Progress.Part = "", 0 // the page would show these in place of the state

@@ -137,7 +137,9 @@ func TestANodeKnowsThePageOfADeadOne(t *testing.T) {
 		n := startNode(t, &cluster{}, observe.Run{})
 		n.Report(statusOf(map[int]uint64{1: 1, 2: 1}))
 		synctest.Wait()
-		n.Report(statusOf(map[int]uint64{1: 1}))
+		alone := statusOf(map[int]uint64{1: 1})
+		alone.Lost = []train.MemberStatus{{Node: "node-2", Role: "lost", Rank: -1}}
+		n.Report(alone)
 		if !n.Knows("http://node-2") || n.Knows("http://node-3") || n.Knows("") {
 			t.Error("only the page of node-2 is that of a node that has died")
 		}
@@ -324,7 +326,7 @@ func TestTheReportingNodeMayChange(t *testing.T) {
 	for _, self := range []string{"a", "b"} {
 		s := &train.Status{Members: []train.MemberStatus{{Node: "a", Self: self == "a"}, {Node: "b", Self: self == "b"}}}
 		s.Node = self
-		if p.changed(s, time.Time{}); len(p.nodes(s)) != 2 {
+		if p.changed(s); len(p.nodes(s)) != 2 {
 			t.Errorf("got the nodes %+v", p.nodes(s))
 		}
 	}

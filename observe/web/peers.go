@@ -2,7 +2,6 @@ package web
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,7 +22,6 @@ type peers struct {
 	mu       sync.Mutex
 	present  []train.MemberStatus // the other nodes of the newest Status
 	reported map[uint64]peer      // by incarnation
-	lost     map[string]lostNode  // by name
 	seen     map[string]bool      // addresses of pages, also of nodes that have died
 	watched  bool                 // the page was read since the last poll
 }
@@ -34,24 +32,19 @@ type peer struct {
 	state  string
 	phases *train.PhaseMillis
 	asked  time.Time
-}
 
-// lostNode is a node that is shown as lost.
-type lostNode struct {
-	observe.Node
-	since time.Time
+	progress train.Progress
 }
 
 const (
 	askEvery   = 2 * time.Second // minimum interval between two polls of one node
 	askTimeout = 2 * time.Second
-	lostFor    = 10 * time.Minute // after which a lost node is no longer shown
 )
 
 func newPeers(ask func(context.Context, string) (*train.Status, error)) *peers {
 	return &peers{
 		ask: ask, news: notify.NewSignal(),
-		reported: map[uint64]peer{}, lost: map[string]lostNode{}, seen: map[string]bool{},
+		reported: map[uint64]peer{}, seen: map[string]bool{},
 	}
 }
 
@@ -64,22 +57,14 @@ func sameNodes(a, b *train.Status) bool {
 }
 
 // changed updates the list of nodes.
-func (p *peers) changed(s *train.Status, now time.Time) {
+func (p *peers) changed(s *train.Status) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.present {
-		if m.Role != "leaving" && m.Role != "finished" && s.State != "finished" {
-			p.lost[m.Node] = lostNode{observe.Node{Name: m.Node, Role: "lost", Zone: m.Zone, Rank: -1}, now}
-		}
-	}
 	p.present = slices.DeleteFunc(slices.Concat(s.Members, s.Others), func(m train.MemberStatus) bool { return m.Self })
 	reported := map[uint64]peer{}
 	for _, m := range p.present {
-		delete(p.lost, m.Node)
 		reported[m.Incarnation] = p.reported[m.Incarnation]
 	}
-	delete(p.lost, s.Node) // for a run on hosts, the previous status may have come from another node
-	maps.DeleteFunc(p.lost, func(_ string, l lostNode) bool { return now.Sub(l.since) > lostFor })
 	p.reported = reported
 	p.news.Send()
 }
@@ -136,6 +121,7 @@ func (p *peers) poll(ctx context.Context, m train.MemberStatus) {
 	reported.asked = time.Now()
 	if err == nil && s.Incarnation == m.Incarnation { // else it starts, or has just died
 		reported.page, reported.state, reported.phases = s.HTTP, s.State, &s.Phases
+		reported.progress = s.Progress
 		p.seen[s.HTTP] = true
 	}
 	if _, present := p.reported[m.Incarnation]; present {
@@ -148,6 +134,18 @@ func (p *peers) knows(page string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return page != "" && p.seen[page]
+}
+
+// newestProgress returns the most advanced progress that a training node has reported, or own if none is ahead of it.
+func (p *peers) newestProgress(own train.Progress) train.Progress {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, reported := range p.reported {
+		if reported.progress.World > 0 && reported.progress.Transition > own.Transition {
+			own = reported.progress
+		}
+	}
+	return own
 }
 
 // pages returns the URLs of the pages of all live nodes, starting with this one.
@@ -164,6 +162,7 @@ func (p *peers) pages(s *train.Status) []string {
 }
 
 // nodes returns all nodes of a status: the members of the view by rank, then the others, then those that were lost.
+// A name is listed once, although a restarted node has two incarnations until the death of the first is noticed.
 func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -172,12 +171,18 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 		total += m.Speed
 	}
 	members := slices.SortedFunc(slices.Values(s.Members), func(a, b train.MemberStatus) int { return a.Rank - b.Rank })
-	for _, m := range slices.Concat(members, s.Others) {
+	listed := map[string]bool{}
+	for _, m := range slices.Concat(members, s.Others, s.Lost) {
+		if listed[m.Node] {
+			continue
+		}
+		listed[m.Node] = true
 		reported := p.reported[m.Incarnation]
 		if m.Self {
 			reported.state, reported.phases = s.State, &s.Phases
 		}
 		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: reported.state, Phases: reported.phases, Lag: m.Lag}
+		n.Incarnation = m.Incarnation
 		if i := slices.IndexFunc(s.Holdings, func(h report.Holding) bool { return h.Node == m.Node }); i >= 0 && len(s.Holdings) > 1 {
 			n.Holding = &s.Holdings[i]
 		}
@@ -185,9 +190,6 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 			n.Share = m.Speed / total
 		}
 		all = append(all, n)
-	}
-	for _, name := range slices.Sorted(maps.Keys(p.lost)) {
-		all = append(all, p.lost[name].Node)
 	}
 	return all
 }

@@ -20,6 +20,8 @@ type EpochState struct {
 	last      bool      // the run ends with this epoch
 	best      []float32 // parameters that early stopping then restores; nil if it restores none
 	bestEpoch int       // their epoch; 0 for the initial weights
+
+	bestConfusion [][]uint64 // of that epoch's validation; nil if the job lacks that metric
 }
 
 // NewEpochState returns the EpochState of epoch e. s is the state after it, and gradient comes from EpochGradient.Of. Both may be nil.
@@ -30,6 +32,9 @@ func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochS
 	}
 	if s != nil && s.Next == Restore {
 		state.best, state.bestEpoch = s.best, s.SavedEpoch()
+		if state.bestEpoch > 0 {
+			state.bestConfusion = s.History[state.bestEpoch-1].Confusion
+		}
 	}
 	return state
 }
@@ -44,6 +49,9 @@ func (e EpochState) Last() bool { return e.last }
 func (e EpochState) Restored() (m *inference.Predictor, epoch int) {
 	return e.predictor(e.best), e.bestEpoch
 }
+
+// RestoredConfusion returns the confusion matrix of the model that Restored returns, or nil if its validation has none.
+func (e EpochState) RestoredConfusion() [][]uint64 { return e.bestConfusion }
 
 // Tensors returns all parameters, in the order of the layers. It is nil if only the results of the epoch are known.
 func (e EpochState) Tensors() (all []report.EpochTensor) {

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/samples"
 	"github.com/dlnode/dlnode/observe/web"
+	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -112,6 +113,13 @@ func (p *livePage) end(r report.Result) {
 		s.State = "finished"
 	}
 	p.node.Report(&s)
+}
+
+// fail shows an error that has ended the run. After any other error, the machines may still train.
+func (p *livePage) fail(err error) {
+	if errors.As(err, new(*train.FatalError)) {
+		p.node.End(web.Ending{Err: err, EndsRun: true})
+	}
 }
 
 // copiedSamples implements web.Samples with the files of all nodes.

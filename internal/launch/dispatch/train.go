@@ -120,6 +120,9 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 		defer p.page.close()
 	}
 	if err := c.launch(ctx, p); err != nil {
+		if p.page != nil {
+			p.page.fail(err)
+		}
 		return result, err
 	}
 	fetched := c.results.(*runResults).newest.Load()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -12,12 +14,27 @@ func (n *node) recordExamples(ctx context.Context, p *livePage) {
 	a := &answerPolicy{}
 	if p.node != nil {
 		a.watched = p.node.Watched
+		n.showIDs(p)
 	}
 	scores := n.endsWithScores() // the page must not refer to the node
 	p.examples.LimitAnswers(a.wanted)
 	n.observe(
 		train.Observer{Task: func(t *train.Task) { a.scored.Store(scores && (t.Validation != nil || t.Test != nil)) }, Line: a.follow},
 		train.Observer{Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
+}
+
+// showIDs lets the example predictions of a page read the IDs of their rows from the job's table. A node that gets its
+// data from other nodes must open no file that the job names.
+func (n *node) showIDs(p *livePage) {
+	if n.cfg.Joined != nil || n.cfg.DataFromPeers {
+		return
+	}
+	env := n.Loader.Env
+	env.Progress, env.Log = nil, nil // the table has been reported on
+	find := func(ctx context.Context, t *train.Task, d dataset.Dataset, of []int, columns []string) ([][]string, error) {
+		return dataset.FieldsOf(ctx, t.Job.Data, task.DataEnv(t.Job, env), d, of, columns)
+	}
+	p.examples.ShowIDs(find, p.node.Watched)
 }
 
 // An answerPolicy decides when a node generates the example answers of a chat model. They take its CPUs, and so hold up the steps of all

@@ -112,7 +112,9 @@ func (n *node) serve(ctx context.Context) (err error) {
 	}
 	defer n.page.closeExamples()
 	defer n.shareComputer()()
-	return n.train(ctx)
+	err = n.train(ctx)
+	n.endPage(err)
+	return err
 }
 
 // configure sets the fields of n.cfg that don't depend on the run directory.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -81,6 +83,43 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	n.recordExamples(ctx, p)
 	cfg.Past.Tell(web.PastName, p.node.Past)
 	return p, nil
+}
+
+// endPage makes the live page show how the node has ended. err is the result of training.
+func (n *node) endPage(err error) {
+	p := n.page
+	if p == nil || p.node == nil {
+		return
+	}
+	if errors.Is(err, ErrLeft) {
+		err = nil
+	}
+	isFatal := errors.As(err, new(*train.FatalError))
+	// The nodes of a launch leave together. If one leaves alone, its page fails over to another.
+	leavesWithAll := n.Mode == Supervised && err == nil
+	if leavesWithAll && p.node.Watched() {
+		err = p.readLaunch(filepath.Dir(n.Dir))
+	}
+	p.node.End(web.Ending{Err: err, EndsRun: isFatal || leavesWithAll || n.result.Stopped})
+}
+
+// readLaunch reads from the directory of a launch what a node on standby has missed. It adds the example predictions
+// of the last epochs to the page, and returns the error with which the members have ended the run, if they have.
+func (p *livePage) readLaunch(dir string) (failure error) {
+	p.examples.Merge(samples.NewFiles(dir))
+	hasFailed := func(m train.MemberStatus) bool { return m.Error != "" }
+	if s := p.node.Status(); s == nil || !slices.ContainsFunc(s.Lost, hasFailed) {
+		return nil
+	}
+	h, err := observe.Open(dir) // the status has only the end of the error
+	if err != nil {
+		p.log.Debug("the live page cannot tell why the run has ended", "error", err)
+		return nil
+	}
+	if text := h.Failure(); text != "" {
+		return errors.New(text)
+	}
+	return nil
 }
 
 // describe shows what is the same for the whole run.

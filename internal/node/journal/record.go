@@ -128,6 +128,16 @@ func Labeled(values []report.Value, tokens bool) (all []report.Value) {
 // IsUpdate reports whether r is the record of a training step, not of an evaluation or the like.
 func (r *Record) IsUpdate() bool { return r.T == "step" && r.Kind == string(step.Update) }
 
+// Failure returns the error in an end record, or "" if the process has exited without one.
+func (r *Record) Failure() string {
+	for _, reason := range []string{"finished", "left", "stopped"} { // the text is the reason followed by the error
+		if failure, ok := strings.CutPrefix(r.Text, reason); ok {
+			return failure
+		}
+	}
+	return r.Text
+}
+
 // SetUnits records the units of work that the node computed, which must be in ascending order.
 func SetUnits(r *Record, units []int) {
 	r.Units = nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"strings"
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
@@ -42,11 +43,18 @@ func (c Console) Complaints(ctx context.Context) (all []string, err error) {
 			return all, err
 		case m.Text == end:
 			return all, nil
+		case isUnanswered(m.Text):
 		case m.Type == chromedp.ConsoleError, m.Type == chromedp.ConsoleWarning, m.Type == chromedp.ConsoleException:
 			all = append(all, fmt.Sprintf("%s: %s (%s:%d)", m.Type, m.Text, m.URL, m.Line+1))
 		}
 	}
 	return all, ctx.Err()
+}
+
+// isUnanswered reports whether a message is the browser's note on a port without a server. A page keeps asking the
+// port of a node that has ended, and cannot suppress that note.
+func isUnanswered(text string) bool {
+	return strings.HasPrefix(text, "Failed to load resource: net::ERR_CONNECTION_")
 }
 
 // Screen sets the width of the window, and whether the system prefers dark colours. A narrow one is that of a phone.

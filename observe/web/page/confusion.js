@@ -1,27 +1,30 @@
 // The confusion matrix and a list of the most frequent errors.
 import { byId, h, show } from './dom.js';
 import { integer, percent, plural } from './format.js';
-import { epochText } from './periods.js';
+import { modelText } from './state.js';
 import { ink } from './theme.js';
 
 const readable = 20; // maximum number of classes for which the counts are printed
 
-let drawn; // the matrix that is in the page
+let drawn = []; // the matrix that is in the page, and the name of its model
 
 export function showConfusion(run) {
   const place = byId('confusion');
   const matrix = run.confusion;
   show(place, !!matrix?.counts?.length);
-  if (!matrix || matrix === drawn) return;
-  drawn = matrix;
+  if (!matrix) return;
+  const model = modelText(run, matrix.epoch);
+  if (matrix === drawn[0] && model === drawn[1]) return;
+  drawn = [matrix, model];
   const names = matrix.counts.map((_, i) => run.classes?.[i] ?? String(i));
-  const some = matrix.of ? `${integer(sum(matrix.counts))} of ${plural(matrix.of, 'sample')}, ` : '';
+  const some = matrix.of ? `${integer(sum(matrix.counts))} of ${integer(matrix.of)} ` : '';
+  const counted = `${some}${matrix.part ?? 'validation'} samples`;
   place.replaceChildren(
     h(
       'div',
       { class: 'head' },
       h('h2', { id: 'confusion-title' }, 'Confusion matrix'),
-      h('span', { class: 'note' }, `${matrix.part ?? 'validation'}, ${some}${epochText(run, matrix.epoch)}`),
+      h('span', { class: 'note' }, `${counted}, ${model}`),
     ),
     names.length <= readable ? tableOf(matrix.counts, names) : heatmapOf(matrix.counts),
     mistakes(matrix.counts, names),
@@ -31,7 +34,7 @@ export function showConfusion(run) {
 const sum = (counts) => counts.flat().reduce((a, b) => a + b, 0);
 
 export const forgetConfusion = () => {
-  drawn = null;
+  drawn = [];
 };
 
 function tableOf(counts, names) {

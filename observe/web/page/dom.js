@@ -25,12 +25,14 @@ export function show(e, visible) {
 
 // list keeps one element in parent for each item, in order. It creates elements for new keys and updates all of them.
 export function list(parent, items, keyOf, make, update = () => {}) {
-  const old = new Map([...parent.children].map((e) => [e.dataset.key, e]));
+  const unused = new Set(parent.children); // two of them may have the same key
+  const old = new Map([...unused].map((e) => [e.dataset.key, e]));
   let before = parent.firstElementChild;
   for (const item of items) {
     const key = String(keyOf(item));
     let e = old.get(key);
     old.delete(key);
+    unused.delete(e);
     if (!e) {
       e = make(item);
       e.dataset.key = key;
@@ -39,5 +41,5 @@ export function list(parent, items, keyOf, make, update = () => {}) {
     else parent.insertBefore(e, before);
     update(e, item);
   }
-  for (const e of old.values()) e.remove();
+  for (const e of unused) e.remove();
 }

@@ -1,6 +1,7 @@
 // The cluster's events, newest first.
 import { byId, h, show, list } from './dom.js';
 import { clock, integer } from './format.js';
+import { hasFailed } from './state.js';
 
 // Routine events, hidden by default.
 const minor = new Set([
@@ -43,15 +44,17 @@ let all = false;
 export function showEvents(shown) {
   run = shown;
   const place = byId('events');
-  show(place, run.events.some((e) => !run.isAlone() || !isMinor(e)));
+  const isOutdated = (e) => e.kind === 'nonfinite' && hasFailed(run); // it announces a retry
+  const isShown = (e) => !isMinor(e) && !isOutdated(e);
+  show(place, run.events.some((e) => !run.isAlone() || isShown(e)));
   if (!place.firstChild) build(place);
   const rows = run.events
-    .filter((e) => all || !isMinor(e))
+    .filter((e) => all || isShown(e))
     .slice(-most)
     .reverse();
   const [, ol, none] = place.children;
   show(none, !rows.length);
-  list(ol, rows, (e) => e.id, row);
+  list(ol, rows, (e) => `${e.id} ${e.at} ${e.text}`, row);
 }
 
 function build(place) {

@@ -26,9 +26,15 @@ const render = framed(() => {
   const run = chosenRun(runs);
   show(byId('empty'), !run && !store.search);
   showSearch(store.search);
-  show(byId('work'), !!run);
+  for (const id of ['overview', 'lead', 'work', 'results', 'facts']) show(byId(id), !!run);
   if (run) showRun(runs, run);
+  else hideRuns();
 });
+
+function hideRuns() {
+  document.title = 'dlnode';
+  for (const id of ['which', 'comparison']) show(byId(id), false);
+}
 
 function showRun(runs, run) {
   document.title = titleOf(run);
@@ -79,7 +85,8 @@ function connected(state) {
   byId('connection').className = state;
   write(byId('connection-text'), words[state]);
   show(byId('no-token'), state === 'refused');
-  show(byId('waiting'), state !== 'refused');
+  show(byId('no-node'), state === 'silent');
+  show(byId('waiting'), state !== 'refused' && state !== 'silent');
 }
 
 startTheme(() => {

@@ -1,6 +1,7 @@
 // The nodes: each node's share of the work, its throughput and its step time breakdown, and the overall speedup.
 import { byId, h, write, show, list } from './dom.js';
 import { si, percent, millis } from './format.js';
+import { isFinished } from './data.js';
 
 const parts = [
   ['compute', 'compute', (p) => p.compute - p.data],
@@ -12,21 +13,30 @@ const parts = [
 export function showNodes(run) {
   const place = byId('nodes');
   const { summary = '', advice = '' } = run.speedup ?? {};
-  show(place, !run.isAlone() && (!!summary || run.nodes.some((n) => n.role !== 'finished')));
+  const nodes = nodesOf(run);
+  show(place, !run.isAlone() && (!!summary || nodes.length > 0));
   if (!place.firstChild) build(place);
-  const [, rows, key, speedup, hint] = place.children;
+  const [head, rows, key, speedup, hint] = place.children;
+  for (const title of head.querySelectorAll('span')) show(title, nodes.some((n) => n.rank >= 0));
   write(speedup, summary && `Speedup: ${summary}.`);
   write(hint, advice && `Advice: ${advice}.`);
   show(speedup, !!summary);
   show(hint, !!advice);
-  const nodes = [...run.nodes].sort(
-    (a, b) => (a.role === 'lost') - (b.role === 'lost') || a.name.localeCompare(b.name, 'en', { numeric: true }),
-  );
   list(rows, nodes, (n) => n.name, makeNode, updateNode);
   show(
     key,
     nodes.some((n) => n.phases_ms),
   );
+}
+
+// nodesOf returns the nodes to list, with the lost ones last. It leaves out what is no longer true of an inactive run.
+function nodesOf(run) {
+  const isLost = (n) => n.role === 'lost';
+  const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
+  const nodes = [...run.nodes].sort((a, b) => isLost(a) - isLost(b) || byName(a, b));
+  if (isFinished(run)) return nodes.filter(isLost);
+  if (run.state !== 'unreachable') return nodes;
+  return nodes.map((n) => (isLost(n) ? n : { name: n.name, zone: n.zone, role: 'unreachable', rank: -1 }));
 }
 
 function build(place) {
@@ -64,7 +74,8 @@ function updateNode(e, n) {
   const isLost = n.role === 'lost';
   e.classList.toggle('gone', isLost);
   write(who.firstChild, n.name);
-  const lag = n.role === 'standby' && `${Math.round(n.lag_seconds ?? 0)} s behind`;
+  const onStandby = n.role === 'standby';
+  const lag = onStandby && n.lag_seconds && `${Math.round(n.lag_seconds)} s behind`;
   const holding = isLost ? null : n.holding;
   const needed = holding && !holding.may_turn_off && 'keep on';
   write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, lag, n.zone, needed].filter(Boolean).join(', '));
@@ -72,7 +83,7 @@ function updateNode(e, n) {
   e.title = [n.self && 'This node serves the page.', verdict].filter(Boolean).join(' ');
   write(share, isLost || n.rank < 0 ? '' : percent(n.share));
   write(speed, isLost || n.rank < 0 ? '' : si(n.samples_per_second));
-  const p = isLost || lag ? null : n.phases_ms;
+  const p = isLost || onStandby ? null : n.phases_ms;
   for (const part of [phases, step]) show(part, !!p);
   write(step, p ? millis(p.compute + p.reduce + p.update) : '');
   if (p) showPhases(phases, p);

@@ -4,6 +4,7 @@ import { value, metric, si, duration, integer, percent, title, capital, plural }
 import { isFinished, isLossLike, number } from './data.js';
 import { scoreFormat } from './effect.js';
 import { epochText, finalText } from './periods.js';
+import { isActive, stateOf } from './state.js';
 
 const heartbeat = 5; // seconds between two updates of the elapsed time within a slow step
 const leadingScores = 2; // the table below the header has all
@@ -48,10 +49,13 @@ export function showOverview(runs, run) {
   write(titles.lastChild, state);
   showFigures(figures, facts);
   showBar(bar, runs);
-  const texts = (runs.length === 1 && run.result?.assessment?.warnings) || [];
+  const texts = runs.length > 1 ? runs.filter((r) => r.error).map((r) => `${r.name}: ${r.error}`) : troublesOf(run);
   show(warnings, texts.length > 0);
-  list(warnings, texts, String, (text) => h('li', {}, capital(text)));
+  list(warnings, texts, String, (text) => h('li', {}, text));
 }
+
+// troublesOf returns the error of a run, and the warnings about its model.
+const troublesOf = (run) => [run.error, ...(run.result?.assessment?.warnings ?? [])].filter(Boolean).map(capital);
 
 // writeName lets a name wrap between its words, which browsers do only at spaces and hyphens.
 function writeName(place, name) {
@@ -81,19 +85,20 @@ function showBar(bar, runs) {
 
 // summary reports which of several runs has the best model.
 function summary(runs) {
-  const training = runs.filter((r) => !isFinished(r)).length;
+  const training = runs.filter(isActive).length;
+  const ended = runs.every(isFinished) ? 'All ended' : 'None training';
   const facts = leading(runs[0]).map((scalar) => {
     const of = (run) => run.modelEpoch()?.values[scalar];
     const top = best(runs, scalar, of);
     return top && { name: title(scalar, runs[0]), value: value(of(top)), note: `best run: ${top.name}` };
   });
-  return [plural(runs.length, 'run'), training ? `${training} training` : 'All ended', facts.filter(Boolean)];
+  return [plural(runs.length, 'run'), training ? `${training} training` : ended, facts.filter(Boolean)];
 }
 
 const subtitle = (run) => stateText(run) + (run.positive_class ? `  ·  positive class: ${run.positive_class}` : '');
 
 function placeText(run, p) {
-  if (isFinished(run)) {
+  if (run.state === 'finished') {
     const epochs = run.periods ? `up to ${epochText(run, p.epoch)}` : plural(run.epochs.length || p.epoch, 'epoch');
     return `${epochs}, ${plural(p.step, 'step')}`;
   }
@@ -103,12 +108,11 @@ function placeText(run, p) {
 
 export function stateText(run) {
   const p = run.progress;
-  const state = run.state === 'waiting' && run.waiting ? `waiting for ${run.waiting.replace(/^waiting for /, '')}` : run.state;
   const place = p && placeText(run, p);
-  const doing = !isFinished(run) && p?.doing;
+  const doing = isActive(run) && p?.doing;
   const part = doing && p.part && `${doing === 'training' ? 'next step ' : ''}${percent(p.part, 0)} done`;
-  const age = run.state === 'stopped' && run.waiting?.endsWith(' ago') && run.waiting;
-  return [capital(doing || state || 'starting'), place, part, age].filter(Boolean).join('  ·  ');
+  const reason = run.state === 'unreachable' && run.waiting;
+  return [capital(doing || stateOf(run)), place, part, reason].filter(Boolean).join('  ·  ');
 }
 
 // figuresOf returns the scores of a language model, then the metrics of the run's model, followed by the best value of the main metric if
@@ -153,7 +157,7 @@ function comparisonFigures(run, c, shown) {
 }
 
 function progressFigures(run, p) {
-  if (isFinished(run)) return [{ name: 'training time', value: duration(p.at) }];
+  if (!isActive(run)) return [{ name: 'training time', value: duration(p.at) }];
   const since = run.state === 'waiting' ? 0 : Math.min(heartbeat, (performance.now() - run.heardAt) / 1000);
   return [
     { name: 'time remaining', value: p.left ? duration(p.left) : '–', note: `${duration(Math.floor(p.at + since))} elapsed` },

@@ -3,6 +3,7 @@ import { byId, h, write, show } from './dom.js';
 import { percent, value } from './format.js';
 import { number } from './data.js';
 import { hasAnswers, answerRows } from './answers.js';
+import { savedEpoch, modelText } from './state.js';
 
 let drawn = [];
 let run;
@@ -16,8 +17,9 @@ export function showPredictions(shown) {
   if (!run.predictions.size) return;
   if (!place.firstChild) build(place);
   const [head, grid] = place.children;
-  const epochs = [...run.predictions.keys()].filter((e) => e > 0).sort((a, b) => a - b);
-  const saved = run.state === 'finished' ? run.modelEpoch()?.epoch : undefined;
+  const isChat = [...run.predictions.values()].some(hasAnswers); // it has the answers of epoch 0 beside the others
+  const epochs = [...run.predictions.keys()].filter((e) => e > 0 || !isChat).sort((a, b) => a - b);
+  const saved = savedEpoch(run);
   const epoch = [chosen, saved].find((e) => epochs.includes(e)) ?? epochs.at(-1);
   const slider = head.querySelector('input');
   Object.assign(slider, { max: epochs.length - 1, value: epochs.indexOf(epoch) });
@@ -28,8 +30,7 @@ export function showPredictions(shown) {
   };
   show(slider, epochs.length > 1);
   const [before, now] = [run.predictions.get(0), run.predictions.get(epoch)];
-  const which = `epoch ${epoch ?? 1}${!saved ? '' : epoch === saved ? ' (saved model)' : ' (not the saved model)'}`;
-  const isChat = hasAnswers(now ?? before);
+  const which = modelText(run, epoch ?? 1);
   const parent = byId(isChat ? 'lead' : 'results');
   if (place.parentNode !== parent) parent.append(place);
   write(head.firstChild, isChat ? 'Answers' : 'Predictions');

@@ -1,30 +1,55 @@
-// Reads the stream of one node, and fails over to another node when it ends.
+// Reads the stream of one node, fails over to another node when it ends, and waits for the next run on its own port.
+import { Store, isFinished } from './data.js';
 
-const longestWait = 8000; // milliseconds between two rounds in which no node answers
+const longestWait = 2000; // milliseconds between two rounds in which no node answers
 const silence = 8000; // milliseconds without a line after which a node counts as dead; it sends one every two seconds
 
-// follow passes each update to the store and calls changed, until nothing more will come. It calls connected with the state of
-// the connection: 'live', 'lost' (trying other nodes), 'silent' (none responds), 'refused' (the token is missing) or 'over'.
+// follow passes each update to the store and calls changed. It calls connected with the state of the connection:
+// 'live', 'lost' (trying other nodes), 'silent' (none responds), 'refused' (the token is missing) or 'over'.
 export async function follow(store, changed, connected) {
   const own = new URL('.', location.href).href;
   let next = [own];
-  for (let rounds = 0; !store.isOver();) {
-    const { lines, refused } = await read(next.shift(), (update) => {
+  for (let rounds = 0; ; ) {
+    const page = next.shift();
+    const { lines, isDenied } = await read(page, (update, isFirst) => {
+      const failsOver = isFirst && isSameCluster(store, update); // this node may lack some of the history
+      if (update.reset && !failsOver) Object.assign(store, new Store());
       store.take(update);
       connected('live');
       changed();
     });
-    if (store.isOver()) break;
+    const refused = isDenied && page === own; // the port of another node may belong to another run by now
     if (lines) {
       rounds = 0;
-      next = store.pages.slice(1); // without the node that has just ended
+      next = hasFinalWord(store) ? [] : store.pages.slice(1); // without the node that has just ended
     }
-    connected(refused ? 'refused' : rounds ? 'silent' : 'lost');
+    connected(refused ? 'refused' : store.isOver() ? 'over' : rounds ? 'silent' : 'lost');
     if (next.length) continue;
+    if (rounds || refused) {
+      markUnreachable(store);
+      changed();
+    }
     await (refused ? newLink() : pause(Math.min(longestWait, 250 * 2 ** rounds++)));
-    next = [...new Set([own, ...store.pages])];
+    next = store.isOver() ? [own] : [...new Set([own, ...store.pages])];
   }
-  connected('over');
+}
+
+// isSameCluster reports whether a complete update comes from processes that the store knows. The ID of a run does not
+// tell, since it is the same whenever and wherever its job is trained.
+function isSameCluster(store, update) {
+  const [run] = update.runs ?? [];
+  const known = store.runs.get(run?.id)?.nodes.map((n) => n.incarnation) ?? [];
+  return !!run?.nodes?.some((n) => n.incarnation && known.includes(n.incarnation));
+}
+
+// hasFinalWord reports whether no other node can know better. A node that has only left cannot tell if all others have.
+const hasFinalWord = (store) =>
+  store.isOver() && [...store.runs.values()].every((run) => run.state === 'finished' || run.error);
+
+function markUnreachable(store) {
+  for (const run of store.runs.values()) {
+    if (!isFinished(run) && run.state !== 'unreachable') run.take({ state: 'unreachable', waiting: 'no node answers' });
+  }
 }
 
 // newLink waits until the part of the address that has the token changes.
@@ -42,12 +67,12 @@ async function read(page, take) {
       clearTimeout(watch);
       watch = setTimeout(() => abort.abort(), silence);
       if (!line.trim()) continue;
-      take(JSON.parse(line));
+      take(JSON.parse(line), lines === 0);
       lines++;
     }
   }
   clearTimeout(watch);
-  return { lines, refused: answer?.status === 401 || answer?.status === 403 };
+  return { lines, isDenied: answer?.status === 401 || answer?.status === 403 };
 }
 
 // ask returns nothing if the node doesn't answer.
