@@ -98,7 +98,8 @@ func TestARunHasWhatAnyNodeRecordedOnce(t *testing.T) {
 	if len(r.Epochs) != 1 || r.Epochs[0].At != 0.21 || r.Epochs[0].LR != 0.5 || r.Epochs[0].Values["loss"] != 2 || !math.IsNaN(float64(r.Epochs[0].Values["val_loss"])) {
 		t.Errorf("epochs %+v", r.Epochs)
 	}
-	wantSteps := &Steps{Step: []uint64{1, 2, 3}, At: []float64{0.099, 0.199, 0.3}, Loss: []train.Number{1, 2, 3}, World: []int{3, 3, 2}}
+	wantSteps := &Steps{Step: []uint64{1, 2, 3}, At: []float64{0.099, 0.199, 0.3}, Loss: []train.Number{1, 2, 3}}
+	wantSteps.World = []int{3, 3, 2}
 	wantSteps.Rate = []float64{8 / 0.004, 16 / 0.104, 24 / 0.204} // over the time so far
 	if diff := cmp.Diff(wantSteps, r.Steps, cmpopts.EquateApprox(1e-9, 0)); diff != "" {
 		t.Errorf("steps: -want +got:\n%s", diff)

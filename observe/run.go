@@ -24,7 +24,7 @@ type Run struct {
 	Name string `json:"name,omitempty"` // of the run directory, or else of the job
 	Job  string `json:"job,omitempty"`
 
-	// State is as in train.Status. An inactive run is "finished" or "stopped", or "unreachable" if no node reports on it.
+	// State is as in train.Status. A run that does not train is "finished", "stopped" or "unreachable".
 	State    string         `json:"state,omitempty"`
 	Waiting  string         `json:"waiting,omitempty"`
 	Error    string         `json:"error,omitempty"` // why the run or the page's node has failed, with the remedy

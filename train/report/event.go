@@ -41,18 +41,19 @@ const (
 
 // Other membership events.
 const (
-	EventWaiting      EventKind = "waiting"      // training is paused, for example until there are min_nodes nodes
-	EventPace         EventKind = "pace"         // the microbatches were rebalanced by node speed
-	EventStandby      EventKind = "standby"      // a node enters or leaves standby
-	EventStandbyLost  EventKind = "standby lost" // a node on standby failed, which does not interrupt training
-	EventViewRejected EventKind = "refused"      // a node rejected a proposed view, which is a normal part of the protocol
-	EventUnreachable  EventKind = "unreachable"  // no node answers at the join addresses, or none has the dataset
-	EventIncompatible EventKind = "stranger"     // a node with a different job, dataset or program was found
-	EventLeftOut      EventKind = "left out"     // this node waits outside, since its link would hold up the members
-	EventRecompute    EventKind = "recompute"    // a later state is not available, so steps are computed again
-	EventSafe         EventKind = "safe"         // this machine may be turned off; Node has the data and the state
-	EventNeeded       EventKind = "needed"       // the run depends on this machine again, or this node leaves although no other has its state
-	EventStuck        EventKind = "stuck"        // the node makes no progress
+	EventWaiting      EventKind = "waiting"     // training is paused, for example until there are min_nodes nodes
+	EventPace         EventKind = "pace"        // the microbatches were rebalanced by node speed
+	EventStandby      EventKind = "standby"     // a node enters or leaves standby
+	EventViewRejected EventKind = "refused"     // a node rejected a proposed view, which is a normal part of the protocol
+	EventUnreachable  EventKind = "unreachable" // no node answers at the join addresses, or none has the dataset
+	EventIncompatible EventKind = "stranger"    // a node with a different job, dataset or program was found
+	EventLeftOut      EventKind = "left out"    // this node waits outside, since its link would hold up the members
+	EventRecompute    EventKind = "recompute"   // a later state is not available, so steps are computed again
+	EventSafe         EventKind = "safe"        // this machine may be turned off; Node has the data and the state
+	EventNeeded       EventKind = "needed"      // the run depends on this machine again, or this node leaves although no other has its state
+	EventStuck        EventKind = "stuck"       // the node makes no progress
+
+	EventStandbyLost EventKind = "standby lost" // a node on standby failed, which does not interrupt training
 )
 
 // Events of a node that copies state or data from other nodes.
