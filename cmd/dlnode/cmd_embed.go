@@ -104,9 +104,6 @@ func (cmd *embedCommand) run(ctx context.Context, args []string) error {
 	var warnings warningSummary
 	defer warnings.print(cmd.notef)
 	for _, file := range files {
-		if slices.Contains([]string{".csv", ".tsv", ".jsonl"}, strings.ToLower(filepath.Ext(file))) {
-			cmd.notef("warning: %s is not read as a table: each whole line is one text (save the column to embed in a text file)", file)
-		}
 		err := cmd.eachLine(file, func(line int, text string) error {
 			at := place{file, line}
 			if text == "" {
@@ -130,13 +127,17 @@ func (cmd *embedCommand) run(ctx context.Context, args []string) error {
 	return flush()
 }
 
-// checkTextFiles returns an error if one of the files is missing or is a directory.
+// checkTextFiles returns an error if one of the files is missing, or is a directory or a table.
 func checkTextFiles(files []string) error {
 	for _, file := range files {
 		if file == "-" {
 			continue
 		}
 		info, err := os.Stat(file)
+		if err == nil && slices.Contains([]string{".csv", ".tsv", ".jsonl"}, strings.ToLower(filepath.Ext(file))) {
+			return usage("%s is a table, but embed takes each whole line as one text, even a header. "+
+				"Save the column in a text file. To embed the lines as they are, give them on standard input (-)", file)
+		}
 		if err == nil && info.IsDir() {
 			err = fmt.Errorf("%s is a directory; expected a text file", file)
 		}

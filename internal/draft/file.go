@@ -237,7 +237,9 @@ func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) e
 	if updated, err = changed.Apply(updated); err != nil {
 		return &run.ConfigError{Err: err}
 	}
-	f.warnOfNewTables(j)
+	if err := f.checkNewTables(j); err != nil {
+		return err
+	}
 	f.warnOfOtherOptimizer(j, changed)
 	if updated == text {
 		f.Say(fmt.Sprintf("using %s, which this command wrote earlier", f.JobFile))
@@ -281,15 +283,16 @@ func rewriteJob(path, old, text string) error {
 	return files.ReplaceAs(target, []byte(text), info.Mode().Perm(), -1)
 }
 
-// warnOfNewTables warns if a job names the only table of a folder, which has several now.
-func (f *File) warnOfNewTables(j *job.Job) {
+// checkNewTables returns an error if a job names the only table of a folder, which has several now.
+func (f *File) checkNewTables(j *job.Job) error {
 	spec, _ := j.Data.(dataset.Spec)
 	data := dataset.Describe(spec)
 	folder := filepath.Clean(f.Data)
 	inFolder := data.Table && data.Path != folder && filepath.Dir(data.Path) == folder
 	if inFolder && source.TableIn(folder) == "." {
-		f.warnf("%s has more files now, but %s reads only %s (to read all, set its path to %[1]s)", folder, f.JobFile, data.Path)
+		return f.otherJob(fmt.Sprintf("reads only %s, but %s has more files now", data.Path, folder))
 	}
+	return nil
 }
 
 // changedSettings returns the settings of the command that have to be written into a job, and the job with a comment that records them.
