@@ -46,9 +46,10 @@ func sourcesAt(paths ...string) (all []run.Source) {
 // protectSources returns an error if an output would change one of some sources. role describes them.
 func protectSources(output string, sources []run.Source, role string) error {
 	for _, s := range sources {
+		isRun := rundir.Of(s.Path) == rundir.Dir(s.Path) // it may also hold exports
 		switch {
 		case !covers(s.Path, output):
-		case isSameFile(s.Path, output) || isInputFormat(output) && rundir.Of(s.Path) != rundir.Dir(filepath.Clean(s.Path)):
+		case isSameFile(s.Path, output) || isInputFormat(output) && !isRun:
 			return usage("%s is %s, and would be overwritten (specify another path)", output, role)
 		case s.IsTable && source.HasRecords(output):
 			const text = "%s would become a part of the table %s, which is %s (specify a file outside it)"

@@ -128,7 +128,9 @@ func addFile(archive *tar.Writer, root string, f archivedFile) error {
 	content := func(w io.Writer) (int64, error) { return io.Copy(w, io.NewSectionReader(f, 0, info.Size())) }
 	size := info.Size()
 	if f.isText { // its size is known only after a first pass
-		content = func(w io.Writer) (int64, error) { return copyWithoutSecrets(w, io.NewSectionReader(f, 0, info.Size())) }
+		content = func(w io.Writer) (int64, error) {
+			return copyWithoutSecrets(w, io.NewSectionReader(f, 0, info.Size()))
+		}
 		if size, err = content(io.Discard); err != nil {
 			return fmt.Errorf("%s: %w", f.path, err)
 		}

@@ -34,7 +34,8 @@ func (r *repository) isPublic(ctx context.Context) bool {
 			Private bool
 			Gated   any // false, or how access is granted
 		}
-		_, err := anonymous.getJSON(ctx, anonymous.endpoint.JoinPath("api/models", r.id, "revision/main").String(), &info)
+		address := anonymous.endpoint.JoinPath("api/models", r.id, "revision/main").String()
+		_, err := anonymous.getJSON(ctx, address, &info)
 		r.public = new(err == nil && !info.Private && (info.Gated == nil || info.Gated == false))
 	}
 	return *r.public

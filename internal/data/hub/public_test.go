@@ -11,7 +11,9 @@ import (
 
 func TestOnlyAModelThatAnyoneCanDownloadIsPublic(t *testing.T) {
 	// Each answer is for an anonymous user. An empty one is a refusal.
-	answers := map[string]bool{`{"gated": false}`: true, `{"gated": "manual"}`: false, `{"private": true}`: false, "": false}
+	answers := map[string]bool{
+		`{"gated": false}`: true, `{"gated": "manual"}`: false, `{"private": true}`: false, "": false,
+	}
 	for answer, want := range answers {
 		m := newMock(t)
 		t.Setenv("HF_TOKEN", "good")
