@@ -25,6 +25,7 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -36,6 +37,7 @@ type nodeFlags struct {
 	shared, supervised bool
 	joins              bool // the command is dlnode join
 	end                endFlags
+	ephemeral          string      // a directory that does not outlast the node; "" if there is none
 	parts              []byte      // of the table, as in dataset.Env; nil except for a trial with periods
 	inputs             *run.Inputs // replace the files that the job names; nil except for a trial on a host
 
@@ -90,6 +92,8 @@ func newRunCommand(m *Main) *cobra.Command {
 	}
 	const originUsage = "`file` that lists the parts of the table which all trials of a search read"
 	c.Flags().VarPF(funcFlag{"file", readOrigin}, "search-origin", "", originUsage).Hidden = true
+	c.Flags().StringVar(&cmd.ephemeral, "ephemeral", "", ephemeralUsage)
+	c.Flags().IntVar(&cmd.end.stoppedCode, "stopped-code", codeDone, stoppedCodeUsage)
 	addTransportFlag(c.Flags(), &cmd.node.Transport)
 	c.Flags().BoolVar(&cmd.node.NoScores, "no-scores", false, "skip the assessment of the final model")
 	return c
@@ -161,6 +165,10 @@ const (
 	sharedUsage      = "form one cluster with all nodes that have this flag and the same run directory, on a shared file system (default true for the tasks of srun)"
 	tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logdir runs' shows all runs"
 	forkUsage        = "start a new run from the weights and optimizer state of a checkpoint, or of the latest one in a run `directory`"
+	ephemeralUsage   = "`directory` that is lost with this node, such as the volume of a Job's pod; " +
+		"the node does not start if its checkpoints would be only there"
+	stoppedCodeUsage = "exit `code` if 'dlnode stop' stops an unfinished run, " +
+		"so that a supervisor can tell it from success"
 )
 
 // check checks the flags that need no job, and resolves network interfaces.
@@ -202,7 +210,7 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 	if err := f.checkEpochReader(j); err != nil && !f.supervised {
 		return err
 	}
-	if err := f.inputs.Adopt(j); err != nil {
+	if err := cmp.Or(f.checkDurable(j), f.inputs.Adopt(j)); err != nil {
 		return err
 	}
 	ctx, stop := f.untilStopped(ctx, f.supervised)
@@ -220,7 +228,21 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 	}
 	result, err := f.train(ctx, runner.Request{Options: o, Job: j, JobFile: jobFile, Group: f.group})
 	result.Close(ctx)
+	if err == nil && result.Stopped && !result.Finished && f.end.stoppedCode != codeDone {
+		return exit(f.end.stoppedCode, errors.New("the run was stopped before its end"))
+	}
 	return err
+}
+
+// checkDurable returns an error if all checkpoints of a job would be lost with the directory of --ephemeral.
+func (f *nodeFlags) checkDurable(j *job.Job) error {
+	place := f.node.Checkpoints.Of(j, cmp.Or(f.node.Dir, string(rundir.ForJob(j.Name))))
+	if place.Bucket != "" || !covers(f.ephemeral, place.Dir) {
+		return nil
+	}
+	return usage("all checkpoints would be lost with this node, since %s is in %s (--ephemeral).\n"+
+		"Add 'checkpoint: {dir: s3://BUCKET/PREFIX}' to the job, or give the nodes volumes that last, "+
+		"as deploy/k8s/statefulset does", place.Dir, f.ephemeral)
 }
 
 // train runs a node on this machine. The caller closes the result.
@@ -270,8 +292,8 @@ func (f *nodeFlags) resumeCommand() advice.Command {
 
 // endFlags control how a node exits.
 type endFlags struct {
-	after    string // afterExit or afterStay
-	leftCode int
+	after                 string // afterExit or afterStay
+	leftCode, stoppedCode int
 }
 
 // Values of --after-end.
@@ -290,9 +312,14 @@ func (f *endFlags) add(c *cobra.Command) {
 }
 
 func (f *endFlags) check() error {
-	c := f.leftCode
 	return cmp.Or(field.Check(f.after == afterExit || f.after == afterStay, "--after-end", f.after, "%s or %s", afterExit, afterStay),
-		field.Check(c == codeDone || c > codeExpelled && c <= lastFreeCode, "--left-code", c, "0, or %d to %d: other codes are reserved", codeExpelled+1, lastFreeCode))
+		checkFreeCode("--left-code", f.leftCode), checkFreeCode("--stopped-code", f.stoppedCode))
+}
+
+// checkFreeCode rejects an exit code that has another meaning.
+func checkFreeCode(flag string, code int) error {
+	isFree := code == codeDone || code > codeExpelled && code <= lastFreeCode
+	return field.Check(isFree, flag, code, "0, or %d to %d: other codes are reserved", codeExpelled+1, lastFreeCode)
 }
 
 // exit gives the error of a node that was asked to stop before the end its exit code. Without --left-code, a node that left has

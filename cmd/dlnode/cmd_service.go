@@ -56,6 +56,9 @@ func addServiceFlags(c, run *cobra.Command, defaults map[string]string) {
 		if f.Name == "supervised" || f.Name == "events" || f.Name == "shared" {
 			return // the first two are for programs that start a node
 		}
+		if f.Name == "ephemeral" || f.Name == "stopped-code" {
+			return // a service keeps its directory, and its unit would restart it after another exit code
+		}
 		if value, ok := defaults[f.Name]; ok {
 			f.DefValue = value
 			f.Usage, _, _ = strings.Cut(f.Usage, " (default")

@@ -35,7 +35,7 @@ var flagGroups = []struct{ title, flags string }{
 	{"Scores", "records threshold worst answers plots"},
 	{"Generation", "system tools no-thinking max-tokens temperature top-k top-p repetition-penalty seed"},
 	{"Measurement", "kinds time rounds transport tls rate"},
-	{"Checkpoints", "fork checkpoints"},
+	{"Checkpoints", "fork checkpoints ephemeral"},
 	{"Monitoring", "http advertise-http tensorboard health log-level log-format events no-scores"},
 	{"Planning for several machines", "machines link"},
 	{"Training on hosts through ssh", "hosts hostfile program"},
@@ -43,7 +43,7 @@ var flagGroups = []struct{ title, flags string }{
 	{"Cluster", "listen join shared name label expect expect-for min-nodes no-standby wait-for-state"},
 	{"Network", "bind grpc advertise advertise-grpc zone all-reduce"},
 	{"Security", "secret-file insecure tls-cert tls-key tls-ca"},
-	{"Process", "background pin max-restarts leave-grace after-end left-code supervised lifeline"},
+	{"Process", "background pin max-restarts leave-grace after-end left-code stopped-code supervised lifeline"},
 }
 
 // A flagSection is a heading of the help with its flags.

@@ -73,6 +73,7 @@ apply() {
 	  - target: {kind: StatefulSet|Job}
 	    patch: |
 	      - {op: add, path: /spec/template/spec/containers/0/args/-, value: --no-standby}
+	      - {op: add, path: /spec/template/spec/containers/0/args/-, value: --ephemeral=} # this try has no bucket
 	      - {op: add, path: /spec/template/spec/tolerations, value: [{key: dlnode-try, operator: Exists}]}
 	T
 	k apply -k "$work" >/dev/null

@@ -331,6 +331,30 @@ func TestEachNightContinuesTheOneBefore(t *testing.T) {
 	}
 }
 
+// The volumes of a Job's pods do not last, and Kubernetes takes the exit code 0 for success.
+func TestAJobNeedsABucketAndFailsAfterAStop(t *testing.T) {
+	for _, dir := range []string{"../cronjob", "../job"} {
+		o := load(t, withSuffix(t, dir, "", ""), "/k8s/mine")
+		c := o.pod().Spec.Containers[0]
+		if !slices.Contains(c.Args, "--ephemeral="+mount(c, "data")) {
+			t.Errorf("%s: a pod with the arguments %q starts without a bucket", dir, c.Args)
+		}
+		var job batchv1.JobSpec
+		if o.cron != nil {
+			job = o.cron.Spec.JobTemplate.Spec
+		} else {
+			job = o.job.Spec
+		}
+		failsAfterAStop := func(rule batchv1.PodFailurePolicyRule) bool {
+			return rule.Action == batchv1.PodFailurePolicyActionFailJob &&
+				slices.Contains(c.Args, fmt.Sprint("--stopped-code=", rule.OnExitCodes.Values[0]))
+		}
+		if !slices.ContainsFunc(job.PodFailurePolicy.Rules, failsAfterAStop) {
+			t.Errorf("%s: no rule fails the Job after a stop, with the arguments %q", dir, c.Args)
+		}
+	}
+}
+
 func outsideIstio(labels map[string]string) bool {
 	return labels["sidecar.istio.io/inject"] == "false" && labels["istio.io/dataplane-mode"] == "none"
 }

@@ -34,8 +34,5 @@ patches:
       - op: replace
         path: /spec/jobTemplate/spec/template/spec/volumes/1/ephemeral/volumeClaimTemplate/spec/resources/requests
         value: {storage: 5Gi}
-      - op: add
-        path: /spec/jobTemplate/spec/template/spec/containers/0/envFrom
-        value: [{secretRef: {name: bucket}}] # AWS_ACCESS_KEY_ID and the other variables
   - target: {kind: Job} # only the CronJob creates Jobs
     patch: '{$patch: delete, apiVersion: batch/v1, kind: Job, metadata: {name: any}}'

@@ -16,6 +16,7 @@ spec:
       - {action: Ignore, onPodConditions: [{type: DisruptionTarget}]} # the pod was drained
       - {action: Ignore, onExitCodes: {operator: In, values: [75]}} # LEFT_CODE: the node was asked to leave
       - {action: FailJob, onExitCodes: {operator: In, values: [2, 3, 4, 5]}} # another pod would end in the same way
+      - {action: FailJob, onExitCodes: {operator: In, values: [76]}} # dlnode stop has stopped the unfinished run
   template:
     spec:
       restartPolicy: Never
@@ -25,15 +26,17 @@ spec:
           env:
             - {name: AFTER_END, value: exit}
             - {name: LEFT_CODE, value: "75"}
+          envFrom: # AWS_ACCESS_KEY_ID and the other variables, unless a service account gives access to the bucket
+            - secretRef: {name: bucket, optional: true}
       volumes:
-        - name: data # as long as the pod is kept, finished or not
+        - name: data # as long as the pod is kept, finished or not; a replacement of the pod gets an empty one
           ephemeral:
             volumeClaimTemplate:
               spec:
                 accessModes: [ReadWriteOnce]
                 resources: {requests: {storage: 5Gi}}
 ---
-# A drain never takes the last pod that trains, since the state would be lost with it.
+# A drain never takes the last pod that trains, so that the run does not pause.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,6 +1,8 @@
-# A training run as a Job: it ends as Complete, and a finished pod stays with its log.
+# A training run as a Job: it ends as Complete, and a finished pod stays with its log. Its pods lose their volumes, so
+# job.yaml must name a bucket for the checkpoints.
 #
 #	kubectl create secret generic dlnode --from-literal=secret="$(openssl rand -hex 32)"
+#	kubectl create secret generic bucket --from-env-file=bucket.env
 #	kubectl apply -k deploy/k8s/job
 #	kubectl wait --for=condition=complete job/dlnode --timeout=1h
 #
@@ -27,3 +29,6 @@ patches:
       - {op: replace, path: /spec/template/spec/containers/0/resources/requests/cpu, value: 250m}
       - {op: replace, path: /spec/template/spec/containers/0/resources/limits/memory, value: 2Gi}
       - {op: replace, path: /spec/template/spec/volumes/1/ephemeral/volumeClaimTemplate/spec/resources/requests/storage, value: 5Gi}
+      # A pod does not start without a bucket, and a stopped run is not Complete.
+      - {op: add, path: /spec/template/spec/containers/0/args/1, value: --ephemeral=/data}
+      - {op: add, path: /spec/template/spec/containers/0/args/2, value: --stopped-code=76}
