@@ -90,10 +90,16 @@ func (d *decoder) texts(path string, n *yaml.Node, wanted string) (all []string)
 }
 
 // naValues decodes the markers of missing values: a list for all columns, or a map of lists by column, as in pandas.
+// The empty string declares that codes such as -999 are real values.
 func (d *decoder) naValues(path string, n *yaml.Node, v reflect.Value) {
 	var all dataset.NAValues
 	add := func(column string, n *yaml.Node) {
-		for _, value := range d.texts(join(path, column), n, "a list such as [-999, unknown], or such lists by column: {age: [99]}") {
+		const wanted = "a list such as [-999, unknown], or such lists by column: {age: [99]}"
+		if slices.ContainsFunc(n.Content, isEmptyString) && n.Kind == yaml.SequenceNode {
+			all = append(all, dataset.NAValue{Column: column})
+			n = &yaml.Node{Kind: n.Kind, Content: slices.DeleteFunc(slices.Clone(n.Content), isEmptyString)}
+		}
+		for _, value := range d.texts(join(path, column), n, wanted) {
 			all = append(all, dataset.NAValue{Column: column, Value: value})
 		}
 	}
@@ -106,6 +112,8 @@ func (d *decoder) naValues(path string, n *yaml.Node, v reflect.Value) {
 	}
 	v.Set(reflect.ValueOf(all))
 }
+
+func isEmptyString(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str" && n.Value == "" }
 
 // encodeNAValues writes a list, or a map of lists.
 func encodeNAValues(v reflect.Value) *yaml.Node {

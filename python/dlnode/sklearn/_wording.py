@@ -61,6 +61,7 @@ _SINGLE_ROWS = re.compile(r"column target: only one row has the class ")
 _SHOWN = re.compile(
     r'"(?P<index>\d+)"'
     r"|(?:(?<=\b[Cc]olumn )|(?<=help to predict ))\w+"
+    r"|(?<=with the median: )[\w ,.()]+"
     r"|(?:(?<=\bcolumns: )|(?<=\bunused: )|(?<=gaps of )|(?<=Each value of ))[\w ,.()]+"
 )
 
