@@ -72,9 +72,11 @@ func (all epochs) endOf(i int) time.Time {
 
 // scalars returns the names of the training loss and metrics.
 func (all epochs) scalars() (names []string) {
+	seen := map[string]bool{}
 	for _, e := range all {
 		for _, v := range e.Values {
-			if !strings.HasPrefix(v.Name, "val_") && !slices.Contains(names, v.Name) {
+			if !strings.HasPrefix(v.Name, "val_") && !seen[v.Name] {
+				seen[v.Name] = true
 				names = append(names, v.Name)
 			}
 		}

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -45,6 +46,10 @@ type Run struct {
 
 	PositiveClass string `json:"positive_class,omitempty"` // as in train.Status
 	Tokens        bool   `json:"tokens,omitempty"`         // loss and metrics are means over the tokens of a language model
+
+	// Legend says which direction of each metric is better, and which runs may be ranked. The live page gets a run
+	// as [Run.Shown] returns it.
+	Legend *legend.Legend `json:"legend,omitempty"`
 
 	Periods *Periods `json:"periods,omitempty"` // nil unless the job learns a table in the order of time
 

@@ -87,11 +87,11 @@ func printHistory(m *Main, dirs []string, f tableFlags) error {
 			epochs = append(epochs, runEpoch{e, runs[i]})
 		}
 	}
-	names := valueNames(runs)
 	if f.csv || f.json {
-		return f.write(m.stdout, epochTable(epochs, names, baseNames(runs)))
+		return f.write(m.stdout, epochTable(epochs, valueNames(runs), baseNames(runs)))
 	}
-	for _, r := range runs {
+	for i, r := range runs {
+		runs[i] = new(r.Shown())
 		if r.PositiveClass != "" {
 			m.notef("%s: positive class: %s", r.Name, ui.Clean(r.PositiveClass))
 		}
@@ -100,7 +100,7 @@ func printHistory(m *Main, dirs []string, f tableFlags) error {
 		m.notef("the val_ scores of each period are from before it was learned (progressive validation)")
 		return periodTable(runs[0]).WriteText(m.stdout)
 	}
-	return summaryTable(runs, histories, names).WriteText(m.stdout)
+	return summaryTable(runs, histories, valueNames(runs)).WriteText(m.stdout)
 }
 
 // runEpoch is an epoch of one of several runs.
@@ -191,7 +191,8 @@ func summaryTable(runs []*observe.Run, histories []*observe.History, names []str
 		if r.Base != nil {
 			t.Rows = append(t.Rows, append([]any{r.Name, "base", 0, nil, nil, nil}, valuesOf(r.Base, names)...)[first:])
 		}
-		for _, e := range histories[i].Epochs() {
+		for j, e := range histories[i].Epochs() {
+			e.Epoch = r.Epochs[j] // as it is shown
 			at := cellIf(!e.Time.IsZero(), ui.Span(time.Duration(e.At*float64(time.Second))))
 			t.Rows = append(t.Rows, append([]any{r.Name, e.Number, e.Step, at, cellIf(e.World > 0, e.World), float64(e.LR)}, valuesOf(e.Values, names)...)[first:])
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -71,7 +72,11 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 		}
 		m.noteOtherRuns(dir)
 		m.reportLines(dir, h.Flaws(), h.Torn())
-		runs, histories = append(runs, new(h.Run())), append(histories, h)
+		r := h.Run()
+		if r.Legend, err = legend.Read(rundir.Dir(dir).Legend()); err != nil {
+			m.notef("%s is shown with the names and epochs of its job: %v", dir, err)
+		}
+		runs, histories = append(runs, &r), append(histories, h)
 	}
 	makeNamesUnique(runs, dirs)
 	return runs, histories, nil

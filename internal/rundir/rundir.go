@@ -15,6 +15,7 @@
 //	        feed/               the batches that another program has written, until a checkpoint covers them
 //	    curves.svg, curves.png  of a finished run
 //	    scores.json             of its final model
+//	    legend.json             from a client such as dlnode.keras: how the results are shown
 //	    logs/node-1.log         standard error of each node of dlnode launch
 //	    .nodes/                 where the nodes of a shared run meet
 //	    node-1/                 the directory of each node of a launch or a shared run; a single node uses that of the run
@@ -69,6 +70,7 @@ const (
 	machinesName     = "machines.json"
 	fetchLockName    = ".fetch-lock"
 	scoresName       = "scores.json"
+	legendName       = "legend.json"
 	logsName         = "logs"
 	rendezvousName   = ".nodes"
 	aboutName        = "about.json"
@@ -85,7 +87,7 @@ const (
 func Names() []string {
 	return append(earlier(JournalName),
 		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, machinesName, CheckpointsName, scoresName, logsName, rendezvousName,
-		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName, fetchLockName,
+		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName, fetchLockName, legendName,
 	)
 }
 
@@ -114,6 +116,9 @@ func (d Dir) Curves() string { return d.path(CurvesName) }
 
 // Scores returns the file with the scores of the final model.
 func (d Dir) Scores() string { return d.path(scoresName) }
+
+// Legend returns the file in which a client says how the results of a run are shown.
+func (d Dir) Legend() string { return d.path(legendName) }
 
 // Logs returns the directory of the nodes' logs.
 func (d Dir) Logs() string { return d.path(logsName) }

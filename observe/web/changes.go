@@ -92,6 +92,7 @@ func runChanges(from, to observe.Run) runLine {
 	replace(&c.Layers, from.Layers, to.Layers)
 	replace(&c.Settings, from.Settings, to.Settings)
 	replace(&c.Given, from.Given, to.Given)
+	replace(&c.Legend, from.Legend, to.Legend)
 	c.Samples = newPredictions(from.Samples, to.Samples)
 	c.Epochs = newEpochs(from.Epochs, to.Epochs)
 	c.Steps = newSteps(from.Steps, to.Steps)

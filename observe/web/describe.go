@@ -40,8 +40,8 @@ func isFrozen(m *nn.Model, layer string) (frozen bool) {
 	return frozen
 }
 
-// notSettings are the sections of a job that are shown elsewhere, or are not hyperparameters.
-var notSettings = []string{"name", "model", "data", "metrics", "numerics", "on_nonfinite"}
+// notSettings are the sections of a job that are not listed as settings.
+var notSettings = []string{"name", "model", "data"}
 
 // Settings extracts the hyperparameters from a canonical job (job.Job.Canonical), with keys such as "epochs", "optimizer" (the name of its
 // kind) and "optimizer.learning_rate". Disabled settings are omitted. Numbers are float64, except that an integer too large for that, such

@@ -23,7 +23,7 @@ type Files struct {
 // File is a run that is read from its directory.
 type File struct {
 	ID      string      // unique among the runs of the page, even if a job was trained twice
-	About   observe.Run // what the journals don't record: Layers, Settings, Given, Tokens, and a Name if the directory's is not unique
+	About   observe.Run // as for Node.Describe, with a Name if that of the directory is not unique
 	Dir     string      // in which the run may have scores; optional
 	History History
 	Add     func(*observe.Run) error // adds data from other files; optional
@@ -40,7 +40,7 @@ func (f *Files) Read(context.Context) (u observe.Update) {
 	for _, r := range f.Runs {
 		f.warn(r.read())
 		f.warn(addScores(&r.run, r.Dir))
-		u.Runs = append(u.Runs, r.aged())
+		u.Runs = append(u.Runs, r.aged().Shown())
 	}
 	if f.Search != nil {
 		s, err := f.Search()
@@ -102,7 +102,7 @@ func (r *File) read() error {
 		r.run = r.History.Run()
 		r.run.ID = r.id(r.run)
 		r.run.Layers, r.run.Settings, r.run.Given = r.About.Layers, r.About.Settings, r.About.Given
-		r.run.Name, r.run.Tokens = cmp.Or(r.About.Name, r.run.Name), r.About.Tokens
+		r.run.Name, r.run.Tokens, r.run.Legend = cmp.Or(r.About.Name, r.run.Name), r.About.Tokens, r.About.Legend
 	}
 	if r.Add != nil {
 		return r.Add(&r.run)

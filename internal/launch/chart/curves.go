@@ -3,6 +3,7 @@ package chart
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"image/color"
 	"math"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train/report"
@@ -26,9 +28,14 @@ const (
 
 // Curves draws the learning curves of runs. Each scalar has a panel: loss, metrics and learning rate by epoch; throughput and
 // number of nodes by time, with markers for nodes that were lost, joined or left. Several runs share the panels and have one
-// color each. It fails if no run has completed a step.
+// color each. It fails if no run has completed a step. The runs are drawn as [observe.Run.Shown] returns them.
 func Curves(runs []*observe.Run) (*Figure, error) {
-	panels := epochPanels(runs)
+	runs = slices.Clone(runs)
+	for i, r := range runs {
+		runs[i] = new(r.Shown())
+	}
+	names, omitted := drawnScalars(runs)
+	panels := epochPanels(runs, names)
 	if slices.ContainsFunc(runs, hasCurve) {
 		panels = append(panels, timePanels(runs)...)
 	}
@@ -43,7 +50,11 @@ func Curves(runs []*observe.Run) (*Figure, error) {
 	if len(runs) == 1 {
 		name = runs[0].Name
 	}
-	return page(name, legend(runs), panels, columns, panelWidth, panelHeight), nil
+	entries := legendEntries(runs)
+	if omitted > 0 {
+		entries = append(entries, entry{text: fmt.Sprintf("%d more values: see dlnode history", omitted)})
+	}
+	return page(name, entries, panels, columns, panelWidth, panelHeight), nil
 }
 
 // --- over epochs ---
@@ -51,11 +62,11 @@ func Curves(runs []*observe.Run) (*Figure, error) {
 // validation is the prefix of the names of validation metrics.
 const validation = "val_"
 
-// epochPanels returns a panel for the loss, each metric and the learning rate. Training and validation
+// epochPanels returns a panel for each named scalar and the learning rate. Training and validation
 // share a panel.
-func epochPanels(runs []*observe.Run) (all []*panel) {
+func epochPanels(runs []*observe.Run, names []string) (all []*panel) {
 	tokens := !slices.ContainsFunc(runs, func(r *observe.Run) bool { return !r.Tokens })
-	for _, name := range numbers(runs) {
+	for _, name := range names {
 		p := newEpochPanel(strings.ReplaceAll(journal.Label(name, tokens), "_", " "), runs)
 		for i, r := range runs {
 			trained, validated := colours(i, len(runs))
@@ -84,16 +95,29 @@ func colours(i, n int) (trained, validated color.Color) {
 	return hue(i), hue(i)
 }
 
-// numbers returns the names of the loss and metrics of all runs, without the validation prefix.
-func numbers(runs []*observe.Run) (names []string) {
+// maxScalars bounds the size of a figure, and so the memory for its pixels. The live page has the same limit.
+const maxScalars = 21
+
+// drawnScalars returns the names of the losses and metrics that get a panel, and the number of the others. The elements
+// of logs with several values come last.
+func drawnScalars(runs []*observe.Run) (names []string, omitted int) {
+	var elements []string
+	seen := map[string]bool{}
 	for _, r := range runs {
 		for _, name := range r.Scalars {
-			if !slices.Contains(names, name) {
+			switch {
+			case seen[name]:
+			case legend.IsElement(name):
+				elements = append(elements, name)
+			default:
 				names = append(names, name)
 			}
+			seen[name] = true
 		}
 	}
-	return names
+	names = append(names, elements...)
+	drawn := min(len(names), maxScalars)
+	return names[:drawn], len(names) - drawn
 }
 
 // valueNamed returns a function that gives the loss or a metric of an epoch, NaN if it is missing.
@@ -114,13 +138,13 @@ func overEpochs(r *observe.Run, of func(observe.Epoch) float64) (points []point)
 	return points
 }
 
-// validationCurve returns the curve of a validation result. It starts at epoch 0 if the run has validated its base.
+// validationCurve returns the curve of a validation result. It starts with that of the base, if there is one.
 func validationCurve(r *observe.Run, name string) (points []point) {
 	if r.Periods != nil {
 		return overPeriods(r, name)
 	}
 	if v, ok := r.Base[name]; ok {
-		points = append(points, point{Y: float64(v)})
+		points = append(points, point{X: float64(r.Legend.InitialEpoch), Y: float64(v)})
 	}
 	return append(points, overEpochs(r, valueNamed(name))...)
 }
@@ -263,8 +287,8 @@ func (p *panel) faults(r *observe.Run, unit float64) {
 	}
 }
 
-// legend returns the legend entries for what the figure shows.
-func legend(runs []*observe.Run) (all []entry) {
+// legendEntries returns the legend entries for what the figure shows.
+func legendEntries(runs []*observe.Run) (all []entry) {
 	validated, scores := slices.ContainsFunc(runs, validates), "validation"
 	if allHavePeriods(runs) {
 		scores = "progressive validation: each period was scored before it was learned"

@@ -29,7 +29,7 @@ func page(title string, entries []entry, panels []*panel, columns int, width, he
 // entry is an entry of the legend.
 type entry struct {
 	text   string
-	colour color.Color
+	colour color.Color // nil for a remark without a symbol
 	dashed bool
 	glyph  *draw.GlyphStyle // instead of a line
 }
@@ -87,6 +87,9 @@ func (h *head) draw(c draw.Canvas, from vg.Point) {
 func (e entry) key(c draw.Canvas, x, y vg.Length) {
 	if e.glyph != nil {
 		c.DrawGlyph(*e.glyph, vg.Point{X: x + 15, Y: y})
+		return
+	}
+	if e.colour == nil {
 		return
 	}
 	s := draw.LineStyle{Color: e.colour, Width: 1.8}

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/observe"
 )
@@ -40,9 +41,14 @@ func SaveFigure(figure *Figure, path string) (paths []string, err error) {
 func SaveRun(dir rundir.Dir) error {
 	return Optional("the learning curves", func() error {
 		h, err := observe.Open(string(dir))
-		if err == nil {
-			_, err = SaveCurves([]*observe.Run{new(h.Run())}, dir.Curves())
+		if err != nil {
+			return err
 		}
+		r := h.Run()
+		if r.Legend, err = legend.Read(dir.Legend()); err != nil {
+			return err
+		}
+		_, err = SaveCurves([]*observe.Run{&r}, dir.Curves())
 		return err
 	})
 }

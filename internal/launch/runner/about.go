@@ -1,10 +1,15 @@
 package runner
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"log/slog"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -15,7 +20,7 @@ import (
 
 // describeRun returns an observer that passes on what a page shows of the job, as soon as the node has its data. It writes that to
 // about.json when the node is ready, since no other process uses its directory then.
-func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run)) train.Observer {
+func describeRun(ctx context.Context, j *job.Job, dir string, log *slog.Logger, show func(observe.Run)) train.Observer {
 	var known atomic.Pointer[observe.Run]
 	return train.Observer{
 		Task: func(t *train.Task) {
@@ -25,6 +30,12 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 			}
 			about := observe.Run{Job: j.Name, Layers: web.Layers(t.Model), Settings: settings, Given: j.Given()}
 			about.Tokens = t.Train.Info().Preprocess != nil && t.Train.Info().Preprocess.Windows != nil
+			if about.Legend, err = clientLegend(rundir.Dir(dir)); about.Legend == nil && err == nil {
+				about.Legend, err = legendOf(ctx, t)
+			}
+			if err != nil {
+				log.Warn("the live page will not rank this run", "error", err)
+			}
 			known.Store(&about)
 			show(about)
 		},
@@ -41,6 +52,21 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 // ReadAbout reads the description of a run that its nodes have stored for the live page. dir belongs to a launch or to
 // a single node. Runs of earlier releases have no description.
 func ReadAbout(dir rundir.Dir) (observe.Run, error) {
+	about, err := readNodesAbout(dir)
+	given, legendErr := legend.Read(dir.Legend()) // nodes on other machines do not know it
+	about.Legend = cmp.Or(given, about.Legend)
+	return about, errors.Join(err, legendErr)
+}
+
+// clientLegend returns the legend that a client has stored for the run of a node, or nil.
+func clientLegend(node rundir.Dir) (*legend.Legend, error) {
+	if strings.HasPrefix(filepath.Base(string(node)), rundir.NodePrefix) { // it belongs to a launch
+		node = rundir.Dir(filepath.Dir(string(node)))
+	}
+	return legend.Read(node.Legend())
+}
+
+func readNodesAbout(dir rundir.Dir) (observe.Run, error) {
 	dirs, err := dir.WithNodes()
 	for _, d := range append(dirs[1:], dirs[0]) {
 		about, readErr := files.ReadOptionalJSON[*observe.Run](d.About())

@@ -246,7 +246,8 @@ func (n *node) train(ctx context.Context) error {
 	}
 	n.Loader.Env = n.Data.Env(n.Loader.Env, n.Dir)
 	n.cfg.Mirror, n.cfg.Loader = uploads.Mirror, uploads.Resuming(n.Loader)
-	n.observe(describeRun(n.Job, n.cfg.Dir, n.log, n.page.describe), n.observer(), train.Observer{Line: n.out.Line})
+	n.observe(describeRun(ctx, n.Job, n.cfg.Dir, n.log, n.page.describe))
+	n.observe(n.observer(), train.Observer{Line: n.out.Line})
 	var events *tensorboard.Writer
 	if n.TensorBoard {
 		events = n.writeEventFiles()

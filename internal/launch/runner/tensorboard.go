@@ -43,7 +43,9 @@ func hyperparameters(canonical []byte) (map[string]any, error) {
 	if err != nil {
 		return nil, err
 	}
-	delete(all, "name")
+	for _, name := range []string{"metrics", "numerics", "on_nonfinite"} { // these are no hyperparameters
+		delete(all, name)
+	}
 	var j struct{ Model []map[string]any }
 	if err := json.Unmarshal(canonical, &j); err != nil {
 		return nil, err
