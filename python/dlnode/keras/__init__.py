@@ -27,6 +27,7 @@ Begin with _fit, which has the arguments, and _training, which calls the other m
     _store, _files            the data and the job on disk
     _differences              the warnings
     _jobs                     the plan of the job, and the run that it begins or resumes
+    _legend                   how the live page names and compares its results
     _follow                   the run: its epochs and its result, with these parts:
       _feeder, _blocks, _pace   the batches of fed data; their files; whether the nodes wait for them
       _hooks, _changes          the calls of the callbacks, and what those change

@@ -216,6 +216,12 @@ def _built_in(metric: Any) -> Any:
     return metric
 
 
+def standard_metric(metric: Any) -> tuple[Any, str]:
+    """Return a metric as an object of the table's classes, and its name in a job, whatever the model ends with."""
+    built_in = _built_in(metric)
+    return built_in, _metric(built_in, "sigmoid" if _private.config(built_in).get("from_logits") else None)
+
+
 def _metric(metric: Any, appended: str | None) -> str:
     """Return the name of a metric in the job. If an activation was appended, Keras' metric gets the logits."""
     metric = _built_in(metric)

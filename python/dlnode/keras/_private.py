@@ -5,6 +5,7 @@ A new release of Keras may change any of these, so the tests run with the oldest
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import functools
 import itertools
@@ -26,6 +27,7 @@ from keras.src.ops import nn as nn_ops
 from keras.src.ops import numpy as numpy_ops
 from keras.src.saving import serialization_lib
 from keras.src.trainers.epoch_iterator import EpochIterator
+from keras.src.utils.naming import to_snake_case
 
 __all__ = ["EpochIterator", "Functional", "ReLUOperation", "core_ops", "legacy_image", "nn_ops", "numpy_ops"]
 
@@ -84,6 +86,12 @@ def config(thing: Any) -> Any:
     """Return `get_config()`, which would otherwise spend seconds on importing TensorFlow to look for its types."""
     with wrapped(serialization_lib, "tf", _TensorFlowIfImported):
         return thing.get_config()
+
+
+def default_name(thing: Any) -> str:
+    """Return the name that Keras gives to the first object of a class."""
+    name: str = to_snake_case(type(thing).__name__)
+    return name
 
 
 # Layers and tensors
@@ -197,6 +205,45 @@ def assigned_losses(model: Any, outputs: int) -> list[AssignedLoss]:
     ]
 
 
+def compiled_losses(model: Any) -> list[AssignedLoss]:
+    """Return the losses of `compile`, or none if the step does not use them."""
+    compiled = model._compile_loss
+    if compiled is None or not compiled.built:
+        return []
+    return assigned_losses(model, len(keras.tree.flatten(compiled._y_pred_build_structure)))
+
+
+class LoggedMetric(NamedTuple):
+    key: str  # in the logs
+    metric: Any
+    output: str | None  # its name, if the model has several
+    is_weighted: bool
+
+
+def logged_metrics(model: Any) -> list[LoggedMetric]:
+    """Return the metrics of `compile`, or none if the step does not use them."""
+    compiled = model._compile_metrics
+    if compiled is None or not compiled.built:
+        return []
+    found, uses = [], collections.Counter[str]()
+    for is_weighted, groups in (False, compiled._flat_metrics), (True, compiled._flat_weighted_metrics):
+        for group in filter(None, groups):
+            prefix = f"{group.output_name}_" if group.output_name else ""
+            for metric in group.metrics:
+                name = prefix + metric.name
+                if is_weighted and uses[name]:
+                    name = f"{prefix}weighted_{metric.name}"
+                key = f"{name}_{uses[name]}" if uses[name] else name
+                uses[name] += 1
+                found.append(LoggedMetric(key, metric, group.output_name, is_weighted))
+    return found
+
+
+def direction(metric: Any) -> str:
+    """Return "up" or "down" if Keras knows which values of a metric are better, and otherwise nothing."""
+    return getattr(metric, "_direction", None) or ""
+
+
 def assigned_metrics(model: Any, outputs: Any) -> Iterator[tuple[Any, Any, str | None]]:
     """Yield each metric after the tensor of its output, and before the prefix of its key in the logs."""
     if compiled := model._compile_metrics:
@@ -220,7 +267,7 @@ def loss_function(loss: Any) -> Any:
 
 def loss_arguments(loss: Any) -> dict[str, Any]:
     """Return the arguments of a built-in loss. Its `get_config` omits some."""
-    return dict(loss._fn_kwargs)
+    return dict(getattr(loss, "_fn_kwargs", {}))
 
 
 def metric_function(metric: Any) -> tuple[Any, dict[str, Any]]:

@@ -11,6 +11,8 @@ import warnings
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+import numpy as np
+
 from dlnode.keras import _private
 
 
@@ -124,6 +126,14 @@ def require_defaults(thing: Any, translated: Iterable[str]) -> None:
             reasons.append(f"{name}={shown} is not supported")
     if reasons:
         raise TranslationError(*reasons)
+
+
+def changed_arguments(thing: Any, **omitted: Any) -> dict[str, Any]:
+    """Return the arguments of an object of Keras that lack their defaults. `omitted` adds to its configuration."""
+    defaults = _defaults(thing.__class__)
+    known = defaults.keys() - _IGNORED - {"fn"}
+    given = _private.config(thing) | omitted
+    return {name: value for name, value in given.items() if name in known and not np.array_equal(value, defaults[name])}
 
 
 @functools.cache

@@ -143,6 +143,13 @@ class Tracing(Translated):
         entries = enumerate(self.captured.state.entries)
         return {entry.name for i, entry in entries if any(values[i] != i for values in outputs)}
 
+    @property
+    def steps_optimizer(self) -> bool:
+        """Whether a step applies the optimizer of `compile`. A step of the user's own may have others."""
+        identity, changed = self.captured.tracer.backend.identity, self._changed()
+        counter = identity(_private.step_counter(self.model.optimizer))
+        return any(entry.variable is counter and entry.name in changed for entry in self.captured.state.entries)
+
     def trace_for(self, training: set[int], validation: set[int]) -> None:
         """Give the job the steps for some batch sizes, and no others."""
         refusals, steps = Refusals(), {}

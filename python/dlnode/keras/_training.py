@@ -18,7 +18,7 @@ import keras
 
 from dlnode._program import Placement, say
 from dlnode._runs import Run, Workspace, has_runs_of_version
-from dlnode.keras import _changes, _optimizer, _private, _tf_data
+from dlnode.keras import _changes, _legend, _optimizer, _private, _tf_data
 from dlnode.keras._arguments import Data, Program
 from dlnode.keras._batches import for_layers
 from dlnode.keras._check import Checked, check
@@ -244,6 +244,7 @@ class Fit:
         planned, run = resumed or (newest, jobs.begin(newest))
         if planned is not newest:  # its layers may have other names
             checked = self._check(planned.t, workspace)
+        _legend.write(run.path, planned.t, planned.job)
         if self.is_first:
             self._say_how(newest, run)
         self.is_first = False

@@ -1,0 +1,89 @@
+"""The legend that a fit stores for the live page."""
+
+import json
+
+import keras
+import numpy as np
+from common import fit, floats, regression, stack
+from keras import layers, metrics
+
+
+class Sine(layers.Layer):
+    """The table has no translation of this layer, so a model that has it after a trained layer is traced."""
+
+    def call(self, x):
+        return keras.ops.sin(x)
+
+
+def legend_of(directory, model, *data, is_traced=False, **options):
+    fit(model, *data, dir=directory, **options)
+    assert ("\nprogram:" in (directory / "fit-1" / "job.yaml").read_text()) == is_traced
+    return json.loads((directory / "fit-1" / "legend.json").read_text())
+
+
+def described(legend):
+    return {metric["name"]: (metric["better"], metric["definition"]) for metric in legend["metrics"]}
+
+
+def test_a_metric_has_one_name_however_it_is_spelled_and_trained(tmp_path):
+    x, y = floats(40, 3), np.arange(40) % 2
+    spelled = ["mae", "mse", "accuracy", "AUC", metrics.Precision(0.3, name="strict")]
+    named = [metrics.MeanAbsoluteError(name="error"), metrics.mean_squared_error, metrics.BinaryAccuracy()]
+    named += [metrics.AUC(name="roc"), metrics.Precision(0.3)]
+    translated = stack((3,), layers.Dense(1, "sigmoid"), loss="binary_crossentropy", metrics=spelled)
+    parts = layers.Dense(2), Sine(), layers.Dense(1, "sigmoid")
+    traced = stack((3,), *parts, loss=keras.losses.BinaryCrossentropy(), metrics=named)
+    first = legend_of(tmp_path / "a", translated, x, y, validation_split=0.25)
+    second = legend_of(tmp_path / "b", traced, x + 1, y, validation_split=0.25, is_traced=True)
+    assert described(first) == described(second)
+    assert {name: better for name, (better, _) in described(first).items()} == {
+        "loss": "lower",
+        "mean_absolute_error": "lower",
+        "mean_squared_error": "lower",
+        "accuracy": "higher",
+        "auc": "higher",
+        "precision(0.3)": "higher",
+    }
+    assert first["set"] == second["set"] != ""
+    assert second["settings"] == {"optimizer": "adam", "optimizer.learning_rate": 0.001}
+
+
+def test_outputs_with_made_up_names_are_told_by_their_positions(tmp_path):
+    def program(*front):
+        x = hidden = keras.Input((3,))
+        for layer in front:
+            hidden = layer(hidden)
+        model = keras.Model(x, [layers.Dense(1)(hidden), layers.Dense(1, name="price")(hidden)])
+        model.compile("adam", ["mse", "mae"], metrics=[["mae"], ["mape"]])
+        return model, floats(16, 3), [floats(16, 1), floats(16, 1)]
+
+    translated = described(legend_of(tmp_path / "a", *program()))
+    assert translated == described(legend_of(tmp_path / "b", *program(layers.Dense(2), Sine()), is_traced=True))
+    outputs = {"output_1_loss", "output_1_mean_absolute_error", "price_loss", "price_mean_absolute_percentage_error"}
+    assert set(translated) == {"loss", *outputs}
+
+
+def test_only_keras_says_which_direction_is_better(tmp_path):
+    def error(y_true, y_pred):
+        return y_pred - y_true
+
+    compiled = {"metrics": [error, metrics.CosineSimilarity(name="cos"), "msle", "mae"], "weighted_metrics": ["mae"]}
+    model = stack((3,), layers.Dense(1, kernel_regularizer="l2"), loss=keras.losses.Huber(2.0), **compiled)
+    found = described(legend_of(tmp_path / "a", model, floats(16, 3), floats(16, 1), is_traced=True))
+    assert found.pop("loss")[1].startswith("huber(delta=2.0) + penalty ")
+    assert {name: better for name, (better, _) in found.items()} == {
+        "error": "",
+        "cosine_similarity": "higher",
+        "mean_squared_logarithmic_error": "lower",
+        "mean_absolute_error": "lower",
+        "weighted_mean_absolute_error": "lower",
+    }
+
+
+def test_the_legend_has_the_initial_epoch_and_tells_data_apart(tmp_path):
+    model, x, y = regression()
+    first = legend_of(tmp_path / "a", model, x, y, initial_epoch=3, epochs=5)
+    assert (first["initial_epoch"], first["settings"]) == (3, {"initial_epoch": 3, "epochs": 5})
+    assert legend_of(tmp_path / "b", model, x, y + 1)["set"] != first["set"]
+    batches = ((x, y) for _ in range(2))
+    assert legend_of(tmp_path / "c", model, batches)["set"] == ""
