@@ -81,7 +81,7 @@ func TestTheModelEpochIsTheOneThatIsSaved(t *testing.T) {
 			{ settings: { ...restore, 'early_stopping.min_delta': 0.05 } },
 			{ settings: { ...restore, 'early_stopping.mode': 'max' } },
 			{ settings: { ...restore, 'early_stopping.restore_best': false } },
-		].map((run, id) => ({ id, epochs, ...run })) });
+		].map((run, id) => ({ id, epochs, legend: { metrics: [{ name: 'loss', better: 'lower' }] }, ...run })) });
 		return [...store.runs.values()].map((r) => r.modelEpoch().epoch);
 	}`)
 	if want := `[4,2,3,2,1,4]`; got != want {

@@ -4,7 +4,7 @@ import { multiples, roundUp, timeStep } from './scale.js';
 import { ascending, nearest } from './reduce.js';
 import { value, metric, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
-import { isLossLike, placeOf } from './data.js';
+import { placeOf, shownScalars } from './data.js';
 import { periodAt, periodText } from './periods.js';
 
 const few = 8; // maximum number of runs for which all curves are drawn
@@ -18,16 +18,33 @@ const spanOf = ({ smoothing }) => smoothing ** 3 / 12;
 function axisOf(run, by) {
   const perEpoch = run.stepsPerEpoch();
   if (by === 'time') return { column: 'at', factor: 1, of: (thing) => thing.at };
-  if (by === 'epoch' && run.periods)
-    return { column: 'period', factor: 1, of: (thing) => thing.period ?? placeOf(run, thing.step) };
-  if (by === 'step' || !perEpoch) return { column: 'step', factor: 1, of: (thing) => thing.step };
-  return { column: 'step', factor: 1 / perEpoch, of: (thing) => thing.step / perEpoch };
+  if (by === 'step' || !(perEpoch || run.periods)) return { column: 'step', factor: 1, of: (thing) => thing.step };
+  return { column: 'epoch', factor: 1, of: (thing) => thing.period ?? placeOf(run, thing.step) };
+}
+
+// placedEpochs omits the epochs without a time from the axis of time. Another node may have ended them.
+const placedEpochs = (run, { by }) => (by === 'time' ? run.epochs.filter((e) => e.at) : run.epochs);
+
+const baseOf = (run) => (run.base ? [{ epoch: run.initialEpoch(), step: 0, at: 0, values: run.base }] : []);
+
+// pointAt returns the epoch or the scored period of a run that is nearest to x, or undefined.
+export function pointAt(run, x, options) {
+  const placed = placedEpochs(run, options);
+  const points = run.periods ? scoredPeriods(run, placed, options) : [...baseOf(run), ...placed];
+  return points[nearest(points.map(axisOf(run, options.by).of), x)];
+}
+
+// pointText names an epoch or a scored period.
+export function pointText(run, point) {
+  if (!run.periods) return `epoch ${point.epoch}`;
+  const period = point.period ?? run.periods.earlier + point.epoch;
+  return Number.isNaN(period) ? 'last periods' : `period ${period}`;
 }
 
 function linesOf(run, scalar, options, look, many) {
   const axis = axisOf(run, options.by);
-  const placed = options.by === 'time' ? run.epochs.filter((e) => e.at) : run.epochs; // another node may have ended an epoch
-  const base = run.base ? [{ step: 0, at: 0, values: run.base }] : [];
+  const placed = placedEpochs(run, options);
+  const base = baseOf(run);
   const epochs = (points, name, style) => ({
     run,
     name,
@@ -35,6 +52,7 @@ function linesOf(run, scalar, options, look, many) {
     factor: 1,
     from: startOf(run, name, options),
     ys: points.map((e) => e.values[name]),
+    points,
     style: { smoothing: spanOf(options), opacity: look.opacity, width: look.width, mark: look.mark, ...style },
   });
   const lines = [];
@@ -87,14 +105,15 @@ function column(run, options, name, style) {
 // figureOf describes the figure for the visible runs. look returns the style of a run.
 export function figureOf(runs, options, look, chosen) {
   const many = runs.length > few;
-  const scalars = [...new Set(runs.flatMap((r) => r.scalars))];
+  const { scalars, omitted } = shownScalars(runs);
   const tall = innerWidth < 700 ? [210, 140] : [scalars.length > 3 ? 220 : 270, scalars.length > 3 ? 140 : 180];
   const ordered = many ? [...runs.filter((r) => r !== chosen), ...runs.filter((r) => r === chosen)] : runs;
   const panels = scalars.map((s, i) => ({
     id: s,
-    title: title(s, chosen),
+    title: title(s, chosen) + keysText(runs, s),
+    yTitle: title(s, chosen),
     height: tall[i ? 1 : 0],
-    log: options.log && isLossLike(s), // a log scale would only distort scores between 0 and 1
+    log: options.log && runs.some((r) => r.metric(s).better === 'lower'), // it would distort scores between 0 and 1
     empty: `after the first ${chosen.periods ? 'period' : 'epoch'}`,
     lines: ordered.flatMap((r) => linesOf(r, s, options, look(r), many)),
   }));
@@ -129,8 +148,14 @@ export function figureOf(runs, options, look, chosen) {
   const marks = marksOf(chosen, options);
   const stops = ascending([...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)]);
   const xTitle = options.by === 'time' ? 'training time' : options.by;
-  const figure = { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops };
+  const figure = { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops, omitted };
   return byPeriod(runs, options) ? { ...figure, ...periodAxis(runs, figure.hi) } : figure;
+}
+
+// keysText lists the other names that a scalar has in the logs of Keras.
+function keysText(runs, scalar) {
+  const keys = new Set(runs.map((r) => r.metric(scalar).key).filter((key) => key && key !== scalar));
+  return keys.size ? ` (${[...keys].slice(0, 3).join(', ')}${keys.size > 3 ? ', …' : ''})` : '';
 }
 
 // periodAxis includes the periods of earlier nights. It labels the periods of a single run with their times.
@@ -157,10 +182,11 @@ function rangeOfRuns(runs, { by }) {
       steps.length ? steps[steps.length - 1] * axis.factor : run.progress ? axis.of(run.progress) : 0,
     );
   }
-  hi ||= 1;
+  const lo = by === 'epoch' && runs.length ? Math.min(...runs.map((r) => r.initialEpoch())) : 0;
+  if (hi <= lo) hi = lo + 1;
   if (by === 'time') return { lo: 0, hi, ticks: (from, to, n) => multiples(from, to, timeStep(to - from, n)), format: clock };
-  const least = by === 'step' || hi >= 2 ? 1 : 0; // fractional epochs only matter early in a run
-  return { lo: 0, hi, ticks: (from, to, n) => multiples(from, to, Math.max(least, roundUp((to - from) / n))) };
+  const least = by === 'step' || hi - lo >= 2 ? 1 : 0; // fractional epochs only matter early in a run
+  return { lo, hi, ticks: (from, to, n) => multiples(from, to, Math.max(least, roundUp((to - from) / n))) };
 }
 
 function marksOf(run, { by }) {
@@ -183,7 +209,7 @@ function stopsOf(runs, { by }) {
 export function valueAt(line, x) {
   if (x != null && x < line.from) return null;
   const i = x == null ? line.ys.findLastIndex((y) => y !== undefined) : nearest(line.xs, x / line.factor);
-  return i < 0 ? null : { x: line.xs[i] * line.factor, y: line.ys[i] };
+  return i < 0 ? null : { x: line.xs[i] * line.factor, y: line.ys[i], point: line.points?.[i] };
 }
 
 // placeText describes position x: the epoch, step and time of the selected run, and nearby events.
@@ -194,8 +220,8 @@ export function placeText(x, run, { by }, marks, near) {
   const parts = [];
   if (byPeriod([run], { by })) parts.push(periodText(run, Math.max(1, Math.round(x))));
   else if (i >= 0) {
-    if (run.periods) parts.push(periodText(run, Math.ceil(run.steps.period[i])));
-    else if (perEpoch) parts.push(`epoch ${(run.steps.step[i] / perEpoch).toFixed(1)}`);
+    if (run.periods) parts.push(periodText(run, Math.ceil(run.steps.epoch[i])));
+    else if (perEpoch) parts.push(`epoch ${run.steps.epoch[i].toFixed(1)}`);
     parts.push(`step ${integer(run.steps.step[i])}`, clock(run.steps.at[i]));
   } else parts.push(by === 'time' ? duration(x) : `${by} ${Math.round(x)}`);
   const distance = (m) => Math.abs(m.x - x);
@@ -222,10 +248,11 @@ export function writeKey(panel, x, single) {
     panel.key,
     lines,
     (l) => l.name,
-    (l) => h('span', { class: 'item ' + l.name }, nameOf(l) && [sample(l, single), nameOf(l)], h('b')),
+    (l) => h('span', { class: 'item ' + l.name }, nameOf(l) && [sample(l, single), nameOf(l)], h('b'), h('small')),
     (e, l) => {
       const at = single && valueAt(l, x);
-      write(e.lastChild, at ? textOf(l, at.y) : '');
+      write(e.querySelector('b'), at ? textOf(l, at.y) : '');
+      write(e.lastChild, at?.point ? pointText(l.run, at.point) : '');
     },
   );
 }
@@ -233,7 +260,7 @@ export function writeKey(panel, x, single) {
 // distinct returns a line of each kind.
 function distinct(lines) {
   const kinds = new Map(lines.filter((l) => nameOf(l) && l.name !== 'step').map((l) => [l.name, l]));
-  return kinds.size > 1 ? [...kinds.values()] : [];
+  return [...kinds.values()];
 }
 
 function sample(line, single) {
@@ -242,14 +269,16 @@ function sample(line, single) {
 }
 
 // spokenText is what a screen reader says at x.
-export function spokenText(place, panels, x) {
+export function spokenText(place, panels, x, namesRuns) {
   const said = panels.flatMap((p) =>
     p.spec.lines
       .filter((l) => l.name !== 'step')
       .slice(0, 6)
       .map((l) => {
         const at = valueAt(l, x);
-        return at?.y === undefined ? '' : `${nameOf(l)} ${p.spec.yTitle ?? p.spec.title} ${textOf(l, at.y)}`.trim();
+        if (at?.y === undefined) return '';
+        const name = `${namesRuns ? l.run.name : ''} ${nameOf(l)} ${p.spec.yTitle ?? p.spec.title}`;
+        return `${name} ${textOf(l, at.y)}`.trim();
       }),
   );
   return [place, ...said].filter(Boolean).join(', ');

@@ -3,8 +3,8 @@
 // Columns of the curves within epochs, by their names in the stream.
 const columns = ['step', 'at', 'loss', 'samples_per_second', 'world'];
 
-// placeOf returns the position of a step among the periods: period n is learned from n − 1 to n.
-// The periods that have not ended are assumed to have equal lengths.
+// placeOf returns the position of a step among the epochs, or the periods: number n is learned from n − 1 to n.
+// Those that have not ended are assumed to have equal lengths.
 export function placeOf(run, step) {
   const { epochs, progress } = run;
   let [lo, hi] = [0, epochs.length];
@@ -13,10 +13,11 @@ export function placeOf(run, step) {
     if (epochs[middle].step < step) lo = middle + 1;
     else hi = middle;
   }
-  const from = epochs[lo - 1] ?? { epoch: 0, step: 0 };
-  const to = epochs[lo] ?? { epoch: progress?.epochs ?? 0, step: progress?.steps ?? 0 };
+  const from = epochs[lo - 1] ?? { epoch: run.initialEpoch(), step: 0 };
+  const end = { epoch: progress?.epochs ?? 0, step: progress?.steps ?? 0 };
+  const to = epochs[lo] ?? (run.periods ? end : { epoch: from.epoch + 1, step: from.step + run.stepsPerEpoch() });
   const part = to.step > from.step ? (step - from.step) / (to.step - from.step) : 0;
-  return run.periods.earlier + from.epoch + part * (to.epoch - from.epoch);
+  return (run.periods?.earlier ?? 0) + from.epoch + part * (to.epoch - from.epoch);
 }
 
 // number parses a train.Number, which is a string if it is not finite.
@@ -32,6 +33,20 @@ export const isFinished = (run) => run.state === 'finished' || run.state === 'st
 
 // isLossLike distinguishes losses and errors, where lower is better, from scores between 0 and 1.
 export const isLossLike = (scalar) => /loss|error|mse|mae|perplexity|entropy/.test(scalar);
+
+// plainName removes the prefix of validation from the name of a value.
+export const plainName = (name) => name.replace(/^val_/, '');
+
+// isElement reports whether a scalar is one element of a log with several values, such as f1_score[3].
+export const isElement = (scalar) => scalar.endsWith(']');
+
+const mostScalars = 21; // as in package chart
+
+// shownScalars returns the scalars that get a panel and a column, and the number of the others. Elements come last.
+export function shownScalars(runs) {
+  const all = [...new Set(runs.flatMap((r) => r.scalars))].sort((a, b) => isElement(a) - isElement(b));
+  return { scalars: all.slice(0, mostScalars), omitted: Math.max(0, all.length - mostScalars) };
+}
 
 // Settings that are listed first if the stream does not say which ones the job file sets.
 const commonSettings = ['epochs', 'batch.global', 'optimizer', 'optimizer.learning_rate', 'loss'];
@@ -61,7 +76,30 @@ class Run {
     if (steps) this.takeSteps(steps);
     if (events) this.takeEvents(events);
     if (predictions) this.takePredictions(predictions);
-    if (this.periods) this.steps.period = this.steps.step.map((step) => placeOf(this, step));
+    this.steps.epoch = this.steps.step.map((step) => placeOf(this, step));
+  }
+
+  // metric returns what the legend says of a value, such as val_loss: {better, definition, key}. Each may be missing.
+  metric(name) {
+    return this.legend?.metrics?.find((m) => m.name === plainName(name)) ?? {};
+  }
+
+  // initialEpoch returns the number of epochs before the first one of the run.
+  initialEpoch() {
+    return this.legend?.initial_epoch ?? 0;
+  }
+
+  isValidated() {
+    const hasValidation = (e) => Object.keys(e.values).some((name) => name !== plainName(name));
+    return !!this.periods || this.epochs.some(hasValidation);
+  }
+
+  // monitored returns the name of the value that early stopping monitors. The job may spell it otherwise.
+  monitored() {
+    const monitor = this.settings?.['early_stopping.monitor'] ?? '';
+    const plain = plainName(monitor);
+    const name = this.legend?.metrics?.find((m) => m.scalar === plain)?.name ?? plain;
+    return plain === monitor ? name : 'val_' + name;
   }
 
   // takePeriods names the scores of each period as the values of an epoch are named.
@@ -103,14 +141,14 @@ class Run {
   // With periods, the values are the final scores.
   modelEpoch() {
     if (this.periods) return this.periods.final && { values: this.periods.final };
-    if (this.result?.restored_base && this.base) return { epoch: 0, values: this.base };
+    if (this.result?.restored_base && this.base) return { epoch: this.initialEpoch(), values: this.base };
     const reported = this.epochs.find((e) => e.epoch === this.result?.best_epoch);
     const stopping = (name) => this.settings?.['early_stopping.' + name];
     if (reported || !stopping('restore_best')) return reported ?? this.epochs.at(-1);
-    const [monitor, mode] = [stopping('monitor'), stopping('mode')];
-    const sign = mode === 'min' || (mode !== 'max' && isLossLike(monitor)) ? 1 : -1;
+    const monitor = this.monitored();
+    const sign = { min: 1, max: -1 }[stopping('mode')] ?? { lower: 1, higher: -1 }[this.metric(monitor).better];
     let best;
-    for (const e of this.epochs) {
+    for (const e of sign ? this.epochs.slice(stopping('start_from_epoch') ?? 0) : []) {
       if (e.within_round || !Number.isFinite(e.values[monitor])) continue;
       if (!best || sign * e.values[monitor] < sign * best.values[monitor] - (stopping('min_delta') ?? 0)) best = e;
     }
@@ -121,11 +159,17 @@ class Run {
   // the defaults. Without the stream's optional field "given" there is one group, which has no heading.
   settingGroups() {
     const names = Object.keys(this.settings ?? {});
-    const kind = `optimizer.${this.settings?.optimizer}.`; // the names of settings omit the optimizer's kind
-    const first = (this.given?.map((path) => path.replace(kind, 'optimizer.')) ?? commonSettings).filter((n) => names.includes(n));
+    const given = new Set(this.given?.map((path) => this.settingAt(path)) ?? commonSettings);
+    const first = [...given].filter((n) => names.includes(n));
     const rest = names.filter((n) => !first.includes(n));
     if (!this.given) return [['', [...first, ...rest]]];
     return Object.entries({ 'From the job file': first, Defaults: rest }).filter(([, group]) => group.length);
+  }
+
+  // settingAt returns the name of the setting at a path of the job. Names omit the kinds of sections, as in
+  // optimizer.learning_rate for optimizer.adam.learning_rate.
+  settingAt(path) {
+    return path.split('.').reduce((name, part) => (this.settings?.[name] === part ? name : `${name}.${part}`));
   }
 
   // isAlone reports whether the run has never had a second node.
@@ -142,9 +186,9 @@ class Run {
   // stepsPerEpoch returns the number of steps in an epoch, or 0 if it is not known yet.
   stepsPerEpoch() {
     const last = this.epochs[this.epochs.length - 1];
-    if (last) return last.step / last.epoch;
+    if (last) return last.step / (last.epoch - this.initialEpoch());
     const p = this.progress;
-    return p && p.epochs ? p.steps / p.epochs : 0;
+    return p?.epochs > this.initialEpoch() ? p.steps / (p.epochs - this.initialEpoch()) : 0;
   }
 }
 

@@ -5,7 +5,8 @@ const needsExponent = (x) => x !== 0 && (Math.abs(x) < 1e-4 || Math.abs(x) >= 1e
 // decimalsOf returns the number of decimals that a number needs for about four significant digits.
 function decimalsOf(x) {
   const size = Math.abs(x);
-  return size >= 1000 ? 0 : size >= 100 ? 1 : size >= 10 ? 2 : size >= 1 ? 3 : size >= 0.01 ? 4 : 5;
+  if (size < 0.01) return size >= 0.001 ? 5 : 6;
+  return size >= 1000 ? 0 : size >= 100 ? 1 : size >= 10 ? 2 : size >= 1 ? 3 : 4;
 }
 
 // columnFormat returns a function that writes all numbers of a column with the same number of digits: as many as any of them needs.
@@ -69,14 +70,17 @@ export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 export const title = (scalar, run) =>
   (run?.tokens ? scalar.replace(/accuracy$/, 'token_accuracy') : scalar).replace(/^val_/, 'validation ').replaceAll('_', ' ');
 
-// setting formats a hyperparameter.
+// valueTitle is like title for the name of a value, and always says its set: training loss, validation loss.
+export const valueTitle = (name, run) => (name.startsWith('val_') ? '' : 'training ') + title(name, run);
+
+const mostItems = 24; // of a list in the settings; a schedule may have thousands
+
+// setting formats a hyperparameter. A number keeps all its digits.
 export function setting(x) {
-  if (Array.isArray(x)) return x.map(setting).join(', ');
-  if (typeof x === 'number')
-    return Number.isInteger(x)
-      ? String(x)
-      : value(x)
-          .replace(/(\.\d*?)0+$/, '$1')
-          .replace(/\.$/, '');
-  return typeof x === 'string' ? x : x == null ? '–' : JSON.stringify(x);
+  if (typeof x === 'number') return minus(x !== 0 && Math.abs(x) < 1e-4 ? x.toExponential() : String(x));
+  if (x == null) return '–';
+  if (typeof x !== 'object') return String(x);
+  if (!Array.isArray(x)) return JSON.stringify(x);
+  const items = x.slice(0, mostItems).map(setting).join(', ');
+  return x.length > mostItems ? `${items}, … (${plural(x.length, 'value')})` : items;
 }

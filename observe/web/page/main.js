@@ -48,8 +48,12 @@ function showRun(runs, run) {
   show(byId('progressive'), !!run.periods);
   write(byId('by-epoch'), runs.every((r) => r.periods) ? 'period' : 'epoch');
   figure.draw(figureOf(shownRuns(runs), options, lookOf(runs), run));
+  show(byId('omitted'), figure.spec.omitted > 0);
+  write(byId('omitted-count'), figure.spec.omitted);
   showComparison(runs);
-  for (const part of [showEffect, showNodes, showEvents, showConfusion, showPredictions, showLayers, showSettings, showEpochs]) part(run);
+  showEpochs(run, runs.length > 1);
+  for (const part of [showEffect, showNodes, showEvents, showConfusion, showPredictions, showLayers, showSettings])
+    part(run);
 }
 
 function titleOf(run) {
@@ -62,12 +66,12 @@ function readout(x) {
   const runs = [...store.runs.values()];
   const run = chosenRun(runs);
   for (const panel of figure.panels.values()) writeKey(panel, x, runs.length === 1);
-  writeValues(figure.panels, x);
+  writeValues(runs, x);
   const { lo, hi } = figure.xs;
   writeTips(figure.panels, runs.length > 1 && isNarrow.matches ? x : null, x > (lo + hi) / 2);
   if (x == null || !run) return null;
   const text = placeText(x, run, options, figure.spec.marks, (8 * (hi - lo)) / figure.element.clientWidth);
-  return { text, spoken: spokenText(text, [...figure.panels.values()], x), dots: dotsAt(x) };
+  return { text, spoken: spokenText(text, [...figure.panels.values()], x, runs.length > 1), dots: dotsAt(x) };
 }
 
 function dotsAt(x) {

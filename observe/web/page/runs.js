@@ -1,10 +1,11 @@
 // Several runs in one figure. The list of runs is the legend and shows each run's values at the cursor. The page shows the nodes,
 // events and predictions of the selected run.
 import { byId, h, write, show, list } from './dom.js';
-import { value, columnFormat, title, setting, duration, capital } from './format.js';
+import { value, metric, columnFormat, valueTitle, setting, duration, capital } from './format.js';
 import { colours, mark } from './marks.js';
-import { headline } from './overview.js';
-import { valueAt } from './curves.js';
+import { options } from './choices.js';
+import { pointAt, pointText, valueAt } from './curves.js';
+import { comparedValues, leadingValues, resultOf, samplesOf, standing } from './ranking.js';
 import { isFinished } from './data.js';
 import { sortable } from './table.js';
 
@@ -87,29 +88,31 @@ function makeRow(run, hasColour) {
         changed();
       },
     }),
+    h('small'),
     h('span', { class: 'value' }),
     h('span', { class: 'value' }),
   );
 }
 
-// writeValues writes each run's values at x, or its last ones.
-export function writeValues(panels, x) {
+// readingOf returns the epoch or the period of a run at x, or that of its model if x is null.
+const readingOf = (run, x) => (x == null ? run.modelEpoch() : pointAt(run, x, options));
+
+// writeValues writes the leading values of each run at x, with their epoch. A column has the values of one set.
+export function writeValues(runs, x) {
   const place = byId('runs');
   if (place.hidden) return;
-  const shown = [...panels.values()].slice(0, 2);
-  shown.forEach((p, i) => write(place.firstChild.children[i + 1], p.spec.title));
-  const lines = shown.map((p) => mainLines(p.spec));
-  for (const row of place.lastChild.children) {
-    lines.forEach((of, i) => {
-      const line = of.get(row.dataset.key);
-      const at = line && valueAt(line, x);
-      write(row.children[2 + i], at ? value(at.y) : '');
+  const names = leadingValues(runs);
+  const [, ...heads] = place.firstChild.children;
+  heads.forEach((head, i) => write(head, names[i] ? valueTitle(names[i], runs[0]) : ''));
+  runs.forEach((run, i) => {
+    const row = place.lastChild.children[i];
+    const reading = readingOf(run, x);
+    write(row.querySelector('small'), reading ? pointText(run, reading) : '');
+    row.querySelectorAll('.value').forEach((cell, j) => {
+      write(cell, names[j] && reading ? metric(names[j], reading.values[names[j]]) : '');
     });
-  }
+  });
 }
-
-// mainLines returns the main line of each run, which is its last one: the validation curve if there is one.
-const mainLines = (spec) => new Map(spec.lines.map((l) => [l.run.id, l]));
 
 // writeTips writes the values of all runs next to the cursor, on screens too narrow to show the list next to the curves.
 export function writeTips(panels, x, isLeft) {
@@ -119,21 +122,26 @@ export function writeTips(panels, x, isLeft) {
     list(
       panel.tip,
       points.slice(0, colours),
-      (p) => p.run.id,
-      (p) => h('li', {}, p.mark != null && mark(p.mark, p.colour), h('span', {}, p.run.name), h('b')),
-      (e, p) => write(e.lastChild, value(p.y)),
+      (p) => p.line.run.id,
+      ({ line: { style } }) => h('li', {}, style.mark != null && mark(style.mark, style.colour), h('span'), h('b')),
+      (e, p) => {
+        write(e.querySelector('span'), tipText(p));
+        write(e.lastChild, value(p.y));
+      },
     );
   }
 }
 
-// pointsAt returns each run's value at x, in descending order.
+function tipText({ line, point }) {
+  const set = line.name.startsWith('val_') ? 'validation' : 'training';
+  return `${line.run.name}, ${set}, ${point ? pointText(line.run, point) : 'step'}`;
+}
+
+// pointsAt returns the value of each run at x, in descending order: those of validation if there are any.
 function pointsAt(spec, x) {
-  const points = [...mainLines(spec).values()].map((l) => ({
-    run: l.run,
-    colour: l.style.colour,
-    mark: l.style.mark,
-    ...valueAt(l, x),
-  }));
+  const validated = spec.lines.filter((l) => l.name.startsWith('val_'));
+  const lastOfEachRun = new Map((validated.length ? validated : spec.lines).map((l) => [l.run.id, l]));
+  const points = [...lastOfEachRun.values()].map((line) => ({ line, ...valueAt(line, x) }));
   return points.filter((p) => Number.isFinite(p.y)).sort((a, b) => b.y - a.y);
 }
 
@@ -141,20 +149,18 @@ function pointsAt(spec, x) {
 export function showComparison(runs) {
   const place = byId('comparison');
   show(place, runs.length > 1);
-  const facts = [chosenRun(runs).id, ...runs.map((r) => r.epochs.length + r.state)].join();
+  const facts = [chosenRun(runs).id, ...runs.map((r) => [r.epochs.length, r.state, r.modelEpoch()?.epoch])].join();
   if (runs.length < 2 || facts === compared) return;
   compared = facts;
-  if (!place.firstChild) place.append(h('h2', { id: 'comparison-title' }, 'Comparison'), table.element);
-  const scalar = headline(runs[0]);
-  const result = (r) => r.modelEpoch()?.values[scalar];
+  if (!place.firstChild) place.append(h('h2', { id: 'comparison-title' }, 'Comparison'), table.element, h('div'));
   table.show(
     [
       { name: 'run', of: (r) => r.name || r.id, head: true },
       { name: 'state', of: (r) => capital(r.state) },
-      { name: title(scalar, runs[0]), of: result, text: columnFormat(runs.map(result)) },
-      runs.every((r) => r.periods)
-        ? { name: 'last period', of: (r) => r.periods.scored.at(-1)?.period }
-        : { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
+      ...comparedValues(runs).flatMap((name) => valueColumns(runs, name)),
+      { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
+      { name: 'last period', of: (r) => r.periods?.scored.at(-1)?.period },
+      ...samplesColumns(runs),
       { name: 'time', of: (r) => (isFinished(r) ? r.progress?.at : r.epochs[r.epochs.length - 1]?.at), text: duration },
       ...differing(runs).map((name) => ({ name, of: (r) => r.settings?.[name], text: setting })),
     ],
@@ -162,6 +168,34 @@ export function showComparison(runs) {
     (r) => r.id,
     chosenRun(runs).id,
   );
+  list(place.lastChild, unrankedTexts(runs), String, (text) => h('p', { class: 'note' }, text));
+}
+
+// valueColumns returns a column for a value of the runs' models, or one for each of its definitions.
+function valueColumns(runs, name) {
+  const definitionOf = (run) => run.metric(name).definition;
+  const definitions = new Set(runs.filter((r) => resultOf(r, name) !== undefined).map(definitionOf));
+  return [...definitions].map((definition) => {
+    const of = (run) => (definitionOf(run) === definition ? resultOf(run, name) : undefined);
+    const detail = definitions.size > 1 && definition ? ` (${definition})` : '';
+    const format = columnFormat(runs.map(of));
+    return { name: valueTitle(name, runs[0]) + detail, of, text: (x) => metric(name, x, format) };
+  });
+}
+
+// samplesColumns returns a column that says which runs are scored on the same samples, if not all are.
+function samplesColumns(runs) {
+  const sets = [...new Set(runs.map(samplesOf).filter(Boolean))];
+  const of = (run) => (samplesOf(run) ? `set ${sets.indexOf(samplesOf(run)) + 1}` : undefined);
+  return sets.length > 1 ? [{ name: 'scored on', of }] : [];
+}
+
+// unrankedTexts says why the header names no best run.
+function unrankedTexts(runs) {
+  return leadingValues(runs).flatMap((name) => {
+    const { reason } = standing(runs, name);
+    return reason ? `The runs are not ranked by ${valueTitle(name, runs[0])}, because ${reason}.` : [];
+  });
 }
 
 const table = sortable({

@@ -7,6 +7,7 @@ import { Figure } from './figure.js';
 import { Scatter } from './scatter.js';
 import { sortable } from './table.js';
 import { nearest } from './reduce.js';
+import { bestOf } from './ranking.js';
 import { showFigures } from './overview.js';
 
 const scatters = new Map(); // by parameter
@@ -18,14 +19,15 @@ let chosen = null;
 
 const scoreOf = (t) => (t.score == null ? NaN : number(t.score));
 
-// bestTrial returns the trial with the best score so far.
-function bestTrial() {
-  const sign = search.maximize ? -1 : 1;
-  const has = search.trials.filter((t) => Number.isFinite(scoreOf(t)));
-  return has.reduce((a, b) => (a && sign * scoreOf(a) <= sign * scoreOf(b) ? a : b), undefined);
+// bestTrials returns the trials that share the best score so far. As in the search, a pruned trial ranks below the
+// others, since its model is not fully trained.
+function bestTrials() {
+  const among = (trials) => bestOf(trials, search.maximize ? 'higher' : 'lower', scoreOf);
+  const best = among(search.trials.filter((t) => t.state !== 'stopped' && t.state !== 'failed'));
+  return best.length ? best : among(search.trials.filter((t) => t.state === 'stopped'));
 }
 
-const front = () => pointed ?? chosen ?? bestTrial()?.trial;
+const front = () => pointed ?? chosen ?? bestTrials()[0]?.trial;
 
 export function showSearch(now) {
   const place = byId('search');
@@ -94,11 +96,13 @@ function drawHead() {
     [`${done} of ${plural(search.planned, 'trial')}`, training && `${training} training`].filter(Boolean).join('  ·  '),
   );
   bar.firstChild.style.transform = `scaleX(${search.planned ? done / search.planned : 0})`;
-  const top = bestTrial();
+  const [top, ...tied] = bestTrials();
+  const note = top && (tied.length ? `tie of ${tied.length + 1} trials` : `best, trial ${top.trial}`);
+  const whose = tied.length ? `trial ${top.trial}` : '';
   const facts = top
     ? [
-        { name: title(search.objective), value: value(scoreOf(top)), note: `best, trial ${top.trial}` },
-        ...search.parameters.slice(0, 4).map((p) => ({ name: p, value: setting(top.values[p]) })),
+        { name: title(search.objective), value: value(scoreOf(top)), note },
+        ...search.parameters.slice(0, 4).map((p) => ({ name: p, value: setting(top.values[p]), note: whose })),
       ]
     : [];
   showFigures(figures, facts);

@@ -3,10 +3,12 @@ import { h, write, list } from './dom.js';
 
 const compare = (a, b) =>
   typeof a === 'number' && typeof b === 'number' ? a - b : String(a).localeCompare(String(b), 'en', { numeric: true });
+const isEmpty = (x) => x == null || x === '';
 const isMissing = (x) => x == null || Number.isNaN(x);
 
 // sortable returns a table. Choose is called with a row that is clicked, pointed with the one below the mouse. Columns are
-// {name, of, text, head}: of returns the value of a row, text writes it. The table is sorted by the column that by names.
+// {name, of, text, head}: of returns the value of a row, text writes it. The table is sorted by the column that by
+// names. A column without values is left out.
 export function sortable({ choose, pointed = () => {}, by = null, down = false }) {
   const head = h('tr'),
     body = h('tbody');
@@ -18,8 +20,10 @@ export function sortable({ choose, pointed = () => {}, by = null, down = false }
     show(...last);
   }
 
-  function show(columns, rows, keyOf, chosen) {
-    last = [columns, rows, keyOf, chosen];
+  function show(all, rows, keyOf, chosen) {
+    last = [all, rows, keyOf, chosen];
+    const columns = all.filter((c) => c.head || rows.some((r) => !isEmpty(c.of(r))));
+    const isNumeric = new Set(columns.filter((c) => !c.head && rows.some((r) => typeof c.of(r) === 'number')));
     list(
       head,
       columns,
@@ -27,7 +31,7 @@ export function sortable({ choose, pointed = () => {}, by = null, down = false }
       (c) => h('th', { scope: 'col' }, h('button', { type: 'button', onclick: () => sort(c.name) }, c.name)),
       (e, c) => {
         e.setAttribute('aria-sort', by !== c.name ? 'none' : down ? 'descending' : 'ascending');
-        e.classList.toggle('number', !c.head && rows.some((r) => typeof c.of(r) === 'number'));
+        e.classList.toggle('number', isNumeric.has(c));
       },
     );
     list(
@@ -42,7 +46,7 @@ export function sortable({ choose, pointed = () => {}, by = null, down = false }
           columns,
           (c) => c.name,
           (c) => (c.head ? h('th', { scope: 'row' }, h('button', { type: 'button' })) : h('td')), // a click on the button is one on the row
-          (cell, c) => writeCell(cell, c, c.of(r)),
+          (cell, c) => writeCell(cell, c, c.of(r), isNumeric.has(c)),
         );
       },
     );
@@ -60,7 +64,7 @@ export function sortable({ choose, pointed = () => {}, by = null, down = false }
   return { element, show };
 }
 
-function writeCell(cell, column, x) {
+function writeCell(cell, column, x, isNumeric) {
   write(cell.firstElementChild ?? cell, x == null ? '–' : column.text ? column.text(x) : x);
-  cell.classList.toggle('number', !column.head && typeof x === 'number');
+  cell.classList.toggle('number', isNumeric);
 }

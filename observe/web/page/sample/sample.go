@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -78,6 +79,10 @@ func (s shape) run(seed uint64) observe.Run {
 	now := int(float64(total) * s.done)
 	out := observe.Run{
 		ID: fmt.Sprintf("run-%d", seed), Name: s.name, Job: "mnist-cnn", State: "training", Scalars: []string{"loss", "accuracy"},
+		Legend: &legend.Legend{Set: "digits", Metrics: []legend.Metric{
+			{Scalar: "loss", Name: "loss", Better: legend.Lower},
+			{Scalar: "accuracy", Name: "accuracy", Better: legend.Higher},
+		}},
 		Classes: []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "9"}, Layers: layers(),
 		Settings: map[string]any{
 			"batch.global": s.batch, "optimizer": "adamw", "optimizer.learning_rate": s.rate, "optimizer.weight_decay": 0.0001, "epochs": s.epochs,
