@@ -29,7 +29,7 @@ type Periods struct {
 	// it continues from a checkpoint before them.
 	Exclude []string `yaml:"exclude,omitempty" json:"-"`
 	// Times that are learned even if they score far worse than those before them, or have no valid rows. Otherwise such
-	// a period stops any night but the first.
+	// a period stops a night. A first night stops only if no sound period follows it.
 	Accept []string `yaml:"accept,omitempty" json:"-"`
 	// A day is learned only when the table has rows that are so many days newer, so that late labels have arrived.
 	// Times that are not dates count as one day each.

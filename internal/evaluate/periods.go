@@ -64,7 +64,7 @@ func (e *evaluation) storedPeriods() (*Result, error) {
 	if err := json.Unmarshal(step.DataUseOf(snap).Parts, &fit); err != nil {
 		return nil, fmt.Errorf("%s: meta.json: %w", e.Model.Path, err)
 	}
-	warnings := diagnose.PeriodWarnings(state.Periods, night.First+1, names, fit.Unselected, maths.Numerics)
+	warnings := diagnose.PeriodWarnings(state.Periods, night.First+1, names, fit.Unselected)
 	r.Assessment = &report.Assessment{Warnings: warnings}
 	t, err := taskWithoutData(*maths, fit.Info)
 	if err != nil {

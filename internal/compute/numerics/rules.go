@@ -131,7 +131,7 @@ const (
 
 	ZonesOfHost Rule = 11 // The rules of a named time zone come from the host, and a model does not store them.
 
-	TimesOfRowGroups  Rule = 11 // A row group has one time; changed rows and bad scores do not affect a night.
+	TimesOfRowGroups  Rule = 11 // A row group has one time, and changed rows do not affect a night.
 	ForkRepeatsLog    Rule = 11 // A fork of a run with periods learns the whole table again.
 	UnweightedPeriods Rule = 11 // Periods have no weighted scores.
 

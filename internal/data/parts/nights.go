@@ -480,6 +480,9 @@ func rebound(bound []byte, b *Binding) ([]byte, error) {
 			return nil, err
 		}
 	}
+	if len(b.Accept) == 0 { // that of the earlier night would stay
+		delete(fields, "accept")
+	}
 	return json.Marshal(fields)
 }
 

@@ -72,7 +72,7 @@ func (l Log) restart(
 	if rowsIn(older.groups()) < was.Before {
 		return nil, fmt.Errorf(noCheckpointText, l.Path, fromScratch)
 	}
-	t.Columns, t.Filtered = earlier.Columns, earlier.Filtered
+	t.Columns, t.Filtered, t.Accept = earlier.Columns, earlier.Filtered, l.Cut.Accept
 	t.Periods = &Periods{Rows: l.Cut.Rows, Exclude: l.Cut.Exclude, Revision: latest.Revision + 1}
 	t.dropUnlearned()
 	if len(t.Parts) == 0 {
@@ -110,7 +110,7 @@ type successor struct {
 
 func newSuccessor(o Options, n *pastNight) *successor {
 	s := &successor{Table: newTable(o), start: n.Start, earlier: &n.Binding, left: n.left}
-	s.Columns, s.Filtered = n.Columns, n.Filtered
+	s.Columns, s.Filtered, s.Accept = n.Columns, n.Filtered, o.Cut.Accept
 	s.Periods = &Periods{
 		Rows: n.Periods.Rows, Exclude: o.Cut.Exclude, After: n.after(),
 		First: n.Period, Before: n.left[0].first, Revision: n.Periods.Revision,
@@ -147,8 +147,9 @@ func (s *successor) plan(ctx context.Context, mayResume bool, latest supply.Nigh
 	s.dropUnlearned()
 	s.noteLaterColumns()
 	groups := s.groups()
+	acceptsAlike := s.start.Finished || slices.Equal(s.Accept, s.earlier.Accept)
 	switch {
-	case mayResume && slices.EqualFunc(groups, s.left, isSameGroup):
+	case mayResume && acceptsAlike && slices.EqualFunc(groups, s.left, isSameGroup):
 		night.Resumes, night.AtEnd, night.Bound = true, false, s.start.Bound
 		return night, nil
 	case len(groups) == 0:

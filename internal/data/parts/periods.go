@@ -179,9 +179,7 @@ func (b *Binding) describePeriods() *supply.Periods {
 			End: end, From: string(groups[0].time()), To: string(latestEnd(groups)),
 			LastGroup: string(lastTime(groups)),
 		}
-		if b.History != nil {
-			b.History.describe(&period, groups, i == len(periods)-1)
-		}
+		b.describe(&period, groups, i == len(periods)-1)
 		described.All = append(described.All, period)
 	}
 	return described
@@ -189,15 +187,20 @@ func (b *Binding) describePeriods() *supply.Periods {
 
 // describe sets the fields of a period that decide whether its scores can stop the night.
 //
-// A first night learns an older bad period, since the later ones repair the model. Nothing would repair it after the
-// last period.
-func (h *History) describe(period *supply.Period, groups []group, isLast bool) {
-	period.EndsFirstNight = isLast && h.Nights == 0
+// A first night learns an older bad period, since later ones may repair the model. Before its last period, it checks
+// that they have. A later night without a history does not know which of its rows are new, so all of them count.
+func (b *Binding) describe(period *supply.Period, groups []group, isLast bool) {
+	accept, isFirstNight := b.Accept, b.Periods.First == 0
+	isFresh := func(Time) bool { return !isFirstNight }
+	if h := b.History; h != nil {
+		accept, isFirstNight, isFresh = h.Accept, h.Nights == 0, h.isFresh
+	}
+	period.EndsFirstNight = isLast && isFirstNight
 	var fresh []Time
 	for _, g := range groups {
-		if slices.ContainsFunc(h.Accept, func(i Interval) bool { return i.has(g.time()) }) {
+		if slices.ContainsFunc(accept, func(i Interval) bool { return i.has(g.time()) }) {
 			period.Accepted = true
-		} else if period.EndsFirstNight || h.isFresh(g.time()) {
+		} else if period.EndsFirstNight || isFresh(g.time()) {
 			fresh = append(fresh, g.time())
 		}
 	}
@@ -216,6 +219,8 @@ func (t *Table) bindPeriods(ctx context.Context) error {
 		t.History = t.options.history()
 	} else if cut.Wait > 0 {
 		return fmt.Errorf("periods.wait: not supported by runs with numerics: %d", t.options.Format.Numerics)
+	} else {
+		t.Accept = cut.Accept
 	}
 	files, err := t.listFirstNight(ctx)
 	if err != nil {

@@ -81,6 +81,9 @@ type Binding struct {
 
 	Periods *Periods `json:"periods,omitempty"` // nil unless the table is learned in the order of time
 	History *History `json:"history,omitempty"` // set with Periods, except under numerics.TimesOfRowGroups
+
+	// Accept is that of the Cut, if there is no History.
+	Accept []Interval `json:"accept,omitempty"`
 }
 
 // Fingerprint identifies the rows and their order. It does not depend on the names of the parts.
@@ -108,6 +111,9 @@ func (b *Binding) hashPeriods(h io.Writer) {
 	}
 	if b.History != nil {
 		fmt.Fprintf(h, "%v\n", *b.History)
+	}
+	if len(b.Accept) > 0 {
+		fmt.Fprintf(h, "%v\n", b.Accept)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -22,6 +21,7 @@ const (
 	fewestToJudge    = 500 // scored samples of a period
 	worseLoss        = 1.5 // times the usual loss is far worse
 	informativeAUC   = 0.55
+	invertedAUC      = 0.4
 	keptShareOfAUC   = 0.25 // of the usual AUC's distance from chance; less is far worse
 	chanceOfRankings = 0.5
 )
@@ -58,15 +58,11 @@ func LastPeriods(all []report.Period) (last []report.Period, means []report.Numb
 // on, before which there is still a checkpoint. scalars has the names of the scores, and unselected is as for
 // [MaySelectNone].
 //
-// It does not name a period of which [ShowsEarlierHarm] is true.
-func PeriodWarnings(all []report.Period, first int, scalars []string, unselected float64, version int) []string {
-	if numerics.TimesOfRowGroups.In(version) {
-		return periodWarningsOfNumerics11(all, first, scalars)
-	}
+// It does not name a period whose rows may be sound, since the model that has scored them had just learned a bad one.
+func PeriodWarnings(all []report.Period, first int, scalars []string, unselected float64) []string {
 	var warnings []string
 	for i, p := range all {
-		fewestScored := min(p.Rows, countedRows) / 2 // only full steps are scored
-		if p.Number < first || p.Accepted || p.Samples == 0 && MaySelectNone(fewestScored, unselected) {
+		if p.Number < first || p.Accepted || hasNoneSelected(p, unselected) {
 			continue
 		}
 		if problem, isHarm := judgePeriod(p, all[:i], scalars); problem != "" && !isHarm {
@@ -90,6 +86,12 @@ func MaySelectNone(rows int, unselected float64) bool {
 	return unselected > 0 && float64(rows)*(1-unselected) < fewestSelected
 }
 
+// hasNoneSelected reports whether a period has no scored samples, and [MaySelectNone] explains that.
+func hasNoneSelected(p report.Period, unselected float64) bool {
+	fewestScored := min(p.Rows, countedRows) / 2 // only full steps are scored
+	return p.Samples == 0 && MaySelectNone(fewestScored, unselected)
+}
+
 // CheckPeriod returns an error if a period has no valid rows, or scores far worse than those that were learned before
 // it. times are those of its new rows, as in a job.
 func CheckPeriod(p report.Period, times string, learned []report.Period, scalars []string) error {
@@ -103,29 +105,27 @@ func CheckPeriod(p report.Period, times string, learned []report.Period, scalars
 	return fmt.Errorf(text, p.Number, PeriodTimes(p), problem, advice.Set("exclude", list), advice.Set("accept", list))
 }
 
-// ShowsEarlierHarm reports whether the rows of a bad period may be sound, since the model that has scored them had just
-// learned another bad period.
-func ShowsEarlierHarm(p report.Period, learned []report.Period, scalars []string) bool {
-	_, isHarm := judgePeriod(p, learned, scalars)
-	return isHarm
-}
-
-// scoresFarWorse begins the problem of a period with bad scores.
-const scoresFarWorse = "scores far worse than the periods before it: "
-
-// judgePeriod returns what is wrong with a period, or "". isHarm is the result of [ShowsEarlierHarm].
-func judgePeriod(p report.Period, learned []report.Period, scalars []string) (problem string, isHarm bool) {
-	usual, bad := usualPeriods(learned, scalars)
+// problemOf returns what is wrong with a period in comparison with the usual ones, or "".
+func problemOf(p report.Period, usual []report.Period, scalars []string) string {
 	worse := findFault(p, usual, scalars)
 	switch {
 	case p.Samples == 0:
-		return "has no valid rows", false
+		return "has no valid rows"
 	case p.Samples < fewestToJudge && lacksValidRows(p, usual):
-		return "has almost no valid rows", false
+		return "has almost no valid rows"
 	case p.Samples < fewestToJudge || worse == "":
-		return "", false
+		return ""
 	}
-	problem = scoresFarWorse + worse
+	return "scores far worse than the periods before it: " + worse
+}
+
+// judgePeriod is like problemOf, and adds a likely cause. isHarm says that the rows may be sound, since the model that
+// has scored them had just learned another bad period.
+func judgePeriod(p report.Period, learned []report.Period, scalars []string) (problem string, isHarm bool) {
+	usual, bad := usualPeriods(learned, scalars)
+	if problem = problemOf(p, usual, scalars); problem == "" || p.Samples < fewestToJudge {
+		return problem, false
+	}
 	if bad != nil {
 		problem += fmt.Sprintf(" (the cause may be %s, which was learned with bad scores)", PeriodTimes(bad[0]))
 	} else if last := len(usual) - 1; hasLowLoss(usual[last], usual[:last], scalars) {
@@ -159,7 +159,7 @@ func usualPeriods(learned []report.Period, scalars []string) (usual, bad []repor
 // labels lowers the loss and keeps the AUC, but the area under the precision-recall curve falls with their rate.
 // Inverted labels show even right after an acceptance, when there are too few periods to compare with.
 func findFault(p report.Period, usual []report.Period, scalars []string) string {
-	const keptShareOfArea, informativeArea, invertedAUC = 0.1, 0.1, 0.4
+	const keptShareOfArea, informativeArea = 0.1, 0.1
 	if worse := compareScores(p, usual, scalars); worse != "" || len(usual) == 0 {
 		return worse
 	}

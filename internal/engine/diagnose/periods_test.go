@@ -46,16 +46,11 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 		"a high loss":       {[2]report.Number{0.9, 0.7}, 1000, 1, "loss 0.9000 instead of about 0.5000"},
 		"shuffled targets":  {[2]report.Number{0.6, 0.51}, 1000, 5, "auc 0.5100 instead of about 0.7000"},
 		"few samples":       {[2]report.Number{0.9, 0.5}, 100, 1, ""},
-		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, "period 5"},
-		"long ago":          {[2]report.Number{0.9, 0.5}, 1000, 15, ""},
+		"of the last night": {[2]report.Number{0.9, 0.5}, 1000, 6, ""},
 		"one class":         {[2]report.Number{0.3, report.Number(math.NaN())}, 1000, 5, "the same class"},
 	} {
 		all := periodsWith(c.samples, append(usual[:4:4], c.scores)...)
-		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}, 0, 11), "\n")
-		now := PeriodWarnings(all, c.first, []string{"loss", "auc"}, 0, 12)
-		if (now != nil) != (got != "" && c.first <= 5) {
-			t.Errorf("%s: the warnings of numerics 12 are %q", name, now)
-		}
+		got := strings.Join(PeriodWarnings(all, c.first, []string{"loss", "auc"}, 0), "\n")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: the warning is %q, want one with %q", name, got, c.want)
 		}
@@ -64,7 +59,7 @@ func TestOnlyARecentAndFarWorsePeriodGetsAWarning(t *testing.T) {
 
 func TestThePeriodAfterAFaultyOneIsNotBlamed(t *testing.T) {
 	scores := [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, {1, 0.4}, {0.5, 0.7}}
-	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"}, 0, 12)
+	got := PeriodWarnings(periodsWith(1000, scores...), 4, []string{"loss", "auc"}, 0)
 	if len(got) != 1 || !strings.HasPrefix(got[0], "period 4,") {
 		t.Errorf("the warnings are %q, want one of period 4", got)
 	}
@@ -149,12 +144,9 @@ func TestAFirstNightWarnsOfWhatStopsALaterOne(t *testing.T) {
 	} {
 		all := periodsWith(50_000, slices.Repeat([][2]report.Number{{0.5, 0.7}}, 6)...)
 		c.change(&all[3])
-		got := PeriodWarnings(all, 1, scalars, c.unselected, 12)
+		got := PeriodWarnings(all, 1, scalars, c.unselected)
 		if c.want == "" && got != nil || c.want != "" && (len(got) != 1 || !strings.Contains(got[0], c.want)) {
 			t.Errorf("%s: the warnings are %q, want %q", name, got, c.want)
-		}
-		if old := PeriodWarnings(all, 1, scalars, c.unselected, 11); old != nil {
-			t.Errorf("%s: the warnings of numerics 11 are %q", name, old)
 		}
 	}
 }
@@ -163,8 +155,47 @@ func TestAHarmedModelDoesNotExplainMissingLabels(t *testing.T) {
 	nan := report.Number(math.NaN())
 	for last, want := range map[[2]report.Number]bool{{1, 0.4}: true, {1, nan}: false, {0.1, 0.5}: false} {
 		all := periodsWith(1000, [][2]report.Number{{0.69, 0.5}, {0.5, 0.7}, {0.5, 0.7}, {1.4, 0.2}, last}...)
-		if got := ShowsEarlierHarm(all[4], all[:4], []string{"loss", "auc"}); got != want {
+		if _, got := judgePeriod(all[4], all[:4], []string{"loss", "auc"}); got != want {
 			t.Errorf("the scores %v show earlier harm: %t, want %t", last, got, want)
+		}
+	}
+}
+
+func TestAFirstNightEndsOnlyAfterASoundPeriod(t *testing.T) {
+	type scores = [][3]report.Number // the loss, the AUC and the training loss
+	nan := report.Number(math.NaN())
+	good, flipped := scores{{0.52, 0.73, 0.52}}, scores{{1.3, 0.27, 0.59}}
+	outage, longOutage := scores{{0.36, nan, 0.05}}, slices.Repeat(scores{{0.01, nan, 0.01}}, 12)
+	unlearned, noisy := scores{{1.3, 0.27, 1.25}}, scores{{0.66, 0.5, 0.63}}
+	for name, c := range map[string]struct {
+		last  scores
+		stops bool
+	}{
+		"sound":                           {good, false},
+		"one inverted":                    {flipped, true},
+		"two inverted, learned slowly":    {slices.Concat(unlearned, scores{{1.2, 0.3, 0}}), true},
+		"three inverted, learned at once": {slices.Concat(flipped, good, good), true},
+		"three inverted, learned in two":  {slices.Concat(scores{{1.3, 0.27, 1}, {0.8, 0.4, 0.6}}, good), true},
+		"inverted, then a harmed model":   {slices.Concat(flipped, flipped), true},
+		"inverted, then repaired":         {slices.Concat(flipped, good, flipped, good), false},
+		"inverted, repaired, inverted":    {slices.Concat(flipped, flipped, flipped, good), true},
+		"inverted, and hardly learned":    {slices.Concat(unlearned, good), false},
+		"random labels, then sound":       {slices.Concat(noisy, good), false},
+		"an outage, then repaired":        {slices.Concat(outage, scores{{1.5, 0.6, 0.6}}, good), false},
+		"a long outage":                   {slices.Concat(outage, longOutage), true},
+		"a lasting change":                {slices.Repeat(scores{{1, 0.7, 1}}, 11), false},
+	} {
+		var all []report.Period
+		for i, s := range slices.Concat(good, good, good, c.last) {
+			p := report.Period{Number: i + 1, Rows: 1000, Samples: 1000, Scores: s[:2], TrainingLoss: s[2]}
+			p.From = strconv.Itoa(i + 1)
+			p.To, p.LastGroup = p.From, p.From
+			all = append(all, p)
+		}
+		last := all[len(all)-1]
+		err := CheckFirstNight(last, last.From, all[:len(all)-1], []string{"loss", "auc"}, 0)
+		if (err != nil) != c.stops || c.stops && !strings.Contains(err.Error(), joinTimes("4", "..", last.From)) {
+			t.Errorf("%s: the error is %v", name, err)
 		}
 	}
 }

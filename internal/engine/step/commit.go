@@ -86,6 +86,7 @@ func (t *Task) endEpochs(s *State) {
 		}
 		if len(s.Periods) > 0 {
 			e.Validation = s.Periods[len(s.Periods)-1].Scores
+			s.endPeriod(means[0])
 		}
 		s.Samples -= e.Samples
 		s.History = append(s.History, e)

@@ -87,8 +87,8 @@ func (t *Task) checkPeriod(s *State, a *Attempt, vd *Verdict) error {
 		return nil
 	}
 	scored := t.scorePeriod(s, a, vd)
-	if period.EndsFirstNight && diagnose.ShowsEarlierHarm(scored, s.Periods, t.Scalars()) { // that only gets a warning
-		return nil
+	if period.EndsFirstNight {
+		return diagnose.CheckFirstNight(scored, period.Fresh, s.Periods, t.Scalars(), t.Supply.Unselected)
 	}
 	return diagnose.CheckPeriod(scored, period.Fresh, s.Periods, t.Scalars())
 }
@@ -104,6 +104,12 @@ func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelF
 		exact.Commit(s.EvalExps, vd.scalar)
 	}
 	s.setNext(Update)
+}
+
+// endPeriod records the mean training loss of the period that a state has just learned.
+func (m *Meta) endPeriod(loss report.Number) {
+	m.Periods = slices.Clone(m.Periods)
+	m.Periods[len(m.Periods)-1].TrainingLoss = loss
 }
 
 // startOfPeriod returns what a night takes from this state, if it begins with the period of a number.

@@ -56,7 +56,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 func (a *agent) assess(ctx context.Context, s *step.State) *report.Assessment {
 	if t := a.task; t.HasPeriods() {
 		first := t.Night().First + 1
-		warnings := diagnose.PeriodWarnings(s.Periods, first, t.Scalars(), t.Supply.Unselected, t.Job.Numerics)
+		warnings := diagnose.PeriodWarnings(s.Periods, first, t.Scalars(), t.Supply.Unselected)
 		return &report.Assessment{Warnings: warnings}
 	}
 	hasOnlyExample := a.task.Feed.Training && a.task.Validation == nil

@@ -1,0 +1,106 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// A first night learns a bad period, since sound ones after it repair the model. This file decides whether there have
+// been such periods. Good scores do not prove that: a model that has learned inverted labels scores further inverted
+// labels well, and sound ones badly.
+//
+//	labels   sound   inverted   inverted   sound   sound
+//	scores   good    bad        good       bad     good
+//	fault            begins     goes on    turns   has ended
+
+// clearlyMore is the factor from which two losses differ by more than chance.
+const clearlyMore = 1.2
+
+// A fault is a series of periods that begins with a bad one, and that no sound period has ended.
+type fault struct {
+	first   report.Period
+	problem string          // of the first period
+	usual   []report.Period // the periods before the first, with which all of the series are compared
+
+	isLearnable bool // a model may come to score its rows well
+	hasTurned   bool // its rows have changed again, presumably back to the usual ones
+}
+
+// CheckFirstNight is [CheckPeriod] for the last period of a first night. It also returns an error if no sound period
+// has followed an earlier bad one. unselected is as for [MaySelectNone].
+func CheckFirstNight(
+	last report.Period, times string, learned []report.Period, scalars []string, unselected float64,
+) error {
+	f := openFault(append(slices.Clip(learned), last), scalars, unselected)
+	if f == nil || f.first.Number == last.Number {
+		return CheckPeriod(last, times, learned, scalars)
+	}
+	const text = "period %d, %s, %s, and the later periods do not show that the fault has ended. " +
+		"The night stops, since its model may be harmed. Correct the faulty rows, or exclude their times: " +
+		"for all since then, add %s to periods in the job. To learn them as they are, add %s. Then repeat the command"
+	since := []string{joinTimes(f.first.From, "..", last.LastGroup)}
+	exclude, accept := advice.Set("exclude", since), advice.Set("accept", since)
+	return fmt.Errorf(text, f.first.Number, PeriodTimes(f.first), f.problem, exclude, accept)
+}
+
+// openFault returns the fault that some periods end in, or nil.
+func openFault(all []report.Period, scalars []string, unselected float64) *fault {
+	var f *fault
+	for i, p := range all {
+		switch {
+		case p.Accepted:
+			f = nil
+		case hasNoneSelected(p, unselected):
+		case f == nil:
+			f = newFault(p, all[:i], scalars)
+		case f.endsWith(p, all[i-1], scalars):
+			f = nil
+		}
+	}
+	return f
+}
+
+// newFault returns the fault that a period begins, or nil if the period is not bad.
+func newFault(p report.Period, learned []report.Period, scalars []string) *fault {
+	usual, _ := usualPeriods(learned, scalars)
+	problem := problemOf(p, usual, scalars)
+	if problem == "" {
+		return nil
+	}
+	f := &fault{first: p, problem: problem, usual: usual}
+	f.isLearnable = f.contradictsModel(p, scalars)
+	return f
+}
+
+// contradictsModel reports whether the targets of a bad period may follow another rule than the usual ones. Missing
+// labels and rows follow none.
+func (f *fault) contradictsModel(p report.Period, scalars []string) bool {
+	hasHighLoss := lowest("loss", scalars, p) > worseLoss*lowest("loss", scalars, f.usual...)
+	return p.Samples >= fewestToJudge && (hasHighLoss || lowest("auc", scalars, p) < invertedAUC)
+}
+
+// endsWith adds a period to the fault, and reports whether that period ends it. before is the period before p.
+func (f *fault) endsWith(p, before report.Period, scalars []string) bool {
+	loss, learnedLoss := lowest("loss", scalars, p), float64(before.TrainingLoss)
+	lacksRanking := slices.Contains(scalars, "auc") && !(lowest("auc", scalars, p) > informativeAUC) // true for NaN
+	isLastingChange := p.Number-f.first.Number >= comparedPeriods && p.Samples > 0 && !lacksRanking
+	switch {
+	case isLastingChange:
+		return true
+	case problemOf(p, f.usual, scalars) != "":
+		f.isLearnable = f.isLearnable || f.contradictsModel(p, scalars)
+		if before.Samples > 0 && loss > clearlyMore*learnedLoss {
+			f.hasTurned = !f.hasTurned
+		}
+		return false
+	case p.Samples < fewestToJudge:
+		return len(f.usual) == 0 && p.Samples > 0 // in a log of small periods, only one without rows is bad
+	}
+	// A model learns fastest at first. If p is like the period before it, the mean loss during that period is
+	// therefore at most halfway between their scores.
+	isUnlikeBefore := 2*learnedLoss > lowest("loss", scalars, before)+float64(clearlyMore*loss)
+	return !f.isLearnable || f.hasTurned || isUnlikeBefore && problemOf(before, f.usual, scalars) != ""
+}
