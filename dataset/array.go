@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -38,6 +39,19 @@ func (m *Preprocessing) Numbers(x []float32, warn func(Warning)) error {
 		return nil
 	}
 	return m.Preprocess.array().Encode(x, warn)
+}
+
+// Numbers64 is like Numbers, but fills x from values that have not been rounded to float32.
+func (m *Preprocessing) Numbers64(values []float64, x []float32, warn func(Warning)) error {
+	return cmp.Or(m, &Preprocessing{}).Preprocess.array().Encode64(x, values, warn)
+}
+
+// widen appends float32 values to dst.
+func widen(dst []float64, values []float32) []float64 {
+	for _, v := range values {
+		dst = append(dst, float64(v))
+	}
+	return dst
 }
 
 // checkArray validates a decoded Array for the samples that i describes.

@@ -25,7 +25,8 @@ func (m *Preprocessing) WithoutLabels() *Preprocessing {
 		table.Targets, steps.Table = nil, &table
 	}
 	if steps.Array != nil {
-		steps.Array = &Array{Features: steps.Array.Features, LeastPeak: steps.Array.LeastPeak}
+		inputs := *steps.Array
+		inputs.Classes, inputs.Targets, steps.Array = 0, nil, &inputs
 	}
 	return &Preprocessing{Input: m.Input, Inputs: m.Inputs, Preprocess: &steps}
 }

@@ -184,7 +184,7 @@ func (a *Arrays) readInputs(path string, use inputUser) error {
 
 // nextInput joins the next row of each input to sample i.
 func (a *Arrays) nextInput(all []*arrays.Reader, i int, use inputUser) error {
-	var x []float32
+	var x []float64
 	var invalid error
 	for k, r := range all {
 		if err := r.Next(); err != nil {
@@ -194,7 +194,7 @@ func (a *Arrays) nextInput(all []*arrays.Reader, i int, use inputUser) error {
 		if err := r.Floats(values, a.Inputs[k].divisor()); err != nil {
 			invalid = fmt.Errorf("%s: %w", a.Inputs[k].Name, err)
 		}
-		x = append(x, values...)
+		x = widen(x, values)
 	}
 	if len(all) == 1 {
 		return use(i, rowShape(&all[0].Header), x, invalid)

@@ -233,8 +233,8 @@ func TestInferenceJoinsTheInputArrays(t *testing.T) {
 		"user.npy":  npyFile(t, "<i8", "2,", []int64{7, 8}),
 	}))
 	var got []float32
-	must(t, spec.readInputs(path, func(_ int, _ []int, x []float32, invalid error) error {
-		got = append(got, x...)
+	must(t, spec.readInputs(path, func(_ int, _ []int, x []float64, invalid error) error {
+		got = append(got, mapped(x, func(v float64) float32 { return float32(v) })...)
 		return invalid
 	}))
 	if want := []float32{0, 0.2, 7, 0.4, 1, 8}; !slices.Equal(got, want) {

@@ -310,6 +310,7 @@ func (c *CSV) options(env Env) tabular.Options {
 	if len(c.Size) == 2 {
 		o.ImageSteps.Height, o.ImageSteps.Width = c.Size[0], c.Size[1]
 	}
+	o.ImageSteps.Transparency = cmp.Or(c.Transparency, defaultTransparency(env.Numerics))
 	return o
 }
 

@@ -34,11 +34,26 @@ type ImageFolder struct {
 type Resizing struct {
 	CropPct  float64 `yaml:"crop_pct,later,omitempty" json:"crop_pct,omitempty"` // if set, the aspect ratio is preserved: the shorter side of an image is resized to size/crop_pct, and the center is cropped to size; 1 keeps the whole shorter side
 	Rounding string  `yaml:"rounding,later,omitempty" json:"rounding,omitempty"` // "transformers" to resize and crop with the arithmetic of that library; by default the pixels are those of Pillow and timm
+
+	// How transparent images are read. By default they are blended ("blend") onto white, or onto black or gray if their
+	// visible pixels are light. "ignore" takes the stored color of each pixel, and is the default for a published model.
+	Transparency string `yaml:"transparency,later,omitempty" json:"transparency,omitempty"`
+}
+
+// defaultTransparency returns the [picture.Steps.Transparency] of a new model.
+func defaultTransparency(version int) string {
+	if numerics.IgnoredTransparency.In(version) {
+		return ""
+	}
+	return picture.Blend
 }
 
 // resize returns the trait of a spec that has r and the other fields.
 func (r *Resizing) resize(size *[]int, filter, color *string) *trait.Resize {
-	return &trait.Resize{Size: size, Filter: filter, Color: color, Rounding: &r.Rounding, CropPct: &r.CropPct}
+	return &trait.Resize{
+		Size: size, Filter: filter, Color: color,
+		Rounding: &r.Rounding, CropPct: &r.CropPct, Transparency: &r.Transparency,
+	}
 }
 
 // Kind returns "image_folder".
@@ -92,20 +107,30 @@ func (f *ImageFolder) check() error {
 }
 
 func (f *ImageFolder) steps() picture.Steps {
-	return picture.Steps{Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter, CropPct: f.CropPct, Rounding: f.Rounding}
+	return picture.Steps{
+		Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter,
+		CropPct: f.CropPct, Rounding: f.Rounding, Transparency: f.Transparency,
+	}
 }
 
 func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	return decodeRecords(ctx, env, f, nil, f.fill)
 }
 
-// acceptedPart returns the part of m that an image folder adopts: the classes and the pixel levels. The spec sets all
-// other steps.
+// acceptedPart returns the part of m that an image folder adopts: the classes, the pixel levels, and that
+// transparency is ignored. The spec sets all other steps.
 func (*ImageFolder) acceptedPart(m *Preprocessing) *Preprocessing {
-	if levels := cmp.Or(m.steps().Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {
-		return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}
+	var kept picture.Steps
+	if model := m.steps().Image; model != nil {
+		kept.Levels = model.Levels
+		if model.Transparency != picture.Blend {
+			kept.Transparency = picture.Ignore
+		}
 	}
-	return nil
+	if kept == (picture.Steps{}) && m.ClassNames == nil {
+		return nil
+	}
+	return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &kept}}
 }
 
 func (*ImageFolder) forPath(o *Other, path string, _ Spec) Spec {
@@ -143,9 +168,15 @@ func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records)
 			return err
 		}
 	}
+	transparency := defaultTransparency(w.numerics)
 	if w.fitted != nil {
-		s.Levels = cmp.Or(w.fitted.Preprocess.Image.Levels, s.Levels)
+		kept := w.fitted.Preprocess.Image
+		s.Levels = cmp.Or(kept.Levels, s.Levels)
+		if transparency != "" {
+			transparency = cmp.Or(kept.Transparency, transparency)
+		}
 	}
+	s.Transparency = cmp.Or(s.Transparency, transparency)
 	return w.writeFiles(ctx, r, Info{
 		Name: "image_folder", Input: []int{s.Height, s.Width, s.Channels()}, Target: 1,
 		Classes: len(r.Classes), ClassNames: r.Classes, Preprocess: &Preprocess{Image: &s},
@@ -208,5 +239,6 @@ func adoptSteps(f, unset *trait.Resize, model picture.Steps) error {
 		field.Check(*f.Rounding == model.Rounding || *f.Rounding == "", "rounding", *f.Rounding, want, "that of Pillow"),
 	)
 	*f.Size, *f.Filter, *f.Color, *f.CropPct, *f.Rounding = size, model.Filter, model.Color, model.CropPct, model.Rounding
+	*f.Transparency = cmp.Or(*f.Transparency, model.Transparency)
 	return err
 }

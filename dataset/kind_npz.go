@@ -60,7 +60,7 @@ func (z *NPZ) descriptor() descriptor {
 }
 
 // An inputUser receives the samples of a file for inference, as in [trait.Format].
-type inputUser = func(i int, shape []int, x []float32, invalid error) error
+type inputUser = func(i int, shape []int, x []float64, invalid error) error
 
 func numpyFormat(read func(path string, use inputUser) error) trait.Format {
 	return trait.Format{Name: source.NPY, Noun: "NumPy arrays", Extensions: source.Extensions[source.NPY], Read: read}
@@ -176,7 +176,18 @@ func (z *NPZ) openFor(ctx context.Context, env Env, o *Other) (train, test Datas
 }
 
 // arraySplit is the pair of arrays of a split.
-type arraySplit struct{ x, y *arrays.Reader }
+type arraySplit struct {
+	x, y   *arrays.Reader
+	rounds bool // the values are rounded to float32 before they are normalized
+}
+
+// unrounded returns the current sample of x or y in dst, given its float32 values, which were divided by scale.
+func (s arraySplit) unrounded(a *arrays.Reader, dst []float64, values []float32, scale float64) []float64 {
+	if s.rounds || !a.IsWide() {
+		return widen(dst[:0], values)
+	}
+	return a.Unrounded(dst[:0], scale)
+}
 
 // withSplit opens two arrays for the duration of a call.
 func (z *NPZ) withSplit(env Env, xName, yName string, use func(arraySplit) error) error {
@@ -190,7 +201,7 @@ func (z *NPZ) withSplit(env Env, xName, yName string, use func(arraySplit) error
 		return err
 	}
 	defer y.Close() // only read from
-	return use(arraySplit{x, y})
+	return use(arraySplit{x, y, numerics.RoundedArrays.In(env.Numerics)})
 }
 
 // fill describes the training arrays, and then writes each split.
@@ -232,12 +243,18 @@ func (z *NPZ) describe(ctx context.Context, env Env, s arraySplit) (info Info, e
 		survey.NormalizeTarget = unless(z.NormalizeTarget, "none")
 	}
 	s.x.Rounds, s.y.Rounds = true, true // writing the samples checks that
+	survey.Unrounded = !s.rounds && (s.x.IsWide() || s.y.IsWide() && z.Classes == 0)
+	var x64, y64 []float64
 	err = z.each(ctx, s, info, func(_ int, x, y []float32) error {
-		survey.Add(x, y)
+		x64, y64 = s.unrounded(s.x, x64, x, z.Scale), s.unrounded(s.y, y64, y, 1)
+		survey.Add(x64, y64)
 		return nil
 	})
 	if err != nil {
 		return info, err
+	}
+	if err := survey.CheckPrecision(z.Scale); err != nil && env.Fitted == nil { // a model brings its own normalization
+		return info, fmt.Errorf("%s: %w", z.Path, err)
 	}
 	fitted := survey.Fit()
 	fitted.Classes = z.Classes
@@ -256,7 +273,7 @@ func inheritArray(info Info, model *Preprocessing) error {
 		return fmt.Errorf("the data has samples of shape %v, but the model expects %v", info.Input, model.Input)
 	}
 	if given.Normalizes() || slices.Equal(info.Input, model.Input) {
-		own.Features, own.LeastPeak = given.Features, given.LeastPeak
+		own.Features, own.LeastPeak, own.Float64 = given.Features, given.LeastPeak, given.Float64
 	}
 	if info.Classes == 0 && len(given.Targets) == info.Target {
 		own.Targets = given.Targets
@@ -279,11 +296,13 @@ func (z *NPZ) write(ctx context.Context, w *setWriter, s arraySplit, info Info, 
 	if s.x.Type == "u1" && z.Scale == 255 && !steps.Normalizes() { // bytes that are divided by 255 are stored as bytes
 		meta.Encoding = inBytes
 		if pixels := imageSteps(info.Input); pixels != nil && steps != nil {
+			pixels.Image.Transparency = defaultTransparency(w.numerics)
 			meta.Info.Preprocess = &Preprocess{Image: pixels.Image, Array: steps}
 		}
 	}
 	isTestSet := len(w.parts) > 0
 	var firstDoubt string
+	var x64, y64 []float64
 	doubts, samples := 0, s.x.Shape[0]
 	err := w.shuffled(ctx, meta, key, func(p *part) error {
 		return z.each(ctx, s, info, func(i int, x, y []float32) error {
@@ -295,10 +314,11 @@ func (z *NPZ) write(ctx context.Context, w *setWriter, s arraySplit, info Info, 
 					}
 				}
 			}
-			if err := steps.Encode(x, warn); err != nil {
+			x64, y64 = s.unrounded(s.x, x64, x, z.Scale), s.unrounded(s.y, y64, y, 1)
+			if err := steps.Encode64(x, x64, warn); err != nil {
 				return err
 			}
-			tabular.EncodeTargets(steps, y)
+			tabular.EncodeTargets(steps, y, y64)
 			id := uint64(len(w.inputs))
 			w.inputs = append(w.inputs, record.OfBytes(s.x.Sample))
 			w.progress(i+1, samples)
@@ -393,10 +413,10 @@ func (z *NPZ) each(ctx context.Context, s arraySplit, info Info, use func(i int,
 	return errors.Join(s.x.End(), s.y.End())
 }
 
-// Inputs reads input samples for inference and calls use for each, divided by z.Scale. [Preprocessing.Numbers]
+// Inputs reads input samples for inference and calls use for each, divided by z.Scale. [Preprocessing.Numbers64]
 // completes their preprocessing. path is an .npy file, or an .npz
 // file that has an array named z.X or only one array. bad is non-nil if the sample has an invalid value. use may keep x.
-func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad error) error) error {
+func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float64, bad error) error) error {
 	a, err := openInput(path, z.X, true)
 	if err != nil {
 		return err
@@ -407,8 +427,8 @@ func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad 
 		if err := a.Next(); err != nil {
 			return err
 		}
-		x := make([]float32, a.Width())
-		if err := use(i, a.Shape[1:], x, a.Floats(x, z.Scale)); err != nil {
+		bad := a.Floats(make([]float32, a.Width()), z.Scale)
+		if err := use(i, a.Shape[1:], a.Unrounded(make([]float64, 0, a.Width()), z.Scale), bad); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -104,6 +105,48 @@ func TestNormalizedArraysKeepTheStatisticsOfTheirModel(t *testing.T) {
 		const warning = "x.npy: sample 1: value 0 is 12, far outside the range of the training samples, 1 to 3"
 		if notes := Notes(d); len(notes) != 1 || !notes[0].Warning || !strings.HasPrefix(notes[0].Text, warning) {
 			t.Errorf("%T: got the notes %v", use, notes)
+		}
+	}
+}
+
+// Near 1.7e9, neighboring float32 numbers are 128 apart.
+func TestArraysFarFromZeroAreNormalizedInFloat64(t *testing.T) {
+	t.Parallel()
+	const epoch = 1_700_000_000
+	spec := integerArrays(t, 1, []int32{epoch - 10, epoch + 10}, []int32{epoch + 1, epoch + 5})
+	spec.Normalize, spec.NormalizeTarget = "standard", "standard"
+	if _, values := openArrays(t, spec, Env{Numerics: 13}); !slices.Equal(values, []float32{0, 0, 0, 0}) {
+		t.Errorf("numerics 13 has the samples %v", values)
+	}
+	train, values := openArrays(t, spec, Env{Numerics: 14})
+	if want := []float32{-1, -1, 1, 1}; !slices.Equal(values, want) {
+		t.Errorf("got %v, want %v", values, want)
+	}
+
+	later := integerArrays(t, 1, []int32{epoch + 5}, []int32{epoch + 2})
+	other, err := OtherAt(later.Path, "test", spec, train.Info())
+	if err != nil {
+		t.Fatal(err)
+	}
+	model := PreprocessingOf(train.Info())
+	for use, open := range map[Spec]Env{other: {}, later: {Fitted: model}} {
+		if _, values := openArrays(t, use, open); !slices.Equal(values, []float32{0.5, -0.5}) {
+			t.Errorf("%T: got %v, want [0.5 -0.5]", use, values)
+		}
+	}
+	x := make([]float32, 1)
+	err = spec.Inputs(later.Path, func(_ int, _ []int, values []float64, bad error) error {
+		return errors.Join(bad, model.Numbers64(values, x, nil))
+	})
+	if err != nil || x[0] != 0.5 {
+		t.Errorf("inference gets %v, %v, want 0.5", x, err)
+	}
+
+	for remedy, raw := range map[string]NPZ{"normalize:": {NormalizeTarget: "standard"}, "_target:": {Normalize: "minmax"}} {
+		spec.Normalize, spec.NormalizeTarget = raw.Normalize, raw.NormalizeTarget
+		_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
+		if err == nil || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("without %s the error is %v", remedy, err)
 		}
 	}
 }

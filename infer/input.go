@@ -95,6 +95,17 @@ func File(path string) Input {
 // x is in row-major order. The shape excludes the batch dimension; by default it is that of the training samples, or
 // [len(x)] if that is unknown or of another size.
 func Values(x []float32, shape ...int) Input {
+	return inputFunc(func(ctx context.Context, m *Model) (samples.Sample, error) {
+		wide := make([]float64, len(x))
+		for i, v := range x {
+			wide[i] = float64(v)
+		}
+		return Values64(wide, shape...).sample(ctx, m)
+	})
+}
+
+// Values64 is like [Values]. Use it if a feature is too far from 0 for float32, as a Unix time is.
+func Values64(x []float64, shape ...int) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
 		s := samples.Sample{Shape: shape, Decode: samples.Values(m.pre, x)}
 		if len(shape) == 0 {

@@ -221,7 +221,7 @@ func (cmd *exportCommand) writeONNX(r *run.Run, file string) error {
 		t.add("input", in.Name, in.Type, batchOf(in.Shape), in.Content)
 	}
 	for _, out := range model.Outputs {
-		t.add("output", out.Name, "float32", batchOf(out.Shape), out.Content)
+		t.add("output", out.Name, out.Type, batchOf(out.Shape), out.Content)
 	}
 	cmd.stdout.printf("%s: %s, the model of %s\n\n", file, byteCount(int64(len(content))), r.Path)
 	cmd.stdout.table(t)

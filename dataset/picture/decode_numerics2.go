@@ -15,6 +15,9 @@ func (s Steps) decodeNumerics2(file, dst []byte) error {
 	if err != nil {
 		return err
 	}
-	src := rowsOf(img, s.Channels())
+	src, err := s.rows(img)
+	if err != nil {
+		return err
+	}
 	return transform(s, dst, src.w, src.h, upright, func(w, h int) []byte { return s.resize(src, w, h) })
 }

@@ -60,7 +60,11 @@ func (s Steps) DecodeDeep(file []byte, dst []uint16) error {
 			}
 		}
 	} else {
-		r, line := rowsOf(img, ch), make([]byte, b.Dx()*ch)
+		r, err := s.rows(img)
+		if err != nil {
+			return err
+		}
+		line := make([]byte, b.Dx()*ch)
 		for y := range b.Dy() {
 			r.row(y, line)
 			for _, v := range line {

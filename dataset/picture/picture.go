@@ -10,6 +10,7 @@
 package picture
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -36,6 +37,8 @@ type Steps struct {
 	// Rounding is empty for the arithmetic of Pillow and timm, or Transformers. The two round the weights of the filter and the
 	// position of the crop differently.
 	Rounding string `json:"rounding,omitempty"`
+	// Transparency is Blend or Ignore. It is empty for older models, which ignore transparency and reject no image.
+	Transparency string `json:"transparency,omitempty"`
 }
 
 // Colors returns the valid values of Steps.Color.
@@ -61,11 +64,12 @@ func (s Steps) Validate() error {
 		field.OneOf("filter", s.Filter, Filters()...),
 		field.Check(s.CropPct == 0 || s.CropPct >= 0.1 && s.CropPct <= 1, "crop_pct", s.CropPct, "a fraction from 0.1 to 1, or 0 for no crop"),
 		field.Check(s.Rounding == "" || s.Rounding == Transformers, "rounding", s.Rounding, "%s, or no value for the rounding of Pillow", Transformers),
+		field.OneOf("transparency", cmp.Or(s.Transparency, Blend), Blend, Ignore),
 		field.Between("levels", s.Levels, 0, 1<<16-1))
 }
 
 // Decode decodes an image file into dst [height, width, channels]. It converts grayscale, CMYK and palette images to RGB, keeps
-// the upper 8 of 16 bits, ignores transparency, and applies the EXIF orientation. Of several frames or pages it decodes the
+// the upper 8 of 16 bits, removes transparency, and applies the EXIF orientation. Of several frames or pages it decodes the
 // first. PNG pixels are identical to Pillow's, and JPEG pixels are close; the tests give the tolerances.
 func (s Steps) Decode(file, dst []byte) error {
 	if len(dst) != s.Len() {
@@ -78,6 +82,9 @@ func (s Steps) Decode(file, dst []byte) error {
 	if err != nil {
 		return err
 	}
-	src := rowsOf(img, s.Channels())
+	src, err := s.rows(img)
+	if err != nil {
+		return err
+	}
 	return transform(s, dst, src.w, src.h, exif, func(w, h int) []byte { return s.resize(src, w, h) })
 }

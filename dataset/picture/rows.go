@@ -13,10 +13,9 @@ type rows struct {
 	row      func(y int, dst []byte) // fills dst [w, ch]
 }
 
-// rowsOf returns the pixels of an image as RGB or gray.
-func rowsOf(img image.Image, channels int) rows {
-	b := img.Bounds()
-	r := rows{b.Dx(), b.Dy(), 3, rgbRows(img)}
+// rowsOf returns the rows of an RGB image of some size as RGB or gray.
+func rowsOf(size image.Point, colors func(y int, dst []byte), channels int) rows {
+	r := rows{size.X, size.Y, 3, colors}
 	if channels == 3 {
 		return r
 	}
@@ -33,6 +32,8 @@ func rgbRows(img image.Image) func(y int, dst []byte) {
 	switch img := img.(type) {
 	case *framed:
 		return img.rows()
+	case translucentStudio:
+		return rgbRows(studio{&img.YCbCr})
 	case studio:
 		return func(y int, dst []byte) {
 			for x := range b.Dx() {

@@ -6,13 +6,20 @@ import (
 	"errors"
 	"image"
 	"image/color"
+	"slices"
 
 	"golang.org/x/image/webp"
 )
 
+// The flags in the header of an extended WebP file, and their offset.
+const (
+	flagsAt  = 20
+	animated = 0x02
+	hasAlpha = 0x10
+)
+
 // decodeWebP decodes a WebP file, or the first frame of an animated one.
 func decodeWebP(file []byte) (image.Image, error) {
-	const flagsAt, animated = 20, 2
 	var around *framed
 	var err error
 	if len(file) > flagsAt && string(file[12:16]) == "VP8X" && file[flagsAt]&animated != 0 {
@@ -28,7 +35,7 @@ func decodeWebP(file []byte) (image.Image, error) {
 	case *image.YCbCr:
 		img = studio{lossy}
 	case *image.NYCbCrA:
-		img = studio{&lossy.YCbCr}
+		img = translucentStudio{lossy}
 	}
 	if around != nil && img.Bounds().Size() != around.canvas.Size() {
 		around.Image = img
@@ -37,24 +44,36 @@ func decodeWebP(file []byte) (image.Image, error) {
 	return img, nil
 }
 
-// firstWebP returns the first frame of an animated WebP file as a standalone file without alpha, and its position.
+// firstWebP returns the first frame of an animated WebP file as a standalone file, and its position.
 func firstWebP(file []byte) ([]byte, *framed, error) {
 	const frameHeader = 16
-	place := &framed{canvas: image.Rect(0, 0, 1+uint24(file[24:]), 1+uint24(file[27:])), around: color.Black}
+	place := &framed{canvas: image.Rect(0, 0, 1+uint24(file[24:]), 1+uint24(file[27:])), around: color.NRGBA{}}
 	for name, data := range chunks(file[12:]) {
 		if name != "ANMF" || len(data) < frameHeader {
 			continue
 		}
 		place.at = image.Pt(2*uint24(data), 2*uint24(data[3:]))
-		for name, pixels := range chunks(data[frameHeader:]) {
-			if name == "VP8 " || name == "VP8L" {
-				still := binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(len(pixels)+12))
-				still = binary.LittleEndian.AppendUint32(append(append(still, "WEBP"...), name...), uint32(len(pixels)))
-				return append(still, pixels...), place, nil
+		var alpha []byte // the chunks that give a lossy frame its transparency
+		for name, content := range chunks(data[frameHeader:]) {
+			switch name {
+			case "ALPH":
+				size := data[6:12]
+				alpha = slices.Concat(riffChunk("VP8X", []byte{hasAlpha, 0, 0, 0}, size), riffChunk(name, content))
+			case "VP8 ":
+				return riffChunk("RIFF", []byte("WEBP"), alpha, riffChunk(name, content)), place, nil
+			case "VP8L":
+				return riffChunk("RIFF", []byte("WEBP"), riffChunk(name, content)), place, nil
 			}
 		}
 	}
 	return nil, nil, errors.New("webp: the animation has no frames")
+}
+
+// riffChunk returns a chunk with some content, padded to an even length.
+func riffChunk(name string, content ...[]byte) []byte {
+	data := slices.Concat(content...)
+	head := binary.LittleEndian.AppendUint32([]byte(name), uint32(len(data)))
+	return slices.Concat(head, data, make([]byte, len(data)%2))
 }
 
 // chunks yields the chunks of a RIFF file, each padded to an even length.
@@ -74,6 +93,9 @@ func uint24(b []byte) int { return int(b[0]) | int(b[1])<<8 | int(b[2])<<16 }
 
 // studio is an image in studio (limited) range, with luma from 16 to 235. WebP uses it; JPEG uses the full range.
 type studio struct{ *image.YCbCr }
+
+// translucentStudio is a studio with an alpha channel.
+type translucentStudio struct{ *image.NYCbCrA }
 
 // rgb converts as libwebp does, with 14 fractional bits.
 func (studio) rgb(y, cb, cr byte) (r, g, b byte) {

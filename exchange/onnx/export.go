@@ -66,7 +66,7 @@ func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 		return nil, err
 	}
 	for i, o := range recipe.Outputs(trained, recipe.Samples(trained, prep), e.network) {
-		e.output(m, o, values[outputs[i]])
+		e.output(m, o, values[outputs[i]], trained.Numerics)
 	}
 	m.describe(snap, prep)
 	return m, nil

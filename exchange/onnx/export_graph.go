@@ -106,7 +106,7 @@ func (g *graph) reshape(x string, sample ...int) string {
 }
 
 // result makes a value an output of the graph.
-func (g *graph) result(value, name string, shape []int) {
+func (g *graph) result(value, name string, kind onnxpb.DataType, shape []int) {
 	for _, n := range g.Node {
 		for _, names := range [][]string{n.Input, n.Output} {
 			for i := range names {
@@ -116,7 +116,7 @@ func (g *graph) result(value, name string, shape []int) {
 			}
 		}
 	}
-	g.Output = append(g.Output, port(name, onnxpb.Float, shape))
+	g.Output = append(g.Output, port(name, kind, shape))
 }
 
 // port describes an input or output with a dynamic batch size.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/nn"
@@ -72,6 +73,9 @@ func (e *exporter) input(m *Model, p nn.Input, lo int, how *dataset.Preprocess) 
 		kind = e.preprocess(&in, v, how)
 	case how != nil && how.Array.Normalizes():
 		v.last = e.normalized(in.Name, how.Array.Features)
+		if how.Array.Float64 {
+			kind = onnxpb.Double
+		}
 	case e.readsIDs(lo, lo+volume(p.Shape)):
 		kind, v.ids, in.Content = onnxpb.Int64, in.Name, "whole numbers, such as those of words"
 	default:
@@ -161,6 +165,9 @@ func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.Dat
 		in.Content = fmt.Sprintf("%s pixels from 0 to %v; the shorter side is resized to %d with the filter %s, and the center is cropped to height %d and width %d",
 			s.Color, white, s.ShortestEdge(), s.Filter, s.Height, s.Width)
 		resized = fmt.Sprintf("torchvision.transforms.CenterCrop((%d, %d))(torchvision.transforms.Resize(%d, %s)(%s))", s.Height, s.Width, s.ShortestEdge(), filter, image)
+	}
+	if s.Transparency == picture.Blend {
+		in.Content += "; " + picture.BlendRule
 	}
 	if s.Levels == 0 {
 		in.Example = "numpy.asarray(" + resized + ")[None]"

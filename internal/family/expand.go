@@ -61,6 +61,9 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	}
 	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
+	if m.Image != nil && numerics.IgnoredTransparency.In(j.Numerics) {
+		m.Image.Transparency = ""
+	}
 	m.Merged = published.GGUF == "" && newDirectory(published.Dir).read(MergedFile) != nil
 	m.Local = published.IsLocal() && !hub.IsOllama(m.Name) && strings.Contains(m.Name, "/") && !numerics.UnmarkedLocalModels.In(j.Numerics)
 	if !numerics.UnidentifiedBase.In(j.Numerics) {

@@ -146,6 +146,7 @@ func (s *settings) moments(meanKey, stdKey string, mean, std nn.Numbers) (_, _ n
 // of an image, which range from 0 to 1. s is the source of the steps.
 func (n *network) imageInput(s *settings, steps picture.Steps, white float64, mean, std nn.Numbers) {
 	steps.Color, steps.Numerics = "rgb", numerics.NewestReading
+	steps.Transparency = picture.Ignore // as transformers and timm do
 	for _, err := range field.List(steps.Validate()) {
 		s.dir.fail(fmt.Errorf("%s%w", s.path, err))
 	}

@@ -103,7 +103,7 @@ var (
 	textFields  = regexp.MustCompile(`^(num_words|lower|filters|split|oov_token|padding|truncating|char_level)\b`)
 	arrayFields = regexp.MustCompile(`^normalize\b`)
 	tableFields = regexp.MustCompile(`^(numeric|categorical|names|ignore|normalize|indicator|dates|` +
-		`non_negative|cycles|trends|id_lists|texts|text_options|pictures|size|filter|color)\b`)
+		`non_negative|cycles|trends|id_lists|texts|text_options|pictures|size|filter|color|transparency)\b`)
 )
 
 // overridden lists the fields of a job that differ from those with which the preprocessing of the source was fitted.

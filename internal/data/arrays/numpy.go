@@ -148,6 +148,15 @@ func (a *Reader) End() error {
 // Floats converts the current sample, as [Header.Convert] does.
 func (a *Reader) Floats(dst []float32, scale float64) error { return a.Convert(dst, a.Sample, scale) }
 
+// Unrounded appends the values of the current sample to dst, divided by scale. It does not check them.
+func (a *Reader) Unrounded(dst []float64, scale float64) []float64 {
+	for element := range slices.Chunk(a.Sample, a.element.Size) {
+		v, _ := a.Value(element)
+		dst = append(dst, v/scale)
+	}
+	return dst
+}
+
 // List lists the arrays in an .npz file or a directory of .npy files.
 func List(path string) (names []string, err error) {
 	info, err := os.Stat(path)

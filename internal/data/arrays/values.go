@@ -32,6 +32,9 @@ func (h *Header) Width() int { return ndarray.Size(h.Shape[1:]) }
 // HasBytes reports whether the dtype is uint8 or bool.
 func (h *Header) HasBytes() bool { return h.element.Size == 1 && h.Type != "i1" }
 
+// IsWide reports whether the dtype has values that float32 lacks.
+func (h *Header) IsWide() bool { return h.element.Size >= 4 && h.Type != "f4" }
+
 // Value decodes one element, and reports whether the dtype is an integer type.
 func (h *Header) Value(b []byte) (v float64, whole bool) {
 	return h.element.Decode(b, h.bigEndian), h.Type[0] != 'f'

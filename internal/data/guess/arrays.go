@@ -121,8 +121,15 @@ func Arrays(ctx context.Context, file, path string, known Known) (*NPZ, error) {
 		spec.Scale, spec.Normalize = 1, "standard"
 		return spec, nil
 	}
-	spec.Scale, err = scaleOf(inputs)
-	return spec, err
+	lows, highs, err := rangesOf(inputs)
+	if err != nil {
+		return nil, err
+	}
+	spec.Scale = scaleOf(inputs, max(-slices.Min(lows), slices.Max(highs)))
+	if losesFeature(spec.Scale, lows, highs) {
+		spec.Scale, spec.Normalize = 1, "standard"
+	}
+	return spec, nil
 }
 
 // shapesOf returns the shapes of the readable arrays, and the joined errors of the others.
@@ -182,24 +189,56 @@ func classesIn(ctx context.Context, a *arrays.Reader, asked bool) (classes int, 
 	return classes, nil
 }
 
-// scaleOf returns the divisor that scales the inputs to about 1: 255 for 8-bit images, and otherwise a power of ten.
-func scaleOf(a *arrays.Reader) (float64, error) {
+// rangesOf returns the range of each feature on the last axis, in the first samples of an array.
+func rangesOf(a *arrays.Reader) (lows, highs []float64, err error) {
 	const some = 1000 // samples examined
-	largest := 0.
+	var values []float64
+	features := 1
+	if len(a.Shape) > 1 {
+		features = a.Shape[len(a.Shape)-1]
+	}
 	for range min(some, a.Shape[0]) {
 		if err := a.Next(); err != nil {
-			return 0, err
+			return nil, nil, err
 		}
-		for value := range slices.Chunk(a.Sample, len(a.Sample)/a.Width()) {
-			v, _ := a.Value(value)
-			largest = max(largest, math.Abs(v))
+		if values = a.Unrounded(values[:0], 1); lows == nil {
+			lows, highs = slices.Clone(values[:features]), slices.Clone(values[:features])
+		}
+		for i, v := range values {
+			lows[i%features], highs[i%features] = min(lows[i%features], v), max(highs[i%features], v)
 		}
 	}
+	if lows == nil {
+		return []float64{0}, []float64{0}, nil
+	}
+	return lows, highs, nil
+}
+
+// scaleOf returns the divisor that scales the inputs to about 1: 255 for 8-bit images, and otherwise a power of ten.
+// largest is their largest absolute value.
+func scaleOf(a *arrays.Reader, largest float64) float64 {
 	switch {
 	case !(largest > 10) || math.IsInf(largest, 0): // invalid values are reported later
-		return 1, nil
+		return 1
 	case largest <= 256 && len(a.Shape) > 2 || a.Type == "u1":
-		return 255, nil
+		return pixelScale
 	}
-	return math.Pow10(int(math.Ceil(math.Log10(largest)))), nil
+	return math.Pow10(int(math.Ceil(math.Log10(largest))))
+}
+
+const pixelScale = 255
+
+// losesFeature reports whether one divisor for all features would leave some feature almost constant: one that is far
+// from 0 for its range, or one that is much smaller than another.
+func losesFeature(scale float64, lows, highs []float64) bool {
+	const farFactor, smallFactor = 100, 10_000
+	for i, low := range lows {
+		span := highs[i] - low
+		isFar, isSmall := farFactor*span < math.Abs(low), scale > pixelScale && smallFactor*span < scale
+		isPixel := scale == pixelScale && span >= 1
+		if span > 0 && (isFar && !isPixel || isSmall) {
+			return true
+		}
+	}
+	return false
 }

@@ -19,6 +19,8 @@ type Array struct {
 	Features []Feature `json:"features"`
 	// LeastPeak is the smallest peak of a training sample that is not all zeros. A peak is the largest absolute value.
 	LeastPeak float64 `json:"least_peak"`
+	// Float64 says that a feature is too far from 0 for float32, so values are not rounded before they are normalized.
+	Float64 bool `json:"float64,omitempty"`
 
 	Classes int      `json:"classes,omitempty"` // 0 for regression
 	Targets []Column `json:"targets,omitempty"` // regression targets, if they are normalized
@@ -43,11 +45,29 @@ func (a *Array) Encode(x []float32, warn func(column.Warning)) error {
 	if a == nil {
 		return nil
 	}
+	return encodeArray(a, x, x, warn)
+}
+
+// Encode64 is like Encode, but fills dst from a sample that has not been rounded to float32. a may be nil.
+func (a *Array) Encode64(dst []float32, x []float64, warn func(column.Warning)) error {
+	if a != nil && a.Float64 {
+		return encodeArray(a, dst, x, warn)
+	}
+	for i, v := range x {
+		dst[i] = float32(v)
+	}
+	return a.Encode(dst, warn)
+}
+
+type float interface{ float32 | float64 }
+
+// encodeArray fills dst with the normalized values of x, unless a does not normalize.
+func encodeArray[T float](a *Array, dst []float32, x []T, warn func(column.Warning)) error {
 	if len(x)%len(a.Features) != 0 {
 		return fmt.Errorf("the sample has %d values, but the model normalizes %d features", len(x), len(a.Features))
 	}
 	if warn != nil {
-		if doubt := a.check(x); doubt != nil {
+		if doubt := checkArray(a, x); doubt != nil {
 			warn(*doubt)
 		}
 	}
@@ -56,24 +76,28 @@ func (a *Array) Encode(x []float32, warn func(column.Warning)) error {
 	}
 	for i, v := range x {
 		f := &a.Features[i%len(a.Features)]
-		x[i] = float32((float64(v) - f.Center) / f.Scale)
-		if math.IsInf(float64(x[i]), 0) {
+		dst[i] = float32((float64(v) - f.Center) / f.Scale)
+		if math.IsInf(float64(dst[i]), 0) {
 			return fmt.Errorf("value %d is %v, which is out of range for float32 after normalization", i, v)
 		}
 	}
 	return nil
 }
 
-// check returns a warning if a value is far outside the range of its feature, as a table's encoder does. Values that
-// were scaled down twice stay inside a range that includes 0, so it also applies that rule in reverse: it warns if
+// checkArray returns a warning if a value is far outside the range of its feature, as a table's encoder does. Values
+// that were scaled down twice stay inside a range that includes 0, so it also applies that rule in reverse: it warns if
 // every training sample is far outside the range that the peak of x spans.
-func (a *Array) check(x []float32) *column.Warning {
+func checkArray[T float](a *Array, x []T) *column.Warning {
 	for k, f := range a.Features {
 		seen := column.Range{Low: f.Low, High: f.High}
 		for i := k; i < len(x); i += len(a.Features) {
 			if seen.Far(float64(x[i])) {
-				const text = "value %d is %.6g, far outside the range of the training samples, %.6g to %.6g"
-				return warning(column.OutOfRange, text, i, x[i], f.Low, f.High)
+				const text = "value %d is %.*g, far outside the range of the training samples, %.*g to %.*g"
+				digits := 6
+				if a.Float64 {
+					digits = 15
+				}
+				return warning(column.OutOfRange, text, i, digits, x[i], digits, f.Low, digits, f.High)
 			}
 		}
 	}
@@ -87,13 +111,13 @@ func (a *Array) check(x []float32) *column.Warning {
 }
 
 // peakOf returns the largest absolute value.
-func peakOf(x []float32) float64 {
+func peakOf[T float](x []T) float64 {
 	low, high := rangeOf(x)
 	return max(-low, high)
 }
 
 // rangeOf returns the minimum and the maximum of finite values.
-func rangeOf(x []float32) (float64, float64) {
+func rangeOf[T float](x []T) (float64, float64) {
 	low, high := x[0], x[0]
 	for _, v := range x {
 		if v < low { // min and max are slower
@@ -105,13 +129,13 @@ func rangeOf(x []float32) (float64, float64) {
 	return float64(low), float64(high)
 }
 
-// EncodeTargets normalizes the regression targets of a sample in place. a may be nil.
-func EncodeTargets(a *Array, y []float32) {
+// EncodeTargets fills dst with the regression targets y of a sample, if they are normalized. a may be nil.
+func EncodeTargets(a *Array, dst []float32, y []float64) {
 	if a == nil {
 		return
 	}
 	for i, c := range a.Targets {
-		y[i] = float32((float64(y[i]) - c.Center) / c.Scale)
+		dst[i] = float32((y[i] - c.Center) / c.Scale)
 	}
 }
 
@@ -133,18 +157,72 @@ type ArraySurvey struct {
 	// LastAxis is the length of the last axis of a sample.
 	LastAxis int
 
+	// Unrounded says that the added values may have more digits than float32.
+	Unrounded bool
+
 	features, targets []column.Stats
 	leastPeak         float64
+
+	inputRanges, targetRanges []valueRange // of each feature and each target, with Unrounded
+}
+
+// A valueRange describes the values of a feature or a target.
+type valueRange struct {
+	low, high float64
+	isRounded bool // float32 lacks one of the values
+}
+
+// addRanges adds rows of some width to the ranges of their columns, which it allocates if they are nil.
+func addRanges(ranges []valueRange, width int, rows []float64) []valueRange {
+	if ranges == nil {
+		ranges = slices.Repeat([]valueRange{{low: math.Inf(1), high: math.Inf(-1)}}, width)
+	}
+	for i, v := range rows {
+		r := &ranges[i%width]
+		r.low, r.high, r.isRounded = min(r.low, v), max(r.high, v), r.isRounded || float64(float32(v)) != v
+	}
+	return ranges
+}
+
+// isLost reports whether float32 has only a few values in the range, which was divided by scale. A constant with
+// rounding errors does not count.
+func (r valueRange) isLost(scale float64) bool {
+	const leastPeak, noise, fewSteps = 1000, 1e-13, 1e-6
+	peak := max(-r.low, r.high)
+	share := (r.high - r.low) / peak
+	return r.isRounded && peak*math.Abs(scale) > leastPeak && share > noise && share < fewSteps
+}
+
+// CheckPrecision returns an error if a feature or a target is not normalized, and is lost in float32. The added
+// inputs were divided by scale.
+func (s *ArraySurvey) CheckPrecision(scale float64) error {
+	const text = "%s %d has values from %.15g to %.15g, which float32 cannot tell apart (set %s)"
+	for i, r := range s.inputRanges {
+		if s.Normalize == "" && r.isLost(scale) {
+			return fmt.Errorf(text, "feature", i, r.low*scale, r.high*scale, "normalize: standard, and no scale")
+		}
+	}
+	for i, r := range s.targetRanges {
+		if s.NormalizeTarget == "" && r.isLost(1) {
+			return fmt.Errorf(text, "target", i, r.low, r.high, "normalize_target: standard")
+		}
+	}
+	return nil
 }
 
 // Add adds a sample.
-func (s *ArraySurvey) Add(x, y []float32) {
+func (s *ArraySurvey) Add(x, y []float64) {
+	if s.Unrounded {
+		s.inputRanges = addRanges(s.inputRanges, s.LastAxis, x)
+		s.targetRanges = addRanges(s.targetRanges, len(y), y)
+	}
 	low, high := rangeOf(x)
+	low, high = float64(float32(low)), float64(float32(high))
 	if peak := max(-low, high); peak > 0 && (s.leastPeak == 0 || peak < s.leastPeak) {
 		s.leastPeak = peak
 	}
 	if s.Normalize == "" { // only the range is needed
-		s.features = addValues(s.features, 1, []float32{float32(low), float32(high)})
+		s.features = addValues(s.features, 1, []float64{low, high})
 	} else {
 		s.features = addValues(s.features, s.LastAxis, x)
 	}
@@ -154,12 +232,12 @@ func (s *ArraySurvey) Add(x, y []float32) {
 }
 
 // addValues adds rows of some width to the statistics of their columns, which it allocates if they are nil.
-func addValues(stats []column.Stats, width int, rows []float32) []column.Stats {
+func addValues(stats []column.Stats, width int, rows []float64) []column.Stats {
 	if stats == nil {
 		stats = make([]column.Stats, width)
 	}
 	for i, v := range rows {
-		stats[i%width].Add(float64(v))
+		stats[i%width].Add(v)
 	}
 	return stats
 }
@@ -172,6 +250,7 @@ func (s *ArraySurvey) Fit() *Array {
 		stats, c := &s.features[i], Column{Scale: 1}
 		c.normalize(s.Normalize, stats)
 		a.Features = append(a.Features, Feature{Center: c.Center, Scale: c.Scale, Low: stats.Low, High: stats.High})
+		a.Float64 = a.Float64 || s.Unrounded && NeedsFloat64(&c) && s.inputRanges[i].isRounded
 	}
 	for i := range s.targets {
 		c := Column{Name: "y", Scale: 1}

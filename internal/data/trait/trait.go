@@ -71,6 +71,7 @@ func Of(spec any) Set { return of(spec) }
 type Resize struct {
 	Size                    *[]int
 	Filter, Color, Rounding *string
+	Transparency            *string
 	CropPct                 *float64
 }
 
@@ -81,7 +82,7 @@ type Format struct {
 	Scaling    string   // says how Read changes the values of a file, if it does
 	// Read calls use with each input in a file, before its normalization. invalid says why x is not a valid input.
 	// use may keep x.
-	Read func(path string, use func(i int, shape []int, x []float32, invalid error) error) error
+	Read func(path string, use func(i int, shape []int, x []float64, invalid error) error) error
 }
 
 // A Field is a line in a job. Without a Key, the line has only the Comment.

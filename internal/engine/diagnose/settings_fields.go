@@ -33,7 +33,7 @@ var dependencies = []dependency{
 	without("lora_rank", "lora_alpha"),
 	without("mask_zero", "padding_id"),
 	without("rotary", "rotary_scaling"),
-	without("pictures", "directory size filter color crop_pct rounding"),
+	without("pictures", "directory size filter color crop_pct rounding transparency"),
 	without("score", "max_score"),
 	{"bias_initializer", "without use_bias", func(_ *task.Task, s section) bool { return s.lacks("use_bias") && !s.sets("qkv_bias") }},
 	{"shuffle", "with keep_order or split_by_time", func(_ *task.Task, s section) bool { return s.sets("keep_order") || s.sets("split_by_time") }},

@@ -98,7 +98,7 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 }
 
 // values is like [Values]. Its warnings say how the job scales the values of files, which is their likely cause.
-func (r *Reader) values(values []float32) Decode {
+func (r *Reader) values(values []float64) Decode {
 	decode, scaling := Values(r.Preprocessing, values), trait.Of(r.Job.Data).Format.Scaling
 	return func(x []float32, warn func(dataset.Warning)) error {
 		if scaling == "" || warn == nil {
@@ -117,7 +117,7 @@ func (r *Reader) inFormat(own trait.Format, path string) error {
 		return r.skip(path, fmt.Errorf("standard input: %s can only be read from files", own.Noun))
 	}
 	var stop error
-	err := own.Read(path, func(n int, shape []int, values []float32, invalid error) error {
+	err := own.Read(path, func(n int, shape []int, values []float64, invalid error) error {
 		decode := r.values(values)
 		if invalid != nil {
 			decode = func([]float32, func(dataset.Warning)) error { return invalid }
@@ -154,7 +154,7 @@ func (r *Reader) json(path string, b *bufio.Reader) error {
 		text := unread.Next(int(dec.InputOffset() - from))
 		line += bytes.Count(text, []byte{'\n'})
 		s := Sample{File: path, Index: n, Line: line - bytes.Count(bytes.TrimSpace(text), []byte{'\n'})}
-		var x []float32
+		var x []float64
 		switch shape, err := flatten(v, &x); {
 		case err != nil:
 			s = s.failed(err)
@@ -190,13 +190,13 @@ func (p *pendingJSON) Write(text []byte) (int, error) {
 }
 
 // flatten appends the numbers of a JSON value to x and returns its shape, which is empty for a scalar.
-func flatten(v any, x *[]float32) (shape []int, err error) {
+func flatten(v any, x *[]float64) (shape []int, err error) {
 	switch v := v.(type) {
 	case float64:
 		if math.Abs(v) > math.MaxFloat32 {
 			return nil, fmt.Errorf("%v is too large for a float32", v)
 		}
-		*x = append(*x, float32(v))
+		*x = append(*x, v)
 		return nil, nil
 	case []any:
 		if len(v) == 0 {

@@ -72,11 +72,8 @@ func (s Sample) failed(err error) Sample {
 
 // Values returns a Decode function for an array of numbers. Only a model that was trained on NumPy arrays preprocesses
 // it. m may be nil.
-func Values(m *dataset.Preprocessing, values []float32) Decode {
-	return func(x []float32, warn func(dataset.Warning)) error {
-		copy(x, values)
-		return m.Numbers(x, warn)
-	}
+func Values(m *dataset.Preprocessing, values []float64) Decode {
+	return func(x []float32, warn func(dataset.Warning)) error { return m.Numbers64(values, x, warn) }
 }
 
 // A Reader finds the samples for a model in files.

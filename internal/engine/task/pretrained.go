@@ -83,7 +83,8 @@ func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, te
 func sameInput(model, data *dataset.Preprocess) bool {
 	if data != nil && data.Image != nil && model.Image != nil {
 		steps := *data.Image
-		steps.Levels = model.Image.Levels // it depends on the files
+		steps.Levels = model.Image.Levels             // it depends on the files
+		steps.Transparency = model.Image.Transparency // the job may choose it
 		return steps == *model.Image
 	}
 	a, b := family.TokenizerOf(model), family.TokenizerOf(data)

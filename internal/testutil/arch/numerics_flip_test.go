@@ -49,6 +49,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
 	{"dataset", "ArraysAreDescribed", "UndescribedArrays"},
+	{"dataset", "ArraysFarFromZero", "RoundedArrays"},
+	{"dataset", "TransparentImages", "IgnoredTransparency"},
 	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},
