@@ -103,6 +103,7 @@ func (*CSV) Kind() string { return "csv" }
 func (c *CSV) descriptor() descriptor {
 	d := c.describe()
 	d.Set = trait.Set{Samples: trait.Rows, Text: c.TextOptions, Resize: c.resize(&c.Size, &c.Filter, &c.Color), Fields: c.jobFields}
+	d.StandardizesTargets = c.NormalizeTarget != "minmax" && c.NormalizeTarget != "none"
 	if c.Periods != nil {
 		d.Periods = c.asLog
 	}

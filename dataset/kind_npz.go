@@ -47,8 +47,10 @@ func (z *NPZ) descriptor() descriptor {
 	if z.Scale != 1 {
 		format.Scaling = fmt.Sprintf("the job's scale divides the values of NumPy files by %v, but no others", z.Scale)
 	}
+	traits := trait.Set{Samples: trait.Arrays, Format: format, Fields: z.jobFields}
+	traits.StandardizesTargets = z.NormalizeTarget == "standard"
 	return descriptor{
-		Set:         trait.Set{Samples: trait.Arrays, Format: format, Fields: z.jobFields},
+		Set:         traits,
 		Description: Description{Path: z.Path},
 		open:        z.open,
 		adopts:      allIf(func(steps *Preprocess) bool { return steps.Array != nil }),

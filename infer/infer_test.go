@@ -38,17 +38,17 @@ func TestLoadAcceptsEveryLevelOfARunDirectory(t *testing.T) {
 	}
 }
 
-func TestLoadSkipsACorruptCheckpointWithAWarning(t *testing.T) {
+func TestLoadTakesNoOlderModelForACorruptOne(t *testing.T) {
 	dir, at := t.TempDir(), load("houses").Checkpoint
 	store := must(checkpoint.Open(checkpoint.OS(), dir))
 	snap := must(store.Load(at))
 	older := must(store.Save(snap)).Path
 	snap.Transition++
 	write(filepath.Join(must(store.Save(snap)).Path, "model.safetensors"), "corrupt")
-	m := must(infer.Load(dir))
-	if m.Checkpoint != older || len(m.Warnings) != 1 || !strings.Contains(m.Warnings[0], "model.safetensors") {
-		t.Errorf("loaded %s with warnings %q, want %s and one warning", m.Checkpoint, m.Warnings, older)
+	if _, err := infer.Load(dir); err == nil || !strings.Contains(err.Error(), older) {
+		t.Errorf("the error is %v, want one that names %s", err, older)
 	}
+	must(infer.Load(older))
 	write(filepath.Join(older, "model.safetensors"), "corrupt")
 	if _, err := infer.Load(dir); !errors.As(err, new(*checkpoint.Damage)) {
 		t.Errorf("the error doesn't include its cause: %v", err)

@@ -91,7 +91,7 @@ const maxNetworks = 2
 
 // Load loads a trained model. path is one of:
 //
-//   - a run directory or a directory of checkpoints, whose newest intact checkpoint is used
+//   - a run directory or a directory of checkpoints, whose newest checkpoint is used
 //   - a single checkpoint
 //   - the directory of a hyperparameter search, whose best trial is used
 //   - the directory of a published model, with config.json and weights, which is used with its own head and labels
@@ -100,7 +100,7 @@ const maxNetworks = 2
 // A model from the Hub is downloaded into the cache of huggingface_hub, and the HF_* environment variables apply. An absolute path,
 // or one that starts with "./", never refers to the Hub.
 //
-// Load fails if there is no intact checkpoint, or if the path holds checkpoints of several unrelated runs.
+// Load fails if that checkpoint is corrupt, or if the path holds checkpoints of several unrelated runs.
 func Load(path string) (*Model, error) { return LoadContext(context.Background(), path) }
 
 // LoadContext is like [Load], but stops a download when ctx is done.

@@ -26,7 +26,7 @@ const (
 	runHelp           = "RUN is the run directory of train, of launch or of a node."
 	checkpointDirHelp = "DIR is a checkpoint, a directory of checkpoints, a run directory, or a bucket URL,\n" +
 		"s3://BUCKET/PREFIX."
-	checkpointHelp = "CHECKPOINT is a checkpoint, a run directory (its newest intact checkpoint is used), the directory\n" +
+	checkpointHelp = "CHECKPOINT is a checkpoint, a run directory (its newest checkpoint is used), the directory\n" +
 		"of a search (its best trial is used), or a bucket URL, s3://BUCKET/PREFIX."
 	modelHelp = checkpointHelp + "\nIt can also be a published model or a PEFT adapter, as a directory, a GGUF file, ollama:NAME[:TAG],\n" +
 		"or OWNER/NAME[:TYPE] on the Hugging Face Hub."
@@ -84,7 +84,7 @@ func suggestRun(err error) error {
 	return err
 }
 
-// openRun opens the checkpoint at a path, or the newest intact one below it.
+// openRun opens the checkpoint at a path, or the newest one below it.
 func (m *Main) openRun(path string) (*run.Run, error) {
 	r, err := m.loader().OpenRun(path)
 	return r, exit(codeData, err)

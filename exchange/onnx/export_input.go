@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/nn"
@@ -165,9 +164,6 @@ func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.Dat
 		in.Content = fmt.Sprintf("%s pixels from 0 to %v; the shorter side is resized to %d with the filter %s, and the center is cropped to height %d and width %d",
 			s.Color, white, s.ShortestEdge(), s.Filter, s.Height, s.Width)
 		resized = fmt.Sprintf("torchvision.transforms.CenterCrop((%d, %d))(torchvision.transforms.Resize(%d, %s)(%s))", s.Height, s.Width, s.ShortestEdge(), filter, image)
-	}
-	if s.Transparency == picture.Blend {
-		in.Content += "; " + picture.BlendRule
 	}
 	if s.Levels == 0 {
 		in.Example = "numpy.asarray(" + resized + ")[None]"

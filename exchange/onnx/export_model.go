@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 )
 
@@ -77,6 +78,9 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 		if t := prep.Preprocess.Table; t != nil {
 			describeTable(props, t)
 			text = t.Tokenizer
+		}
+		if image := stepsOf(prep.Preprocess, 0).Image; image != nil && image.Transparency == picture.Blend {
+			props["transparency"] = picture.BlendRule
 		}
 		switch {
 		case windows != nil:

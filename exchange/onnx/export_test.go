@@ -396,3 +396,24 @@ func TestRecurrentActivationsThatONNXLacksAreRejected(t *testing.T) {
 		t.Errorf("got the error %v", err)
 	}
 }
+
+func TestValuesFarFromZeroHaveFloat64Ports(t *testing.T) {
+	t.Parallel()
+	const model = "\ndata: synthetic\nmodel: [{dense: {units: 1}}]\nloss: mean_squared_error\noptimizer: sgd"
+	for _, c := range []struct {
+		version       int
+		center        float64
+		input, output string
+	}{{14, 1.7e9, "float64", "float64"}, {14, 100, "float32", "float32"}, {12, 1.7e9, "float32", "float32"}} {
+		array := &dataset.Array{
+			Features: []dataset.ArrayFeature{{Center: c.center, Scale: 17}}, Float64: c.input == "float64",
+			Targets: []dataset.Column{{Name: "y", Center: c.center, Scale: 17}},
+		}
+		snap := snapshotOf(t, fmt.Sprint("numerics: ", c.version, model), []int{1}, &dataset.Preprocess{Array: array})
+		graph := mustExport(t, snap, Options{}).file.Graph
+		typeOf := func(port *onnxpb.ValueInfoProto) string { return numpy[onnxpb.DataType(port.Type.TensorType.ElemType)] }
+		if in, out := typeOf(graph.Input[0]), typeOf(graph.Output[0]); in != c.input || out != c.output {
+			t.Errorf("%+v: the input is %s, and the output %s", c, in, out)
+		}
+	}
+}

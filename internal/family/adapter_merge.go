@@ -89,7 +89,8 @@ func OpenAdapter(dir string) (*Adapter, error) {
 	return a, d.failed()
 }
 
-// Identify returns the adapter as a model without files: with its digest on a base, and with any doubt that it was trained on that base.
+// Identify returns the adapter as a model without files, with its digest on a base. It fails if the adapter was trained
+// on another base, and adds a doubt if that is unknown.
 func (a *Adapter) Identify(ctx context.Context, adapter, base *hub.Model, adapterWeights string) (*hub.Model, error) {
 	var metadata map[string]string
 	unread := withOpened(adapterWeights, weights.Open, func(f *weights.File) (err error) {
@@ -107,7 +108,9 @@ func (a *Adapter) Identify(ctx context.Context, adapter, base *hub.Model, adapte
 	case trainedOn == "" && base.IsLocal():
 		m.Doubts = append(m.Doubts, fmt.Sprintf("the adapter %s records only the name of its base, so %s can't be verified", m.Name, a.Base))
 	case trainedOn != "" && trainedOn != below:
-		m.Doubts = append(m.Doubts, fmt.Sprintf("%s differs from the base that the adapter %s was trained on, so the results differ too", a.Base, m.Name))
+		const text = "%s differs from the base that the adapter %s was trained on " +
+			"(set base_model_name_or_path in its %s to that base, or export its run without --adapter)"
+		return nil, fmt.Errorf(text, a.Base, m.Name, AdapterFile)
 	}
 	return m, nil
 }

@@ -139,7 +139,7 @@ func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, err
 	case err != nil:
 		return nil, fmt.Errorf("--fork: %w", err)
 	}
-	snap, at, err := found.LoadNewest(l.ReportCorrupt)
+	snap, at, err := found.LoadModel(l.ReportCorrupt)
 	if err != nil {
 		if found.Failed() == nil {
 			err = StateError{err}

@@ -94,7 +94,7 @@ func (r *Run) Unfinished() string {
 	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
 }
 
-// OpenRun opens the checkpoint at a path, or the newest intact checkpoint below that path.
+// OpenRun opens the checkpoint at a path, or the newest checkpoint below that path.
 func (l Loader) OpenRun(path string) (*Run, error) { return l.openRun(path, nil) }
 
 func (l Loader) openRun(path string, known []checkpoint.Tensor) (*Run, error) {
@@ -104,7 +104,7 @@ func (l Loader) openRun(path string, known []checkpoint.Tensor) (*Run, error) {
 	}
 	found.Store.Decoder.Known = known
 	found.Store.ReuseHashes(l.BaseIndex)
-	snap, at, err := found.LoadNewest(l.ReportCorrupt)
+	snap, at, err := found.LoadModel(l.ReportCorrupt)
 	return &Run{path, at, snap, found}, err
 }
 

@@ -149,4 +149,6 @@ const (
 
 	RoundedArrays       Rule = 13 // The values of `npz` are rounded to float32 before they are normalized.
 	IgnoredTransparency Rule = 13 // Transparent pixels have their stored color, even if an image is then blank.
+	SplitsAsClasses     Rule = 13 // Folders that are named after splits may be classes, or be trained on within a class.
+	ClippedTargets      Rule = 13 // An output activation such as `relu` may cut off standardized targets.
 )

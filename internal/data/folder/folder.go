@@ -52,7 +52,7 @@ func Scan(ctx context.Context, files *archive.Files, kind Kind, f Options) (*Tre
 	}
 	spell := spelling(f.Numerics)
 	root, of := dirTree(files, samples, spell)
-	l := &layout{files: files, noun: kind.Noun, chosen: slices.Clone(f.Classes), others: others}
+	l := &layout{files: files, noun: kind.Noun, chosen: slices.Clone(f.Classes), others: others, numerics: f.Numerics}
 	for i, name := range l.chosen {
 		l.chosen[i] = spell(name)
 	}

@@ -22,13 +22,14 @@ import (
 //	CLASS/FILE,       validation/CLASS/FILE, test/CLASS/FILE
 //	CLASS/train/FILE, CLASS/validation/FILE, CLASS/test/FILE
 type layout struct {
-	files   *archive.Files
-	noun    string   // "images" or "texts"
-	chosen  []string // classes listed by the user; may be nil
-	classes []string
-	others  otherFiles // files that are not samples
-	notes   diag.Log
-	unused  []diag.Unused
+	files    *archive.Files
+	noun     string   // "images" or "texts"
+	chosen   []string // classes listed by the user; may be nil
+	classes  []string
+	numerics int
+	others   otherFiles // files that are not samples
+	notes    diag.Log
+	unused   []diag.Unused
 }
 
 // dir is a directory with its samples.
@@ -191,7 +192,9 @@ func (l *layout) arrangeSplits(p *splitDirs) error {
 		d.assign(split.Train, i)
 	}
 	if l.chosen == nil {
-		l.warnAboutClasses(train)
+		if err := l.checkClasses(train); err != nil {
+			return err
+		}
 	}
 	for _, r := range []split.Split{split.Validation, split.Test} {
 		if d := p[r]; d != nil {

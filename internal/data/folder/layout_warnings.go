@@ -1,20 +1,27 @@
 package folder
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
-// warnAboutClasses warns about folders that are probably not distinct classes. Each of these cases occurs in real datasets, and
-// trains a model on the wrong task.
-func (l *layout) warnAboutClasses(train *dir) {
+// checkClasses rejects splits that would be learned as classes or as parts of them. It warns about other folders that
+// are probably not distinct classes. Each of these cases occurs in real datasets.
+func (l *layout) checkClasses(train *dir) error {
 	l.warnAboutSpellings(train)
-	l.warnAboutSplitsAsClasses()
-	l.warnAboutSplitsInClasses(train)
+	for _, problem := range append(l.splitsAsClasses(), l.heldOutInClasses(train)...) {
+		if !numerics.SplitsAsClasses.In(l.numerics) {
+			return l.fail("%s (rename or move such folders; to train on them, list all classes in the job's data)", problem)
+		}
+		l.notes.Warn("%s", problem)
+	}
 	l.warnAboutInnerClasses(train)
+	return nil
 }
 
 // warnAboutSpellings warns about names that differ only in case or whitespace. An archive can contain both even if the user's file
@@ -30,8 +37,8 @@ func (l *layout) warnAboutSpellings(train *dir) {
 	}
 }
 
-// warnAboutSplitsAsClasses warns about train/FILE and test/FILE next to class folders.
-func (l *layout) warnAboutSplitsAsClasses() {
+// splitsAsClasses describes train/FILE and test/FILE next to class folders.
+func (l *layout) splitsAsClasses() (problems []string) {
 	var parts []string
 	trains := false
 	for _, class := range l.classes {
@@ -40,19 +47,23 @@ func (l *layout) warnAboutSplitsAsClasses() {
 		}
 	}
 	if trains && len(parts) > 1 {
-		l.notes.Warn("the folders %s are named like splits, but are treated as classes because they contain no class folders", diag.List(parts))
+		const text = "the folders %s are named like splits, but count as classes because they contain no class folders"
+		problems = append(problems, fmt.Sprintf(text, diag.List(parts)))
 	}
+	return problems
 }
 
-// warnAboutSplitsInClasses warns about cat/test/FILE. If all classes have such folders, they are splits instead.
-func (l *layout) warnAboutSplitsInClasses(train *dir) {
+// heldOutInClasses describes cat/test/FILE. If all classes have such folders, they are splits instead.
+func (l *layout) heldOutInClasses(train *dir) (problems []string) {
 	for _, class := range l.classes {
 		for _, sub := range train.byName[class].below {
 			if r, rest := split.Of(sub.name); sub.all > 0 && rest == "" && (r == split.Validation || r == split.Test) {
-				l.notes.Warn("the %d %s in %s are used for training, because not every class has a training folder", sub.all, l.noun, sub.path)
+				const text = "the %d %s in %s count as training data, because not every class has a training folder"
+				problems = append(problems, fmt.Sprintf(text, sub.all, l.noun, sub.path))
 			}
 		}
 	}
+	return problems
 }
 
 // warnAboutInnerClasses warns if all class folders have the same subfolders: fold1/cat, fold1/dog, fold2/cat, fold2/dog.

@@ -50,6 +50,8 @@ type Set struct {
 
 	TestSplit *float64 // the job field "test_split"
 
+	StandardizesTargets bool // regression targets get the mean 0
+
 	// Periods is nil unless the spec has periods. It is given a dataset.Env.
 	Periods func(env any) (supply.Log, error)
 

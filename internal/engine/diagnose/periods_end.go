@@ -82,6 +82,18 @@ func (f *fault) contradictsModel(p report.Period, scalars []string) bool {
 	return p.Samples >= fewestToJudge && (hasHighLoss || lowest("auc", scalars, p) < invertedAUC)
 }
 
+// isBad reports whether a period is bad in comparison with the usual ones. If those have a loss near 0, a repaired
+// model needs long to reach it again, so a small share of the first period's loss counts as usual.
+func (f *fault) isBad(p report.Period, scalars []string) bool {
+	const share = 0.01
+	loss, usualLoss := lowest("loss", scalars, p), lowest("loss", scalars, f.usual...)
+	if loss > usualLoss && loss < share*lowest("loss", scalars, f.first) {
+		p.Scores = slices.Clone(p.Scores)
+		p.Scores[slices.Index(scalars, "loss")] = report.Number(usualLoss)
+	}
+	return problemOf(p, f.usual, scalars) != ""
+}
+
 // endsWith adds a period to the fault, and reports whether that period ends it. before is the period before p.
 func (f *fault) endsWith(p, before report.Period, scalars []string) bool {
 	loss, learnedLoss := lowest("loss", scalars, p), float64(before.TrainingLoss)
@@ -90,7 +102,7 @@ func (f *fault) endsWith(p, before report.Period, scalars []string) bool {
 	switch {
 	case isLastingChange:
 		return true
-	case problemOf(p, f.usual, scalars) != "":
+	case f.isBad(p, scalars):
 		f.isLearnable = f.isLearnable || f.contradictsModel(p, scalars)
 		if before.Samples > 0 && loss > clearlyMore*learnedLoss {
 			f.hasTurned = !f.hasTurned
@@ -102,5 +114,5 @@ func (f *fault) endsWith(p, before report.Period, scalars []string) bool {
 	// A model learns fastest at first. If p is like the period before it, the mean loss during that period is
 	// therefore at most halfway between their scores.
 	isUnlikeBefore := 2*learnedLoss > lowest("loss", scalars, before)+float64(clearlyMore*loss)
-	return !f.isLearnable || f.hasTurned || isUnlikeBefore && problemOf(before, f.usual, scalars) != ""
+	return !f.isLearnable || f.hasTurned || isUnlikeBefore && f.isBad(before, scalars)
 }

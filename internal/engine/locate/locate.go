@@ -193,6 +193,18 @@ func (c *Checkpoints) LoadNewest(skipped func(path string, err error)) (*checkpo
 	return nil, "", fmt.Errorf("no intact checkpoint in %s", c.Path)
 }
 
+// LoadModel is like LoadNewest, but fails if the newest checkpoint is corrupt: an older one has another model than the
+// run. The error then names the newest intact one.
+func (c *Checkpoints) LoadModel(skipped func(path string, err error)) (*checkpoint.Snapshot, string, error) {
+	snap, path, err := c.LoadNewest(skipped)
+	if err == nil && path != c.Entries[len(c.Entries)-1].Path {
+		const text = "the newest checkpoint in %s is corrupt (repeat the training command, which computes it again; " +
+			"to use the older model of step %d, name %s)"
+		return nil, "", fmt.Errorf(text, c.Path, snap.Step, path)
+	}
+	return snap, path, err
+}
+
 // Corruption describes the error of a corrupt checkpoint: the path of the affected file, and the reason.
 func Corruption(path string, err error) string {
 	if d := (*checkpoint.Damage)(nil); errors.As(err, &d) {

@@ -132,7 +132,7 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 		return m, err
 	}
 	return s.merged(m, func(dir string) error {
-		snap, path, err := run.LoadNewest(func(path string, err error) {
+		snap, path, err := run.LoadModel(func(path string, err error) {
 			s.env.Log.Warn("skipped a corrupt checkpoint", "error", Corruption(path, err))
 		})
 		if err != nil {

@@ -238,6 +238,9 @@ func (t *Task) buildModel() error {
 	if err := t.planPeriods(); err != nil {
 		return err
 	}
+	if err := t.checkOutputRanges(); err != nil {
+		return err
+	}
 	if err := t.checkMaskedLoss(); err != nil {
 		return err
 	}

@@ -51,6 +51,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "ArraysAreDescribed", "UndescribedArrays"},
 	{"dataset", "ArraysFarFromZero", "RoundedArrays"},
 	{"dataset", "TransparentImages", "IgnoredTransparency"},
+	{"dataset", "Transcripts/folders", "SplitsAsClasses"},
+	{"internal/engine/task", "AnOutputMustReach", "ClippedTargets"},
 	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},
