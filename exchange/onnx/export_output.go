@@ -36,7 +36,8 @@ func (e *exporter) output(m *Model, o recipe.Output, v *value, version int) {
 		out.Classes = targets[0].Names
 	case len(targets) > 0:
 		isFar := slices.ContainsFunc(targets, func(c dataset.Column) bool { return tabular.NeedsFloat64(&c) })
-		if y = e.restored(y, targets); isFar && !numerics.Float32Targets.In(version) {
+		y = e.restored(y, targets)
+		if isFar && !numerics.Float32Targets.In(version) {
 			kind = onnxpb.Double
 		} else {
 			y = e.cast(y, kind)

@@ -201,7 +201,8 @@ func rangesOf(a *arrays.Reader) (lows, highs []float64, err error) {
 		if err := a.Next(); err != nil {
 			return nil, nil, err
 		}
-		if values = a.Unrounded(values[:0], 1); lows == nil {
+		values = a.Unrounded(values[:0], 1)
+		if lows == nil {
 			lows, highs = slices.Clone(values[:features]), slices.Clone(values[:features])
 		}
 		for i, v := range values {
