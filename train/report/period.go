@@ -17,9 +17,6 @@ type Period struct {
 	// penalty. They are nil if the rows have no weights.
 	WeightedScores []Number `json:"weighted_scores,omitempty"`
 
-	// TrainingLoss is the mean loss while the period was learned. It is 0 until then.
-	TrainingLoss Number `json:"training_loss,omitempty"`
-
 	// Accepted reports that the job's periods.accept names one of its times.
 	Accepted bool `json:"accepted,omitempty"`
 }

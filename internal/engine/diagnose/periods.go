@@ -155,11 +155,14 @@ func usualPeriods(learned []report.Period, scalars []string) (usual, bad []repor
 	return usual, bad
 }
 
+const oneClass = "all of its scored rows have the same class"
+
 // findFault is like compareScores, and also finds two faults that it misses. An outage that leaves a few positive
 // labels lowers the loss and keeps the AUC, but the area under the precision-recall curve falls with their rate.
-// Inverted labels show even right after an acceptance, when there are too few periods to compare with.
+// Inverted labels show even when there are too few periods to compare with, as at the beginning of a log or right after
+// an acceptance. At the beginning, so does the loss of a clear ranking.
 func findFault(p report.Period, usual []report.Period, scalars []string) string {
-	const keptShareOfArea, informativeArea = 0.1, 0.1
+	const keptShareOfArea, informativeArea, clearAUC = 0.1, 0.1, 0.65
 	if worse := compareScores(p, usual, scalars); worse != "" || len(usual) == 0 {
 		return worse
 	}
@@ -168,7 +171,12 @@ func findFault(p report.Period, usual []report.Period, scalars []string) string 
 		return fmt.Sprintf("pr_auc %.4f instead of at least %.4f, so it has almost no positive labels", area, usualArea)
 	}
 	auc, usualAUC := lowest("auc", scalars, p), lowest("auc", scalars, usual...)
-	if usual[0].Accepted && usualAUC > informativeAUC && auc < invertedAUC {
+	isInverted := usualAUC > informativeAUC && auc < invertedAUC
+	isLost := len(usual) < fewestCompared && !usual[0].Accepted && usualAUC > clearAUC && !(auc > informativeAUC)
+	switch {
+	case isLost && math.IsNaN(auc):
+		return oneClass
+	case isInverted, isLost:
 		return fmt.Sprintf("auc %.4f instead of at least %.4f", auc, usualAUC)
 	}
 	return ""
@@ -240,7 +248,7 @@ func compareScores(p report.Period, earlier []report.Period, scalars []string) s
 		isWorseAUC := name == "auc" && values[0] > informativeAUC && !keepsRanking
 		switch {
 		case isWorseAUC && math.IsNaN(own):
-			return "all of its scored rows have the same class"
+			return oneClass
 		case isWorseLoss, isWorseAUC:
 			return fmt.Sprintf("%s %.4f instead of about %.4f", name, own, median)
 		}

@@ -29,14 +29,23 @@ type fault struct {
 	hasTurned   bool // its rows have changed again, presumably back to the usual ones
 }
 
-// CheckFirstNight is [CheckPeriod] for the last period of a first night. It also returns an error if no sound period
-// has followed an earlier bad one. unselected is as for [MaySelectNone].
-func CheckFirstNight(
-	last report.Period, times string, learned []report.Period, scalars []string, unselected float64,
-) error {
-	f := openFault(append(slices.Clip(learned), last), scalars, unselected)
+// A FirstNight has learned all periods of a log but the last.
+type FirstNight struct {
+	Learned []report.Period
+	// TrainingLosses has the mean loss while a period was learned, by its number. It lacks the periods of an
+	// interrupted night that this one continues. Each bad period after one of those then counts as a turn.
+	TrainingLosses map[int]float64
+
+	Scalars    []string // the names of the scores
+	Unselected float64  // as for [MaySelectNone]
+}
+
+// CheckEnd is [CheckPeriod] for the night's last period. It also returns an error if no sound period has followed an
+// earlier bad one.
+func (n FirstNight) CheckEnd(last report.Period, times string) error {
+	f := n.openFault(append(slices.Clip(n.Learned), last))
 	if f == nil || f.first.Number == last.Number {
-		return CheckPeriod(last, times, learned, scalars)
+		return CheckPeriod(last, times, n.Learned, n.Scalars)
 	}
 	const text = "period %d, %s, %s, and the later periods do not show that the fault has ended. " +
 		"The night stops, since its model may be harmed. Correct the faulty rows, or exclude their times: " +
@@ -47,16 +56,16 @@ func CheckFirstNight(
 }
 
 // openFault returns the fault that some periods end in, or nil.
-func openFault(all []report.Period, scalars []string, unselected float64) *fault {
+func (n FirstNight) openFault(all []report.Period) *fault {
 	var f *fault
 	for i, p := range all {
 		switch {
 		case p.Accepted:
 			f = nil
-		case hasNoneSelected(p, unselected):
+		case hasNoneSelected(p, n.Unselected):
 		case f == nil:
-			f = newFault(p, all[:i], scalars)
-		case f.endsWith(p, all[i-1], scalars):
+			f = newFault(p, all[:i], n.Scalars)
+		case f.endsWith(p, all[i-1], n.TrainingLosses[all[i-1].Number], n.Scalars):
 			f = nil
 		}
 	}
@@ -94,9 +103,10 @@ func (f *fault) isBad(p report.Period, scalars []string) bool {
 	return problemOf(p, f.usual, scalars) != ""
 }
 
-// endsWith adds a period to the fault, and reports whether that period ends it. before is the period before p.
-func (f *fault) endsWith(p, before report.Period, scalars []string) bool {
-	loss, learnedLoss := lowest("loss", scalars, p), float64(before.TrainingLoss)
+// endsWith adds a period to the fault, and reports whether that period ends it. before is the period before p, and
+// learnedLoss its training loss.
+func (f *fault) endsWith(p, before report.Period, learnedLoss float64, scalars []string) bool {
+	loss := lowest("loss", scalars, p)
 	lacksRanking := slices.Contains(scalars, "auc") && !(lowest("auc", scalars, p) > informativeAUC) // true for NaN
 	isLastingChange := p.Number-f.first.Number >= comparedPeriods && p.Samples > 0 && !lacksRanking
 	switch {

@@ -186,16 +186,30 @@ func TestAFirstNightEndsOnlyAfterASoundPeriod(t *testing.T) {
 		"a lasting change":                {slices.Repeat(scores{{1, 0.7, 1}}, 11), false},
 	} {
 		var all []report.Period
+		night := FirstNight{TrainingLosses: map[int]float64{}, Scalars: []string{"loss", "auc"}}
 		for i, s := range slices.Concat(good, good, good, c.last) {
-			p := report.Period{Number: i + 1, Rows: 1000, Samples: 1000, Scores: s[:2], TrainingLoss: s[2]}
+			p := report.Period{Number: i + 1, Rows: 1000, Samples: 1000, Scores: s[:2]}
+			night.TrainingLosses[p.Number] = float64(s[2])
 			p.From = strconv.Itoa(i + 1)
 			p.To, p.LastGroup = p.From, p.From
 			all = append(all, p)
 		}
 		last := all[len(all)-1]
-		err := CheckFirstNight(last, last.From, all[:len(all)-1], []string{"loss", "auc"}, 0)
+		night.Learned = all[:len(all)-1]
+		err := night.CheckEnd(last, last.From)
 		if (err != nil) != c.stops || c.stops && !strings.Contains(err.Error(), joinTimes("4", "..", last.From)) {
 			t.Errorf("%s: the error is %v", name, err)
+		}
+	}
+}
+
+func TestOneClearRankingSufficesToJudgeTheNextPeriod(t *testing.T) {
+	for aucs, isBad := range map[[2]report.Number]bool{
+		{0.73, 0.27}: true, {0.73, 0.5}: true, {0.73, 0.6}: false, {0.58, 0.5}: false,
+	} {
+		all := periodsWith(1000, [][2]report.Number{{0.69, 0.5}, {0.5, aucs[0]}, {0.6, aucs[1]}}...)
+		if err := CheckPeriod(all[2], "", all[:2], []string{"loss", "auc"}); (err != nil) != isBad {
+			t.Errorf("with the AUCs %v, the error is %v", aucs, err)
 		}
 	}
 }

@@ -86,7 +86,6 @@ func (t *Task) endEpochs(s *State) {
 		}
 		if len(s.Periods) > 0 {
 			e.Validation = s.Periods[len(s.Periods)-1].Scores
-			s.endPeriod(means[0])
 		}
 		s.Samples -= e.Samples
 		s.History = append(s.History, e)

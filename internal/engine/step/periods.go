@@ -88,7 +88,13 @@ func (t *Task) checkPeriod(s *State, a *Attempt, vd *Verdict) error {
 	}
 	scored := t.scorePeriod(s, a, vd)
 	if period.EndsFirstNight {
-		return diagnose.CheckFirstNight(scored, period.Fresh, s.Periods, t.Scalars(), t.Supply.Unselected)
+		night := diagnose.FirstNight{
+			Learned: s.Periods, TrainingLosses: map[int]float64{}, Scalars: t.Scalars(), Unselected: t.Supply.Unselected,
+		}
+		for _, e := range s.History {
+			night.TrainingLosses[t.Night().First+e.Epoch] = float64(e.Train[0])
+		}
+		return night.CheckEnd(scored, period.Fresh)
 	}
 	return diagnose.CheckPeriod(scored, period.Fresh, s.Periods, t.Scalars())
 }
@@ -104,12 +110,6 @@ func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelF
 		exact.Commit(s.EvalExps, vd.scalar)
 	}
 	s.setNext(Update)
-}
-
-// endPeriod records the mean training loss of the period that a state has just learned.
-func (m *Meta) endPeriod(loss report.Number) {
-	m.Periods = slices.Clone(m.Periods)
-	m.Periods[len(m.Periods)-1].TrainingLoss = loss
 }
 
 // startOfPeriod returns what a night takes from this state, if it begins with the period of a number.
