@@ -98,7 +98,7 @@ func TestThePythonProgramAgreesWithPredictOnAFirstJob(t *testing.T) {
 		row := fmt.Sprint(price, " ", []string{"tv", "phone", "pc"}[i%3], " ", age, " ", max(0, price-12.3))
 		lines = append(lines, strings.Fields(row))
 	}
-	unusual := append(slices.Clone(lines), []string{"-1e30", "tv", "5000", "0"}, []string{"-40", "pc", "30", "0"})
+	unusual := append(slices.Clone(lines), []string{"-2e30", "tv", "5000", "0"}, []string{"-40", "pc", "30", "0"})
 	files := map[string]string{"clicks.csv": csvOf(t, lines), "new.csv": csvOf(t, unusual)}
 	g.compare(t, files, "new.csv", "clicks.csv", "--target", "amount", "--epochs", "5")
 }
