@@ -57,18 +57,20 @@ func TestRunsAndCopiesOfAPrivateTableArePrivate(t *testing.T) {
 	t.Parallel()
 	w := newNotes(t)
 	check(t, os.Mkdir(w.path("prepared"), 0o755))
+	check(t, os.Mkdir(w.path("opened"), 0o755))
 	for _, command := range []string{
 		"train notes.yaml --threads 1 --dir trained",
 		"train notes.yaml --threads 1 --dir prepared",
 		"train notes.yaml --shared --dir shared" + quickly,
 		"launch notes.yaml -n 1 --dir launched" + quickly,
+		"launch notes.yaml -n 1 --dir opened" + quickly,
 		"data pack notes.yaml packed",
 		"predict trained notes.csv --keep note --output predicted.csv",
 	} {
 		w.must(strings.Fields(command)...)
 	}
 	open := w.openFiles("cache", "trained", "shared", "launched", "packed", "predicted.csv",
-		"prepared/samples.json", "prepared/checkpoints")
+		"prepared/samples.json", "prepared/checkpoints", "opened/logs", "opened/node-1", "opened/checkpoints")
 	if open != nil {
 		t.Errorf("other users can read %q", open)
 	}

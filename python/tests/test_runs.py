@@ -56,6 +56,14 @@ def test_a_repeated_cell_overwrites_no_run(tmp_path):
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["data-1", "fit-1", "fit-2", "fit-3"]
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="files inherit the rights of their directory")
+def test_other_users_can_read_neither_the_arrays_nor_the_run(tmp_path: Path) -> None:
+    fit(*regression(), dir=tmp_path)
+    tables = list((tmp_path / "data-1").iterdir())
+    assert tables
+    assert not [path for path in (*tables, tmp_path / "fit-1") if path.stat().st_mode & 0o077]
+
+
 def test_after_ctrl_c_the_model_has_the_saved_weights_and_the_run_resumes(cache, tmp_path, capsys):
     wanted = fit(*regression(), epochs=12)
     model, x, y = regression()

@@ -99,6 +99,9 @@ func (r *runResults) fetchKept(ctx context.Context, from host.Peer, show func(ho
 }
 
 func (r *runResults) fetchLogs(ctx context.Context, from host.Peer, node rundir.Dir, last bool, show func(host.Transfer)) error {
+	if err := files.MkdirPrivate(string(node)); err != nil { // the run directory may be shared, unlike the samples
+		return err
+	}
 	replaced := []string{node.About(), node.Samples()}
 	if r.local().Final {
 		replaced = append(replaced, r.dir.Scores())

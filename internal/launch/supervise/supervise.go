@@ -32,6 +32,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/interrupt"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/proc"
@@ -89,7 +90,7 @@ func Start(cfg Config, ids ...string) (*Supervisor, error) {
 	if cfg.Command == nil || len(ids) == 0 {
 		panic("supervise: Start needs a command and nodes")
 	}
-	if err := os.MkdirAll(cfg.LogDir, 0o777); err != nil {
+	if err := files.MkdirPrivate(cfg.LogDir); err != nil { // a warning may quote a record
 		return nil, fmt.Errorf("supervise: log directory: %w", err)
 	}
 	s := &Supervisor{

@@ -81,7 +81,7 @@ func writeTable(ctx context.Context, dir string, f frame, rows []int) error {
 	if err := os.Mkdir(dir, files.Private); err != nil {
 		return err
 	}
-	file, err := os.Create(filepath.Join(dir, tableFile))
+	file, err := os.OpenFile(filepath.Join(dir, tableFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
