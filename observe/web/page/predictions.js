@@ -17,8 +17,9 @@ export function showPredictions(shown) {
   if (!run.predictions.size) return;
   if (!place.firstChild) build(place);
   const [head, grid] = place.children;
-  const isChat = [...run.predictions.values()].some(hasAnswers); // it has the answers of epoch 0 beside the others
-  const epochs = [...run.predictions.keys()].filter((e) => e > 0 || !isChat).sort((a, b) => a - b);
+  const isChat = [...run.predictions.values()].some(hasAnswers);
+  const initial = run.initialEpoch(); // a chat has its answers beside those of any other epoch
+  const epochs = [...run.predictions.keys()].filter((e) => e > initial || !isChat).sort((a, b) => a - b);
   const saved = savedEpoch(run);
   const epoch = [chosen, saved].find((e) => epochs.includes(e)) ?? epochs.at(-1);
   const slider = head.querySelector('input');
@@ -29,8 +30,8 @@ export function showPredictions(shown) {
     showPredictions(run);
   };
   show(slider, epochs.length > 1);
-  const [before, now] = [run.predictions.get(0), run.predictions.get(epoch)];
-  const which = modelText(run, epoch ?? 1);
+  const [before, now] = [run.predictions.get(initial), run.predictions.get(epoch)];
+  const which = modelText(run, epoch ?? initial + 1);
   const parent = byId(isChat ? 'lead' : 'results');
   if (place.parentNode !== parent) parent.append(place);
   write(head.firstChild, isChat ? 'Answers' : 'Predictions');

@@ -15,15 +15,15 @@ export function stateOf(run) {
   return run.state || 'starting';
 }
 
-// savedEpoch returns the epoch whose weights a finished run has saved, which is 0 for the initial weights.
+// savedEpoch returns the epoch whose weights a finished run has saved. The initial weights have the initial epoch.
 export function savedEpoch(run) {
   if (run.state !== 'finished' || run.periods) return undefined;
-  return run.result?.restored_base ? 0 : run.modelEpoch()?.epoch;
+  return run.result?.restored_base ? run.initialEpoch() : run.modelEpoch()?.epoch;
 }
 
 // modelText names the weights of an epoch, and says whether they are the saved model once there is one.
 export function modelText(run, epoch) {
-  const name = epoch === 0 ? 'initial weights' : epochText(run, epoch);
+  const name = epoch === run.initialEpoch() ? 'initial weights' : epochText(run, epoch);
   const saved = savedEpoch(run);
   if (saved === undefined) return name;
   return `${name} (${epoch === saved ? 'saved model' : 'not the saved model'})`;
