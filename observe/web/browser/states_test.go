@@ -124,7 +124,10 @@ func TestTheEndOfARunIsNamed(t *testing.T) {
 			await[bool](tab, `['over', 'silent'].includes(document.querySelector('#connection').className)`)
 			for _, p := range []page{tab, open(t, startIn(t, dir, "view", "run").link)} {
 				p.awaitState(c.state)
-				p.wantText("training time", "no lost", "no time remaining", "no samples per second")
+				p.wantText("training time", "no lost", "no time remaining")
+				if p.afterFrame(`String(`+hasSpeed+`)`) != "false" {
+					t.Errorf("the header has a speed:\n%s", p.said())
+				}
 				p.complaints()
 			}
 		})
