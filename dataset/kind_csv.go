@@ -145,6 +145,7 @@ func (t *labeledRows) csvGuess() *Guess {
 	}
 	if t.Images != nil {
 		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
+		spec.Resizing = resizingFor(t.Size)
 	}
 	return t.guess(spec)
 }
@@ -162,7 +163,7 @@ func (c *CSV) jobFields(published bool) trait.Fields {
 	f.Add("target", c.Target, "the column to predict")
 	if len(c.Pictures) > 0 {
 		f.Add("images", c.Pictures[0], "the column of images or image file names")
-		addImageSize(&f, c.Size, c.Color, published)
+		c.Resizing.addFields(&f, c.Size, c.Color, published)
 	}
 	if len(c.Texts) > 0 {
 		var options trait.Fields

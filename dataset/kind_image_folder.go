@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -72,18 +73,32 @@ func detectImageFolder(_ context.Context, p *probe) (*Guess, error) {
 	}
 	spec := newImageFolder(p.images.Side, p.images.Side)
 	spec.Path, spec.Color, spec.TestSplit = p.path, p.images.Color, guessedTestSplit
+	spec.Resizing = resizingFor(*p.images)
 	return &Guess{Spec: &spec, Photos: p.images.Downscaled}, nil
+}
+
+// resizingFor returns the fields of a first job for some images. It makes a published model blend drawings that would
+// otherwise be blank.
+func resizingFor(images guess.ImageSize) Resizing {
+	if images.NeedsBlend {
+		return Resizing{Transparency: picture.Blend}
+	}
+	return Resizing{}
 }
 
 func (f *ImageFolder) jobFields(published bool) trait.Fields {
 	fields := trait.Path(f.Path)
-	addImageSize(&fields, f.Size, f.Color, published)
+	f.Resizing.addFields(&fields, f.Size, f.Color, published)
 	addSplit(&fields, f.TestSplit, f.OnBroken)
 	return fields
 }
 
-// addImageSize appends the size and the color mode to the data section of a first job, unless a published model sets them.
-func addImageSize(f *trait.Fields, size []int, color string, published bool) {
+// addFields appends the fields for images to the data section of a first job. A published model sets the size and the
+// color mode itself.
+func (r *Resizing) addFields(f *trait.Fields, size []int, color string, published bool) {
+	if r.Transparency == picture.Blend {
+		f.Add("transparency", r.Transparency, "without a background, the drawings would be blank")
+	}
 	if !published {
 		f.Add("size", size, "images are resized to this height and width")
 		f.Add("color", unless(color, "rgb"), "")

@@ -114,6 +114,15 @@ func (m *Preprocessing) Image(file []byte, x []float32) error {
 // TakesImages reports whether a sample is a single image, which includes a table whose only feature is an image column.
 func (m *Preprocessing) TakesImages() bool { return m != nil && m.imageSteps() != nil }
 
+// BlendsImages reports whether transparent images are blended onto a background.
+func (m *Preprocessing) BlendsImages() bool {
+	steps := m.steps().Image
+	if columns := m.tableImages(); len(columns) > 0 {
+		steps = &columns[0].Steps
+	}
+	return steps != nil && steps.Transparency == picture.Blend
+}
+
 // imageSteps returns the image preprocessing, or nil if a sample is not a single image.
 func (m *Preprocessing) imageSteps() *picture.Steps {
 	if m.Preprocess == nil {

@@ -22,6 +22,19 @@ const BlendRule = "a transparent image is first blended onto white; if a tenth o
 var errErased = errors.New("the image is drawn only in its transparency, which the model ignores " +
 	"(blend the image onto a background, or train with transparency: blend in the job's data)")
 
+// NeedsBlend reports whether a file has an image that [Ignore] rejects.
+func NeedsBlend(file []byte) bool {
+	if formatOf(file) == "JPEG" {
+		return false
+	}
+	img, _, err := decode(file)
+	if err != nil {
+		return false // Decode reports the error
+	}
+	_, err = Steps{Transparency: Ignore}.rows(img)
+	return err != nil
+}
+
 // rows returns the pixels of an image, without its transparency.
 func (s Steps) rows(img image.Image) (rows, error) {
 	colors, size := rgbRows(img), img.Bounds().Size()

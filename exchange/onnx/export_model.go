@@ -79,7 +79,7 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 			describeTable(props, t)
 			text = t.Tokenizer
 		}
-		if image := stepsOf(prep.Preprocess, 0).Image; image != nil && image.Transparency == picture.Blend {
+		if prep.BlendsImages() {
 			props["transparency"] = picture.BlendRule
 		}
 		switch {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
@@ -117,6 +118,9 @@ func (r *Run) write(dir string, all contents, notes []string) ([]string, error) 
 	if _, trained := checkpoint.Find(r.Weights, OutputLayer+"/bias"); trained && r.Head == Embedding {
 		r.addEmbeddingHead(all)
 		notes = append(notes, "the exported model computes embeddings; the trained head is in the folder "+OutputLayer+", as a Dense module of sentence-transformers")
+	}
+	if r.Preprocessing.BlendsImages() {
+		notes = append(notes, "an image processor drops transparency, but in training, "+picture.BlendRule)
 	}
 	if err := r.addInputFiles(all); err != nil {
 		return nil, err

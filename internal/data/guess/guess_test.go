@@ -151,16 +151,19 @@ func TestUnsupportedDataIsNamed(t *testing.T) {
 func TestTheImageSizeIsTheMedianOfTheLongerSides(t *testing.T) {
 	gray := func(w, h int) image.Image { return image.NewGray(image.Rect(0, 0, w, h)) }
 	rgb := func(w, h int) image.Image { return image.NewRGBA(image.Rect(0, 0, w, h)) }
+	drawing := image.NewRGBA(image.Rect(0, 0, 9, 9))
+	drawing.Set(4, 4, image.Black)
 	for _, c := range []struct {
 		name   string
 		images []image.Image
 		want   ImageSize
 	}{
-		{"median", []image.Image{gray(200, 9), gray(10, 10), gray(20, 28)}, ImageSize{28, "gray", 0}},
-		{"one in color", []image.Image{gray(32, 32), rgb(32, 32)}, ImageSize{32, "rgb", 0}},
-		{"tiny", []image.Image{gray(2, 2)}, ImageSize{8, "gray", 0}},
-		{"largest kept", []image.Image{rgb(64, 64)}, ImageSize{64, "rgb", 0}},
-		{"photos", []image.Image{rgb(320, 240), rgb(240, 320)}, ImageSize{128, "rgb", 2}},
+		{"median", []image.Image{gray(200, 9), gray(10, 10), gray(20, 28)}, ImageSize{28, "gray", 0, false}},
+		{"one in color", []image.Image{gray(32, 32), rgb(32, 32)}, ImageSize{32, "rgb", 0, false}},
+		{"tiny", []image.Image{gray(2, 2)}, ImageSize{8, "gray", 0, false}},
+		{"largest kept", []image.Image{rgb(64, 64)}, ImageSize{64, "rgb", 0, false}},
+		{"a drawing", []image.Image{drawing}, ImageSize{9, "rgb", 0, true}},
+		{"photos", []image.Image{rgb(320, 240), rgb(240, 320)}, ImageSize{128, "rgb", 2, false}},
 	} {
 		got := Images(len(c.images), func(i int) ([]byte, error) {
 			var file bytes.Buffer

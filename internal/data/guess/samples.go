@@ -19,6 +19,8 @@ const (
 	examined   = 50  // number of images examined
 	smallImage = 64  // images up to this side length, in pixels, keep their size
 	photoSize  = 128 // side length for larger images: enough for most tasks, and fast on CPUs
+
+	largestDrawing = 2048 // side length of the images that are decoded, which takes too long for larger ones
 )
 
 // ImageSize is a suitable input format for a set of images.
@@ -26,12 +28,13 @@ type ImageSize struct {
 	Side       int    // height and width in pixels
 	Color      string // "gray" if all images examined are grayscale, else "rgb"
 	Downscaled int    // the number of images if they are typically larger than needed, else 0
+	NeedsBlend bool   // some are drawn only in their transparency
 }
 
 // Images examines some of n images. The side is the median of their longer sides, at least 8, unless they are downscaled.
 func Images(n int, read func(i int) ([]byte, error)) ImageSize {
 	var sides []int
-	grays := 0
+	grays, needsBlend := 0, false
 	for i := range min(examined, n) {
 		file, err := read(i * n / min(examined, n))
 		if err != nil {
@@ -42,11 +45,12 @@ func Images(n int, read func(i int) ([]byte, error)) ImageSize {
 			continue // likewise
 		}
 		sides = append(sides, max(w, h))
+		needsBlend = needsBlend || max(w, h) <= largestDrawing && picture.NeedsBlend(file)
 		if gray {
 			grays++
 		}
 	}
-	g := ImageSize{photoSize, "rgb", n}
+	g := ImageSize{Side: photoSize, Color: "rgb", Downscaled: n, NeedsBlend: needsBlend}
 	slices.Sort(sides)
 	if len(sides) > 0 && sides[len(sides)/2] <= smallImage {
 		g.Side, g.Downscaled = max(sides[len(sides)/2], 8), 0
