@@ -142,7 +142,9 @@ func TestArraysFarFromZeroAreNormalizedInFloat64(t *testing.T) {
 		t.Errorf("inference gets %v, %v, want 0.5", x, err)
 	}
 
-	for remedy, raw := range map[string]NPZ{"normalize:": {NormalizeTarget: "standard"}, "_target:": {Normalize: "minmax"}} {
+	for remedy, raw := range map[string]NPZ{
+		"normalize:": {NormalizeTarget: "standard"}, "normalize_target:": {Normalize: "minmax"},
+	} {
 		spec.Normalize, spec.NormalizeTarget = raw.Normalize, raw.NormalizeTarget
 		_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
 		if err == nil || !strings.Contains(err.Error(), remedy) {

@@ -69,8 +69,8 @@ func (s Steps) Validate() error {
 }
 
 // Decode decodes an image file into dst [height, width, channels]. It converts grayscale, CMYK and palette images to RGB, keeps
-// the upper 8 of 16 bits, removes transparency, and applies the EXIF orientation. Of several frames or pages it decodes the
-// first. PNG pixels are identical to Pillow's, and JPEG pixels are close; the tests give the tolerances.
+// the upper 8 of 16 bits, removes transparency, and applies the EXIF orientation. Of several frames or pages it
+// decodes the first. PNG pixels are identical to Pillow's, and JPEG pixels are close; the tests give the tolerances.
 func (s Steps) Decode(file, dst []byte) error {
 	if len(dst) != s.Len() {
 		panic(fmt.Sprintf("picture: decode into %d bytes, want %d", len(dst), s.Len()))

@@ -411,7 +411,9 @@ func TestValuesFarFromZeroHaveFloat64Ports(t *testing.T) {
 		}
 		snap := snapshotOf(t, fmt.Sprint("numerics: ", c.version, model), []int{1}, &dataset.Preprocess{Array: array})
 		graph := mustExport(t, snap, Options{}).file.Graph
-		typeOf := func(port *onnxpb.ValueInfoProto) string { return numpy[onnxpb.DataType(port.Type.TensorType.ElemType)] }
+		typeOf := func(port *onnxpb.ValueInfoProto) string {
+			return numpy[onnxpb.DataType(port.Type.TensorType.ElemType)]
+		}
 		if in, out := typeOf(graph.Input[0]), typeOf(graph.Output[0]); in != c.input || out != c.output {
 			t.Errorf("%+v: the input is %s, and the output %s", c, in, out)
 		}

@@ -16,7 +16,8 @@ func (l *layout) checkClasses(train *dir) error {
 	l.warnAboutSpellings(train)
 	for _, problem := range append(l.splitsAsClasses(), l.heldOutInClasses(train)...) {
 		if !numerics.SplitsAsClasses.In(l.numerics) {
-			return l.fail("%s (rename or move such folders; to train on them, list all classes in the job's data)", problem)
+			const remedy = "rename or move such folders; to train on them, list all classes in the job's data"
+			return l.fail("%s (%s)", problem, remedy)
 		}
 		l.notes.Warn("%s", problem)
 	}

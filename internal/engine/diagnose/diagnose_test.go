@@ -200,7 +200,8 @@ func TestCausesAreFoundBeforeTraining(t *testing.T) {
 	}
 	const average, norm = "global_average_pooling1d", "model: [batch_normalization, {dense: {units: 1, activation: sigmoid}}]\nloss: binary_crossentropy\n"
 	regression := func(activation string) string {
-		return "numerics: 13\ndata: {csv: {path: data.csv, target: y}}\nloss: huber\nmodel: [{dense: {units: 1, activation: " + activation + "}}]"
+		return "numerics: 13\ndata: {csv: {path: data.csv, target: y}}\nloss: huber\n" +
+			"model: [{dense: {units: 1, activation: " + activation + "}}]"
 	}
 	for _, c := range []struct{ name, csv, job, want string }{
 		{"truncated", texts, textJob(text("maxlen: 2, truncating: post"), "", average), "100 % of the training samples have the same input"},
