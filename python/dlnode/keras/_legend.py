@@ -10,8 +10,9 @@ import contextlib
 import hashlib
 import re
 from collections.abc import Iterator
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import keras
 import numpy as np
@@ -28,7 +29,8 @@ _DIRECTIONS = {"down": "lower", "up": "higher"}
 _ACCURACIES = re.compile(r"^(binary|categorical)_(?=accuracy)")  # Keras chooses among them for "accuracy"
 
 
-class Metric(NamedTuple):
+@dataclass
+class Metric:
     name: str  # the same for all spellings
     better: str = ""
     definition: str = ""
@@ -42,7 +44,7 @@ def write(run: Path, t: Translated, job: Json) -> None:
     for key, scalar in scalars.items():
         metric = described.get(key, Metric(key))
         name = key if names[metric.name] > 1 else metric.name
-        metrics.append(metric._asdict() | {"scalar": scalar, "key": key, "name": name})
+        metrics.append(asdict(metric) | {"scalar": scalar, "key": key, "name": name})
     numbers = t.epochs.numbers
     settings = _optimizer_settings(t.model.optimizer) if isinstance(t, Tracing) and t.steps_optimizer else {}
     if numbers.start:
@@ -58,7 +60,7 @@ def _describe_logs(model: Any, keys: set[str]) -> dict[str, Metric]:
         metric = _describe(entry.metric)
         output = _output_name(model, entry.output) if entry.output else ""
         name = "_".join(filter(None, [output, "weighted" if entry.is_weighted else "", metric.name]))
-        described[entry.key] = metric._replace(name=name)
+        described[entry.key] = replace(metric, name=name)
     terms = []
     for loss in _private.compiled_losses(model):
         definition = _loss_definition(loss.loss)
