@@ -62,7 +62,7 @@ func NewNode(cfg NodeConfig) *Node {
 	return n
 }
 
-// Describe sets the constant fields of the run: Job, Layers, Settings, Given and Tokens.
+// Describe sets the constant fields of the run: Job, Layers, Settings, Given, Tokens and Legend.
 func (n *Node) Describe(about observe.Run) { n.about.Store(&about) }
 
 // Report receives the latest Status of this node, and never blocks. Use it as train.Observer.Status.
@@ -121,6 +121,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	r := n.past.Load().with(n.journal.now(ctx))
 	about := cmp.Or(n.about.Load(), &observe.Run{})
 	r.Job, r.Layers, r.Settings, r.Given, r.Tokens = about.Job, about.Layers, about.Settings, about.Given, about.Tokens
+	r.Legend = about.Legend
 	describe(&r, s)
 	if s.State == "standby" { // its own state is old
 		r.Progress = withPosition(r.Progress, n.peers.newestProgress(s.Progress))
@@ -135,7 +136,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 		n.cfg.Log.Debug("the live page cannot show the scores", "error", err)
 	}
 	r.Nodes = n.peers.nodes(s)
-	return observe.Update{Runs: []observe.Run{r}, Pages: n.peers.pages(s)}
+	return observe.Update{Runs: []observe.Run{r.Shown()}, Pages: n.peers.pages(s)}
 }
 
 func (n *Node) addSamples(r *observe.Run) {

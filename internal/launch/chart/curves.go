@@ -200,8 +200,7 @@ const (
 	maxIntervals      = 80
 )
 
-// throughput returns the samples per second of each interval, as a step function. Time between steps, such as evaluation, is
-// excluded.
+// throughput returns the samples per second of each interval, as a step function.
 func throughput(s *observe.Steps, unit float64) (points []point) {
 	n := max(1, min(maxIntervals, len(s.At)/pointsPerInterval))
 	begin := slices.Min(s.At)

@@ -31,9 +31,6 @@ const numbers = (values) => Object.fromEntries(Object.entries(values ?? {}).map(
 // isFinished reports whether a run has ended.
 export const isFinished = (run) => run.state === 'finished' || run.state === 'stopped';
 
-// isLossLike distinguishes losses and errors, where lower is better, from scores between 0 and 1.
-export const isLossLike = (scalar) => /loss|error|mse|mae|perplexity|entropy/.test(scalar);
-
 // plainName removes the prefix of validation from the name of a value.
 export const plainName = (name) => name.replace(/^val_/, '');
 

@@ -1,32 +1,15 @@
 // The page header: the progress of the run and the metrics of its model.
 import { byId, h, write, show, list } from './dom.js';
-import { value, metric, si, duration, integer, percent, title, capital, plural } from './format.js';
-import { isFinished, isLossLike, number } from './data.js';
+import { value, metric, si, duration, integer, percent, title, valueTitle, capital, plural } from './format.js';
+import { isFinished, number } from './data.js';
 import { scoreFormat } from './effect.js';
 import { epochText, finalText } from './periods.js';
+import { bestFigures, bestOf, leadingValues } from './ranking.js';
 import { isActive, stateOf } from './state.js';
 
 const heartbeat = 5; // seconds between two updates of the elapsed time within a slow step
 const leadingScores = 2; // the table below the header has all
 const endProbability = 'end_token_probability'; // recipe.EndProbability: a diagnostic, which a warning reports if it is low
-
-// headline returns the name of a run's main metric: the first one, on the validation set if there is one.
-export function headline(run) {
-  const scalar = run.scalars.find((s) => s !== 'loss') ?? 'loss';
-  return run.periods || run.epochs.some((e) => 'val_' + scalar in e.values) ? 'val_' + scalar : scalar;
-}
-
-// leading returns the names of the scalars in the header: the main metric and the loss.
-function leading(run) {
-  const main = headline(run);
-  return [...new Set([main, main.startsWith('val_') ? 'val_loss' : 'loss'])];
-}
-
-// best returns the item with the best finite value of a scalar, or undefined.
-function best(items, scalar, of) {
-  const sign = isLossLike(scalar) ? 1 : -1;
-  return items.filter((x) => Number.isFinite(of(x))).reduce((a, b) => (a && sign * of(a) <= sign * of(b) ? a : b), undefined);
-}
 
 export function showOverview(runs, run) {
   const place = byId('overview');
@@ -87,12 +70,7 @@ function showBar(bar, runs) {
 function summary(runs) {
   const training = runs.filter(isActive).length;
   const ended = runs.every(isFinished) ? 'All ended' : 'None training';
-  const facts = leading(runs[0]).map((scalar) => {
-    const of = (run) => run.modelEpoch()?.values[scalar];
-    const top = best(runs, scalar, of);
-    return top && { name: title(scalar, runs[0]), value: value(of(top)), note: `best run: ${top.name}` };
-  });
-  return [plural(runs.length, 'run'), training ? `${training} training` : ended, facts.filter(Boolean)];
+  return [plural(runs.length, 'run'), training ? `${training} training` : ended, bestFigures(runs)];
 }
 
 const subtitle = (run) => stateText(run) + (run.positive_class ? `  ·  positive class: ${run.positive_class}` : '');
@@ -120,19 +98,25 @@ export function stateText(run) {
 function figuresOf(run) {
   const model = run.modelEpoch();
   const figures = run.tokens && run.result?.scores ? scoreFigures(run.result.scores) : [];
+  const modelFigure = (s, note) => ({ name: valueTitle(s, run), value: metric(s, model.values[s]), note });
   if (model && run.periods) {
     const note = finalText(run);
-    figures.push(...leading(run).map((s) => ({ name: title(s, run), value: metric(s, model.values[s]), note })));
+    figures.push(...leadingValues([run]).map((s) => modelFigure(s, note)));
   } else if (model) {
-    const scalars = leading(run);
+    const scalars = leadingValues([run]);
     const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
     const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best model, ';
-    for (const s of scalars) figures.push({ name: title(s, run), value: metric(s, model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
+    for (const s of scalars) figures.push(modelFigure(s, `${which}epoch\u00a0${model.epoch}`));
     const [main] = scalars;
-    const top = best(run.epochs, main, (e) => (e.within_round ? NaN : e.values[main]));
-    if (top && top.values[main] !== model.values[main])
-      figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main, run)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
-  } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'last step' });
+    const { better } = run.metric(main);
+    const top = bestOf(run.epochs, better, (e) => (e.within_round ? NaN : e.values[main]));
+    if (top.length && !top.includes(model)) {
+      const name = `${better === 'lower' ? 'lowest' : 'highest'} ${valueTitle(main, run)}`;
+      figures.push({ name, value: value(top[0].values[main]), note: `epoch ${top[0].epoch}` });
+    }
+  } else if (run.steps.loss.length) {
+    figures.push({ name: 'training loss', value: value(run.steps.loss.at(-1)), note: 'last step' });
+  }
   const { comparisons: main = [], probabilities = [] } = run.result?.assessment ?? {};
   const isRepeated = (c) => probabilities.length > 0 && c.metric.endsWith('auc');
   const comparisons = [...main.filter((c) => c.metric !== endProbability && !isRepeated(c)), ...probabilities];
@@ -150,7 +134,8 @@ function scoreFigures(card) {
 
 // comparisonFigures returns the baseline of a metric, after the metric of the saved model unless that is among the shown figures.
 function comparisonFigures(run, c, shown) {
-  const name = title((c.split === 'validation' ? 'val_' : 'train_') + c.metric, run);
+  const words = title(c.metric, run); // "training loss" would be the mean of an epoch, not the loss of a model
+  const name = c.split === 'train' ? `${words} on the training set` : `${c.split} ${words}`;
   const model = { name, value: value(number(c.model)), note: 'saved model' };
   const baseline = { name: `baseline ${title(c.metric, run)}`, value: value(number(c.baseline)), note: c.rule };
   return shown.some((f) => f.name === name) ? [baseline] : [model, baseline];

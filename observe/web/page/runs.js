@@ -7,6 +7,7 @@ import { options } from './choices.js';
 import { pointAt, pointText, valueAt } from './curves.js';
 import { comparedValues, leadingValues, resultOf, samplesOf, standing } from './ranking.js';
 import { isFinished } from './data.js';
+import { stateOf } from './state.js';
 import { sortable } from './table.js';
 
 const hidden = new Set();
@@ -149,14 +150,14 @@ function pointsAt(spec, x) {
 export function showComparison(runs) {
   const place = byId('comparison');
   show(place, runs.length > 1);
-  const facts = [chosenRun(runs).id, ...runs.map((r) => [r.epochs.length, r.state, r.modelEpoch()?.epoch])].join();
+  const facts = [chosenRun(runs).id, ...runs.map((r) => [r.epochs.length, stateOf(r), r.modelEpoch()?.epoch])].join();
   if (runs.length < 2 || facts === compared) return;
   compared = facts;
   if (!place.firstChild) place.append(h('h2', { id: 'comparison-title' }, 'Comparison'), table.element, h('div'));
   table.show(
     [
       { name: 'run', of: (r) => r.name || r.id, head: true },
-      { name: 'state', of: (r) => capital(r.state) },
+      { name: 'state', of: (r) => capital(stateOf(r)) },
       ...comparedValues(runs).flatMap((name) => valueColumns(runs, name)),
       { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
       { name: 'last period', of: (r) => r.periods?.scored.at(-1)?.period },
