@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
@@ -70,7 +71,7 @@ type Hints struct {
 // may consist of several files, which path may select by a pattern. For a kind of data that is recognized but not supported, such as
 // audio, the error names the kind.
 func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
-	if _, err := schema.ParseFilter(known.Where); err != nil {
+	if _, err := schema.ParseFilter(known.Where, numerics.Newest); err != nil {
 		return nil, fmt.Errorf("dataset: where: %w", err)
 	}
 	defer env.reading(path)()

@@ -73,7 +73,7 @@ func (t *Table) openParts(ctx context.Context, env Env, target string) (*parts.T
 
 // partsOptions returns the options with which openParts opens a table.
 func (t *Table) partsOptions(env Env, target string) (parts.Options, error) {
-	filter, err := schema.ParseFilter(t.Where)
+	filter, err := schema.ParseFilter(t.Where, env.Numerics)
 	o := parts.Options{
 		Path: t.Path, Bound: env.Parts, Partitions: t.Partitions, Target: target, Format: t.options(env.Numerics),
 		Kept: env.sampled, Log: env.Log, SampleRows: env.sampleRows, Filter: filter,
@@ -368,7 +368,7 @@ func (c *CSV) describeFor(o *Other, table *parts.Table) (*CSV, *manifest, error)
 	var notes diag.Log
 	spec := *c
 	spec.Where = cmp.Or(o.Where, c.Where)
-	filter, err := schema.ParseFilter(spec.Where)
+	filter, err := schema.ParseFilter(spec.Where, numerics.Newest) // only its columns matter
 	if err == nil {
 		_, err = filter.In(table.Columns, true, &schema.Usage{}, &notes)
 	}

@@ -50,7 +50,7 @@ func (t *Table) check() error {
 }
 
 func checkFilter(where string) error {
-	_, err := schema.ParseFilter(where)
+	_, err := schema.ParseFilter(where, numerics.Newest)
 	return field.Check(err == nil, "where", where, "COLUMN=VALUE, such as label=1 or rating=4,5")
 }
 
@@ -78,7 +78,7 @@ func (t *Table) fields() trait.Fields {
 // source returns the source of the rows.
 func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
-	filter, invalid := schema.ParseFilter(t.Where)
+	filter, invalid := schema.ParseFilter(t.Where, env.Numerics)
 	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
 		Partitions: t.Partitions, Filter: filter, Kept: env.kept, Announce: env.announce,

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -126,7 +127,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 func addWhereFlag(c *cobra.Command, conditions *[]string) {
 	add := func(text string) error {
 		*conditions = append(*conditions, text)
-		_, err := schema.ParseFilter(text)
+		_, err := schema.ParseFilter(text, numerics.Newest)
 		return err
 	}
 	c.Flags().Var(funcFlag{"string", add}, "where", "use only the rows that meet this `condition`, such as label=1 or rating=4,5; may be repeated")

@@ -145,7 +145,7 @@ const (
 	GuessedFields   Rule = 13 // Ambiguous dates and numbers and rounded IDs are valid, and forks ignore `date_order`.
 	FlooredForks    Rule = 13 // A model with `non_negative` may be trained further on many negative targets.
 	UnfinishedFiles Rule = 13 // A text table that ends in many zero bytes is read as far as it goes.
-	MergedSpellings Rule = 13 // Frequent categories that differ only in case, such as `AA` and `aa`, are merged.
+	MergedSpellings Rule = 13 // Codes that differ only in case, such as `AA` and `aa`, are one, also for `where`.
 
 	RoundedArrays       Rule = 13 // The values of `npz` are rounded to float32 before they are normalized.
 	IgnoredTransparency Rule = 13 // Transparent pixels have their stored color, even if an image is then blank.

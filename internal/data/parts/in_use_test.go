@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/supply"
@@ -91,7 +92,7 @@ func TestOnlySelectedPartsMustBeReadable(t *testing.T) {
 	b.commitDay(t, 2)
 	b.commit(1, `{"storageType": "i"}`)
 	byFilter, byPattern := b.options(), b.options()
-	filter, err := schema.ParseFilter("day=2")
+	filter, err := schema.ParseFilter("day=2", numerics.Newest)
 	must(t, err)
 	byFilter.Filter, byPattern.Path = filter, "s3://logs/day=[2-9]"
 	for _, o := range []Options{byFilter, byPattern} {

@@ -150,7 +150,7 @@ func newDecodingSet(c Config) (_ *Set, err error) {
 	if s.HasWeights() {
 		s.recordSize += 4
 	}
-	s.filter, err = schema.ParseFilter(c.Coding.Where)
+	s.filter, err = schema.ParseFilter(c.Coding.Where, c.Coding.Options.Numerics)
 	return s, err
 }
 

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 )
@@ -21,6 +24,8 @@ type Condition struct {
 	Field  string
 	values []string // nil for anyValue
 
+	ignoresCase bool // also that of codes
+
 	column int    // of the field, after Filter.In
 	key    string // within that column, or ""
 }
@@ -30,11 +35,12 @@ const anyValue = "*"
 // NotSelected is the reason for leaving out a row that a filter does not keep.
 const NotSelected = "rows that where does not select"
 
-// ParseFilter parses conditions that are separated by semicolons. An empty text has no conditions.
-func ParseFilter(text string) (f Filter, err error) {
+// ParseFilter parses conditions that are separated by semicolons, for a numerics version.
+// An empty text has no conditions.
+func ParseFilter(text string, version int) (f Filter, err error) {
 	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' }) {
 		name, value, found := strings.Cut(part, "=")
-		c := Condition{Field: strings.TrimSpace(name)}
+		c := Condition{Field: strings.TrimSpace(name), ignoresCase: numerics.MergedSpellings.In(version)}
 		if !found || c.Field == "" || strings.ContainsAny(c.Field[len(c.Field)-1:], "!<>") || strings.HasPrefix(value, "=") {
 			return nil, fmt.Errorf("%q is not a condition (want COLUMN=VALUE, such as label=1 or rating=4,5)", strings.TrimSpace(part))
 		}
@@ -126,7 +132,19 @@ func MissingColumn(note string) (name string, ok bool) {
 
 func (c Condition) accepts(field []byte) bool {
 	value := textOf(field)
-	return c.values == nil || slices.Contains(c.values, value) || slices.ContainsFunc(c.values, func(v string) bool { return same(v, value) })
+	isSpelling := func(wanted string) bool {
+		return same(wanted, value) && (c.ignoresCase || !areOtherCodes(wanted, value))
+	}
+	return c.values == nil || slices.Contains(c.values, value) || slices.ContainsFunc(c.values, isSpelling)
+}
+
+// areOtherCodes reports whether two spellings of a category differ in a case that has a meaning, as AA and aa do.
+func areOtherCodes(a, b string) bool {
+	_, isTruth := column.ParseTruth([]byte(a))
+	_, err := strconv.ParseFloat(a, 64)
+	isName := !isTruth && err != nil
+	isCode := match.IsCode(a) || match.IsCode(b) || utf8.RuneCountInString(a) == 1
+	return isName && isCode && match.Letters(a) != match.Letters(b)
 }
 
 // MayAccept reports whether a value of the condition lies between two bounds, as a number or as a text.

@@ -2,13 +2,8 @@ package tabular
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
-
-	"golang.org/x/text/unicode/norm"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -58,14 +53,8 @@ func (s spelling) mergeCategories(seen map[string]*column.Tally) (same map[strin
 // mergeClasses is like mergeCategories for a target. There, a needless split makes predictions count as wrong, so only
 // short codes and names such as AaBb stay apart.
 func (s spelling) mergeClasses(seen map[string]*column.Tally) (same map[string]string, merged []column.Merged) {
-	return s.merge(seen, true, func(name string) bool {
-		_, isTruth := column.ParseTruth([]byte(name))
-		isWord := isTruth || strings.EqualFold(name, "ok")
-		return utf8.RuneCountInString(name) == 2 && !isWord || innerCapital.MatchString(name)
-	})
+	return s.merge(seen, true, match.IsCode)
 }
-
-var innerCapital = regexp.MustCompile(`\p{Ll}\p{Lu}`)
 
 // merge groups the spellings of a column. In a group with a member that isCode, each frequent way to capitalize the
 // letters becomes a group of its own. The rare ways stay with the most frequent one.
@@ -81,8 +70,9 @@ func (s spelling) merge(seen map[string]*column.Tally, truths bool, isCode func(
 	for _, group := range groups {
 		parts := []column.Merged{{group[0]}}
 		for _, name := range group[1:] { // from the most frequent on
-			k := slices.IndexFunc(parts, func(part column.Merged) bool { return letters(part[0]) == letters(name) })
-			differsInCase := k < 0 && strings.EqualFold(letters(name), letters(group[0]))
+			letters := match.Letters(name)
+			k := slices.IndexFunc(parts, func(part column.Merged) bool { return match.Letters(part[0]) == letters })
+			differsInCase := k < 0 && strings.EqualFold(letters, match.Letters(group[0]))
 			if differsInCase && seen[name].N >= frequent && slices.ContainsFunc(group, isCode) {
 				parts = append(parts, column.Merged{name})
 				continue
@@ -94,12 +84,6 @@ func (s spelling) merge(seen map[string]*column.Tally, truths bool, isCode func(
 		merged = append(merged, slices.DeleteFunc(parts, func(part column.Merged) bool { return len(part) == 1 })...)
 	}
 	return same, merged
-}
-
-// letters returns the letters of a name, in their case.
-func letters(name string) string {
-	isOther := func(r rune) bool { return !unicode.IsLetter(r) }
-	return strings.Join(strings.FieldsFunc(norm.NFKC.String(name), isOther), "")
 }
 
 // usual returns the value of [Column.Usual] for some categories.
