@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 // scan opens a file of a checkpoint in another process, as a virus scanner does.

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 // opsOf counts the operations of saving version 2 where 1 is.

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 // FuzzStored changes the manifest, the trained tensors and the shared base of a stored checkpoint. It then corrects the

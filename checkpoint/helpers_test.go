@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 const dir = "/runs/mnist/checkpoints"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 // partlyFrozen returns a state whose trained tensors lie before, between and after frozen ones. Some are longer than a read.

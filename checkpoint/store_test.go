@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 var files = []string{"job.json", "data.json", "meta.json", "model.safetensors", "state.safetensors", "manifest.json"}

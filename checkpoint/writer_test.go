@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 func TestMain(m *testing.M) {

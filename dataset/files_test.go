@@ -22,7 +22,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/testutil/transcript"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/chat"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // skippingChats opens JSON Lines for chatModel, and skips invalid records.

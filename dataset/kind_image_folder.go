@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/source"

@@ -9,7 +9,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -18,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 

@@ -12,15 +12,15 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/dlnode/dlnode/dataset/archive"
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/source"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // guessedTestSplit is the fraction for the test set, if the data has none.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/source"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 

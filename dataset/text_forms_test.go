@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
 // review is the text that the tests write in other forms. ASCII has all of it but é.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/interop/onnx"
 	"github.com/dlnode/dlnode/nn"
 )
 

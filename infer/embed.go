@@ -6,8 +6,8 @@ import (
 	"runtime"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/transformers"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/interop/transformers"
 	"github.com/dlnode/dlnode/internal/run"
 )
 

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 )
 

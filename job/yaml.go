@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )

@@ -2,7 +2,7 @@
 # Runs each fuzz target of some packages for a while, one after the other, under a memory cap (on Linux).
 #
 #	scripts/fuzz.sh                                   all targets, five minutes each
-#	FUZZTIME=30s scripts/fuzz.sh job dataset/table    those of two packages
+#	FUZZTIME=30s scripts/fuzz.sh job internal/data/table    those of two packages
 #	scripts/fuzz.sh --list
 #
 # MEMORY is the cap of each process in MiB, WORKERS their number, and TARGETS a pattern for the names. A line is

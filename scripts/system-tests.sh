@@ -4,4 +4,4 @@
 set -eu
 go test -short -count=1 ./internal/sys/files ./internal/sys/memlimit ./internal/sys/shell ./internal/launch/supervise ./checkpoint \
 	./internal/sys/clock ./internal/sys/cores ./internal/sys/desktop ./internal/sys/interrupt ./internal/sys/proc ./internal/node/rendezvous
-go test -count=1 -run 'EndsInTheRecordedBits|APortInUse|UnreachableSeeds|ArchivesHaveTheSameFiles' ./internal/engine/step ./cluster ./dataset/archive
+go test -count=1 -run 'EndsInTheRecordedBits|APortInUse|UnreachableSeeds|ArchivesHaveTheSameFiles' ./internal/engine/step ./cluster ./internal/data/archive

@@ -60,4 +60,4 @@ if [ $# -gt 0 ]; then
 fi
 for_windows go build -ldflags='-s -w' -o "$tmp/dlnode.exe" ./cmd/dlnode
 for_windows scripts/system-tests.sh
-go test ./e2e -count=1 -run '^TestWindowsAndLinux' -wine "$wine" -windows "$tmp/dlnode.exe"
+go test ./internal/tests/e2e -count=1 -run '^TestWindowsAndLinux' -wine "$wine" -windows "$tmp/dlnode.exe"

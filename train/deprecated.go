@@ -6,10 +6,10 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/weights"
-	"github.com/dlnode/dlnode/exchange/weights/fit"
 	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/interop/weights"
+	"github.com/dlnode/dlnode/internal/interop/weights/fit"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"

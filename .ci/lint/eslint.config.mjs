@@ -3,6 +3,6 @@ import globals from "globals";
 
 export default [
   js.configs.recommended,
-  { files: ["observe/web/page/**"], languageOptions: { globals: globals.browser } },
-  { ignores: ["observe/web/page/**"], languageOptions: { globals: globals.node } },
+  { files: ["internal/observe/web/page/**"], languageOptions: { globals: globals.browser } },
+  { ignores: ["internal/observe/web/page/**"], languageOptions: { globals: globals.node } },
 ];

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/dlnode/dlnode/exchange/onnx"
+	"github.com/dlnode/dlnode/internal/interop/onnx"
 )
 
 var (

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 

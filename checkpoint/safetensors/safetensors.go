@@ -1,5 +1,5 @@
 // Package safetensors reads and writes named float32 tensors in the safetensors format; most users don't need it, since package
-// checkpoint saves models and exchange/weights reads files of any dtype.
+// checkpoint saves models and internal/interop/weights reads files of any dtype.
 //
 //	┌────────────┬──────────────────────────────┬───────────────────────────┐
 //	│ N, 8 bytes │ header, N bytes of JSON      │ data, float32, row-major, │

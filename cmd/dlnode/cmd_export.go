@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
-	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/interop/onnx"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/internal/net/secret"
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/observe/web"
 )
 
 func newSecretCommand(m *Main) *cobra.Command {

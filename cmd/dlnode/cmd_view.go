@@ -16,10 +16,10 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/observe/samples"
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/observe"
-	"github.com/dlnode/dlnode/observe/samples"
-	"github.com/dlnode/dlnode/observe/web"
 )
 
 // viewCommand is dlnode view.

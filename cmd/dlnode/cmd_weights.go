@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/weights"
-	"github.com/dlnode/dlnode/exchange/weights/fit"
+	"github.com/dlnode/dlnode/internal/interop/weights"
+	"github.com/dlnode/dlnode/internal/interop/weights/fit"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/run"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/observe/samples"
 	"github.com/dlnode/dlnode/observe"
-	"github.com/dlnode/dlnode/observe/samples"
 )
 
 // printAnswers prints how a chat model answered some prompts before training, and how the saved model does. It takes the answers from the

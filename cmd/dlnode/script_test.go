@@ -24,7 +24,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"

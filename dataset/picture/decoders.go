@@ -14,7 +14,7 @@ import (
 	"golang.org/x/image/tiff"
 	"golang.org/x/image/webp"
 
-	photo "github.com/dlnode/dlnode/dataset/picture/jpeg"
+	photo "github.com/dlnode/dlnode/internal/data/jpeg"
 )
 
 // decoder decodes one format.

@@ -5,7 +5,7 @@ import (
 	"image"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/picture/pixel"
+	"github.com/dlnode/dlnode/internal/data/pixel"
 )
 
 // white is the maximum 16-bit value.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/dlnode/dlnode/dataset/picture/pixel"
+	"github.com/dlnode/dlnode/internal/data/pixel"
 )
 
 // Filters returns the names of the resampling filters. When downscaling, all but nearest use every source pixel.

@@ -4,7 +4,7 @@ import (
 	"image"
 	"image/color"
 
-	"github.com/dlnode/dlnode/dataset/picture/pixel"
+	"github.com/dlnode/dlnode/internal/data/pixel"
 )
 
 // rows yields the pixels of an image row by row, so that a large image is never converted as a whole.

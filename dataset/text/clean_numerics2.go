@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
 // Clean decodes a UTF-8 file as Python does, and as numerics version 2 reads texts: without a byte order mark, and with \n as

@@ -19,11 +19,11 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/interop/weights"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/interop/weights"
 )
 
 // ggufFile is a [tensorFile] that has the tensors of a GGUF file under their published names, and in their published layouts.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/interop/weights"
 	"github.com/dlnode/dlnode/nn"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/interop/weights"
 	"github.com/dlnode/dlnode/nn"
 )
 

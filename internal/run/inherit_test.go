@@ -13,8 +13,8 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/interop/onnx"
 	"github.com/dlnode/dlnode/internal/testutil/parquetfile"
 	"github.com/dlnode/dlnode/internal/testutil/testdir"
 )

@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/table"
 )
 
 // readCheckpoint passes the actions of a Parquet checkpoint to apply. Each kind of action is a column.

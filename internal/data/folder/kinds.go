@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/parallel"

@@ -12,9 +12,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/table"
 )
 
 // values has a generator for each kind of column. The periods are coprime, so no column is a copy of another by accident.

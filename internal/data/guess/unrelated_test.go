@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"

@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"strings"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A PartError reports a part that has changed, is gone or is corrupt. Reading it again would not help.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/match"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // Fields returns the text of some columns for the samples with some IDs. It downloads these columns of their row

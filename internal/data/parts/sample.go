@@ -8,12 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 

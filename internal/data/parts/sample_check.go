@@ -3,9 +3,9 @@ package parts
 import (
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/supply"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A process that is given the fit does not read the sample when it opens the table. It checks each row group of the

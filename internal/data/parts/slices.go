@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A row counts by its own time. A row group is therefore divided into slices, one for each time in it. Usually its

@@ -39,12 +39,12 @@ import (
 	"slices"
 	"sync"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/format/objects"
 )
 

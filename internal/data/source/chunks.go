@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/text/transform"
 
-	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
 // ChunkBytes is the approximate size of a chunk.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/match"

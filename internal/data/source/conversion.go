@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A Conversion lets a [Table] read files whose records are not rows, such as sentences with a word on each line.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
 // This file detects the character encoding of a collection of text files and converts them to UTF-8.

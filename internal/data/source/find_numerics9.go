@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 )
 

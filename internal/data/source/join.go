@@ -1,10 +1,10 @@
 package source
 
 import (
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A Named table holds rows of the file at Path. Name distinguishes that file from the others.

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // Kept holds the files of a table open from one call of [Table.With] to the next, so that detecting a table and then

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 func TestAKeptFileIsParsedAgainOnlyIfItOrItsFormatChanges(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // bzip2Lines is the line {"x": 3, "y": "c"}, compressed.

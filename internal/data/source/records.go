@@ -6,7 +6,7 @@
 //	a directory or archive of class folders      ─► Folder ─┘
 //	text files; a directory, archive or pattern  ─► Texts ────► chunks of one long text
 //
-// Package dataset/table parses the files of a table, and package folder assigns folders to classes and splits.
+// Package internal/data/table parses the files of a table, and package folder assigns folders to classes and splits.
 package source
 
 import (
@@ -102,7 +102,7 @@ type part struct {
 	renumber map[int]func(field []byte) []byte // by column; see [Records.NumberClasses]
 }
 
-// rowReader reads the rows of a part, as a table of package dataset/table does. The line of a row that is a whole file is 0.
+// rowReader reads the rows of a part, as a table of package internal/data/table does. The line of a row that is a whole file is 0.
 type rowReader interface {
 	Len() int
 	Row(i int, dst [][]byte) ([][]byte, error)

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // This file reads the footer and the row groups of a Parquet file by ranges of bytes.

@@ -13,13 +13,13 @@ import (
 	"slices"
 	"sync"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // This file reads the rows of a catalog once and in order, with little memory.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/sys/retry"

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/match"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A KeptColumn says where a [Block] has a column of [Query.Kept]. Index is -1 unless the part stores it.

@@ -14,13 +14,13 @@ import (
 	"slices"
 	"strings"
 
-	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
+	reader "github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 

@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/table"
 )
 
 // The usual names of columns, in the order of preference.

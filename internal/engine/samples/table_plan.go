@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/parquetout"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/table"
 )
 
 // A Plan holds what the names and the footers of all files tell before their rows are read.

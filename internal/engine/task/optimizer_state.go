@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/interop/weights"
 )
 
 // slotPrefix begins the names of the optimizer state, in checkpoints and in weights files.

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/observe/web"
+	"github.com/dlnode/dlnode/internal/observe/web/page"
 	"github.com/dlnode/dlnode/internal/run"
-	"github.com/dlnode/dlnode/observe/web"
-	"github.com/dlnode/dlnode/observe/web/page"
 )
 
 // The ports of a node that other machines join.

@@ -5,8 +5,8 @@ import (
 	"net"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/run"
-	"github.com/dlnode/dlnode/observe/web"
 )
 
 func TestThePortOfAnAddressIsOptional(t *testing.T) {

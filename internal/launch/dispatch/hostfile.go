@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )

@@ -12,10 +12,10 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/observe/samples"
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/observe"
-	"github.com/dlnode/dlnode/observe/samples"
-	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/format/legend"
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
-	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -12,11 +12,11 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/observe/metrics"
+	"github.com/dlnode/dlnode/internal/observe/samples"
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
-	"github.com/dlnode/dlnode/observe/metrics"
-	"github.com/dlnode/dlnode/observe/samples"
-	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/launch/chart"
+	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/observe/tensorboard"
-	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -22,7 +22,7 @@ var outsideRuns = strings.Fields(`
 	internal/sys/ ` + // the mechanism itself, and the files of the operating system
 
 	// Data, whose links are the user's, and its cache.
-	`dataset/archive/ dataset/table/ dataset/store_cache.go internal/engine/samples/reader.go
+	`internal/data/archive/ internal/data/table/ dataset/store_cache.go internal/engine/samples/reader.go
 	internal/data/arrays/ internal/data/digits/ internal/data/download/ internal/data/guess/ internal/data/parts/
 	internal/data/compressed/ internal/data/source/ ` +
 
@@ -44,7 +44,7 @@ var namedByTheUser = strings.Fields(`
 	job/parse.go tune/search/search.go internal/draft/ internal/rundir/started.go
 	internal/launch/runner/shared_dir.go internal/launch/dispatch/hostfile.go
 	dataset/pack/ dataset/store_reader.go dataset/record_keys.go dataset/tokenizer/file.go internal/data/imagefile/
-	exchange/onnx/import.go exchange/weights/weights.go internal/format/gguf/reader.go
+	internal/interop/onnx/import.go internal/interop/weights/weights.go internal/format/gguf/reader.go
 	internal/engine/task/weights.go internal/data/hub/digest.go`)
 
 // openProblems finds the calls by which a file could follow a link out of a run or a model.
@@ -77,7 +77,7 @@ func TestTheRuleForOpeningFilesFindsViolations(t *testing.T) {
 	const text = `package p
 import ("os"; "` + module + `/internal/sys/files")
 func f() { os.ReadFile("a"); files.ReadFile("a", 1); files.ReadStored("a", 1); os.Stat("a") }`
-	for path, want := range map[string]int{"checkpoint/a.go": 2, "job/parse.go": 1, "dataset/table/a.go": 0} {
+	for path, want := range map[string]int{"checkpoint/a.go": 2, "job/parse.go": 1, "internal/data/table/a.go": 0} {
 		s, err := parse(path, []byte(text))
 		if err != nil {
 			t.Fatal(err)

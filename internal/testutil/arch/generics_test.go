@@ -36,7 +36,7 @@ func TestOnlyImportersOfParquetCompileItsGenericTypes(t *testing.T) {
 		case slices.Contains(imports, library):
 			found = true
 		default:
-			t.Errorf("%s compiles the generic types of %s: see fileOf in dataset/table", name, library)
+			t.Errorf("%s compiles the generic types of %s: see fileOf in internal/data/table", name, library)
 		}
 	}
 	if !found {

@@ -11,7 +11,7 @@ import (
 )
 
 // lossOwners may name losses: nn implements them, job parses them, and recipe knows what they mean. The others write jobs for tests.
-var lossOwners = []string{"nn/", "job/", "internal/recipe/", "internal/testutil/", "sim/", "chaos/"}
+var lossOwners = []string{"nn/", "job/", "internal/recipe/", "internal/testutil/", "internal/tests/"}
 
 // lossLiteral matches a string that is the name of a loss or a telling part of one. A message has spaces.
 var lossLiteral = regexp.MustCompile("^[\"`](\\w*crossentropy|sparse_|mean_\\w+_error|huber|mse|mae|bce)[\"`]$")

@@ -17,7 +17,7 @@ const (
 )
 
 // namesVersions lists the code that may name a numerics version, apart from tests. Test jobs have the version of their recorded hashes.
-var namesVersions = []string{numericsDir + "/", "job/", "internal/testutil/testjobs/", "sim/workload.go"}
+var namesVersions = []string{numericsDir + "/", "job/", "internal/testutil/testjobs/", "internal/tests/sim/workload.go"}
 
 var (
 	versionName     = regexp.MustCompile(`^V\d+$`)

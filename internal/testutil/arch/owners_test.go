@@ -13,7 +13,7 @@ import (
 
 // isProduct reports whether a file is a part of the product, and not of its tests.
 func isProduct(s source) bool {
-	return !s.test && !slices.Contains([]string{"internal/testutil", "sim", "chaos", "e2e"}, layerOf(s.dir()))
+	return !s.test && !slices.Contains([]string{"internal/testutil", "internal/tests"}, layerOf(s.dir()))
 }
 
 // layoutProblems finds the paths in a run directory that a file builds without package rundir.

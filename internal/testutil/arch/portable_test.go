@@ -12,7 +12,7 @@ import (
 )
 
 // mayKnowTheSystem lists internal/sys, and the code that tests the product or simulates faults.
-var mayKnowTheSystem = []string{"internal/sys/", "internal/testutil/", "chaos/", "sim/", "checkpoint/memfs/"}
+var mayKnowTheSystem = []string{"internal/sys/", "internal/testutil/", "internal/tests/"}
 
 // portableErrors lists the names of package syscall that other code may use: Go maps ENOTDIR to the error of Windows, and the last three
 // stand for conditions that only Unix has.

@@ -25,7 +25,7 @@ var inexact = []string{
 	"allreduce/rpc", "checkpoint/mirror", "cluster", "internal/net", "internal/node", // timeouts and cost models
 	"cmd", "internal/launch", "observe", // progress displays and plots
 	"train", "tune/search", // they only call the engine, and report its progress
-	"chaos", "e2e", "internal/testutil", "sim", // tests
+	"internal/tests", "internal/testutil", // tests
 }
 
 // exactPackages returns the packages outside of inexact that have a file whose name ends with suffix.

@@ -11,7 +11,7 @@ import (
 const (
 	bottom      = "internal/sys internal/rundir internal/compute internal/format "
 	middleLayer = bottom + "cluster allreduce shard nn optim checkpoint dataset internal/net internal/data "
-	belowEngine = middleLayer + "job internal/recipe exchange internal/family tune train/report "
+	belowEngine = middleLayer + "job internal/recipe internal/interop internal/family tune train/report "
 	belowTrain  = belowEngine + "internal/engine internal/run internal/node "
 )
 
@@ -34,15 +34,15 @@ var layers = map[string]string{
 	"internal/net":  bottom + "allreduce checkpoint",
 	"internal/data": bottom + "dataset",
 
-	"job":             bottom + "nn optim dataset",
-	"internal/recipe": bottom + "nn dataset job internal/data",
-	"exchange":        bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/data/tabular internal/family",
-	"internal/family": bottom + "nn checkpoint dataset job internal/recipe exchange/weights internal/data",
-	"tune":            bottom + "nn job",
-	"gonumblas":       bottom + "allreduce/packing",
-	".":               "", // the overview
-	"examples":        "",
-	"deploy/k8s":      "",
+	"job":              bottom + "nn optim dataset",
+	"internal/recipe":  bottom + "nn dataset job internal/data",
+	"internal/interop": bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/data/tabular internal/family",
+	"internal/family":  bottom + "nn checkpoint dataset job internal/recipe internal/interop/weights internal/data",
+	"tune":             bottom + "nn job",
+	"gonumblas":        bottom + "allreduce/packing",
+	".":                "", // the overview
+	"examples":         "",
+	"deploy/k8s":       "",
 
 	"train/report":      bottom + "checkpoint",
 	"internal/engine":   belowEngine,
@@ -51,18 +51,17 @@ var layers = map[string]string{
 	"internal/draft":    belowEngine + "internal/engine internal/run examples",
 	"internal/evaluate": belowEngine + "internal/engine internal/run",
 
-	"infer":           belowEngine + "internal/engine internal/run internal/evaluate",
-	"train":           belowTrain,
-	"observe":         belowTrain + "train infer",
-	"internal/launch": belowTrain + "train observe internal/draft internal/evaluate deploy/k8s",
-	"tune/search":     belowTrain + "train internal/launch",
-	"cmd":             belowTrain + "train infer observe internal/launch internal/evaluate internal/draft tune/search examples",
+	"infer":            belowEngine + "internal/engine internal/run internal/evaluate",
+	"train":            belowTrain,
+	"observe":          belowTrain + "train infer",
+	"internal/observe": belowTrain + "train infer observe",
+	"internal/launch":  belowTrain + "train observe internal/observe internal/draft internal/evaluate deploy/k8s",
+	"tune/search":      belowTrain + "train internal/launch",
+	"cmd":              belowTrain + "train infer observe internal/observe internal/launch internal/evaluate internal/draft tune/search examples",
 
 	// What tests the product. No layer imports these, except the brake.
 	"internal/testutil": belowTrain + "train",
-	"sim":               belowTrain,
-	"chaos":             belowTrain + "train internal/testutil",
-	"e2e":               "",
+	"internal/tests":    belowTrain + "train internal/testutil",
 }
 
 // brake is the one test helper in the product: only test builds can switch it on.
@@ -77,33 +76,33 @@ var libraries = map[string][]string{
 	"github.com/gofrs/flock":           {"internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},
 	"google.golang.org/grpc":           {"allreduce/rpc/", "internal/net/"},
-	"google.golang.org/protobuf":       {"allreduce/rpc/", "exchange/", "observe/tensorboard/", "internal/net/", "internal/format/"},
+	"google.golang.org/protobuf":       {"allreduce/rpc/", "internal/interop/", "observe/tensorboard/", "internal/net/", "internal/format/"},
 	"github.com/spf13/cobra":           {"cmd/dlnode/"},
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
 	"go.yaml.in/yaml/v3":               {"job/", "tune/", "internal/draft/settings.go", "internal/draft/continued.go", "internal/launch/dispatch/manifests.go"},
-	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "dataset/picture/pixel/", "cmd/dlnode/*_test.go", "internal/sys/"},
+	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "internal/data/pixel/", "cmd/dlnode/*_test.go", "internal/sys/"},
 	"gonum.org/v1/plot":                {"internal/launch/chart/"},
 	"codeberg.org/go-fonts/liberation": {"internal/launch/chart/"},
 	"golang.org/x/image":               {"internal/launch/chart/", "dataset/picture/"},
-	"golang.org/x/text":                {"dataset/", "internal/data/"},
+	"golang.org/x/text":                {"dataset/", "internal/data/", "internal/format/charset/"},
 	"github.com/bep/imagemeta":         {"dataset/picture/"},
-	"golang.org/x/sync":                {"dataset/", "exchange/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
+	"golang.org/x/sync":                {"dataset/", "internal/interop/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
 	"gonum.org/v1/gonum": {"gonumblas/", "internal/compute/confidence/", "internal/recipe/similarity.go",
 		"cmd/dlnode/internal/bench/"},
 	"github.com/klauspost/compress": {"allreduce/packing/", "internal/node/pull/", "internal/data/compressed/",
-		"dataset/table/parquet_codecs.go"},
-	"github.com/andybalholm/brotli":  {"dataset/table/parquet_codecs.go"},
-	"github.com/pierrec/lz4/v4":      {"dataset/table/parquet_codecs.go"},
+		"internal/data/table/parquet_codecs.go"},
+	"github.com/andybalholm/brotli":  {"internal/data/table/parquet_codecs.go"},
+	"github.com/pierrec/lz4/v4":      {"internal/data/table/parquet_codecs.go"},
 	"github.com/minio/minio-go/v7":   {"internal/net/bucket/"},
 	"github.com/aws/aws-sdk-go-v2":   {"internal/net/bucket/"},
 	"github.com/mitsuhiko/minijinja": {"internal/data/chat/"},
-	"github.com/parquet-go/jsonlite": {"dataset/table/json.go", "dataset/table/parquet*.go"},
-	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go", "internal/data/parquetout/",
+	"github.com/parquet-go/jsonlite": {"internal/data/table/json.go", "internal/data/table/parquet*.go"},
+	"github.com/parquet-go/parquet-go": {"internal/data/table/parquet*.go", "internal/data/parquetout/",
 		"internal/testutil/parquetfile/"},
 	"github.com/pbnjay/memory":    {"internal/sys/memlimit/"},
-	"github.com/prometheus":       {"observe/metrics/"},
-	"github.com/xuri/excelize/v2": {"dataset/table/workbook*.go"},
+	"github.com/prometheus":       {"internal/observe/metrics/"},
+	"github.com/xuri/excelize/v2": {"internal/data/table/workbook*.go"},
 }
 
 // testLibraries may be imported by any test.
@@ -117,7 +116,7 @@ var pure = []string{
 	"internal/compute/rng/", "internal/compute/fmath/", "internal/compute/kernel/", "internal/compute/delta/", "internal/format/field/", "internal/node/speedup/", "internal/node/joining/",
 	"internal/compute/program/",
 	"cluster/view/", "allreduce/*.go", "allreduce/exact/", "allreduce/packing/", "shard/", "nn/", "optim/", "tune/*.go", "dataset/augment/",
-	"dataset/picture/jpeg/", "dataset/picture/pixel/",
+	"internal/data/jpeg/", "internal/data/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",
 	"checkpoint/safetensors/", "internal/format/safetensors/", "internal/format/ndarray/", "internal/net/wire/",
 	"internal/node/replica/", "internal/node/adoption/",

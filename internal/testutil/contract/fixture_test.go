@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
 // A fixture says how to write records in one format. testdata/KIND.txt has the fixtures of a kind. Each begins with "== NAME", and

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 // faulty passes requests on to a service. It answers some itself with 503, delays some, and cuts connections, before or after the

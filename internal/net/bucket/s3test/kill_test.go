@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/testutil/memfs"
 )
 
 var (
