@@ -6,7 +6,7 @@
 // The journals must show that every state version was reached, no node went back, each microbatch was computed by one rank,
 // and each epoch used every sample once.
 //
-// All tests but one are long tests:
+// Most tests are long tests:
 //
 //	DLNODE_LONG_TESTS=1 go test ./internal/tests/e2e    short forms
 //	go test -v ./internal/tests/e2e -run NAME           the short form of one test

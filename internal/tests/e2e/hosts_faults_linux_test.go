@@ -197,7 +197,7 @@ func TestAnyDiskCanFillAtAnyTime(t *testing.T) {
 	onDesks(t, scenarios)
 }
 
-// This is the only test of the package that is not long. It has real gossip, a ring over gRPC, and a host that fails.
+// This test is not long. It has real gossip, a ring over gRPC, and a host that fails.
 func TestThreeHostsOfWhichOneFailsTrainTheModelOfOneProcess(t *testing.T) {
 	t.Parallel()
 	buildProgram(t)
