@@ -10,7 +10,8 @@ trap 'rm -rf "$tmp"' EXIT
 go build -o "$tmp/protoc-gen-go" google.golang.org/protobuf/cmd/protoc-gen-go
 go build -o "$tmp/protoc-gen-go-grpc" google.golang.org/grpc/cmd/protoc-gen-go-grpc
 
-for proto in allreduce/rpc/internal/nodepb/node.proto internal/interop/internal/onnxpb/onnxpb.proto; do
+for proto in allreduce/rpc/internal/nodepb/node.proto internal/interop/internal/onnxpb/onnxpb.proto \
+	observe/tensorboard/internal/eventpb/eventpb.proto; do
 	dir=$(dirname "$proto")
 	mkdir -p "$tmp/$dir"
 	PATH="$tmp:$PATH" protoc -I "$dir" \

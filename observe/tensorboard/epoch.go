@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/observe/tensorboard/internal/eventpb"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -19,7 +20,7 @@ import (
 type entry struct {
 	validation bool
 	tag        string
-	value      value
+	value      *eventpb.Value
 }
 
 // gradientEnd is the suffix of the tags of gradients.

@@ -8,17 +8,18 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
+	"github.com/dlnode/dlnode/observe/tensorboard/internal/eventpb"
 )
 
 // FuzzEvents reads a record that declares any length, with the right checksums. It also takes the record's data for an
 // event, and for the answer of a peer.
 func FuzzEvents(f *testing.F) {
-	image := appendEvent(nil, 1000, 2, pngImage("samples", 1, 1, []byte("png")))
+	image := encode(eventOf(1000, 2, pngImage("samples", 1, 1, []byte("png"))))
 	for _, data := range [][]byte{
 		image,
-		appendEvent(nil, 1000, 2, scalar(epochLoss, 0.5)),
-		appendBytes(nil, 7, appendVarint(nil, 1, sessionStart)),
-		appendBytes(appendBytes(nil, trainField, image), validationField, image),
+		encode(eventOf(1000, 2, scalar(epochLoss, 0.5))),
+		encode(&eventpb.Event{SessionLog: &eventpb.SessionLog{Status: sessionStart}}),
+		encode(&eventpb.Past{Train: [][]byte{image}, Validation: [][]byte{image}}),
 	} {
 		f.Add(uint64(len(data)), data)
 	}
@@ -32,7 +33,7 @@ func FuzzEvents(f *testing.F) {
 		if err != nil && !errors.Is(err, io.EOF) || length == uint64(len(data)) && !bytes.Equal(read, data) {
 			t.Errorf("got %q (%v)", read, err)
 		}
-		if e := parseEvent(data); !bytes.Contains(data, e.value) || !bytes.Contains(e.value, []byte(e.tag)) {
+		if e := parseEvent(data); !bytes.Contains(data, []byte(e.tag)) {
 			t.Errorf("the event %+v is not in the data", e)
 		}
 		entriesIn(data)

@@ -3,14 +3,14 @@ package tensorboard
 import (
 	"math"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	"github.com/dlnode/dlnode/observe/tensorboard/internal/eventpb"
 )
 
 // buckets is the number of intervals of equal width in a histogram, as in those of Keras.
 const buckets = 30
 
 // histogram is the distribution of v, without values that are not finite.
-func histogram(tag string, v []float32) value {
+func histogram(tag string, v []float32) *eventpb.Value {
 	lo, hi := math.Inf(1), math.Inf(-1)
 	var n, sum, squares float64
 	for _, x := range v {
@@ -35,18 +35,9 @@ func histogram(tag string, v []float32) value {
 	for i := range limits {
 		limits[i] = lo + (hi-lo)*float64(i+1)/buckets
 	}
-	var m []byte // HistogramProto
-	for i, x := range []float64{lo, hi, n, sum, squares} {
-		m = appendDouble(m, protowire.Number(i+1), x)
+	h := &eventpb.Histogram{
+		Min: lo, Max: hi, Num: n, Sum: sum, SumSquares: squares,
+		BucketLimit: limits[:], Bucket: counts[:],
 	}
-	m = appendBytes(m, 6, packed(limits[:]))
-	m = appendBytes(m, 7, packed(counts[:]))
-	return appendBytes(newValue(tag), 5, m)
-}
-
-func packed(v []float64) (b []byte) {
-	for _, x := range v {
-		b = protowire.AppendFixed64(b, math.Float64bits(x))
-	}
-	return b
+	return &eventpb.Value{Tag: []byte(tag), Histo: h}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/observe/tensorboard/internal/eventpb"
 )
 
 // log is the event files of a directory, which TensorBoard shows as one run. An event has one value.
@@ -30,8 +31,6 @@ type log struct {
 	newest int64    // time in the name of the newest file, in seconds
 	last   map[string]int64
 	losses map[int64]float32 // values of epochLoss, which reveal a recomputed epoch
-
-	event []byte // buffer
 }
 
 // checker reports whether to keep an event. It receives all events of a log in order.
@@ -130,7 +129,7 @@ func (l *log) rewrite(paths []string, check checker) error {
 	if err := l.create(draft); err != nil {
 		return err
 	}
-	l.write(appendBytes(appendVarint(nil, 2, 0), 7, appendVarint(nil, 1, sessionStart)))
+	l.write(encode(&eventpb.Event{SessionLog: &eventpb.SessionLog{Status: sessionStart}}))
 	err := l.filter(paths, check, func(e event, message []byte, keep bool) error {
 		if keep && !e.starts {
 			l.write(message)
@@ -150,11 +149,11 @@ func (l *log) rewrite(paths []string, check checker) error {
 }
 
 // add adds a value, unless the log has it.
-func (l *log) add(at, step int64, tag string, v value) {
+func (l *log) add(at, step int64, tag string, v *eventpb.Value) {
 	if !l.has(tag, step) {
-		l.event = appendEvent(l.event[:0], at, step, v)
-		l.note(parseEvent(l.event))
-		l.write(l.event)
+		e := eventOf(at, step, v)
+		l.note(contentOf(e))
+		l.write(encode(e))
 	}
 }
 
@@ -174,8 +173,8 @@ func (l *log) create(path string) (err error) {
 	if l.file, err = files.OpenStoredFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666); err != nil {
 		return err
 	}
-	at := float64(time.Now().UnixMilli()) / 1000
-	l.unsent = append(appendRecord(nil, appendBytes(appendDouble(nil, 1, at), 3, []byte(fileVersion))), l.unsent...)
+	version := &eventpb.Event{WallTime: seconds(time.Now().UnixMilli()), FileVersion: []byte(fileVersion)}
+	l.unsent = append(appendRecord(nil, encode(version)), l.unsent...)
 	return nil
 }
 

@@ -7,23 +7,18 @@ import (
 	"path/filepath"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
+	"github.com/dlnode/dlnode/observe/tensorboard/internal/eventpb"
 )
 
-// Nodes send each other the histograms and images of epochs that one of them missed. An answer is a message with the events as they are in
-// the files: those of the run "train" in field 1, those of "validation" in field 2.
+// Nodes send each other the histograms and images of epochs that one of them missed. An answer is an [eventpb.Past].
 
 // PastName is the name of the payload with histograms and images that nodes exchange.
 const PastName = "tensorboard"
-
-const (
-	trainField      = 1
-	validationField = 2
-)
 
 // Time limits for requests to other nodes.
 const (
@@ -59,29 +54,31 @@ func (w *Writer) encodePast(epoch int64) (answer []byte, news <-chan struct{}, e
 		return nil, w.news.Next(), nil
 	}
 	through := w.train.last[epochLoss]
-	var parts [2]map[int64][]byte // by epoch
+	var parts [2]map[int64][][]byte // by epoch
 	for i, l := range []*log{w.train, w.validation} {
-		if parts[i], through, err = l.summaries(epoch, through, protowire.Number(trainField+i)); err != nil {
+		if parts[i], through, err = l.summaries(epoch, through); err != nil {
 			return nil, nil, err
 		}
 	}
 	if parts[0][epoch] == nil && parts[1][epoch] == nil {
 		return nil, nil, nil
 	}
+	var past eventpb.Past
 	for e := epoch; e <= through; e++ {
-		answer = append(append(answer, parts[0][e]...), parts[1][e]...)
+		past.Train = append(past.Train, parts[0][e]...)
+		past.Validation = append(past.Validation, parts[1][e]...)
 	}
-	return answer, nil, nil
+	return encode(&past), nil, nil
 }
 
-// summaries returns the histograms and images of a range of epochs, each event as a field. If they are too large, it returns only the first
-// epochs; last is the last complete one.
-func (l *log) summaries(from, through int64, field protowire.Number) (of map[int64][]byte, last int64, err error) {
+// summaries returns the histograms and images of a range of epochs, as encoded events. If they are too large, it
+// returns only the first epochs; last is the last complete one.
+func (l *log) summaries(from, through int64) (of map[int64][][]byte, last int64, err error) {
 	files, err := filepath.Glob(filepath.Join(l.dir, filePrefix+"*"))
 	if err != nil {
 		return nil, 0, err
 	}
-	of = map[int64][]byte{}
+	of = map[int64][][]byte{}
 	size := 0
 	for _, f := range files { // Glob sorts them
 		if err := readEvents(f, func(e event, message []byte) error {
@@ -92,9 +89,8 @@ func (l *log) summaries(from, through int64, field protowire.Number) (of map[int
 				through = e.step - 1
 				return errStop
 			}
-			before := len(of[e.step])
-			of[e.step] = appendBytes(of[e.step], field, message)
-			size += len(of[e.step]) - before
+			of[e.step] = append(of[e.step], bytes.Clone(message))
+			size += len(message)
 			return nil
 		}); err != nil {
 			return nil, 0, err
@@ -131,13 +127,21 @@ func (w *Writer) setAsking(is bool) {
 	w.news.Send()
 }
 
-// entriesIn reads the answer of another node, by epoch.
+// entriesIn reads the answer of another node, by epoch. An invalid answer has none, so the next node is asked.
 func entriesIn(answer []byte) map[int64][]entry {
+	var past eventpb.Past
+	if proto.Unmarshal(answer, &past) != nil {
+		return nil
+	}
 	all := map[int64][]entry{}
-	fields(answer, func(field protowire.Number, _ uint64, message []byte) {
-		if e := parseEvent(message); e.summary {
-			all[e.step] = append(all[e.step], entry{field == validationField, e.tag, bytes.Clone(e.value)})
+	add := func(messages [][]byte, isValidation bool) {
+		for _, message := range messages {
+			if e := parseEvent(message); e.summary {
+				all[e.step] = append(all[e.step], entry{isValidation, e.tag, e.value})
+			}
 		}
-	})
+	}
+	add(past.Train, false)
+	add(past.Validation, true)
 	return all
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -23,19 +22,19 @@ func summariesOf(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for _, run := range []string{rundir.TrainEventsName, rundir.ValidationEventsName} {
-		of, _, err := (&log{dir: filepath.Join(dir, run)}).summaries(0, 100, 1)
+		of, _, err := (&log{dir: filepath.Join(dir, run)}).summaries(0, 100)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, epoch := range slices.Sorted(maps.Keys(of)) {
-			fields(of[epoch], func(_ protowire.Number, _ uint64, message []byte) {
+			for _, message := range of[epoch] {
 				e := parseEvent(message)
 				name := run + "/" + e.tag + "/" + string(rune('0'+e.step))
 				if all[name] != "" {
 					t.Errorf("%s is there twice", name)
 				}
-				all[name] = string(e.value)
-			})
+				all[name] = string(encode(e.value))
+			}
 		}
 	}
 	return all

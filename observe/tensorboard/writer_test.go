@@ -2,19 +2,15 @@ package tensorboard
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"image"
 	"io"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -297,25 +293,15 @@ func TestHistogramsCountFiniteValues(t *testing.T) {
 		{[]float32{inf}, 0, 0, 0, 0},
 		{nil, 0, 0, 0, 0},
 	} {
-		got := map[int]float64{}
-		var counts []float64
-		fields(histogram("h", tt.values), func(field protowire.Number, _ uint64, message []byte) {
-			if field != 5 {
-				return
-			}
-			fields(message, func(field protowire.Number, v uint64, bytes []byte) {
-				got[int(field)] = math.Float64frombits(v)
-				for ; field == 7 && len(bytes) > 0; bytes = bytes[8:] {
-					counts = append(counts, math.Float64frombits(binary.LittleEndian.Uint64(bytes)))
-				}
-			})
-		})
+		h := histogram("h", tt.values).Histo
+		counts := h.Bucket
 		sum := 0.0
 		for _, c := range counts {
 			sum += c
 		}
-		if got[1] != tt.min || got[2] != tt.max || got[3] != tt.all || len(counts) != buckets || counts[0] != tt.first || sum != tt.all {
-			t.Errorf("%v: min, max, number %v, counts %v", tt.values, slices.Collect(maps.Values(got)), counts)
+		hasCounts := len(counts) == buckets && counts[0] == tt.first && sum == tt.all
+		if h.Min != tt.min || h.Max != tt.max || h.Num != tt.all || !hasCounts {
+			t.Errorf("the histogram of %v is %v", tt.values, h)
 		}
 	}
 }
