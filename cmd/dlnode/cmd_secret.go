@@ -23,7 +23,7 @@ func newSecretCommand(m *Main) *cobra.Command {
 			"  dlnode run --secret-file secret ...\n\n" +
 			"Read-only access needs only a token derived from the secret. The token does not reveal the secret:\n\n" +
 			"  dlnode secret --http-token --secret-file secret\n\n" +
-			"Without a secret, --http-token and --http-ca are for the runs that you start without one.\n" +
+			"Without a secret, --http-token and --http-ca are for the runs on loopback that you start without one.\n" +
 			"If a secret or a token is redirected to a file, only its owner can read that file afterwards.",
 		RunE: func(*cobra.Command, []string) error {
 			switch {
@@ -43,9 +43,18 @@ func newSecretCommand(m *Main) *cobra.Command {
 	return c
 }
 
+// pageSecrets returns the secrets of a page, and tells the user if other runs have another default.
+func pageSecrets(m *Main, secretFile string) ([][]byte, error) {
+	given := m.credentials(secretFile)
+	if users, _ := given.OrUsers(); users.SecretFile != given.SecretFile {
+		m.notef("this is for runs on loopback; for a run with --listen, or of join, add --secret-file %s", users.SecretFile)
+	}
+	return given.PageSecrets()
+}
+
 // printToken prints the token of the pages that have a secret.
 func printToken(m *Main, secretFile string) error {
-	secrets, err := m.credentials(secretFile).PageSecrets()
+	secrets, err := pageSecrets(m, secretFile)
 	if err != nil {
 		return err
 	}
@@ -54,7 +63,7 @@ func printToken(m *Main, secretFile string) error {
 
 // printAuthority prints the certificate of the issuer of the pages that have a secret.
 func printAuthority(m *Main, secretFile string) error {
-	secrets, err := m.credentials(secretFile).PageSecrets()
+	secrets, err := pageSecrets(m, secretFile)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -47,7 +48,11 @@ func newTokenizerTrainCommand(m *Main) *cobra.Command {
 }
 
 func trainTokenizer(ctx context.Context, m *Main, paths []string, encoding string, o tokenizer.Training, out string) error {
-	if err := protectInputs(out, sourcesAt(paths...)...); err != nil {
+	var texts []run.Source
+	for _, path := range paths {
+		texts = append(texts, run.Source{Path: path, IsText: true})
+	}
+	if err := protectInputs(out, texts...); err != nil {
 		return err
 	}
 	t, err := tokenizer.NewTrainer(o)

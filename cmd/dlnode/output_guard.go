@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -24,7 +26,20 @@ func protectInputs(output string, inputs ...run.Source) error {
 	if owner := rundir.Owner(output); owner != "" {
 		return usage("%s belongs to the run in %s, and would be overwritten (specify another file)", output, owner)
 	}
+	if isInCheckpoint(output) {
+		return usage("%s belongs to a checkpoint, and would be overwritten (specify another file)", output)
+	}
 	return protectSources(output, inputs, "an input")
+}
+
+// isInCheckpoint reports whether a path is an existing file of a checkpoint, which need not be in a run directory.
+func isInCheckpoint(path string) bool {
+	dir := filepath.Dir(files.ResolveExisting(path))
+	if !files.Exists(path) || !files.Exists(filepath.Join(dir, checkpoint.ManifestName)) {
+		return false
+	}
+	found, err := locate.Find(dir)
+	return err == nil && found.Single && found.IsRun()
 }
 
 // protectRun returns an error if an output would change a model, or the job, the data or the base of its run.
@@ -49,7 +64,7 @@ func protectSources(output string, sources []run.Source, role string) error {
 		isRun := rundir.Of(s.Path) == rundir.Dir(s.Path) // it may also hold exports
 		switch {
 		case !covers(s.Path, output):
-		case isSameFile(s.Path, output) || isInputFormat(output) && !isRun:
+		case isSameFile(s.Path, output) || isReadFrom(s, output) && !isRun:
 			return usage("%s is %s, and would be overwritten (specify another path)", output, role)
 		case s.IsTable && source.HasRecords(output):
 			const text = "%s would become a part of the table %s, which is %s (specify a file outside it)"
@@ -65,11 +80,12 @@ func isSameFile(a, b string) bool {
 	return os.SameFile(infoA, infoB)
 }
 
-// isInputFormat reports whether a file exists, and is of a kind that is read from a directory of data or of a model.
-// dlnode's own plots are not.
-func isInputFormat(path string) bool {
+// isReadFrom reports whether a file in a source exists, and is of a kind that is read from such a source. dlnode's own
+// outputs, such as plots, are not.
+func isReadFrom(s run.Source, path string) bool {
 	extensions := []string{".safetensors", ".npy", ".png", ".txt"}
-	if !slices.Contains(extensions, strings.ToLower(filepath.Ext(path))) || !files.Exists(path) {
+	isRead := s.IsText || slices.Contains(extensions, strings.ToLower(filepath.Ext(path)))
+	if !isRead || !files.Exists(path) {
 		return false
 	}
 	return !artifact.In(os.DirFS(filepath.Dir(path))).Is(filepath.Base(path))

@@ -82,6 +82,10 @@ func TestRunsAndCopiesOfAPrivateTableArePrivate(t *testing.T) {
 	if followsUmask && (w.openFiles("public") == nil || w.openFiles("public.csv") == nil) {
 		t.Error("the copies of a public table are private")
 	}
+	w.must(strings.Fields("predict trained notes.csv --output predicted.csv")...)
+	if w.openFiles("predicted.csv") != nil {
+		t.Error("a public output has replaced a private one")
+	}
 }
 
 func TestAnArchiveHasNeitherRecordsNorPasswords(t *testing.T) {
@@ -116,17 +120,27 @@ func TestAnOutputReplacesNothingThatIsNeeded(t *testing.T) {
 	w := newNotes(t)
 	check(t, os.Mkdir(w.path("table"), 0o755))
 	check(t, os.Link(w.path("notes.csv"), w.path("table/part.csv")))
-	writeFile(t, w.dir, "notes.yaml", notesJob("text_csv: {path: table, text: note, label: urgent, maxlen: 5}"))
+	const data = "text_csv: {path: table, text: note, label: urgent, maxlen: 5}"
+	writeFile(t, w.dir, "notes.yaml", notesJob(data))
 	writeFile(t, w.dir, "new.csv", "note\nmild pain\n")
 	w.must(strings.Fields("train notes.yaml --dir run" + quickly)...)
+	search := strings.Replace(notesJob(data), "output_dim: 2", "output_dim: {values: [2, 3]}", 1)
+	writeFile(t, w.dir, "search.yaml", search+"tune: {trials: 1}\n")
+	w.must(strings.Fields("tune search.yaml --dir search")...)
 	models, err := filepath.Glob(w.path("run/checkpoints/*/*/model.safetensors"))
 	check(t, err)
+	check(t, os.CopyFS(w.path("pulled"), os.DirFS(filepath.Dir(models[0]))))
+	check(t, os.Mkdir(w.path("texts"), 0o755))
+	writeFile(t, w.dir, "texts/a.md", "mild pain\n")
 	for _, args := range [][]string{
 		{"predict", "run", "new.csv", "--output", "table/part.csv"},
 		{"predict", "run", "new.csv", "--output", "table/more.csv"},
 		{"predict", filepath.Dir(models[0]), "new.csv", "--output", "table/part.csv"},
 		{"predict", "run", "new.csv", "--output", "run/journal.jsonl"},
+		{"predict", "search", "new.csv", "--output", "table/part.csv"},
 		{"export", "run", models[0]},
+		{"export", "run", "pulled/model.safetensors"},
+		{"tokenizer", "train", "texts", "--output", "texts/a.md"},
 		{"tokenizer", "train", "new.csv", "--output", "new.csv"},
 		{"job", "eval", "notes.yaml", "--outputs", "notes.yaml"},
 		{"data", "show", "notes.yaml", "--sheet", "table/part.csv"},

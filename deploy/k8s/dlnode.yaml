@@ -95,7 +95,7 @@ spec:
         - /etc/dlnode/job.yaml
         env:
         - name: RUN
-          value: dlnode-h5f8g6c666
+          value: dlnode-ddkbd69fc9
         - name: SERVICE
           valueFrom:
             fieldRef:
@@ -196,7 +196,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: dlnode-h5f8g6c666
+          name: dlnode-ddkbd69fc9
         name: job
   volumeClaimTemplates:
   - metadata:
@@ -239,7 +239,11 @@ data:
     epochs: 5
     validation: {split: 0.1}
     early_stopping: {monitor: val_loss, patience: 2, restore_best: true}
-    checkpoint: {every_steps: 100, keep: 3, replicas: 2}
+    checkpoint:
+      # dir: s3://BUCKET/mnist # a Job requires it, since its pods lose their volumes
+      every_steps: 100
+      keep: 3
+      replicas: 2
 kind: ConfigMap
 metadata:
-  name: dlnode-h5f8g6c666
+  name: dlnode-ddkbd69fc9

@@ -8,7 +8,6 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Stored returns the scores that [Store] has stored for the model with a SHA-256, or nil if there are none.
@@ -45,7 +44,7 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 
 // Store stores the scores of [Final] in the run directory.
 func Store(saved *run.Saved, card *scorecard.Card) error {
-	return files.WriteIndentedJSON(saved.Dir.Scores(), card, "  ")
+	return card.Write(string(saved.Dir))
 }
 
 // StoredFor returns the scores that [Store] has stored beside the checkpoints of a model, or nil if there are none.

@@ -3,6 +3,7 @@ package run
 import (
 	"archive/tar"
 	"bufio"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,13 +15,15 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/format/urls"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // WriteArchive writes a run as a tar archive for other people, even while its node trains. The archive has the newest
-// checkpoint, the files that this checkpoint needs, and [rundir.Dir.History] without the secrets of URLs.
+// checkpoint, the files that this checkpoint needs, [rundir.Dir.History] without the secrets of URLs, and the scores
+// without their examples.
 func WriteArchive(w io.Writer, dir rundir.Dir) error {
 	if err := dir.CheckCheckpoints(); err != nil {
 		return err
@@ -60,7 +63,31 @@ func WriteArchive(w io.Writer, dir rundir.Dir) error {
 			return err
 		}
 	}
+	if isArchived(root, dir.Scores()) {
+		if err := addScores(archive, dir); err != nil {
+			return err
+		}
+	}
 	return archive.Close()
+}
+
+func addScores(archive *tar.Writer, dir rundir.Dir) error {
+	card, err := scorecard.Read(string(dir))
+	if card == nil {
+		return err
+	}
+	encoded, err := json.MarshalIndent(card.WithoutExamples(), "", "  ")
+	if err != nil {
+		return err
+	}
+	text := urls.HideSecrets(string(encoded)) + "\n"
+	header := tar.Header{Name: filepath.Base(dir.Scores()), Size: int64(len(text)), Mode: 0o644}
+	header.ModTime = time.Now().Truncate(time.Second)
+	if err := archive.WriteHeader(&header); err != nil {
+		return err
+	}
+	_, err = io.WriteString(archive, text)
+	return err
 }
 
 // filesOfCheckpoints returns the files of some checkpoints in a store, and those of its ledger and its shared bases.

@@ -5,7 +5,9 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -13,13 +15,14 @@ import (
 type Source struct {
 	Path    string
 	IsTable bool // any file with records that Path includes becomes a part of the table
+	IsText  bool // a file of any format that Path includes is read
 }
 
 // DataSources returns the sources that the data of a job names.
 func DataSources(data any) (all []Source) {
 	spec, _ := data.(dataset.Spec) // a run that a Go program has trained may have none
 	for _, path := range trait.Paths(spec) {
-		all = append(all, Source{path, dataset.Describe(spec).Table && path != imageDir(spec)})
+		all = append(all, Source{Path: path, IsTable: dataset.Describe(spec).Table && path != imageDir(spec)})
 	}
 	return all
 }
@@ -43,10 +46,15 @@ func JobSources(j *job.Job) []Source {
 	return all
 }
 
-// SourcesOf returns the job files and the [JobSources] of a run or of one of its checkpoints, in all places where they
-// may be. It returns nil for any other path.
+// SourcesOf returns the job files and the [JobSources] of a run, of one of its checkpoints or of a search's best
+// trial, in all places where they may be. It returns nil for any other path.
 func SourcesOf(path string) (all []Source) {
 	dir := rundir.Of(path)
+	if files.Exists(rundir.Search(path).File()) {
+		if best, err := locate.Find(path); err == nil { // opening the model reports the error
+			dir = rundir.Of(best.Entries[0].Path)
+		}
+	}
 	for _, file := range dir.JobFiles() {
 		all = append(all, Source{Path: file})
 		j, err := job.Load(file)
@@ -59,7 +67,7 @@ func SourcesOf(path string) (all []Source) {
 				continue
 			}
 			for _, work := range dir.WorkDirs() {
-				all = append(all, Source{filepath.Join(work, source.Path), source.IsTable})
+				all = append(all, Source{Path: filepath.Join(work, source.Path), IsTable: source.IsTable})
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // History returns the paths of the files in d and in the directories of its nodes that describe the job and its
 // progress. They have no samples of the data and no secret of the cluster. The files need not exist.
 func (d Dir) History() []string {
-	all := append(d.EarlierJournals(), d.Journal(), d.About(), d.Past(), d.Scores(), d.Legend(),
+	all := append(d.EarlierJournals(), d.Journal(), d.About(), d.Past(), d.Legend(),
 		d.Curves()+".svg", d.Curves()+".png", d.path(JobPointerName), d.path(jobCopyName), d.path(workDirName))
 	if d.IsTrial() {
 		all = append(all, d.TrialJob(), d.TrialResult())

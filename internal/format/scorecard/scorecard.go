@@ -174,3 +174,21 @@ func Read(dir string) (*Card, error) {
 	}
 	return card, nil
 }
+
+// Write stores the card in a run directory. Examples are records of the data, so they make the file private.
+func (c *Card) Write(dir string) error {
+	perm := files.Shared
+	if len(c.Examples) > 0 || c.Earlier != nil && len(c.Earlier.Examples) > 0 {
+		perm = files.Private
+	}
+	return files.WriteJSONAs(rundir.Dir(dir).Scores(), c, "  ", perm)
+}
+
+// WithoutExamples returns a copy of the card that has no records of the data.
+func (c Card) WithoutExamples() *Card {
+	c.Examples = nil
+	if c.Earlier != nil {
+		c.Earlier = c.Earlier.WithoutExamples()
+	}
+	return &c
+}

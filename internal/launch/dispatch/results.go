@@ -3,8 +3,10 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/steer"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -102,18 +105,17 @@ func (r *runResults) fetchLogs(ctx context.Context, from host.Peer, node rundir.
 	if err := files.MkdirPrivate(string(node)); err != nil { // the run directory may be shared, unlike the samples
 		return err
 	}
-	replaced := []string{node.About(), node.Samples()}
-	if r.local().Final {
-		replaced = append(replaced, r.dir.Scores())
-	}
 	appended, err := eventFiles(ctx, from, "./")
 	if err != nil {
 		return err
 	}
 	appended = append(appended, rundir.JournalName)
 	var errs []error // a file that fails does not keep the others from being copied
-	for _, path := range replaced {
+	for _, path := range []string{node.About(), node.Samples()} {
 		errs = append(errs, files.IgnoreMissing(host.CopyFile(ctx, from, host.CallFile+filepath.Base(path), path, show)))
+	}
+	if r.local().Final {
+		errs = append(errs, files.IgnoreMissing(r.fetchScores(ctx, from, node, show)))
 	}
 	for _, name := range appended {
 		err := host.CopyLog(ctx, from, host.CallFile+name, filepath.Join(string(node), name), last, show)
@@ -121,6 +123,18 @@ func (r *runResults) fetchLogs(ctx context.Context, from host.Peer, node rundir.
 	}
 	slices.Reverse(errs) // the last error is the lost connection, if there is one
 	return cmp.Or(errs...)
+}
+
+// fetchScores copies the scores of the run through the private directory of a node, since they may have records.
+func (r *runResults) fetchScores(ctx context.Context, from host.Peer, node rundir.Dir, show func(host.Transfer)) error {
+	if err := host.CopyFile(ctx, from, host.CallFile+filepath.Base(node.Scores()), node.Scores(), show); err != nil {
+		return err
+	}
+	card, err := scorecard.Read(string(node))
+	if card == nil {
+		return err
+	}
+	return errors.Join(card.Write(string(r.dir)), os.Remove(node.Scores()))
 }
 
 // eventFiles lists the files for TensorBoard in and below a directory of a node, whose name ends in a slash.

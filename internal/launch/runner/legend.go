@@ -21,7 +21,7 @@ func legendOf(ctx context.Context, t *train.Task) (l *legend.Legend, err error) 
 	if t.Job.Program != nil { // only its client knows what the logs mean
 		return l, nil
 	}
-	l.Metrics = metricsOf(t.Job)
+	l.Metrics = metricsOf(t.Job, scalingOf(t))
 	if t.Job.Feed == nil {
 		l.Set, err = setOf(ctx, t)
 	}
@@ -31,8 +31,27 @@ func legendOf(ctx context.Context, t *train.Task) (l *legend.Legend, err error) 
 // regularizers matches the regularizers of the layers in a canonical job.
 var regularizers = regexp.MustCompile(`"\w+_regularizer":\s*(\{[^}]*\}|"[^"]*")`)
 
-// metricsOf describes the losses and the metrics of a job with layers.
-func metricsOf(j *job.Job) (all []legend.Metric) {
+// scalingOf identifies how the targets of a task are normalized, or returns "" if they are not. That changes the unit
+// of a loss, but not that of a metric.
+func scalingOf(t *train.Task) string {
+	p := t.Train.Info().Preprocess
+	if p == nil {
+		return ""
+	}
+	var scaling []any
+	for _, c := range p.TargetColumns() {
+		if len(c.Names) == 0 && (c.Scale != 1 || c.Log) {
+			scaling = append(scaling, c.Name, c.Scale, c.Log)
+		}
+	}
+	if scaling == nil {
+		return ""
+	}
+	return fmt.Sprintf(", target scaling %.2x", digest(scaling))
+}
+
+// metricsOf describes the losses and the metrics of a job with layers. scaling is the result of scalingOf.
+func metricsOf(j *job.Job, scaling string) (all []legend.Metric) {
 	add := func(name string, better legend.Direction, definition string) {
 		all = append(all, legend.Metric{Scalar: name, Name: name, Better: better, Definition: definition})
 	}
@@ -45,7 +64,7 @@ func metricsOf(j *job.Job) (all []legend.Metric) {
 		if len(j.Outputs) == 0 {
 			total = loss
 		} else {
-			add(o.Figure("loss"), legend.Lower, loss)
+			add(o.Figure("loss"), legend.Lower, loss+scaling)
 			total += fmt.Sprintf(" + %v × %s", o.LossWeight, loss)
 		}
 		for _, m := range o.Metrics {
@@ -59,7 +78,7 @@ func metricsOf(j *job.Job) (all []legend.Metric) {
 	if penalties := regularizers.FindAll(j.Canonical(), -1); penalties != nil {
 		total += fmt.Sprintf(" + penalty %.2x", digest(penalties))
 	}
-	add("loss", legend.Lower, strings.TrimPrefix(total, " + "))
+	add("loss", legend.Lower, strings.TrimPrefix(total, " + ")+scaling)
 	return all
 }
 
@@ -86,7 +105,11 @@ func setOf(ctx context.Context, t *train.Task) (string, error) {
 	for _, key := range records.Keys {
 		sum += uint64(key)
 	}
-	return fmt.Sprintf("%.8x", digest(sum, info.ClassNames, info.Labels, p.TargetColumns(), positives)), nil
+	var targets []any
+	for _, c := range p.TargetColumns() {
+		targets = append(targets, c.Name, c.Names)
+	}
+	return fmt.Sprintf("%.8x", digest(sum, info.ClassNames, info.Labels, targets, positives)), nil
 }
 
 // digest returns the SHA-256 of the JSON form of some values.

@@ -14,7 +14,7 @@ func metricOfJob(t *testing.T, text, name string) legend.Metric {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := metricsOf(j)
+	all := metricsOf(j, "")
 	i := slices.IndexFunc(all, func(m legend.Metric) bool { return m.Name == name })
 	if i < 0 {
 		t.Fatalf("no %s among %v", name, all)

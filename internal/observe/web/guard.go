@@ -23,7 +23,8 @@ type guard struct {
 }
 
 const tokenRequired = "authentication required: send the header 'Authorization: Bearer TOKEN'. " +
-	"'dlnode secret --http-token' prints the token; add the --secret-file of the run, if it has one"
+	"'dlnode secret --http-token' prints the token; " +
+	"add the --secret-file of the run, unless all its nodes are on loopback and were given none"
 
 // protect returns a handler that serves only authorized clients.
 func (g *guard) protect(h http.Handler) http.Handler {

@@ -12,21 +12,22 @@ import (
 func WriteJSON(path string, v any) error { return WriteIndentedJSON(path, v, "") }
 
 // WritePrivateJSON is like WriteJSON for a file that only this user can read.
-func WritePrivateJSON(path string, v any) error { return writeJSON(path, v, "", 0o600) }
+func WritePrivateJSON(path string, v any) error { return WriteJSONAs(path, v, "", Private) }
 
 // WriteIndentedJSON is like WriteJSON with a line for each field.
 func WriteIndentedJSON(path string, v any, indent string) error {
-	return writeJSON(path, v, indent, 0o666)
+	return WriteJSONAs(path, v, indent, Shared)
 }
 
-func writeJSON(path string, v any, indent string, mode fs.FileMode) error {
+// WriteJSONAs is like WriteIndentedJSON, with the permissions [Private] or [Shared].
+func WriteJSONAs(path string, v any, indent string, perm fs.FileMode) error {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
 	e.SetIndent("", indent)
 	if err := e.Encode(v); err != nil {
 		return err
 	}
-	return replace(path, mode, writing(&text))
+	return replace(path, perm&0o666, writing(&text))
 }
 
 // ReadJSON returns the value in a file, or the zero value and an error that names the file. It opens the file

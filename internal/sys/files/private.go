@@ -52,8 +52,12 @@ func CacheEntry(dir string) string {
 
 // PermOfCopy returns the permissions for a new file or directory at path that repeats the content of some sources. They
 // are [Shared] if all users who can reach path can also read the sources, and otherwise [Private]. A source is a file,
-// a directory or a pattern. Any other source, such as a pipe or a URL, counts as private.
+// a directory or a pattern. Any other source, such as a pipe or a URL, counts as private. A copy that replaces a
+// private file is private too.
 func PermOfCopy(path string, sources ...string) fs.FileMode {
+	if old, err := os.Stat(path); err == nil && old.Mode().IsRegular() && old.Mode()&0o077 == 0 {
+		return Private
+	}
 	guards := withParents(ResolveExisting(path))
 	for _, source := range sources {
 		matches := []string{source}

@@ -124,6 +124,12 @@ func TestRunsThatMeasureOtherThingsAreNotRanked(t *testing.T) {
 	p.wantTexts("#comparison thead th:is(:nth-child(4), :nth-child(5))",
 		"validation loss (mean_squared_error)|validation loss (mean_absolute_error)")
 
+	// The scaling of the target changes only the unit of the loss.
+	w.trainJob("scaled", strings.Replace(regression, "[y]", "[y], normalize_target: standard", 1)+fastRun)
+	w.trainJob("unscaled", strings.Replace(regression, "[y]", "[y], normalize_target: none", 1)+slowRun)
+	w.view("scaled", "unscaled").wantTexts("#comparison .note",
+		"The runs are not ranked by validation loss, because the runs define it differently.")
+
 	p = w.view("squared", "half")
 	if got := p.texts("#comparison .note"); strings.Count(got, "scored on different samples") != 2 {
 		t.Errorf("the notes on runs with different validation sets are %q", got)
