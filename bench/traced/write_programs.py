@@ -17,6 +17,7 @@ from pathlib import Path
 
 import keras
 from dlnode.keras import _traced
+from dlnode.keras._traced_state import initial_arrays
 from networks import BATCH_SIZE, NETWORKS
 
 
@@ -30,7 +31,7 @@ def write(name: str, directory: Path) -> None:
 
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "program.json").write_bytes(captured.file)
-    _traced.save_arrays(directory / "state.safetensors", captured.initial_state())
+    _traced.save_arrays(directory / "state.safetensors", initial_arrays(captured.state))
     tensors = {f"batch/{i}": tensor for i, tensor in enumerate(captured.tensors(batch))}
     _traced.save_arrays(directory / "batch.safetensors", tensors)
     print(f"{directory}: {len(captured.file):,} bytes, traced in {seconds:.1f} s of CPU time", flush=True)

@@ -15,6 +15,7 @@ from typing import Any
 import keras
 import numpy as np
 from dlnode.keras import TranslationError, _traced
+from dlnode.keras._traced_state import StoredVariable, initial_arrays
 
 SAMPLES = 6
 
@@ -44,6 +45,13 @@ def run(file: bytes, state: Arrays, tensors: list[Any], kind: str = "train") -> 
     results = _traced.load_arrays(directory / "results")
     logs = {name.removeprefix("log/"): array for name, array in results.items() if name not in state}
     return {name: results[name] for name in state}, logs
+
+
+def assign(captured: _traced.Captured, arrays: Arrays) -> None:
+    """Give the model some values of a state, as a fit does from a checkpoint."""
+    for entry in captured.state.entries:
+        if entry.name in arrays:
+            StoredVariable(captured.state, entry).assign(StoredVariable.encoded(entry, arrays[entry.name]))
 
 
 def floats(*shape: int) -> Any:
@@ -124,7 +132,7 @@ def assert_same_gradients(model: Any, batch: Batch) -> _traced.Captured:
 def assert_same_training(model: Any, batch: Batch) -> _traced.Captured:
     """Compare the state and the logs after two steps with those of `model.fit`."""
     captured = capture(model, batch)
-    state = captured.initial_state()
+    state = initial_arrays(captured.state)
     for _ in range(2):
         state, logs = run(captured.file, state, captured.tensors(batch))
 

@@ -1,3 +1,5 @@
+import re
+
 import dlnode.keras
 import keras
 import numpy as np
@@ -6,6 +8,12 @@ from keras import layers
 
 def fit(model, *args, **kwargs):
     return dlnode.keras.fit(model, *args, **{"verbose": 0, **kwargs})
+
+
+def hash_of(history):
+    """Return the SHA-256 of a fit. Two fits without one must not count as equal."""
+    assert re.fullmatch("[0-9a-f]{64}", history.model_sha256 or "")
+    return history.model_sha256
 
 
 def floats(*shape):

@@ -15,6 +15,10 @@ def pytest_addoption(parser):
     parser.addoption("--update", action="store_true", help="rewrite the generated page of the manual")
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "traced: fit may trace the step of a model that the table refuses")
+
+
 def pytest_terminal_summary(terminalreporter):
     if keras := sys.modules.get("keras"):
         terminalreporter.write_line(f"Keras {keras.__version__} with {keras.backend.backend()}")
@@ -34,13 +38,16 @@ def cache(tmp_path, monkeypatch):
     return tmp_path / "cache" / "dlnode" / "fits"
 
 
-@pytest.fixture
-def without_tracing(monkeypatch):
-    """Makes fit raise the obstacles of the table, as it does with PyTorch's backend, but without its last advice."""
-    from dlnode.keras import _training
+@pytest.fixture(autouse=True)
+def without_tracing(request, monkeypatch):
+    """Makes fit raise the obstacles of the table, unless the test has the mark `traced`.
 
-    monkeypatch.setattr(_training, "can_trace", lambda: False)
-    monkeypatch.setattr(_training, "why_no_tracing", list)
+    Otherwise a test of the table would pass by tracing, even if the table refused every layer.
+    """
+    if request.node.get_closest_marker("traced") or "dlnode.keras" not in sys.modules:
+        return
+    monkeypatch.setattr("dlnode.keras._training.can_trace", lambda: False)
+    monkeypatch.setattr("dlnode.keras._training.why_no_tracing", list)
 
 
 @pytest.fixture(autouse=True)

@@ -1,7 +1,7 @@
 import keras
 import numpy as np
 import pytest
-from common import assert_same_training, fit, flat, regression
+from common import assert_same_training, fit, flat, hash_of, regression
 from dlnode.keras import DifferenceWarning
 from keras import callbacks
 
@@ -71,7 +71,7 @@ def test_observers_get_each_epoch_and_can_stop(nodes, tmp_path):
 
 def test_a_stopped_run_has_the_hash_of_a_shorter_one():
     stopped = fit(*regression(), epochs=50, callbacks=[Recorder(last=2)])
-    assert stopped.model_sha256 == fit(*regression(), epochs=3).model_sha256
+    assert hash_of(stopped) == hash_of(fit(*regression(), epochs=3))
 
 
 def test_each_epoch_is_shown_once(capsys):
@@ -105,7 +105,7 @@ def test_who_stops_early_does_not_change_the_hash():
     def train(*others):
         model, x, y = regression(keras.optimizers.Adam(0.05))
         hooks = [*others, callbacks.EarlyStopping(patience=2, restore_best_weights=True)]
-        return fit(model, x, y, epochs=30, validation_data=(x, -y), callbacks=hooks).model_sha256
+        return hash_of(fit(model, x, y, epochs=30, validation_data=(x, -y), callbacks=hooks))
 
     assert train() == train(Recorder()) is not None
 

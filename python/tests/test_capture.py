@@ -19,6 +19,7 @@ from captured import (
     assert_close,
     assert_same_gradients,
     assert_same_training,
+    assign,
     capture,
     floats,
     integers,
@@ -29,6 +30,7 @@ from captured import (
 from common import stack
 from dlnode.keras import TranslationError, _traced
 from dlnode.keras._traced._wire import Message
+from dlnode.keras._traced_state import initial_arrays
 from keras import layers, ops
 
 
@@ -137,7 +139,7 @@ def test_the_whole_factor_of_an_indefinite_matrix_is_nan() -> None:
     model, x = Factors(), np.array([[[1, 2], [2, 1]], [[2, 1], [1, 2]], [[1, 1], [1, 1]]] * 2, "float32")
     model.compile()
     captured = capture(model, (x, None, None))
-    _, logs = run(captured.file, captured.initial_state(), [x])
+    _, logs = run(captured.file, initial_arrays(captured.state), [x])
     np.testing.assert_array_equal(logs["is_nan"], np.array([1, 0, 1] * 2)[:, None, None] * np.tri(2))
 
 
@@ -232,7 +234,7 @@ def test_each_batch_size_has_a_step_and_further_ones_share_the_state() -> None:
     steps = [(step["kind"], step["batch_size"]) for step in json.loads(captured.file)["steps"]]
     assert steps == [("train", SAMPLES), ("train", 4), ("test", 5)]
     for size, file in (5, captured.file), (2, captured.further("test", (x[:2], y[:2], None))):
-        _, logs = run(file, captured.initial_state(), [x[:size], y[:size]], "test")
+        _, logs = run(file, initial_arrays(captured.state), [x[:size], y[:size]], "test")
         assert_close(logs, model.evaluate(x[:size], y[:size], verbose=0, return_dict=True))
 
 
@@ -258,12 +260,12 @@ def test_tracing_changes_no_variable_and_the_state_can_be_assigned() -> None:
     _traced.probe(captured, batch)
     np.testing.assert_equal([variable.numpy() for variable in variables], before)
 
-    initial = captured.initial_state()
+    initial = initial_arrays(captured.state)
     metrics = [entry.name for entry in captured.state.entries if entry.role == "metric"]
     assert len(metrics) == 4 and not any(initial[name] for name in metrics)
     assert [entry.role for entry in captured.state.entries].count("seed") == 1
     trained, _ = run(captured.file, initial, captured.tensors(batch))
-    captured.state.assign(trained)
+    assign(captured, trained)
     np.testing.assert_equal(captured.state.read(), trained)
     assert model.optimizer.iterations.numpy() == 2
 
@@ -273,13 +275,13 @@ def test_a_free_variable_and_a_large_constant_are_part_of_the_state() -> None:
     table = ops.convert_to_tensor(np.random.standard_normal((4, 5000)).astype("float32"))
     model, batch = around(lambda x: ops.mean(ops.matmul(x, table), axis=1) * share)
     captured = capture(model, batch)
-    state = captured.initial_state()
+    state = initial_arrays(captured.state)
     assert len(captured.file) < state["weight/1"].nbytes
     np.testing.assert_equal([state["weight/0"], state["weight/1"]], [2, np.array(table)])
 
     _, logs = run(captured.file, state | {"weight/0": np.float32(6)}, captured.tensors(batch))
     assert_close(logs, {"loss": 3 * model.evaluate(*batch[:2], batch_size=SAMPLES, verbose=0)})
-    captured.state.assign({"weight/0": 5})
+    assign(captured, {"weight/0": 5})
     assert share.numpy() == 5
 
 
@@ -300,7 +302,7 @@ def test_a_variable_that_a_metric_never_resets_is_a_weight() -> None:
             return self.ever + self.least
 
     captured = capture(*regression(metrics=[Seen()]))
-    state = captured.initial_state()
+    state = initial_arrays(captured.state)
     assert (state["weight/0"], state["metric/2"]) == (0, 99)
 
 
@@ -314,7 +316,7 @@ def test_mixed_precision_is_traced_in_float32() -> None:
     captured = assert_same_gradients(model, batch)
     assert captured.is_mixed_precision
     assert model.layers[0].compute_dtype == "float16"
-    assert run(captured.file, captured.initial_state(), captured.tensors(batch))[1]["loss"] > 0
+    assert run(captured.file, initial_arrays(captured.state), captured.tensors(batch))[1]["loss"] > 0
     assert not capture(*regression()).is_mixed_precision
 
 

@@ -27,6 +27,7 @@ if keras.backend.backend() != "tensorflow":
 
 import tensorflow as tf
 from dlnode.keras._traced import _unrolling
+from dlnode.keras._traced_state import initial_arrays
 
 
 class GAN(keras.Model):
@@ -112,14 +113,14 @@ def test_numbers_without_a_seed_have_their_distribution_and_never_repeat() -> No
     model, x = Draws(), floats()
     model.compile()
     captured = capture(model, (x, None, None), seed=1)
-    state, first = run(captured.file, captured.initial_state(), [x])
+    state, first = run(captured.file, initial_arrays(captured.state), [x])
     wanted = {"normal": (1, 4), "uniform": (2, 1 / 3), "integers": (0, 2 / 3), "gamma": (0.5, 0.5), "beta": (2, 4 / 3)}
     for name, (mean, variance) in wanted.items():
         np.testing.assert_allclose([first[name].mean(), first[name].std()], [mean, variance**0.5], atol=0.08)
     assert set(first["integers"]) == {-1, 0, 1}
     assert len(set(first["in_loop"])) == len(x)
 
-    other_seed = capture(model, (x, None, None), seed=2).initial_state()
+    other_seed = initial_arrays(capture(model, (x, None, None), seed=2).state)
     others = [first["again"], *(run(captured.file, start, [x])[1]["uniform"] for start in (state, other_seed))]
     assert all(np.mean(other == first["uniform"]) < 0.01 for other in others)
 
@@ -195,7 +196,7 @@ def assert_same_logs(function: Callable[..., dict[str, Any]], *batches: Batch) -
     captured = capture(Logger(function), batches[0])
     for number, batch in enumerate(batches):
         tensors = captured.tensors(batch)
-        _, logs = run(captured.file, captured.initial_state(), tensors)
+        _, logs = run(captured.file, initial_arrays(captured.state), tensors)
         for name, wanted in function(*map(tf.constant, tensors)).items():
             np.testing.assert_allclose(logs[name], wanted, rtol=1e-4, atol=1e-5, err_msg=f"{name}, batch {number}")
 

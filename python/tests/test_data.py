@@ -6,7 +6,7 @@ import numpy as np
 import pandas as pd
 import pytest
 import tensorflow as tf
-from common import assert_same_training, fit, flat, floats, regression, stack
+from common import assert_same_training, fit, flat, floats, hash_of, regression, stack
 from dlnode.keras import DifferenceWarning, TranslationError
 from keras import layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
@@ -42,7 +42,7 @@ def test_each_form_of_the_same_data_gives_the_same_model():
         (slices((x, y)).batch(16),),
         (Batches(x, y),),
     ]
-    assert len({fit(regression()[0], *form, batch_size=16, shuffle=False).model_sha256 for form in forms}) == 1
+    assert len({hash_of(fit(regression()[0], *form, batch_size=16, shuffle=False)) for form in forms}) == 1
 
 
 def test_datasets_with_weights_and_validation_steps():
@@ -58,7 +58,7 @@ def test_datasets_with_weights_and_validation_steps():
 def test_the_order_of_a_shuffled_dataset_does_not_change_the_model(tmp_path):
     _, x, y = regression()
     hashes = {
-        fit(regression()[0], slices((x, y)).shuffle(40, seed).batch(16), dir=tmp_path).model_sha256 for seed in (1, 2)
+        hash_of(fit(regression()[0], slices((x, y)).shuffle(40, seed).batch(16), dir=tmp_path)) for seed in (1, 2)
     }
     assert len(hashes) == 1
     assert field(tmp_path, "shuffle") == "global"
@@ -130,7 +130,6 @@ def test_an_empty_epoch_of_keras_is_named():
         fit(model, unknown.apply(tf.data.experimental.assert_cardinality(2)), steps_per_epoch=2, epochs=2)
 
 
-@pytest.mark.usefixtures("without_tracing")
 def test_fractional_indices_are_truncated():
     def program(mask_zero=False):
         model = stack((4,), layers.Embedding(9, 2, mask_zero=mask_zero), layers.GlobalAveragePooling1D())

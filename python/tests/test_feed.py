@@ -11,7 +11,7 @@ import keras
 import numpy as np
 import pytest
 import tensorflow as tf
-from common import assert_same_training, fit, flat, floats, regression, stack, tokens
+from common import assert_same_training, fit, flat, floats, hash_of, regression, stack, tokens
 from dlnode.keras import DifferenceWarning, ProgramError, _blocks, _pace
 from keras import callbacks, layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
@@ -87,7 +87,7 @@ def test_a_generator_may_reuse_its_arrays() -> None:
             yield buffer, y
 
     batches = [(floats(4, 3), np.random.randint(3, size=4)) for _ in range(9)]
-    hashes = {fit(regression()[0], data, steps_per_epoch=9).model_sha256 for data in (reusing(), iter(batches))}
+    hashes = {hash_of(fit(regression()[0], data, steps_per_epoch=9)) for data in (reusing(), iter(batches))}
     assert len(hashes) == 1
 
 
@@ -170,7 +170,7 @@ def test_a_dataset_that_can_be_read_once_loses_no_batch_and_ends_the_fit() -> No
     with pytest.warns(DifferenceWarning, match="no batches left after epoch 2"):
         data = tf.data.Dataset.from_generator(lambda: batches, output_signature=signature)
         history = fit(model, data, steps_per_epoch=4, epochs=5)
-    assert history.epoch == [0, 1] and history.model_sha256
+    assert history.epoch == [0, 1] and hash_of(history)
     assert flat([model.optimizer.iterations]) == 7
 
 
@@ -215,7 +215,7 @@ def test_an_error_of_the_source_leaves_the_weights_of_its_batches_and_the_run_re
     def train(batches: Iterator[Any], steps: int = 6, epochs: int = 4, **where: Any) -> Any:
         models.append(stack((3,), layers.Dense(8), layers.Dropout(0.2), layers.Dense(1)))
         hooks = [callbacks.LearningRateScheduler(lambda epoch: 0.01)]
-        return fit(models[-1], batches, steps_per_epoch=steps, epochs=epochs, callbacks=hooks, **where).model_sha256
+        return hash_of(fit(models[-1], batches, steps_per_epoch=steps, epochs=epochs, callbacks=hooks, **where))
 
     models: list[Any] = []
     keras.utils.set_random_seed(1)

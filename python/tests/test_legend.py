@@ -4,8 +4,11 @@ import json
 
 import keras
 import numpy as np
+import pytest
 from common import fit, floats, regression, stack
 from keras import layers, metrics
+
+pytestmark = pytest.mark.traced  # `legend_of` checks the way of each fit
 
 
 class Sine(layers.Layer):

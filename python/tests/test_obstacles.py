@@ -7,12 +7,10 @@ import keras
 import numpy as np
 import pytest
 import tensorflow as tf
-from common import assert_same_training, fit, flat, floats, regression, stack, tokens
+from common import assert_same_training, fit, flat, floats, hash_of, regression, stack, tokens
 from dlnode.keras import TranslationError
 from dlnode.keras._versions import keras_release
 from keras import callbacks, layers, ops
-
-pytestmark = pytest.mark.usefixtures("without_tracing")
 
 
 def parts_of(model, *args, **kwargs):
@@ -78,7 +76,7 @@ def test_an_own_fit_may_call_dlnode():
 def test_the_method_fit_may_be_that_of_dlnode():
     model, x, y = regression()
     model.fit = functools.partial(dlnode.keras.fit, model)
-    assert model.fit(x, y, verbose=0).model_sha256
+    assert hash_of(model.fit(x, y, verbose=0))
 
 
 def test_replaced_methods_of_objects():

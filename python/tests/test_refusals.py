@@ -6,8 +6,6 @@ from common import fit, flat, floats, regression, stack
 from dlnode.keras import TranslationError, _layers
 from keras import callbacks, layers, ops
 
-pytestmark = pytest.mark.usefixtures("without_tracing")
-
 
 class Custom(layers.Layer):
     def __init__(self, function):
@@ -76,6 +74,16 @@ def test_the_check_finds_a_wrong_translation_also_if_the_outputs_are_nearly_cons
         fit(model, floats(8, 3), floats(8))
     assert np.array_equal(flat(model.weights), start)
     fit(model, floats(8, 3), floats(8))
+
+
+@pytest.mark.traced
+def test_fit_warns_of_a_wrong_translation_and_traces_the_step(monkeypatch, tmp_path):
+    monkeypatch.setitem(_layers.LAYERS, layers.LeakyReLU, _layers.Rule("leaky_relu", read="negative_slope"))
+    model = stack((3,), layers.Dense(4), layers.LeakyReLU(0.1), layers.Dense(1))
+    with pytest.warns(RuntimeWarning, match="bug in dlnode.*outputs of Keras and dlnode differ") as caught:
+        fit(model, floats(8, 3), floats(8), dir=tmp_path)
+    assert [w.filename for w in caught if "bug in dlnode" in str(w.message)] == [fit.__code__.co_filename]
+    assert "\nprogram:" in (tmp_path / "fit-1" / "job.yaml").read_text()
 
 
 def test_differences_that_one_batch_need_not_show():

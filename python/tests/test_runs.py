@@ -11,7 +11,7 @@ from pathlib import Path
 import keras
 import numpy as np
 import pytest
-from common import fit, flat, floats, regression, stack
+from common import fit, flat, floats, hash_of, regression, stack
 from keras import callbacks, layers
 
 
@@ -23,7 +23,7 @@ def test_three_nodes_share_a_batch_of_32_and_give_the_model_of_one(cache, capsys
     def train(**where):
         keras.utils.set_random_seed(1)
         parts = layers.Conv2D(32, 3, activation="relu"), layers.Dropout(0.3), layers.GlobalMaxPooling2D()
-        return fit(stack((20, 20, 16), *parts), floats(70, 20, 20, 16), floats(70, 32), epochs=2, **where).model_sha256
+        return hash_of(fit(stack((20, 20, 16), *parts), floats(70, 20, 20, 16), floats(70, 32), epochs=2, **where))
 
     assert train() == train(nodes=3, flags=["--no-standby"])
     assert "has work for only" not in capsys.readouterr().err
@@ -44,14 +44,14 @@ def test_the_seed_derives_from_that_of_keras_and_the_step():
         model, x, y = regression("sgd")
         keras.utils.set_random_seed(seed)
         model.optimizer.iterations.assign(step)
-        return fit(model, x, y, batch_size=4).model_sha256
+        return hash_of(fit(model, x, y, batch_size=4))
 
     assert len({train(1, 0), train(1, 0), train(2, 0), train(1, 7)}) == 3
 
 
 def test_a_repeated_cell_overwrites_no_run(tmp_path):
     model, x, y = regression()
-    hashes = [fit(each, x, y, dir=tmp_path / "runs").model_sha256 for each in (model, model, regression()[0])]
+    hashes = [hash_of(fit(each, x, y, dir=tmp_path / "runs")) for each in (model, model, regression()[0])]
     assert hashes[0] == hashes[2] != hashes[1]
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["data-1", "fit-1", "fit-2", "fit-3"]
 
@@ -81,13 +81,13 @@ def test_after_ctrl_c_the_model_has_the_saved_weights_and_the_run_resumes(cache,
     assert "other data began fit-1" in capsys.readouterr().err
     resumed = fit(model, x, y, epochs=12, dir=moved)
     assert "initial weights are ignored" in capsys.readouterr().err
-    assert (resumed.model_sha256, resumed.history) == (wanted.model_sha256, wanted.history)
+    assert (hash_of(resumed), resumed.history) == (hash_of(wanted), wanted.history)
 
 
 def test_a_result_that_was_not_handed_over_is_taken_again(tmp_path):
     with pytest.raises(ZeroDivisionError):
         fit(*regression(), dir=tmp_path, callbacks=[callbacks.LambdaCallback(on_train_end=lambda logs: 1 / 0)])
-    assert fit(*regression(), dir=tmp_path).model_sha256 == fit(*regression()).model_sha256
+    assert hash_of(fit(*regression(), dir=tmp_path)) == hash_of(fit(*regression()))
     assert [path.name for path in tmp_path.glob("fit-*")] == ["fit-1"]
 
 
@@ -107,7 +107,7 @@ def test_a_running_fit_is_left_alone(tmp_path, capsys):
     thread = threading.Thread(target=lambda: second.append(fit(*regression(), epochs=5, dir=tmp_path)))
     first = fit(*regression(), epochs=5, dir=tmp_path, callbacks=[at_epoch(0, lambda: (thread.start(), thread.join()))])
     assert "a running fit holds fit-1" in capsys.readouterr().err
-    assert first.model_sha256 == second[0].model_sha256
+    assert hash_of(first) == hash_of(second[0])
     assert names(tmp_path) == ["fit-1", "fit-2"]
 
 
@@ -131,7 +131,7 @@ def test_other_frozen_weights_begin_another_run(tmp_path, capsys):
 def test_a_dir_that_is_not_utf_8(tmp_path):
     model, x, y = regression()
     history = fit(model, x, y, dir=tmp_path / os.fsdecode(b"r\xe9sultats"), callbacks=[at_epoch(0, list)])
-    assert history.model_sha256 == fit(*regression()).model_sha256
+    assert hash_of(history) == hash_of(fit(*regression()))
 
 
 def test_early_stopping_in_python_resumes_with_its_logs_and_its_best_weights(tmp_path):
@@ -144,7 +144,7 @@ def test_early_stopping_in_python_resumes_with_its_logs_and_its_best_weights(tmp
     resumed = fit(model, x, y, epochs=20, dir=tmp_path, callbacks=hooks())
     assert resumed.history == {"loss": [1, 0, 1, 2, 3, 4, 5]}
     shorter, x, y = regression()
-    assert resumed.model_sha256 == fit(shorter, x, y, epochs=2).model_sha256
+    assert hash_of(resumed) == hash_of(fit(shorter, x, y, epochs=2))
     assert np.array_equal(flat(model.weights), flat(shorter.weights))
 
 
@@ -153,7 +153,7 @@ def two_fits(directory, observer, shift=0.0, **where):
     model.set_weights([weight + shift for weight in model.get_weights()])
     first = fit(model, x, y, epochs=9, dir=directory)
     second = fit(model, x, y, epochs=9, dir=directory, callbacks=[observer], **where)
-    return first.history, second.history, second.model_sha256, flat(model.weights + model.optimizer.variables).tolist()
+    return first.history, second.history, hash_of(second), flat(model.weights + model.optimizer.variables).tolist()
 
 
 def descendants(pid):

@@ -12,6 +12,8 @@ from common import assert_same_training, fit, flat, floats, regression, stack, t
 from dlnode.keras import DifferenceWarning, TranslationError, _sources, _traced_check, _training
 from keras import layers, ops
 
+pytestmark = pytest.mark.traced
+
 needs_tensorflow = pytest.mark.skipif(keras.backend.backend() != "tensorflow", reason="needs the backend tensorflow")
 
 

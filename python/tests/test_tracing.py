@@ -10,9 +10,11 @@ from typing import Any
 import keras
 import numpy as np
 import pytest
-from common import assert_same_training, fit, flat, floats, stack
+from common import assert_same_training, fit, flat, floats, hash_of, stack
 from dlnode.keras import DifferenceWarning, ProgramError, TranslationError, _traced_check, _tracing
 from keras import callbacks, layers, ops
+
+pytestmark = pytest.mark.traced
 
 
 class Gate(layers.Layer):  # type: ignore[misc]
@@ -92,7 +94,7 @@ def test_nodes_give_one_hash_and_fit_says_why_it_traces(capfd: pytest.CaptureFix
     hashes = set()
     for placement in {}, {"nodes": 3}:
         model, arguments = seeded(microbatch=4, verbose=2, **placement)
-        hashes.add(fit(model, **arguments).model_sha256)
+        hashes.add(hash_of(fit(model, **arguments)))
     assert len(hashes) == 1
     said = capfd.readouterr().err.splitlines()
     assert sum("tracing the training step, because" in line for line in said) == 2
@@ -271,13 +273,13 @@ def test_an_interrupted_fit_resumes_to_the_same_hash(tmp_path: Path) -> None:
             raise KeyboardInterrupt
 
     model, arguments = seeded(epochs=40)
-    wanted = fit(model, **arguments).model_sha256
+    wanted = hash_of(fit(model, **arguments))
     model, arguments = seeded(epochs=40, dir=tmp_path)
     with pytest.raises(KeyboardInterrupt):
         fit(model, **arguments, callbacks=[callbacks.LambdaCallback(on_epoch_end=interrupt)])
     model, arguments = seeded(epochs=40, dir=tmp_path)
     history = fit(model, **arguments)
-    assert (history.model_sha256, len(history.epoch)) == (wanted, 40)
+    assert (hash_of(history), len(history.epoch)) == (wanted, 40)
     assert [path.name for path in tmp_path.glob("fit-*")] == ["fit-1"]
 
     for command in "eval fit-1", "predict fit-1 data-1/training/x1.npy", "export fit-1 model.onnx":

@@ -12,7 +12,7 @@ from pathlib import Path
 import keras
 import numpy as np
 import pytest
-from common import fit, stack
+from common import fit, hash_of, stack
 from keras import callbacks, layers
 
 ARCHIVE = Path(__file__).parent / "testdata/fits-1.tar.gz"
@@ -54,7 +54,7 @@ def stored(tmp_path):
 @pytest.mark.parametrize("name", KEPT)
 def test_a_run_resumes_with_the_rules_with_which_it_began(stored, name):
     wanted = json.loads((stored / f"{name}.json").read_text())
-    assert train(name, stored / name).model_sha256 == wanted
+    assert hash_of(train(name, stored / name)) == wanted
     assert [path.name for path in stored.glob(f"{name}/fit-*")] == ["fit-1"]
 
 
@@ -71,7 +71,7 @@ def record(directory):
         with pytest.raises(ZeroDivisionError):
             train(name, directory / name, lambda epoch, logs: 1 / (1 - epoch))
     for name in KEPT:
-        (directory / f"{name}.json").write_text(json.dumps(train(name, None).model_sha256))
+        (directory / f"{name}.json").write_text(json.dumps(hash_of(train(name, None))))
     needed = ".json", ".npy", ".safetensors", ".yaml"
     with tarfile.open(sys.argv[1], "w:gz") as archive:
         for path in sorted(directory.rglob("*")):

@@ -17,7 +17,7 @@ from dlnode._program import INVALID_JOB, Json, ProgramError, query
 from dlnode.keras import _files, _private
 from dlnode.keras._batches import FIRST_SAMPLES, Batch, for_layers
 from dlnode.keras._inputs import to_backend
-from dlnode.keras._refusals import TranslationError, warn
+from dlnode.keras._refusals import Disagreement, TranslationError, warn
 from dlnode.keras._store import store_batch
 from dlnode.keras._trace import call_model
 from dlnode.keras._translation import Translation
@@ -164,6 +164,6 @@ def _varies(outputs: Any) -> bool:
     return bool(_spread(outputs) > _LEAST_SPREAD * np.abs(outputs).max())
 
 
-def _disagreement(what: str) -> TranslationError:
+def _disagreement(what: str) -> Disagreement:
     versions = f"This is Keras {keras.__version__} with {keras.backend.backend()}, and dlnode follows {REFERENCE}"
-    return TranslationError(f"the check on the first batch: {what}. {versions}")
+    return Disagreement(f"the check on the first batch: {what}. {versions}")

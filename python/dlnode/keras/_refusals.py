@@ -31,6 +31,10 @@ class SeveralShapes(TranslationError):
     """The samples of some batches have other shapes than those of others. Only a traced step can take such a feed."""
 
 
+class Disagreement(TranslationError):
+    """The check has shown that the table has translated a model wrongly."""
+
+
 class NeedsFeed(Exception):
     """Some data cannot be stored once. `fit` then opens it again, as a source that is fed."""
 
@@ -43,11 +47,11 @@ class DifferenceWarning(UserWarning):
     """dlnode trains, but in a way that is known to differ from `model.fit`."""
 
 
-def warn(text: str) -> None:
-    """Issue a DifferenceWarning for the line that has called `fit`."""
+def warn(text: str, category: type[Warning] = DifferenceWarning) -> None:
+    """Issue a warning for the line that has called `fit`."""
     package = os.path.dirname(__file__)
     depth = sum(os.path.dirname(frame.filename) == package for frame in traceback.extract_stack())
-    warnings.warn(text, DifferenceWarning, stacklevel=depth + 1)
+    warnings.warn(text, category, stacklevel=depth + 1)
 
 
 def require(condition: object, reason: str) -> None:

@@ -24,6 +24,23 @@ def stored_tensors(state: State, entries: Iterable[Entry]) -> dict[str, Tensor]:
     return {stored_name(variable.entry): Tensor(variable, variable.shape) for variable in variables}
 
 
+def initial_tensors(state: State) -> dict[str, Tensor]:
+    """Return the state with which a run begins: the present values, but with the metrics reset."""
+    tensors = stored_tensors(state, state.entries)
+    for name, tensor in tensors.items():
+        if (entry := tensor.variable.entry).name in state.resets:
+            tensors[name] = Tensor(StoredVariable.encoded(entry, state.resets[entry.name]), tensor.shape)
+    return tensors
+
+
+def initial_arrays(state: State) -> dict[str, Any]:
+    """Return the initial tensors of a run as its program reads them, by the names of the variables."""
+    tensors = initial_tensors(state)
+    variables = (StoredVariable(state, entry) for entry in state.entries)
+    stored = ((v, tensors.get(stored_name(v.entry), Tensor(np.zeros(0, "float32"), (0,)))) for v in variables)
+    return {variable.entry.name: variable.decoded(np.asarray(tensor.variable)) for variable, tensor in stored}
+
+
 class StoredVariable:
     """A float32 view of a variable. A variable of another type has an element for each of its bytes."""
 

@@ -24,7 +24,7 @@ from dlnode.keras._source import SEVERAL_SHAPES, Source
 from dlnode.keras._traced import capture
 from dlnode.keras._traced_data import Form, Samples, for_step, form_of
 from dlnode.keras._traced_front import Front, find_front
-from dlnode.keras._traced_state import WEIGHT_ROLES, StoredVariable, stored_tensors
+from dlnode.keras._traced_state import WEIGHT_ROLES, initial_tensors, stored_tensors
 from dlnode.keras._translated import CHUNK_VALUES, Translated
 from dlnode.keras._versions import Rules
 
@@ -223,13 +223,7 @@ class Tracing(Translated):
         return stored_tensors(state, [entry for entry in entries if entry.role not in WEIGHT_ROLES])
 
     def start(self) -> dict[str, Tensor]:
-        """The metrics of the initial state are reset."""
-        state = self.captured.state
-        tensors, resets = stored_tensors(state, state.entries), state.resets
-        for name, tensor in tensors.items():
-            if (entry := tensor.variable.entry).name in resets:
-                tensors[name] = Tensor(StoredVariable.encoded(entry, resets[entry.name]), tensor.shape)
-        return tensors
+        return initial_tensors(self.captured.state)
 
     # The logs
 

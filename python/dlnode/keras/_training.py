@@ -26,7 +26,16 @@ from dlnode.keras._differences import warn_of_differences
 from dlnode.keras._follow import Follower
 from dlnode.keras._hooks import Hooks
 from dlnode.keras._jobs import EXAMPLE, Jobs, Planned, Sizing
-from dlnode.keras._refusals import NeedsFeed, Refusals, SeveralShapes, TranslationError, describe, require
+from dlnode.keras._refusals import (
+    Disagreement,
+    NeedsFeed,
+    Refusals,
+    SeveralShapes,
+    TranslationError,
+    describe,
+    require,
+    warn,
+)
 from dlnode.keras._source import SEVERAL_SHAPES
 from dlnode.keras._sources import open_fed, open_source, stand_in
 from dlnode.keras._store import Stored, Unstorable, store, survey
@@ -198,7 +207,13 @@ class Fit:
         directory = workspace.scratch / "check"
         shutil.rmtree(directory, ignore_errors=True)  # it exists after an earlier translation
         if isinstance(t, Translation):
-            return check(t, directory)
+            try:
+                return check(t, directory)
+            except Disagreement as error:
+                if can_trace():
+                    advice = "please report a bug in dlnode, which traces the step instead"
+                    warn(f"{advice}: {error.parts[0]}", RuntimeWarning)
+                raise
         assert isinstance(t, Tracing)
         return Checked(t.job_scalars, False, check_traced(t, directory, self.sizing.machines))
 

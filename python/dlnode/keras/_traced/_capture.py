@@ -16,7 +16,7 @@ from dlnode.keras._traced import _effects, _file, _lower, _random
 from dlnode.keras._traced._graph import TYPES
 from dlnode.keras._traced._lower import Lowered
 from dlnode.keras._traced._origins import Origins
-from dlnode.keras._traced._state import Arrays, Held, State
+from dlnode.keras._traced._state import Held, State
 from dlnode.keras._traced._step import Backend, Front, Step
 
 Batch = Sequence[Any]  # x, y and sample_weight: each is None, an array, or a nested structure of arrays
@@ -124,10 +124,6 @@ class Captured:
         self.is_mixed_precision = any(step.is_mixed_precision for step in steps)
         self.is_eager = tracer.backend.runs_eagerly(model)
         self.stated_bounds = list(dict.fromkeys(origin for step in steps for origin in step.stated_bounds))
-
-    def initial_state(self) -> Arrays:
-        """Return the arrays of the safetensors file: the model's present values, with the metrics reset."""
-        return self.state.initial()
 
     def tensors(self, batch: Batch) -> list[Any]:
         """Return the arrays of a batch in the order and the types in which a step takes them."""

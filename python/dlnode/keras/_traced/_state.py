@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 import keras
@@ -79,19 +79,6 @@ class State:
     def read(self) -> Arrays:
         """Return copies of the present values."""
         return {entry.name: np.array(entry.variable.numpy(), entry.dtype, order="C") for entry in self.entries}
-
-    def initial(self) -> Arrays:
-        """Return the state with which training begins: the present values, but with the metrics reset."""
-        return {
-            name: np.array(self.resets[name], array.dtype) if name in self.resets else array
-            for name, array in self.read().items()
-        }
-
-    def assign(self, arrays: Mapping[str, Any]) -> None:
-        """Give the variables the values of a whole state, or of any part of it."""
-        entries = {entry.name: entry for entry in self.entries}
-        for name, array in arrays.items():
-            self.assign_entry(entries[name], array)
 
     def assign_entry(self, entry: Entry, array: Any) -> None:
         entry.variable.assign(np.array(array, self._dtype(entry.variable)).reshape(entry.shape))
