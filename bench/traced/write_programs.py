@@ -17,7 +17,7 @@ from pathlib import Path
 
 import keras
 from dlnode.keras import _traced
-from dlnode.keras._traced_state import initial_arrays
+from dlnode.keras._traced._stored import initial_arrays
 from networks import BATCH_SIZE, NETWORKS
 
 

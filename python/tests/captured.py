@@ -15,7 +15,7 @@ from typing import Any
 import keras
 import numpy as np
 from dlnode.keras import TranslationError, _traced
-from dlnode.keras._traced_state import StoredVariable, initial_arrays
+from dlnode.keras._traced._stored import StoredVariable, initial_arrays
 
 SAMPLES = 6
 

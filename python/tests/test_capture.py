@@ -28,9 +28,9 @@ from captured import (
     run,
 )
 from common import stack
+from dlnode._graph.hlo._wire import Message
 from dlnode.keras import TranslationError, _traced
-from dlnode.keras._traced._wire import Message
-from dlnode.keras._traced_state import initial_arrays
+from dlnode.keras._traced._stored import initial_arrays
 from keras import layers, ops
 
 

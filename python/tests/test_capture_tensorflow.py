@@ -26,8 +26,8 @@ if keras.backend.backend() != "tensorflow":
     pytest.skip("needs KERAS_BACKEND=tensorflow", allow_module_level=True)
 
 import tensorflow as tf
-from dlnode.keras._traced import _unrolling
-from dlnode.keras._traced_state import initial_arrays
+from dlnode.keras._traced._stored import initial_arrays
+from dlnode.keras._traced._tensorflow import _unrolling
 
 
 class GAN(keras.Model):

@@ -14,7 +14,7 @@ import keras
 import numpy as np
 import pytest
 from common import fit, floats, regression, stack
-from dlnode.keras import DifferenceWarning, _files
+from dlnode.keras import DifferenceWarning, _variables
 from keras import callbacks, layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
 
@@ -115,7 +115,7 @@ def test_a_full_cache_is_named_with_the_remedy(cache, monkeypatch):
     def full(path, tensors):
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(_files, "save", full)
+    monkeypatch.setattr(_variables, "save", full)
     with pytest.raises(OSError, match=f"cannot write to {cache}.*No space.*pass dir=") as caught:
         fit(*regression())
     assert caught.value.errno == errno.ENOSPC

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from dlnode.keras import _augment, _inputs, _layers, _objectives, _operations, _optimizer
+from dlnode.keras._table import _augment, _inputs, _layers, _objectives, _operations, _optimizers
 
 PAGE = Path(__file__).parents[2] / "docs/reference/keras.md"
 
@@ -53,9 +53,9 @@ These become the job's [`augment`](job-file.md#augment):
 
 ## Optimizers
 
-Each also takes {names(_optimizer.COMMON.split())}, and any `LearningRateSchedule`.
+Each also takes {names(_optimizers.COMMON.split())}, and any `LearningRateSchedule`.
 
-{table({kind: entry[1] for kind, entry in _optimizer.OPTIMIZERS.items()})}
+{table({kind: entry[1] for kind, entry in _optimizers.OPTIMIZERS.items()})}
 """
 
 

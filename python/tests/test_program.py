@@ -12,8 +12,8 @@ import textwrap
 
 import numpy as np
 import pytest
-from dlnode import _program
-from dlnode._program import Placement, ProgramError, Training, query
+from dlnode._run import _process
+from dlnode._run._process import Placement, ProgramError, Training, query
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the tests watch processes in the way of Linux")
 
@@ -23,7 +23,7 @@ FOREIGN = re.compile(r"job\.yaml|\.npy|(?<!\")--[a-z]|dlnode (init|job|train|lau
 PRELUDE = """
 import os, signal, sys, threading
 from pathlib import Path
-from dlnode._program import *
+from dlnode._run._process import *
 
 def until(training, wanted):
     return next(report for kind, report in training.reports() if wanted in (kind, report.get("kind")))
@@ -224,18 +224,18 @@ def test_a_wait_for_disk_space_ends_on_request_and_with_python(tmp_path, nodes, 
 
 def test_close_kills_a_program_that_does_not_end(tmp_path, monkeypatch, capsys):
     stubborn = fake(tmp_path, "dlnode", "exec sleep 1000")
-    monkeypatch.setattr(_program, "executable", lambda: stubborn)
-    monkeypatch.setattr(_program, "_QUIET_SECONDS", 0)
-    monkeypatch.setattr(_program, "_GRACE_SECONDS", 0)
+    monkeypatch.setattr(_process, "executable", lambda: stubborn)
+    monkeypatch.setattr(_process, "_QUIET_SECONDS", 0)
+    monkeypatch.setattr(_process, "_GRACE_SECONDS", 0)
     Training(tmp_path, Placement()).close()
     assert "killing the program" in capsys.readouterr().err
 
 
 def test_an_interrupted_close_kills_the_program(tmp_path, monkeypatch):
     stubborn = fake(tmp_path, "dlnode", "exec sleep 1000")
-    monkeypatch.setattr(_program, "executable", lambda: stubborn)
-    monkeypatch.setattr(_program, "_QUIET_SECONDS", 0)
-    monkeypatch.setattr(_program, "say", lambda _: signal.raise_signal(signal.SIGINT))
+    monkeypatch.setattr(_process, "executable", lambda: stubborn)
+    monkeypatch.setattr(_process, "_QUIET_SECONDS", 0)
+    monkeypatch.setattr(_process, "say", lambda _: signal.raise_signal(signal.SIGINT))
     training = Training(tmp_path, Placement())
     with pytest.raises(KeyboardInterrupt):
         training.close()

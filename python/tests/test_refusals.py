@@ -3,7 +3,8 @@ import keras
 import numpy as np
 import pytest
 from common import fit, flat, floats, regression, stack
-from dlnode.keras import TranslationError, _layers
+from dlnode.keras import TranslationError
+from dlnode.keras._table import _layers
 from keras import callbacks, layers, ops
 
 

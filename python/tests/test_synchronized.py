@@ -6,7 +6,7 @@ import re
 import keras
 import numpy as np
 from common import assert_same_training, fit, floats, stack
-from dlnode.keras._translation import Translation
+from dlnode.keras._table._job import Translation
 from dlnode.keras._versions import Rules
 from keras import layers
 

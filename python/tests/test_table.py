@@ -11,9 +11,10 @@ import numpy as np
 import pytest
 import table_examples as examples
 from common import assert_same_training, fit, floats, stack, tokens
-from dlnode.keras import TranslationError, _augment, _check, _inputs, _layers, _objectives, _operations, _optimizer
-from dlnode.keras._refusals import Refusals
-from dlnode.keras._trace import trace
+from dlnode._refusals import Refusals
+from dlnode.keras import TranslationError
+from dlnode.keras._data._calls import trace
+from dlnode.keras._table import _augment, _check, _inputs, _layers, _objectives, _operations, _optimizers
 from keras import layers
 from table_examples import of
 
@@ -84,7 +85,7 @@ def test_each_row_and_each_argument_has_an_example():
     assert missing({kind: read.split() for kind, read in _augment.RANDOM_LAYERS.items()}, examples.AUGMENTATIONS) == []
     table = {kind: read.split() for kind, (_, read) in _objectives.METRICS.items()}
     assert missing(table, [example for group in examples.METRICS.values() for example in group]) == []
-    table = {kind: f"{read} {_optimizer.COMMON}".split() for kind, (_, read) in _optimizer.OPTIMIZERS.items()}
+    table = {kind: f"{read} {_optimizers.COMMON}".split() for kind, (_, read) in _optimizers.OPTIMIZERS.items()}
     assert missing(table, examples.OPTIMIZERS) == []
     assert {type(loss) for loss, _, _ in examples.LOSSES} == set(_objectives.LOSSES)
     assert set(examples.PREPROCESSING) == set(_inputs.PREPROCESSING)

@@ -9,7 +9,9 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, floats, regression, stack, tokens
-from dlnode.keras import DifferenceWarning, TranslationError, _sources, _traced_check, _training
+from dlnode.keras import DifferenceWarning, TranslationError, _training
+from dlnode.keras._data import _sources
+from dlnode.keras._traced import _check
 from keras import layers, ops
 
 pytestmark = pytest.mark.traced
@@ -182,4 +184,4 @@ def test_fit_warns_that_tensorflow_counts_the_end_of_a_pass_as_a_step(loss: Any)
     ],
 )
 def test_one_gradient_may_differ_more_only_if_rounding_has_disturbed_all(errors: list[float], agree: bool) -> None:
-    assert (max(errors) <= _traced_check.gradient_tolerance(errors)) == agree
+    assert (max(errors) <= _check.gradient_tolerance(errors)) == agree

@@ -11,7 +11,8 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, floats, hash_of, stack
-from dlnode.keras import DifferenceWarning, ProgramError, TranslationError, _traced_check, _tracing
+from dlnode.keras import DifferenceWarning, ProgramError, TranslationError
+from dlnode.keras._traced import _check, _job
 from keras import callbacks, layers, ops
 
 pytestmark = pytest.mark.traced
@@ -260,7 +261,7 @@ def test_a_fit_resumes_although_a_variable_is_nan(tmp_path: Path) -> None:
 
 
 def test_too_many_sizes_end_the_fit_with_the_trained_weights(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_tracing, "MOST_FURTHER_SIZES", 1)
+    monkeypatch.setattr(_job, "MOST_FURTHER_SIZES", 1)
     model = gated()[0]
     with pytest.raises(ValueError, match="Give the batches fewer sizes"):
         fit(model, batches_of([8, 8, 8, 8, 5, 4, 8]))
@@ -296,14 +297,14 @@ def test_mixed_precision_trains_in_float32() -> None:
 
 
 def test_a_step_that_disagrees_with_keras_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    original = _traced_check.probe
+    original = _check.probe
 
     def with_another_gradient(*arguments: Any) -> Any:
         expected = original(*arguments)
         expected.logs["gradient:trainable/0"] = 1.2 * np.asarray(expected.logs["gradient:trainable/0"])
         return expected
 
-    monkeypatch.setattr(_traced_check, "probe", with_another_gradient)
+    monkeypatch.setattr(_check, "probe", with_another_gradient)
     model, arguments = seeded()
     before = flat(model.weights)
     with pytest.raises(TranslationError, match="the check on the first batch: the gradient of"):

@@ -9,9 +9,9 @@ from typing import Any
 
 import keras
 
-from dlnode.keras._batches import Batch
-from dlnode.keras._callbacks import Callbacks
-from dlnode.keras._source import Reading, Source
+from dlnode.keras._callbacks._roles import Callbacks
+from dlnode.keras._data._batches import Batch
+from dlnode.keras._data._source import Reading, Source
 
 
 @dataclass

@@ -8,13 +8,13 @@ from typing import Any
 
 import keras
 
-from dlnode._program import Placement
+from dlnode._refusals import Refusals
+from dlnode._run._process import Placement
 from dlnode.keras._arguments import Data, Epochs, Program, limit, require_positive
-from dlnode.keras._batches import Batch, split
-from dlnode.keras._callbacks import Callbacks
+from dlnode.keras._callbacks._roles import Callbacks
+from dlnode.keras._data._batches import Batch, split
+from dlnode.keras._data._source import Reading
 from dlnode.keras._jobs import Sizing
-from dlnode.keras._refusals import Refusals
-from dlnode.keras._source import Reading
 from dlnode.keras._training import Fit
 
 

@@ -7,15 +7,16 @@ import math
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from dlnode._program import Json, say
-from dlnode._runs import Run, Workspace
-from dlnode.keras import _files, _optimizer, _private
-from dlnode.keras._check import Checked, ask
-from dlnode.keras._refusals import Refusals, warn
-from dlnode.keras._store import store_batch
-from dlnode.keras._tracing import Tracing
-from dlnode.keras._translated import Translated
-from dlnode.keras._translation import Translation, translate
+from dlnode._data._store import store_batch
+from dlnode._refusals import Refusals, warn
+from dlnode._run._process import Json, say
+from dlnode._run._workspace import Run, Workspace
+from dlnode.keras import _private, _variables
+from dlnode.keras._converted import Translated
+from dlnode.keras._table import _optimizers
+from dlnode.keras._table._check import Checked, ask
+from dlnode.keras._table._job import Translation, translate
+from dlnode.keras._traced._job import Tracing
 from dlnode.keras._versions import Rules
 
 EXAMPLE = "example"  # the directory in a run that has one batch of its fed training data
@@ -52,7 +53,7 @@ class Planned:
             identity["feed"] = [type(data.given.x).__name__ for data in self.t.program.data if data.is_fed]
         if self.t.epochs.is_fed:
             identity["batch"] = self.sizing.microbatch
-        return hashlib.sha256(_files.encode(identity).encode()).hexdigest()
+        return hashlib.sha256(_variables.encode(identity).encode()).hexdigest()
 
 
 class Jobs:
@@ -122,14 +123,14 @@ class Jobs:
                 if run.version == 1 and (wrong := " and ".join(sorted(newest.t.corrections))):
                     reasons[run.path] = f"an earlier release began {run.path.name}, and translated {wrong} wrongly"
                 continue
-            start, frozen = run.path / _files.WEIGHTS, planned.t.frozen
-            has_same_frozen = _files.has_values(start, frozen)
+            start, frozen = run.path / _variables.WEIGHTS, planned.t.frozen
+            has_same_frozen = _variables.has_values(start, frozen)
             if not has_same_frozen and planned.t.rules.compares_frozen_weights:
                 reasons[run.path] = f"{run.path.name} began with other {planned.t.FROZEN}"
             elif self.workspace.take(run):
                 if not has_same_frozen:
                     warn(f"{run.path} began with other weights in its frozen layers, which replace those of the model")
-                    _files.load(start, frozen)
+                    _variables.load(start, frozen)
                 _prepare(run, planned)
                 return planned, run
         return None
@@ -149,16 +150,16 @@ class Jobs:
     def begin(self, planned: Planned) -> Run:
         self.workspace.say_why_new(self.reasons)
         t, optimizer = planned.t, planned.t.model.optimizer
-        step = _optimizer.iterations(optimizer)
+        step = _optimizers.iterations(optimizer)
         directory = self.workspace.scratch / "run"
         directory.mkdir(mode=0o700)
         if fed := t.training.fed:
             store_batch(directory / EXAMPLE, t.arrays(fed.example, is_training=isinstance(t, Tracing)))
-        _files.save(directory / _files.WEIGHTS, t.start())
+        _variables.save(directory / _variables.WEIGHTS, t.start())
         job = t.starting_at(planned.job, step, _private.seed()) | {"batch_logs": t.callbacks.needs_batch_logs}
         if t.callbacks.stops_in_python:
             job.pop("early_stopping", None)
-        _files.write_job(directory / "job.yaml", job, t.origins)
+        _variables.write_job(directory / "job.yaml", job, t.origins)
         return self.workspace.add(directory, planned.key, step, t.rules.version)
 
 
@@ -197,10 +198,10 @@ def _prepare(run: Run, planned: Planned) -> None:
     job, callbacks = run.path / "job.yaml", planned.t.callbacks
     if isinstance(planned.t, Tracing):
         planned.t.resume(job)
-    callbacks.stops_in_python = bool(callbacks.stopping) and not _files.has_field(job, "early_stopping")
+    callbacks.stops_in_python = bool(callbacks.stopping) and not _variables.has_field(job, "early_stopping")
     if run.result:
         say(f"taking the result of {run.path}, which had finished before the script was interrupted")
     else:
         say(f"resuming {run.path}; the model's new initial weights are ignored")
-        _files.set_field(job, "checkpoint", {"epoch_states": callbacks.needs_weights})
-        _files.set_field(job, "batch_logs", callbacks.needs_batch_logs)
+        _variables.set_field(job, "checkpoint", {"epoch_states": callbacks.needs_weights})
+        _variables.set_field(job, "batch_logs", callbacks.needs_batch_logs)

@@ -17,13 +17,14 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode._program import Json
-from dlnode._runs import replace_file
-from dlnode.keras import _files, _objectives, _optimizer, _private
-from dlnode.keras._batches import are_arrays, flatten, to_numpy
-from dlnode.keras._refusals import TranslationError, changed_arguments, overrides
-from dlnode.keras._tracing import Tracing
-from dlnode.keras._translated import CHUNK_VALUES, Translated
+from dlnode._refusals import TranslationError, changed_arguments, overrides
+from dlnode._run._process import Json
+from dlnode._run._workspace import replace_file
+from dlnode.keras import _private, _variables
+from dlnode.keras._converted import CHUNK_VALUES, Translated
+from dlnode.keras._data._batches import are_arrays, flatten, to_numpy
+from dlnode.keras._table import _objectives, _optimizers
+from dlnode.keras._traced._job import Tracing
 
 _DIRECTIONS = {"down": "lower", "up": "higher"}
 _ACCURACIES = re.compile(r"^(binary|categorical)_(?=accuracy)")  # Keras chooses among them for "accuracy"
@@ -50,7 +51,7 @@ def write(run: Path, t: Translated, job: Json) -> None:
     if numbers.start:
         settings |= {"initial_epoch": numbers.start, "epochs": numbers.stop}
     legend = {"metrics": metrics, "set": _scored_set(run, t, job), "initial_epoch": numbers.start, "settings": settings}
-    replace_file(run / "legend.json", _files.encode(legend))
+    replace_file(run / "legend.json", _variables.encode(legend))
 
 
 def _describe_logs(model: Any, keys: set[str]) -> dict[str, Metric]:
@@ -128,8 +129,8 @@ def _penalties(model: Any) -> str:
 def _optimizer_settings(optimizer: Any) -> Json:
     """Return the settings of a traced step's optimizer, for which the job has only a placeholder."""
     settings: Json = {"optimizer": type(optimizer).__name__.lower()}
-    if _optimizer.has_rate_variable(optimizer):
-        settings["optimizer.learning_rate"] = _optimizer.current_rate(optimizer)
+    if _optimizers.has_rate_variable(optimizer):
+        settings["optimizer.learning_rate"] = _optimizers.current_rate(optimizer)
     else:
         settings["optimizer.learning_rate"] = type(_private.given_rate(optimizer)).__name__
     if _private.is_built_in(type(optimizer)) and not hasattr(optimizer, "inner_optimizer"):

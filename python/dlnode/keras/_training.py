@@ -16,33 +16,27 @@ from pathlib import Path
 
 import keras
 
-from dlnode._program import Placement, say
-from dlnode._runs import Run, Workspace, has_runs_of_version
-from dlnode.keras import _changes, _legend, _optimizer, _private, _tf_data
+from dlnode._data._store import Stored, Unstorable, store, survey
+from dlnode._refusals import Disagreement, NeedsFeed, Refusals, SeveralShapes, TranslationError, describe, require, warn
+from dlnode._run._process import Placement, say
+from dlnode._run._workspace import Run, Workspace, has_runs_of_version
+from dlnode.keras import _legend, _private
 from dlnode.keras._arguments import Data, Program
-from dlnode.keras._batches import for_layers
-from dlnode.keras._check import Checked, check
-from dlnode.keras._differences import warn_of_differences
-from dlnode.keras._follow import Follower
-from dlnode.keras._hooks import Hooks
+from dlnode.keras._callbacks import _changes
+from dlnode.keras._callbacks._follow import Follower
+from dlnode.keras._callbacks._hooks import Hooks
+from dlnode.keras._converted import Translated
+from dlnode.keras._data import _tf_data
+from dlnode.keras._data._batches import for_layers
+from dlnode.keras._data._source import SEVERAL_SHAPES
+from dlnode.keras._data._sources import open_fed, open_source, stand_in
 from dlnode.keras._jobs import EXAMPLE, Jobs, Planned, Sizing
-from dlnode.keras._refusals import (
-    Disagreement,
-    NeedsFeed,
-    Refusals,
-    SeveralShapes,
-    TranslationError,
-    describe,
-    require,
-    warn,
-)
-from dlnode.keras._source import SEVERAL_SHAPES
-from dlnode.keras._sources import open_fed, open_source, stand_in
-from dlnode.keras._store import Stored, Unstorable, store, survey
-from dlnode.keras._traced_check import check_traced, warn_of_tracing
-from dlnode.keras._tracing import Tracing, can_trace, why_no_tracing
-from dlnode.keras._translated import Translated
-from dlnode.keras._translation import Translation, translate
+from dlnode.keras._table import _optimizers
+from dlnode.keras._table._check import Checked, check
+from dlnode.keras._table._differences import warn_of_differences
+from dlnode.keras._table._job import Translation, translate
+from dlnode.keras._traced._check import check_traced, warn_of_tracing
+from dlnode.keras._traced._job import Tracing, can_trace, why_no_tracing
 from dlnode.keras._versions import Rules
 
 
@@ -87,7 +81,7 @@ class Fit:
         try:
             yield
         except BaseException:
-            if rate is not None and _optimizer.current_rate(optimizer) != rate:
+            if rate is not None and _optimizers.current_rate(optimizer) != rate:
                 optimizer.learning_rate = rate
                 say(f"the learning rate is {rate} again, so that the same call gives the same job")
             if stopping:  # some releases of Keras would keep it for the call that resumes
@@ -163,10 +157,10 @@ class Fit:
         program, optimizer = self.program, self.model.optimizer
         scheduler, plateau, epochs = self.callbacks.scheduler, self.callbacks.plateau, program.epochs
         epochs.is_fed = program.training.is_fed
-        if _optimizer.has_rate_variable(optimizer):
-            if scheduler and (epochs.is_fed or not _optimizer.is_foreseeable(scheduler, optimizer, epochs.numbers)):
+        if _optimizers.has_rate_variable(optimizer):
+            if scheduler and (epochs.is_fed or not _optimizers.is_foreseeable(scheduler, optimizer, epochs.numbers)):
                 self.callbacks.leave_to_python(scheduler)
-            if plateau and not _optimizer.current_rate(optimizer) > 0:
+            if plateau and not _optimizers.current_rate(optimizer) > 0:
                 self.callbacks.leave_to_python(plateau)
 
     def _refuse_feeds(self, refusals: Refusals) -> None:
@@ -285,7 +279,7 @@ class Fit:
         if not self.callbacks.may_change or not self.is_first:
             return set()
         if self.callbacks.scheduler:  # its rates follow from the one before the first epoch
-            t.epoch_rates(_optimizer.iterations(self.model.optimizer))
+            t.epoch_rates(_optimizers.iterations(self.model.optimizer))
         hooks.watch.remember()
         hooks.begin_training(epochs.numbers.stop, epochs.steps or (None if epochs.is_fed else epochs.batches), True)
         hooks.begin_epoch(epochs.numbers.start, is_observed=True)

@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import IO, cast
 
-from dlnode._program import Json, ProgramError, executable
+from dlnode._run._process import Json, ProgramError, executable
 
 MOST_PROCESSES = 4  # that wait for requests; each holds three open files, and its models
 

@@ -10,10 +10,11 @@ from typing import Any, cast
 import keras
 import numpy as np
 
+from dlnode._graph import _file, _random
+from dlnode._graph._functions import TYPES
+from dlnode._refusals import Refusals, TranslationError, require
 from dlnode.keras._private import all_layers
-from dlnode.keras._refusals import Refusals, TranslationError, require
-from dlnode.keras._traced import _effects, _file, _lower, _random
-from dlnode.keras._traced._graph import TYPES
+from dlnode.keras._traced import _effects, _lower
 from dlnode.keras._traced._lower import Lowered
 from dlnode.keras._traced._origins import Origins
 from dlnode.keras._traced._state import Held, State
@@ -146,7 +147,8 @@ def _backend() -> Backend:
             f"a step cannot be traced with the backend {name}. If the model's own code uses only keras.ops, "
             "set KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"
         )
-    return cast(Backend, importlib.import_module(f"{__package__}._{name}"))
+    module = "_jax" if name == "jax" else "_tensorflow._backend"
+    return cast(Backend, importlib.import_module(f"{__package__}.{module}"))
 
 
 def _data(batch: Batch) -> Any:

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from dlnode.keras._refusals import TranslationError
-from dlnode.keras._traced._graph import Op
+from dlnode._graph._functions import Op
+from dlnode._graph._prune import all_ops
+from dlnode._refusals import TranslationError
 from dlnode.keras._traced._lower import Lowered
-from dlnode.keras._traced._prune import all_ops
 
 _CHANGING = (
     "its Python code gives another computation in each step. "

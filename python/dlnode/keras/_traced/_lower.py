@@ -11,13 +11,13 @@ from typing import Any, NamedTuple
 
 import keras
 
-from dlnode.keras._refusals import TranslationError, first_sentence, require
-from dlnode.keras._traced._convert import Converter
-from dlnode.keras._traced._file import FileStep
-from dlnode.keras._traced._graph import UNSUPPORTED, Function, Op, Value
-from dlnode.keras._traced._hlo import Module
-from dlnode.keras._traced._loops import bound_loops
-from dlnode.keras._traced._prune import all_ops, pruned, used_inputs
+from dlnode._graph._file import FileStep
+from dlnode._graph._functions import UNSUPPORTED, Function, Op, Value
+from dlnode._graph._loops import bound_loops
+from dlnode._graph._prune import all_ops, pruned, used_inputs
+from dlnode._graph.hlo._convert import Converter
+from dlnode._graph.hlo._module import Module
+from dlnode._refusals import TranslationError, first_sentence, require
 from dlnode.keras._traced._state import Held, State
 from dlnode.keras._traced._step import Backend, Step, Trace
 

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 import keras
 import numpy as np
 
+from dlnode._graph._functions import TYPES
 from dlnode.keras._traced import _private
-from dlnode.keras._traced._graph import TYPES
 from dlnode.keras._traced._step import Backend
 
 Arrays = dict[str, Any]  # by the names of the state

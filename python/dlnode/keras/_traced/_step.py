@@ -9,8 +9,8 @@ from typing import Any, NamedTuple, Protocol
 
 import keras
 
+from dlnode._refusals import require
 from dlnode.keras._private import is_built_in
-from dlnode.keras._refusals import require
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._origins import Origins
 

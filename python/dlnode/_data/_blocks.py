@@ -1,0 +1,245 @@
+"""Writes the blocks of a run's feed, within a bound on the disk. docs/reference/feed.md has the format."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import enum
+import hashlib
+import shutil
+import struct
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, BinaryIO
+
+import numpy as np
+
+from dlnode._run import _checkpoints
+from dlnode._run._process import Json
+
+_MAGIC = b"dlnfeed\x01"
+_HEADER = struct.Struct("<8s3Q")  # the magic, the first batch, the end, and the oldest batch that is kept
+_LABEL = struct.Struct("<IId")  # the flags, the number of samples, and the learning rate
+_LENGTH = struct.Struct("<I")  # of a program
+_HASH_BYTES = 32
+
+# A block ends when it has so many bytes, or when the last one has ended so long ago.
+_BLOCK_BYTES = 4 << 20
+_BLOCK_SECONDS = 0.01
+
+# A batch asks for a checkpoint once so many bytes or batches follow the last that did. The feed is full when it has
+# several such batches that no checkpoint covers.
+LEAST_SAVE_BYTES = 256 << 20
+_SAVE_BATCHES = 2000
+_MOST_SAVES = 3
+
+_RELEASE_SECONDS = 0.1  # between two looks at the checkpoints
+
+
+class Flags(enum.IntEnum):  # combining these gives plain integers, which are faster than those of IntFlag
+    VALIDATES = 1
+    IS_LAST = 2
+    SAVES = 4
+    HAS_RATE = 8
+    HAS_PROGRAM = 16
+
+
+@dataclass(frozen=True)
+class Position:
+    """A place between two batches of a feed."""
+
+    batches: int = 0  # before it, of both kinds
+    hash: bytes = bytes(_HASH_BYTES)  # of those
+    steps: int = 0  # the training batches among them
+    epoch: int = 1  # of the next batch
+    is_validating: bool = False  # whether that is a validation batch
+    in_epoch: int = 0  # the batches of its kind and its epoch before it
+    rate: float | None = None  # of the last training batch
+
+
+@dataclass(frozen=True)
+class Layout:
+    widths: Sequence[int]  # the values of a sample in each column
+    has_training: bool
+    has_validation: bool
+
+    def after(self, before: Position, flags: int, rate: float, digest: bytes) -> Position:
+        """Return the position after the next batch."""
+        validates = bool(flags & Flags.VALIDATES)
+        steps, last_rate = (before.steps, before.rate) if validates else (before.steps + 1, rate)
+        at = Position(before.batches + 1, digest, steps, before.epoch, validates, before.in_epoch + 1, last_rate)
+        if not flags & Flags.IS_LAST:
+            return at
+        if self.has_validation and not validates:
+            return replace(at, is_validating=True, in_epoch=0)
+        return replace(at, epoch=at.epoch + 1, is_validating=not self.has_training, in_epoch=0)
+
+    def position_of(self, meta: Json) -> Position:
+        """Return the position of a checkpoint's state."""
+        feed, history = meta.get("feed", {}), meta["history"] or []
+        is_evaluating = meta["next"] == "evaluate"
+        at = Position(feed.get("batches", 0), steps=meta["step"], epoch=len(history) + 1, rate=feed.get("rate"))
+        at = replace(at, hash=bytes.fromhex(feed.get("hash", at.hash.hex())))
+        if is_evaluating and self.has_validation:
+            return replace(at, epoch=len(history), is_validating=True, in_epoch=feed.get("validation_batches", 0))
+        if not self.has_training:
+            return replace(at, is_validating=True)
+        return replace(at, in_epoch=meta["step"] - (history[-1]["step"] if history else 0))
+
+
+def directory(run: Path) -> Path:
+    return run / "checkpoints" / "feed"
+
+
+def remove(run: Path) -> None:
+    with contextlib.suppress(FileNotFoundError):
+        shutil.rmtree(directory(run))
+
+
+class Writer:
+    """Appends batches to the feed of a run, after those that its newest checkpoint covers and those that it has."""
+
+    def __init__(self, run: Path, layout: Layout, save_bytes: int) -> None:
+        self.run, self.layout, self.save_bytes = run, layout, save_bytes
+        self.directory = directory(run)
+        self.directory.mkdir(parents=True, exist_ok=True)
+        intact = (meta for path, meta in _checkpoints.newest_first(run) if _checkpoints.is_intact(path))
+        saved = next(intact, None)
+        self.position = layout.position_of(saved) if saved else Position(is_validating=not layout.has_training)
+        self.saved_steps = self.position.steps
+        self.blocks: collections.deque[int] = collections.deque()  # the first batch of each
+        self.saves: collections.deque[int] = collections.deque()  # the ends of the batches that ask for checkpoints
+        self.unsaved_bytes = self.unsaved_batches = 0  # since the last of those
+        self.file: BinaryIO | None = None  # of the block that is being written
+        self.first = 0  # its first batch
+        self.sealed_at = self.released_at = 0.0
+        self._keep_blocks()
+
+    def _path(self, first: int) -> Path:
+        return self.directory / f"{first:012d}.block"
+
+    def _keep_blocks(self) -> None:
+        """Advance the position through the blocks of an earlier process. Delete all that do not continue it."""
+        paths = sorted(self.directory.glob("[0-9]*.block"))
+        firsts = [int(path.stem) for path in paths]
+        start = max((first for first in firsts if first <= self.position.batches), default=0)
+        for first, path in zip(firsts, paths):
+            if first < start or self._read(path):  # a rollback may need the earlier ones
+                self.blocks.append(first)
+            else:
+                path.unlink()
+
+    def _read(self, path: Path) -> bool:
+        """Advance the position through a block, if that is intact and continues it."""
+        at, saves = self.position, []
+        try:
+            for number, previous, digest, hashed in self._batches(path.read_bytes()):
+                flags, _, rate = _LABEL.unpack_from(hashed)
+                if number < at.batches:
+                    continue
+                if (number, previous) != (at.batches, at.hash) or _hash(previous, [hashed]) != digest:
+                    return False
+                at = self.layout.after(at, flags, rate, digest)
+                saves += [at.batches] if flags & Flags.SAVES else []
+        except (struct.error, ValueError):  # a power failure has truncated it
+            return False
+        self.position = at
+        self.saves += saves
+        return True
+
+    def _batches(self, block: bytes) -> Iterator[tuple[int, bytes, bytes, memoryview]]:
+        """Yield the number of each batch of a block, the hash before it, its own, and the bytes of that."""
+        magic, first, end, _ = _HEADER.unpack_from(block)
+        offset, widths = _HEADER.size, self.layout.widths
+        for number in range(first, end if magic == _MAGIC else first):
+            start = offset + 2 * _HASH_BYTES
+            flags, samples, _ = _LABEL.unpack_from(block, start)
+            sizes = struct.unpack_from(f"{len(widths)}B", block, start + _LABEL.size)
+            stop = start + _LABEL.size + len(widths) + samples * sum(w * size for w, size in zip(widths, sizes))
+            if flags & Flags.HAS_PROGRAM:
+                stop += _LENGTH.size + _LENGTH.unpack_from(block, stop)[0]
+            hashes = block[offset : offset + _HASH_BYTES], block[offset + _HASH_BYTES : start]
+            yield number, *hashes, memoryview(block)[start:stop]
+            offset = stop
+        if offset != len(block):
+            raise ValueError("the block has another length than its batches")
+
+    def is_full(self) -> bool:
+        """Report whether the next batch has to wait for a checkpoint. It deletes the blocks that one covers."""
+        if self.saves and time.monotonic() - self.released_at > _RELEASE_SECONDS:
+            self._release()
+        return len(self.saves) >= _MOST_SAVES
+
+    def _release(self) -> None:
+        """Delete the blocks up to a checkpoint that a batch has asked for. No rollback returns to an earlier state."""
+        self.released_at = time.monotonic()
+        _, meta = next(_checkpoints.newest_first(self.run), (self.run, dict[str, Any]()))
+        while self.saves and self.saves[0] <= meta.get("feed", {}).get("batches", 0):
+            end = self.saves.popleft()
+            while self.blocks and self.blocks[0] < end:
+                with contextlib.suppress(FileNotFoundError, PermissionError):  # on Windows, it may still be open
+                    self._path(self.blocks.popleft()).unlink()
+
+    def append(self, columns: Sequence[Any], flags: int, rate: float = 0, program: bytes = b"") -> None:
+        """Add a batch. Each column is a contiguous array of float32 or uint8, with a row for each sample."""
+        flags |= Flags.HAS_PROGRAM if program else 0
+        self.unsaved_bytes += sum(column.nbytes for column in columns) + len(program)
+        self.unsaved_batches += 1
+        if self.unsaved_bytes >= self.save_bytes or self.unsaved_batches >= _SAVE_BATCHES:
+            flags |= Flags.SAVES
+            self.unsaved_bytes = self.unsaved_batches = 0
+        label = _LABEL.pack(flags, len(columns[0]), rate) + bytes(column.itemsize for column in columns)
+        parts = [label, *(column.reshape(-1).view(np.uint8).data for column in columns)]
+        if program:
+            parts += [_LENGTH.pack(len(program)), program]
+        digest = _hash(self.position.hash, parts)
+
+        file = self.file or self._begin_block()
+        try:
+            file.writelines([self.position.hash, digest, *parts])
+        except BaseException:  # the block may end within this batch, so no later call may complete it
+            self.close()
+            raise
+        self.position = self.layout.after(self.position, flags, rate, digest)
+        if flags & Flags.SAVES:
+            self.saves.append(self.position.batches)
+        is_due = file.tell() >= _BLOCK_BYTES or time.monotonic() - self.sealed_at >= _BLOCK_SECONDS
+        if is_due or flags & (Flags.SAVES | Flags.IS_LAST):
+            self.seal()
+
+    def _begin_block(self) -> BinaryIO:
+        partial = self.directory / "next.partial"
+        partial.unlink(missing_ok=True)
+        self.file, self.first = partial.open("xb"), self.position.batches
+        self.file.write(bytes(_HEADER.size))
+        return self.file
+
+    def seal(self) -> None:
+        """Give the nodes the batches that they cannot see yet."""
+        if not self.file:
+            return
+        file, self.file = self.file, None
+        with file:
+            file.seek(0)
+            oldest = self.blocks[0] if self.blocks else self.first
+            file.write(_HEADER.pack(_MAGIC, self.first, self.position.batches, oldest))
+        Path(file.name).rename(self._path(self.first))
+        self.blocks.append(self.first)
+        self.sealed_at = time.monotonic()
+
+    def close(self) -> None:
+        """Drop the batches that no node has seen."""
+        file, self.file = self.file, None
+        if file:
+            with contextlib.suppress(OSError):  # the disk is full, which the caller has learned
+                file.close()
+            Path(file.name).unlink(missing_ok=True)
+
+
+def _hash(previous: bytes, parts: Sequence[Any]) -> bytes:
+    digest = hashlib.sha256(previous)
+    for part in parts:
+        digest.update(part)
+    return digest.digest()

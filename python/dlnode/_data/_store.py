@@ -1,0 +1,212 @@
+"""Writes a source of data to a directory of .npy files, without holding it in memory."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import itertools
+import math
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from dlnode._refusals import require
+from dlnode._run._process import say
+from dlnode.keras._data._batches import Batch
+from dlnode.keras._data._source import Source
+
+Arrays = dict[str, Any]  # the job's inputs, targets and weights for some samples
+
+_HEADER_BYTES = 256
+_REPORT_SECONDS = 10
+_SURVEY_SECONDS = 10
+_SURVEYED_ROWS = 256  # of arrays, at once
+_KEY = np.dtype("S16")  # the hash of a sample
+
+_CHANGING = "each pass gives other samples"
+
+
+class Unstorable(Exception):
+    """The passes over a source show that it has to be fed. The text says why."""
+
+
+def _require_storable(condition: object, reason: str) -> None:
+    if not condition:
+        raise Unstorable(reason)
+
+
+@dataclass
+class Stored:
+    samples: int
+    batch_size: int
+    shuffle: bool
+    in_a_pass: int  # fewer than `samples` if each pass drops other ones
+
+    @property
+    def has_short_batch(self) -> bool:
+        return self.samples > self.batch_size and self.samples % self.batch_size > 0
+
+
+class _Column:
+    """An .npy file that grows by rows."""
+
+    def __init__(self, path: Path, like: Any) -> None:
+        self.path = path
+        self.shape, self.dtype = like.shape[1:], like.dtype
+        self.row_bytes = math.prod(self.shape) * self.dtype.itemsize
+        self.file = path.open("w+b")
+        self.file.seek(_HEADER_BYTES)
+
+    def append(self, rows: Any) -> None:
+        require(rows.dtype != object, "strings need a layer such as TextVectorization or StringLookup")
+        require(rows.shape[1:] == self.shape, f"all samples must have one shape, not {self.shape} and {rows.shape[1:]}")
+        _require_storable(rows.dtype == self.dtype, f"its batches have the types {self.dtype} and {rows.dtype}")
+        self.file.write(np.ascontiguousarray(rows).data)
+
+    def reorder(self, order: Any) -> None:
+        with self.file as old:
+            self.file = self.path.with_suffix(".sorted").open("w+b")
+            self.file.seek(_HEADER_BYTES)
+            for row in order:
+                old.seek(_HEADER_BYTES + int(row) * self.row_bytes)
+                self.file.write(old.read(self.row_bytes))
+
+    def finish(self, rows: int) -> None:
+        """Keep the first rows, and write the header."""
+        header = repr({"descr": self.dtype.str, "fortran_order": False, "shape": (rows, *self.shape)})
+        start = np.lib.format.magic(1, 0) + (_HEADER_BYTES - 10).to_bytes(2, "little") + header.encode()
+        with self.file:
+            self.file.truncate(_HEADER_BYTES + rows * self.row_bytes)
+            self.file.seek(0)
+            self.file.write(start.ljust(_HEADER_BYTES - 1) + b"\n")
+        Path(self.file.name).replace(self.path)
+
+
+class _Table:
+    """Columns in a directory."""
+
+    def __init__(self, directory: Path) -> None:
+        directory.mkdir(mode=0o700, parents=True)
+        self.directory = directory
+        self.columns: dict[str, _Column] = {}
+        self.rows = 0
+
+    def append(self, arrays: Arrays) -> None:
+        self.rows += _length(arrays)
+        for name, rows in arrays.items():
+            if name not in self.columns:
+                self.columns[name] = _Column(self.directory / f"{name}.npy", rows)
+            self.columns[name].append(rows)
+
+    def close(self) -> None:
+        for column in self.columns.values():
+            column.file.close()
+
+
+def store(directory: Path, source: Source, read: Callable[[], Iterable[Arrays]], batches: int | None = None) -> Stored:
+    """Write the samples that a call of `read` gives, or only so many batches of them."""
+    with contextlib.closing(_Table(directory)) as table:
+        if source.is_stream:
+            stored = _store_stream(table, lambda: _reporting(read(), directory.name), source)
+        else:
+            for arrays in _reporting(read(), directory.name):
+                table.append(arrays)
+            stored = Stored(table.rows, source.batch_size, source.shuffle, table.rows)
+        if stored.in_a_pass < stored.samples:
+            source.differences.append(
+                f"a pass over the dataset has {stored.in_a_pass} of {stored.samples} samples, "
+                "but each epoch of dlnode has all"
+            )
+        if batches:
+            stored.samples = min(stored.samples, batches * stored.batch_size)
+        for column in table.columns.values():
+            column.finish(stored.samples)
+    return stored
+
+
+def store_batch(directory: Path, arrays: Arrays) -> None:
+    """Write the arrays of one batch."""
+    directory.mkdir(exist_ok=True)
+    for name, array in arrays.items():
+        require(array.dtype != object, "strings need a layer such as TextVectorization or StringLookup")
+        np.save(directory / f"{name}.npy", np.ascontiguousarray(array))
+
+
+def survey(source: Source, convert: Callable[[Batch], Batch]) -> None:
+    """Raise the obstacles that only a pass over the data shows, as far as some seconds suffice. Nothing is written."""
+    deadline = time.monotonic() + _SURVEY_SECONDS
+    for batch in source.read(_SURVEYED_ROWS):
+        convert(batch)
+        if time.monotonic() > deadline:
+            return
+
+
+def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: Source) -> Stored:
+    """Write one pass. A second one shows whether the stream shuffles its samples, or changes them."""
+    batches = []
+    for arrays in read():
+        table.append(arrays)
+        batches.append(_keys(arrays))
+    sizes = [len(batch) for batch in batches]
+    size = max(sizes)
+    keys = first = np.concatenate(batches)
+
+    # A stream that shuffles, and drops its short last batch, lacks a few other samples in each pass.
+    most_dropped = size - 1 if min(sizes) == size and len(sizes) >= 4 else 0
+    is_reordered = False
+    for attempt in itertools.count():
+        known, seen = np.sort(keys), []
+        for arrays in read():
+            seen.append(_keys(arrays))
+            is_new = known[np.searchsorted(known, seen[-1]) % len(known)] != seen[-1]
+            if is_new.any():
+                table.append({name: rows[is_new] for name, rows in arrays.items()})
+                keys = np.concatenate([keys, seen[-1][is_new]])
+                _require_storable(len(keys) - len(first) <= most_dropped, _CHANGING)
+        _require_storable(sum(map(len, seen)) == len(first), _CHANGING)
+        moved = np.count_nonzero(np.concatenate(seen) != first)
+        is_reordered |= bool(moved)
+        if len(keys) == len(first) or len(keys) == len(known) and attempt > 2:
+            break
+        _require_storable(moved > len(keys) - len(first), _CHANGING)
+
+    if source.keeps_batches and (source.shuffle or is_reordered):
+        are_whole = len(batches) > 1 and _sets(seen) == _sets(batches)
+        _require_storable(not are_whole, "it shuffles whole batches, whose samples a traced step may couple")
+    if is_reordered:  # the files, and with them the model, must not depend on the order of this pass
+        order = np.argsort(keys)
+        for column in table.columns.values():
+            column.reorder(order)
+    shuffle = source.shuffle or is_reordered
+    full = sorted(sizes)[1:] if shuffle else sizes[:-1]
+    _require_storable(set(full) <= {size}, "its batches have several sizes")
+    return Stored(table.rows, size, shuffle, len(first))
+
+
+def _sets(batches: list[Any]) -> set[bytes]:
+    """Return which samples share a batch, given their keys."""
+    return {np.sort(keys).tobytes() for keys in batches}
+
+
+def _keys(arrays: Arrays) -> Any:
+    samples = (b"".join(part.tobytes() for part in parts) for parts in zip(*arrays.values()))
+    return np.array([hashlib.blake2b(sample, digest_size=_KEY.itemsize).digest() for sample in samples], _KEY)
+
+
+def _length(arrays: Arrays) -> int:
+    return len(next(iter(arrays.values())))
+
+
+def _reporting(batches: Iterable[Arrays], name: str) -> Iterator[Arrays]:
+    """Say what a long pass is doing."""
+    samples, reported = 0, time.monotonic()
+    for arrays in batches:
+        yield arrays
+        samples += _length(arrays)
+        if time.monotonic() - reported > _REPORT_SECONDS:
+            say(f"reading the {name} data: {samples:,} samples in this pass")
+            reported = time.monotonic()

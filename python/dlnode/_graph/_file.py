@@ -1,0 +1,64 @@
+"""Writes the JSON form of a program, as the Go package internal/compute/program reads it."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import json
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+from dlnode._graph._functions import Function, Op, Value
+from dlnode._run._process import Json
+from dlnode.keras._traced._state import Entry
+
+VERSION = 1
+
+
+class FileStep(NamedTuple):
+    kind: str
+    batch_size: int
+    logs: list[str]
+    function: Function  # (state..., batch tensors...) → (next state..., logs...)
+
+
+def encode(state: Iterable[Entry], steps: Iterable[FileStep]) -> bytes:
+    file = {"version": VERSION, "state": list(map(_variable, state)), "steps": list(map(_step, steps))}
+    return json.dumps(file, separators=(",", ":")).encode() + b"\n"
+
+
+def _variable(entry: Entry) -> Json:
+    fields = {"name": entry.name, "shape": _shape(entry), "role": entry.role, "learning_rate": entry.is_learning_rate}
+    return _without_zeros(fields)
+
+
+def _step(step: FileStep) -> Json:
+    return {"kind": step.kind, "batch_size": step.batch_size, "logs": step.logs, "function": _function(step.function)}
+
+
+def _function(function: Function) -> Json:
+    values = itertools.chain(function.inputs, *(op.results for op in function.ops))
+    numbers = {value: number for number, value in enumerate(values)}
+    return {
+        "inputs": list(map(_shape, function.inputs)),
+        "ops": [_op(op, numbers) for op in function.ops],
+        "outputs": [numbers[output] for output in function.outputs],
+    }
+
+
+def _op(op: Op, numbers: dict[Value, int]) -> Json:
+    fields = {"op": op.code, "args": [numbers[arg] for arg in op.args], "results": list(map(_shape, op.results))}
+    fields |= {"origin": op.origin, **op.attributes, "bodies": list(map(_function, op.bodies))}
+    if op.code == "constant":
+        array = op.attributes["data"]
+        fields["data"] = base64.b64encode(array.astype(array.dtype.newbyteorder("<")).tobytes()).decode()
+    return _without_zeros(fields)
+
+
+def _shape(tensor: Value | Entry) -> str:
+    return f"{tensor.dtype}[{','.join(map(str, tensor.shape))}]"
+
+
+def _without_zeros(fields: dict[str, Any]) -> Json:
+    """Omit the fields that Go omits."""
+    return {name: value for name, value in fields.items() if value or isinstance(value, dict)}

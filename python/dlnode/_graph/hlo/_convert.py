@@ -1,0 +1,191 @@
+"""Converts a module of HLO to one function of the format: it inlines calls, flattens tuples, and nests control flow."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from dlnode._graph._functions import TYPES, UNSUPPORTED, Builder, Function, Op, Unsupported, Value
+from dlnode._graph._prune import pruned
+from dlnode._graph._random import Generator
+from dlnode._graph.hlo import _complex, _dynamic, _rules, _special
+from dlnode._graph.hlo._module import Array, Instruction, Module
+
+Tree = Any  # a leaf, or a list of trees, which is a tuple of HLO or a complex tensor
+
+_IDENTITIES = {"add-dependency", "copy", "opt-barrier", "reduce-precision"}
+_HALF_TYPES = {"float16", "bfloat16"}
+
+
+class Converter:
+    """Converts the computations of a module. `origin_of` finds the origin in a name scope, or returns ""."""
+
+    def __init__(self, module: Module, origin_of: Callable[[str], str]) -> None:
+        self.module = module
+        self.origin_of = origin_of
+        self.has_half_types = False  # whether a float16 or bfloat16 has become a float32
+
+    def entry(self) -> Function:
+        """Return the main function. Its last input and output are the key for random numbers without a seed."""
+        return self.function(self.module.entry, "")
+
+    def function(self, computation: int, origin: str) -> Function:
+        """Return a computation as a function, with the key as its last input and output."""
+        parameters = _map(_new_value, self.module.computations[computation].parameters())
+        key = Value("uint64", (3,))
+        scope = _Scope(self, origin, key)
+        outputs = _leaves(scope.inline(computation, parameters))
+        return Function([*_leaves(parameters), key], scope.b.ops, [*outputs, scope.generator.key])
+
+    def scalar_function(self, computation: int, origin: str) -> Function:
+        """Return the function of a reduction or comparison, which has no key."""
+        function = self.function(computation, origin)
+        return pruned(Function(function.inputs[:-1], function.ops, function.outputs[:-1]))
+
+
+class _Scope:
+    """Builds one function. Pruning later removes the key from the loops and conditionals that draw nothing."""
+
+    def __init__(self, converter: Converter, origin: str, key: Value) -> None:
+        self.converter = converter
+        self.b = Builder(origin)
+        self.generator = Generator(self.b, key)
+        self.expansions: set[Op] = set()  # the operations that may be parts of special functions
+
+    def inline(self, number: int, parameters: list[Tree]) -> Tree:
+        """Append the operations of a computation, and return its result."""
+        computation = self.converter.module.computations[number]
+        caller = self.b.origin
+        values: dict[int, Tree] = {}
+        expanded: dict[int, str] = {}  # the origins of the instructions that may be parts of a special function
+
+        def result_of(instruction: int) -> Tree:
+            if instruction in expanded and isinstance(values[instruction], Value):
+                self.b.origin = expanded.pop(instruction)
+                values[instruction] = _special.restored(self.b, values[instruction], self.expansions)
+            return values[instruction]
+
+        for hlo in computation.instructions:
+            is_expanded = _special.is_expanded(hlo.scope)
+            operands = [values[operand] if is_expanded else result_of(operand) for operand in hlo.operands]
+            self.b.origin = self.converter.origin_of(hlo.scope) or caller
+            first = len(self.b.ops)
+            is_parameter = hlo.opcode == "parameter"
+            values[hlo.id] = parameters[hlo.parameter_number()] if is_parameter else self._instruction(hlo, operands)
+            if is_expanded:
+                expanded[hlo.id] = self.b.origin
+                self.expansions.update(self.b.ops[first:])
+        return result_of(computation.root)
+
+    def _instruction(self, hlo: Instruction, operands: list[Tree]) -> Tree:
+        if hlo.opcode == "tuple":
+            return operands
+        if hlo.opcode == "get-tuple-element":
+            return operands[0][hlo.tuple_index()]
+        if hlo.opcode == "call":
+            return self.inline(hlo.called[0], operands)
+        if hlo.opcode in _IDENTITIES:
+            return operands[0]
+        try:
+            results = self._operation(hlo, operands)
+        except Unsupported as error:
+            results = self.b.emit(UNSUPPORTED, [], _leaves(_map(_new_value, hlo.shape)), reason=error.reason)
+        remaining = iter(results)
+        return _map(lambda _: next(remaining), hlo.shape)
+
+    def _operation(self, hlo: Instruction, operands: list[Tree]) -> list[Value]:
+        """Return the flat results of an instruction. Raises Unsupported."""
+        if hlo.opcode == "while":
+            return self._while(hlo, _leaves(operands))
+        if hlo.opcode == "conditional":
+            return self._conditional(hlo, operands[0], [_leaves(operand) for operand in operands[1:]])
+        args = _leaves(operands)
+        self._require_types(hlo, args)
+        if hlo.opcode == "constant":
+            return [self.b.constant(array, TYPES[array.dtype.name]) for array in _leaves(hlo.literal())]
+        results = _leaves(_map(_new_value, hlo.shape))
+        if hlo.opcode == "rng":
+            draw = self.generator.normal if hlo.is_normal() else self.generator.uniform
+            return [draw(args[0], args[1], results[0].shape)]
+        bodies = [self.converter.scalar_function(called, self.b.origin) for called in hlo.called]
+        call = _rules.Call(hlo, args, results, bodies)
+        if _complex.applies(call, operands):
+            return _complex.convert(self.b, call, operands)
+        return _dynamic.convert(self.b, call) if _dynamic.applies(call) else _rules.convert(self.b, call)
+
+    def _require_types(self, hlo: Instruction, args: list[Value]) -> None:
+        dtypes = [array.dtype for array in _leaves(hlo.shape)]
+        self.converter.has_half_types |= not _HALF_TYPES.isdisjoint(dtypes)
+        for dtype in [*dtypes, *(arg.dtype for arg in args)]:
+            if dtype not in TYPES:
+                raise Unsupported(f"the type {dtype}")
+        if hlo.opcode == "bitcast-convert" and TYPES[dtypes[0]] != dtypes[0]:
+            raise Unsupported(f"a bitcast to {dtypes[0]}")
+
+    def _while(self, hlo: Instruction, state: list[Value]) -> list[Value]:
+        body, condition = (self.converter.function(called, self.b.origin) for called in hlo.called)
+        if condition.outputs.pop() is not condition.inputs[-1]:
+            raise Unsupported("tf.random in the condition of a loop")
+        if any(value.lengths for value in [*state, *body.outputs]):
+            raise _dynamic.unsupported("a loop over")
+        args = [*state, self.generator.key]
+        results = self.b.emit("while", args, [arg.like() for arg in args], [condition, body])
+        is_invariant = [output is given for given, output in zip(body.inputs, body.outputs)]
+        *after, self.generator.key = (arg if same else new for arg, new, same in zip(args, results, is_invariant))
+        return after
+
+    def _conditional(self, hlo: Instruction, index: Value, operands: list[list[Value]]) -> list[Value]:
+        """In HLO each branch has operands of its own, and a true predicate selects the first branch."""
+        if index.dtype == "bool":
+            index = self.b.convert(self.b.apply("not", index), "int32")
+        lengths = [length for operand in _leaves(operands) for length in operand.lengths.values()]
+        args = [*dict.fromkeys([*_leaves(operands), *lengths]), self.generator.key]
+        branches = [self._branch(called, args, own) for called, own in zip(hlo.called, operands)]
+        return self._select(index, args, branches)
+
+    def _select(self, index: Value, args: list[Value], branches: list[Function]) -> list[Value]:
+        """Append a conditional, and return its results but the key. A dynamic length is one more result."""
+        count = len(branches[0].outputs)
+        dynamic = [(i, axis) for branch in branches for i in range(count) for axis in branch.outputs[i].lengths]
+        dynamic = list(dict.fromkeys(dynamic))
+        for branch in branches:
+            b = Builder(self.b.origin)
+            branch.outputs += [_dynamic.length(b, branch.outputs[i], axis) for i, axis in dynamic]
+            branch.ops += b.ops
+        results = self.b.emit("conditional", [index, *args], [value.like() for value in branches[0].outputs], branches)
+        for (i, axis), length in zip(dynamic, results[count:]):
+            results[i].lengths[axis] = length
+        if any(branch.outputs[count - 1] is not branch.inputs[-1] for branch in branches):
+            self.generator.key = results[count - 1]
+        return results[: count - 1]
+
+    def _branch(self, computation: int, args: list[Value], own: list[Value]) -> Function:
+        """Return a function of the operands of all branches, and of the key, which is the last of `args`."""
+        inputs = {arg: arg.like() for arg in args}
+        for arg in own:
+            inputs[arg].lengths = {axis: inputs[length] for axis, length in arg.lengths.items()}
+        remaining = iter(own)
+        shapes = self.converter.module.computations[computation].parameters()
+        scope = _Scope(self.converter, self.b.origin, inputs[args[-1]])
+        outputs = _leaves(scope.inline(computation, _map(lambda _: inputs[next(remaining)], shapes)))
+        return Function(list(inputs.values()), scope.b.ops, [*outputs, scope.generator.key])
+
+
+def _new_value(array: Array) -> Value:
+    return Value(TYPES.get(array.dtype, array.dtype), array.dims)
+
+
+def _map(function: Callable[[Any], Any], tree: Tree) -> Tree:
+    return type(tree)(_map(function, part) for part in tree) if isinstance(tree, list) else function(tree)
+
+
+def _leaves(tree: Tree) -> list[Any]:
+    return list(_walk(tree))
+
+
+def _walk(tree: Tree) -> Iterator[Any]:
+    if isinstance(tree, list):
+        for part in tree:
+            yield from _walk(part)
+    else:
+        yield tree

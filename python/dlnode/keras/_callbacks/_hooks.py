@@ -1,0 +1,113 @@
+"""Calls the hooks of the callbacks during a fit, and collects what they change.
+
+A fit is usually one run. If callbacks change something that the run cannot follow, another run continues the fit.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+import keras
+
+from dlnode._refusals import TranslationError, describe
+from dlnode.keras._arguments import Program
+from dlnode.keras._callbacks import _changes
+
+
+class Hooks:
+    """Epochs have Keras' numbers here."""
+
+    def __init__(self, program: Program, verbose: int) -> None:
+        self.model, self.callbacks, self.verbose = program.model, program.callbacks, verbose
+        self.watch = _changes.Watch(program)
+        self.listeners: list[Any] | None = None  # that have seen training begin; None until then
+        self.begun = program.epochs.numbers.start - 1  # the latest epoch whose beginning the callbacks have seen
+        self.open_batch: tuple[int, int] | None = None  # the epoch and the batch that have begun before training
+        self.is_stopped = False  # by a callback, rather than by the job
+        self.set_scalars: set[str] = set()  # the kinds of the optimizer's scalars that observers have set
+        self.has_set_rate = False  # at any time
+        self.hashes: dict[int, str | None] = {}  # of the model after each epoch whose weights the callbacks have seen
+
+    def begin_training(self, epochs: int, steps: int | None, is_observed: bool) -> None:
+        """Call `on_train_begin`, unless an earlier run of the fit has."""
+        if self.listeners is not None:
+            return
+        self.model.stop_training = False
+        self.model.history = self.callbacks.history
+        for callback in self.callbacks.all:
+            callback.set_model(self.model)
+            callback.set_params({"verbose": self.verbose, "epochs": epochs, "steps": steps})
+        self.listeners = self.listening(is_observed)
+        self.call(self.listeners, "on_train_begin", {})
+        if (plateau := self.callbacks.plateau) and self.callbacks.keeps_best(plateau):
+            plateau.best = None  # as in the job
+
+    def admit_observers(self) -> None:
+        """Let training begin for the observers too, if the first runs of the fit have needed none."""
+        late = [callback for callback in self.callbacks.all if callback not in (self.listeners or ())]
+        self.listeners = self.callbacks.all
+        self.call(late, "on_train_begin", {})
+
+    def listening(self, is_observed: bool) -> list[Any]:
+        """Return the callbacks for an epoch of this process, or for one that an earlier process has shown them."""
+        return [c for c in self.callbacks.all if is_observed or self.callbacks.needs_only_logs(c)]
+
+    def begin_epoch(self, epoch: int, is_observed: bool) -> None:
+        if epoch > self.begun:
+            self.begun = epoch
+            self.call(self.listening(is_observed), "on_epoch_begin", epoch, {})
+            self.callbacks.find_batch_hooks()
+
+    def begin_first_batch(self) -> None:
+        """Call the hooks that precede the first step, so that those which change the model are refused in time."""
+        if self.open_batch:
+            return
+        self.open_batch = self.begun, 0
+        for callback in self.callbacks.for_batches:
+            before = _changes.scalars(self.model.optimizer)
+            callback.on_train_batch_begin(0, {})
+            if changes := self._differing(before) | self.watch.model_changes():
+                what = " and ".join(sorted(changes))
+                raise TranslationError(f"the callback {describe(callback)}: it changes {what} for a batch; {REMEDY}")
+        self.is_stopped |= self.model.stop_training
+
+    def call(self, callbacks: list[Any], hook: str, *arguments: Any) -> None:
+        for callback in callbacks:
+            method = getattr(callback, hook)
+            if callback not in self.callbacks.observers or _is_empty(method):
+                method(*arguments)
+                continue
+            was_ending = self.model.stop_training
+            with self.noting_scalars():
+                method(*arguments)
+            self.is_stopped |= self.model.stop_training and not was_ending
+
+    @contextlib.contextmanager
+    def noting_scalars(self) -> Iterator[None]:
+        """Record whether the block changes the optimizer's rate or its step."""
+        before = _changes.scalars(self.model.optimizer)
+        yield
+        self.set_scalars |= self._differing(before)
+        self.has_set_rate |= _changes.RATE in self.set_scalars
+
+    def _differing(self, before: dict[str, Any]) -> set[str]:
+        return {kind for kind, value in _changes.scalars(self.model.optimizer).items() if value != before[kind]}
+
+    def accept_changes(self) -> None:
+        """Take the present state for the one that the run has."""
+        self.set_scalars.clear()
+        self.watch.remember()
+
+    def take_changes(self) -> set[str]:
+        """Return the kinds of what the observers have changed since the last call, or since the state was loaded."""
+        changes, self.set_scalars = self.set_scalars, set()
+        return changes | self.watch.model_changes() | self.watch.data_changes()
+
+
+REMEDY = "only a change between epochs can take effect. For a rate in each step, use a LearningRateSchedule"
+
+
+def _is_empty(method: Any) -> bool:
+    return hasattr(method, "__func__") and method.__func__ in vars(keras.callbacks.Callback).values()

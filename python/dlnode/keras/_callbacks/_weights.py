@@ -1,0 +1,104 @@
+"""Moves the states of a run into the model, and keeps the weights that EarlyStopping restores."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+import numpy as np
+
+from dlnode._run import _checkpoints
+from dlnode._run._process import ProgramError
+from dlnode._run._workspace import Run, link_or_copy
+from dlnode.keras import _variables
+from dlnode.keras._callbacks._hooks import Hooks
+from dlnode.keras._converted import Translated
+from dlnode.keras._table import _optimizers
+from dlnode.keras._table._network import Tensor
+from dlnode.keras._traced._job import Tracing
+
+
+class Weights:
+    """Epochs count from 1, as in the job."""
+
+    def __init__(self, t: Translated, run: Run, hooks: Hooks, say: Callable[[str], None]) -> None:
+        self.run, self.hooks, self.say = run, hooks, say
+        self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
+        self.is_traced = isinstance(t, Tracing)
+        self.tensors, frozen = t.tensors, {} if self.is_traced else t.frozen  # a traced step may change any variable
+        self.trained = {name: tensor for name, tensor in self.tensors.items() if name not in frozen}
+        self.state = t.other_tensors(step=1)  # of the optimizer with which the run began
+        self.optimizer = t.model.optimizer
+
+    def load(self, checkpoint: Path) -> None:
+        """Put the trained weights and the optimizer state of a checkpoint into the model."""
+        absent = self._load(_checkpoints.weights(checkpoint), self.trained)
+        if missing := [name for name in absent if self.tensors[name].variable.trainable]:
+            raise ProgramError(f"{checkpoint} lacks the tensors {', '.join(missing)}")
+        if self.is_traced:  # its state has the step of each optimizer
+            self._load(checkpoint / "state.safetensors", self.state)
+        elif step := self.run.optimizer_step + _checkpoints.manifest(checkpoint)["step"]:
+            _optimizers.set_iterations(self.optimizer, step)
+            for name in self._load(checkpoint / "state.safetensors", self.state):
+                variable = self.state[name].variable  # local steps have no first moment
+                self.hooks.watch.assign(variable, np.zeros(variable.shape, "float32"))
+
+    def apply_averages(self) -> bool:
+        """Give the model the averaged weights of an optimizer with use_ema. Report whether there are any."""
+        has_averages = bool(getattr(self.optimizer, "inner_optimizer", self.optimizer).use_ema)
+        if has_averages := has_averages and self.optimizer is self.model.optimizer:
+            self.optimizer.finalize_variable_values(self.model.trainable_weights)
+        return has_averages
+
+    def _load(self, path: Path, tensors: dict[str, Tensor]) -> list[str]:
+        """Assign tensors without that counting as a change of a callback. Return the names that the file lacks."""
+        if not self.is_traced:
+            return _variables.load(path, tensors, self.hooks.watch.assign)
+        absent = _variables.load(path, tensors)
+        self.hooks.watch.remember_model()
+        return absent
+
+    def _best_epoch(self) -> int | None:
+        """Return the epoch whose weights EarlyStopping would restore now. It is below 1 if an earlier run had it."""
+        stopping = self.callbacks.stopping
+        has_best = stopping and stopping.best_weights is not None
+        return stopping.best_epoch - self.numbers.start + 1 if has_best else None
+
+    def keep_if_best(self, state: Path, epoch: int) -> None:
+        """Keep the weights that EarlyStopping has in memory, for a fit that resumes this one."""
+        if self._best_epoch() != epoch or not self.callbacks.stops_in_python:
+            return
+        new = self.run.path / f"best-epoch-{epoch}"
+        if new.exists():  # a killed process has shown this epoch before
+            shutil.rmtree(new)
+        new.mkdir()
+        for file in state / "manifest.json", _checkpoints.weights(state):
+            link_or_copy(file, new / file.name)
+
+    def forget_earlier_best(self) -> None:
+        for old in self.run.path.glob("best-epoch-*"):
+            if int(old.name.rpartition("-")[2]) < (self._best_epoch() or 0):
+                shutil.rmtree(old)
+
+    def recover_best(self, checkpoint: Path, ended: int) -> None:
+        """Give EarlyStopping the weights of its best epoch, if it has seen only the logs of that one.
+
+        The model holds other weights afterwards.
+        """
+        best = self._best_epoch()
+        if best is None or not 1 <= best <= ended or self.numbers[best - 1] in self.hooks.hashes:
+            return
+        kept, sha256 = self.run.path / f"best-epoch-{best}", None
+        if self.callbacks.stops_in_python and kept.exists():
+            self._load(_checkpoints.weights(kept), self.trained)
+            sha256 = _checkpoints.model_sha256(kept)
+        else:
+            self._load(_checkpoints.weights(checkpoint), self.trained)
+            if self.callbacks.stops_in_python:
+                self.say("the run has not kept the weights of its best epoch, so the model has later ones")
+            else:  # a checkpoint lacks these once the job has restored them
+                tensors = {f"best/{name}": tensor for name, tensor in self.trained.items()}
+                self._load(checkpoint / "state.safetensors", tensors)
+        self.callbacks.stopping.best_weights = self.model.get_weights()
+        self.hooks.hashes[self.numbers[best - 1]] = sha256

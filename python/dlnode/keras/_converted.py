@@ -1,0 +1,152 @@
+"""What a fit needs of a model, whether the table has translated its layers or its step is traced."""
+
+from __future__ import annotations
+
+import abc
+import hashlib
+from collections.abc import Iterator
+from typing import Any
+
+import numpy as np
+
+from dlnode._refusals import Refusals, require
+from dlnode._run._process import Json
+from dlnode.keras._arguments import Program
+from dlnode.keras._data._batches import Batch
+from dlnode.keras._data._source import Source
+from dlnode.keras._table import _optimizers
+from dlnode.keras._table._network import Tensor
+from dlnode.keras._versions import Rules
+
+CHUNK_VALUES = 4_000_000  # that are converted at once
+
+
+class Translated(abc.ABC):
+    """Attributes that a subclass sets:
+
+    tensors: The weights, by their names in a checkpoint.
+    scalars: The job's name for each key of the logs that is one number, also for those of validation.
+    """
+
+    FROZEN = "weights in its frozen layers"  # as messages call the tensors of `frozen`
+    ALLOWS_NONFINITE = False  # whether the data may have NaN and infinite values
+
+    tensors: dict[str, Tensor]
+    scalars: dict[str, str]
+
+    def __init__(self, program: Program, training: Source, rules: Rules) -> None:
+        self.program, self.model, self.callbacks, self.rules = program, program.model, program.callbacks, rules
+        self.epochs = program.epochs  # until the plan replaces them
+        self.training, self.validation = training, program.validation.source if program.validation else None
+        self.fields: Json = {}
+        self.origins: dict[str, str] = {}  # for each layer of the job, the part of the Keras model that it translates
+        self.has_short_batch = False  # known once the data is stored
+        self.has_rounds = False  # whether the plan has local steps
+        self._epoch_rates: dict[int, list[float]] = {}  # by the optimizer's first step
+
+    def add_callback_fields(self, refusals: Refusals) -> None:
+        """Give the job the callbacks that it can imitate. `scalars` must be complete."""
+        with refusals.about("the callbacks"):
+            self.fields |= self.callbacks.fields(self.model, self.scalars, self.epochs.numbers.start)
+        with refusals.about("validation_freq"):
+            is_monitored = any(section["monitor"].startswith("val_") for section in self.fields.values())
+            is_each_epoch = self.epochs.validation_freq == 1
+            require(is_each_epoch or not is_monitored, "it must be 1 if a callback monitors validation")
+
+    # The data
+
+    @abc.abstractmethod
+    def arrays(self, batch: Batch, scale: float = 1, is_training: bool = False) -> dict[str, Any]:
+        """Return the arrays that the job reads, for a batch whose inputs are multiplied by `scale`."""
+
+    @abc.abstractmethod
+    def read(self, source: Source) -> Iterator[dict[str, Any]]:
+        """Yield the arrays of a pass over a stored source."""
+
+    @abc.abstractmethod
+    def column_names(self) -> list[list[str]]:
+        """Return the names of the arrays in each column of a feed."""
+
+    def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
+        """Return the arrays of a fed batch, and the program that it must bring. That is usually empty."""
+        return self.arrays(batch, is_training=is_training), b""
+
+    # The state
+
+    @property
+    @abc.abstractmethod
+    def frozen(self) -> dict[str, Tensor]:
+        """The tensors that training does not change."""
+
+    @abc.abstractmethod
+    def other_tensors(self, step: int) -> dict[str, Tensor]:
+        """Return the state beside the weights that a checkpoint has after so many steps of the optimizer."""
+
+    def start(self) -> dict[str, Tensor]:
+        """Return the initial state of a run."""
+        return self.tensors | self.other_tensors(_optimizers.iterations(self.model.optimizer))
+
+    # The logs
+
+    @abc.abstractmethod
+    def logs(self, values: dict[str, float], is_validation: bool = False) -> dict[str, Any]:
+        """Return the logs of training, or those of validation without their prefix, given values by the job's names."""
+
+    @abc.abstractmethod
+    def show_in_metrics(self, logs: dict[str, Any]) -> None:
+        """Let the model's metric objects return some logs."""
+
+    # The job
+
+    @abc.abstractmethod
+    def model_job(self, **paths: str) -> Json:
+        """Return the part of the job that describes the model and its data."""
+
+    def identity(self, job: Json) -> Json:
+        """Return a job without the details that may differ for the same program."""
+        return job
+
+    @property
+    def corrections(self) -> set[str]:
+        """The parts of this program that the first version of the translation got wrong."""
+        return set()
+
+    def in_keras_terms(self, message: str) -> str:
+        """Replace the names of the job's layers in a message of the program."""
+        return message
+
+    def starting_at(self, job: Json, step: int, seed: int | None) -> Json:
+        """Return a job with the fields that depend on the optimizer's step and on Keras' seed."""
+        ((kind, section),) = job["optimizer"].items()
+        refusals = Refusals()
+        with refusals.about("the learning rate"):
+            section = {"learning_rate": self.learning_rate(step), **section}
+        refusals.check()
+        return job | {
+            "seed": int.from_bytes(hashlib.sha256(f"{seed} {step}".encode()).digest()[:6], "big"),
+            "optimizer": {kind: section},
+            "weights": job["weights"] | {"optimizer_step": step},
+        }
+
+    def learning_rate(self, start: int) -> float | Json:
+        """Return the job's field, if the optimizer begins at a step."""
+        optimizer = self.model.optimizer
+        if self.epochs.is_fed:  # each batch has its rate, so this one only identifies the run
+            return _optimizers.constant(_optimizers.rate_at(optimizer, start))
+        ends = np.array(self.epochs.ends())
+        if _optimizers.has_schedule(optimizer):
+            steps = np.arange(ends[-1])
+            in_program = np.round((start + steps) * self.epochs.growth)  # after the same number of samples
+            return _optimizers.table(steps, _optimizers.scheduled_rates(optimizer, in_program))
+        if not self.callbacks.scheduler:
+            return _optimizers.constant(_optimizers.current_rate(optimizer))
+        rates = np.array(self.epoch_rates(start))
+        steps = np.unique([0, *ends[:-1], *(ends - 1)])  # the first and the last of each epoch
+        return _optimizers.table(steps, rates[np.searchsorted(ends, steps, side="right")])
+
+    def epoch_rates(self, start: int) -> list[float]:
+        """Return the rates of the LearningRateScheduler, if the optimizer begins at a step."""
+        if start not in self._epoch_rates:
+            starts = {epoch: start + step for epoch, step in zip(self.epochs.numbers, [0, *self.epochs.ends()])}
+            self._epoch_rates[start] = _optimizers.epoch_rates(self.callbacks.scheduler, self.model.optimizer, starts)
+        return self._epoch_rates[start]

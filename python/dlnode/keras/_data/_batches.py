@@ -1,0 +1,150 @@
+"""A batch of NumPy arrays, and its conversion from the types that Keras accepts."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, NamedTuple
+
+import keras
+import numpy as np
+
+from dlnode._refusals import SeveralShapes, require
+
+FIRST_SAMPLES = 32  # on which the translation is checked
+
+
+class Batch(NamedTuple):
+    x: Any  # an array, or a list or dict of them
+    y: Any
+    weight: Any  # an array, or None
+
+    @property
+    def size(self) -> int:
+        return len(flatten(self.x)[0])
+
+    @property
+    def shapes(self) -> list[tuple[int, ...]]:
+        """The shape of a sample in each array."""
+        return [array.shape[1:] for array in self.arrays]
+
+    @property
+    def arrays(self) -> list[Any]:
+        return [array for part in self for array in flatten(part) if array is not None]
+
+    def map(self, function: Callable[[Any], Any]) -> Batch:
+        return Batch(*(None if part is None else keras.tree.map_structure(function, part) for part in self))
+
+
+def to_batch(element: Any) -> Batch:
+    if type(element) is tuple and len(element) == 2 and all(map(_is_numeric, element)):  # the usual case, and faster
+        return Batch(to_numpy(element[0]), to_numpy(element[1]), None)
+    batch = Batch(*keras.utils.unpack_x_y_sample_weight(element)).map(to_numpy)
+    has_strings = batch.y is not None and any(array.dtype == object for array in keras.tree.flatten(batch.y))
+    require(not has_strings, "its targets are strings; encode the classes as integers")
+    return batch
+
+
+def for_layers(batch: Batch) -> Batch:
+    """Return a batch as a model of dlnode's own layers takes it."""
+    require(batch.y is not None, "data without targets is not supported")
+    batch = without_bools(batch)
+    if batch.weight is None:
+        return batch
+    first, *others = keras.tree.flatten(batch.weight)
+    is_per_sample = first.size == len(first) and all(np.array_equal(first, other) for other in others)
+    require(is_per_sample, "sample weights are supported only as one number for each sample")
+    require(not (first < 0).any(), "negative sample weights are not supported")
+    return batch._replace(weight=first.ravel())
+
+
+def without_bools(batch: Batch) -> Batch:
+    if not any(array is not None and array.dtype == bool for part in batch for array in flatten(part)):
+        return batch
+    return batch.map(lambda array: array.view("uint8") if array.dtype == bool else array)
+
+
+def _is_numeric(part: Any) -> bool:
+    return type(part) is np.ndarray and part.dtype.kind in "biuf"
+
+
+def flatten(part: Any) -> list[Any]:
+    """Return the arrays of a batch's inputs or targets."""
+    return [part] if part is None or type(part) is np.ndarray else list(keras.tree.flatten(part))
+
+
+def to_numpy(value: Any) -> Any:
+    """Return a NumPy array of float32, integers, bools, or strings as objects."""
+    require(type(value).__name__ not in ("RaggedTensor", "SparseTensor"), f"a {type(value).__name__} is not supported")
+    if hasattr(value, "iloc"):  # pandas; Keras gives a Series a second axis
+        value = value.to_numpy().reshape(len(value), -1)
+    elif hasattr(value, "toarray"):  # SciPy
+        value = value.toarray()
+    elif hasattr(value, "detach"):  # PyTorch
+        value = value.detach().cpu()
+    array = np.asarray(value)
+    if array.ndim == 0:
+        raise ValueError("the dataset must yield batches of arrays; call batch() on it")
+    if array.dtype.kind in "SUO" and all(isinstance(item, (str, bytes)) for item in array.flat):
+        return array.astype(object)
+    if array.dtype.kind in "biu":
+        return array.astype(array.dtype.newbyteorder("="), copy=False)
+    return array.astype("float32", copy=False)
+
+
+def are_arrays(x: Any) -> bool:
+    return all(hasattr(part, "shape") and not isinstance(part, keras.utils.PyDataset) for part in keras.tree.flatten(x))
+
+
+def split(data: Batch, fraction: float) -> tuple[Batch, Batch]:
+    """Hold out the last samples, as `validation_split` does."""
+    if not are_arrays(data.x):
+        raise ValueError("validation_split needs arrays; for a dataset, pass validation_data")
+    count = count_samples(data)
+    kept = math.floor(count * (1.0 - fraction))
+    if not 0 < kept < count:
+        raise ValueError(f"validation_split={fraction} leaves {kept} of {count} samples for training")
+    return rows(data, 0, kept), rows(data, kept, count)
+
+
+def count_samples(data: Batch) -> int:
+    parts = [part for part in keras.tree.flatten(tuple(data)) if part is not None]
+    if not are_arrays(parts) or not all(len(part.shape) for part in parts):
+        raise ValueError("x, y and sample_weight must be arrays, or lists or dicts of arrays")
+    counts = sorted({int(part.shape[0]) for part in parts})
+    if len(counts) != 1 or counts == [0]:
+        raise ValueError(f"all arrays must have the same, positive number of samples, but they have {counts}")
+    return counts[0]
+
+
+def rows(data: Batch, start: int, stop: int) -> Batch:
+    return data.map(lambda array: getattr(array, "iloc", array)[start:stop])
+
+
+def joined(batches: Iterable[Batch]) -> Batch:
+    """Return the samples of some batches as one."""
+
+    def join(*arrays: Any) -> Any:
+        return None if arrays[0] is None else np.concatenate(arrays)
+
+    return Batch(*keras.tree.map_structure(join, *of_one_shape(batches)))
+
+
+def of_one_shape(batches: Iterable[Batch]) -> Iterator[Batch]:
+    """Yield some batches. Raise SeveralShapes at the first one whose samples have other shapes."""
+    shapes = None
+    for batch in batches:
+        shapes = shapes or batch.shapes
+        if batch.shapes != shapes:
+            raise SeveralShapes(f"all samples must have the same shapes, but they have {shapes} and {batch.shapes}")
+        yield batch
+
+
+def are_equal(first: Batch, second: Batch) -> bool:
+    one, other = keras.tree.flatten(tuple(first)), keras.tree.flatten(tuple(second))
+    return len(one) == len(other) and all(map(_is_same_array, one, other))
+
+
+def _is_same_array(one: Any, other: Any) -> bool:
+    are_floats = all(array is not None and array.dtype.kind == "f" for array in (one, other))
+    return bool(np.array_equal(one, other, equal_nan=are_floats))

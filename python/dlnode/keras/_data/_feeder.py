@@ -1,0 +1,276 @@
+"""Reads the fed data of a run in the order in which the nodes consume it, and writes it to the run's feed.
+
+It works one batch at a time, between the calls of the callbacks and on their thread. So no code of the user runs beside
+other code of the user, and Ctrl-C interrupts any of it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import time
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from dlnode._data import _blocks
+from dlnode._data._blocks import Flags, Layout, Position, Writer
+from dlnode._refusals import TranslationError, warn
+from dlnode._run._process import Json, say
+from dlnode._run._workspace import Run, replace_file
+from dlnode.keras import _variables
+from dlnode.keras._converted import Translated
+from dlnode.keras._data._batches import to_batch
+from dlnode.keras._data._reader import Reader
+from dlnode.keras._table import _optimizers
+from dlnode.keras._table._differences import EMPTY_EPOCHS
+
+
+class Columns(NamedTuple):
+    """A batch as the feed stores it."""
+
+    arrays: list[Any]
+    program: bytes = b""
+
+
+STOP_STEPS = 100  # from the batch whose callback stops training to the last batch
+
+_SCHEDULED_STEPS = 1000  # whose learning rates are computed at once
+
+
+class Feeder:
+    """Epochs count from 1, as in the job."""
+
+    def __init__(self, t: Translated, run: Run) -> None:
+        self.t, self.run = t, run
+        self.training = t.training.fed.reader if t.training.fed else None
+        self.validation = t.validation.fed.reader if t.validation and t.validation.fed else None
+        self.largest = int(_variables.field(run.path / "job.yaml", "feed")["largest_batch"])
+        self.names = t.column_names()
+        self.empty = [column[:0] for column in self._columns(t.arrays(t.training.first))]
+        widths = [int(np.prod(column.shape[1:])) for column in self.empty]
+        self.layout = Layout(widths, bool(self.training), bool(self.validation))
+        self.writer: Writer | None = None  # until `open`
+        self.position = Position()  # up to which the sources were read by an earlier process
+        self.saved_steps = 0  # of the checkpoint from which this process has resumed
+        self.items: Iterator[bool] = iter(())
+
+        # The follower of the run sets these.
+        self.open_epoch = 0  # the latest epoch that may be read
+        self.last_step: int | None = None  # the number of steps that may be written, if it is limited
+        self.stop_step: int | None = None  # the number of steps after which the running epoch ends early
+
+        self.error: Exception | None = None  # with which a source has failed
+        self.is_exhausted = False  # whether the training data has ended for good
+        self.samples, self.bytes, self.seconds = 0, 0, 0.0  # that were read, and the time for that
+        self._first_batch = run.path / "first-batch"  # it has the hash of the values in that batch
+        self._scheduled: tuple[int, Any] = -1, None  # the number of a chunk of steps, and its learning rates
+
+    def open(self) -> None:
+        """Continue the feed of the run."""
+        state = sum(4 * int(np.prod(variable.shape)) for variable in self.t.model.optimizer.variables)
+        state += sum(4 * int(np.prod(weight.shape)) for weight in self.t.model.trainable_weights)
+        self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * state))
+        self.position, self.saved_steps = self.writer.position, self.writer.saved_steps
+        self.items = self._write_all(self.writer)
+
+    def close(self) -> None:
+        if self.writer:
+            self.writer.close()
+
+    @property
+    def written(self) -> Position:
+        return self.writer.position if self.writer else self.position
+
+    def advance(self) -> bool:
+        """Read the next batch, if that is allowed now. Report whether it was."""
+        assert self.writer, "the feed is open"
+        began = time.monotonic()
+        has_read = not self.writer.is_full() and next(self.items, False)
+        if has_read:
+            self.seconds += time.monotonic() - began
+        else:
+            self.writer.seal()
+        return has_read
+
+    def skip(self, epochs: int) -> None:
+        """Bring the sources past the epochs of a run that an earlier process has finished."""
+        self.position = Position(batches=1, epoch=epochs + 1, is_validating=not self.training)
+        for _ in self._catch_up():
+            pass
+
+    # Resuming
+
+    def _phases(self) -> Iterator[tuple[int, bool, Reader]]:
+        """Yield each epoch with each of its fed sources, and whether that is the one for validation."""
+        for epoch in range(1, len(self.t.epochs.numbers) + 1):
+            if self.training:
+                yield epoch, False, self.training
+            if self.validation:
+                yield epoch, True, self.validation
+
+    def _catch_up(self) -> Iterator[bool]:
+        """Bring the sources to the epoch of the position. They are read only if they repeat the run's first batch."""
+        at, is_repeating = self.position, None
+        for epoch, validates, reader in self._phases():
+            if (epoch, validates) >= (at.epoch, at.is_validating):
+                return
+            if validates and not self._validates(epoch):
+                continue
+            if is_repeating is False:
+                reader.skip_epoch()
+                continue
+            for columns in self._read(reader, validates):
+                if is_repeating is None and not (is_repeating := self._is_first_batch(columns)):
+                    reader.abandon_epoch()
+                    break
+                yield True
+
+    def _is_first_batch(self, columns: Columns) -> bool:
+        """Compare a batch with the one with which the run began, and say what follows from that."""
+        is_same = self._first_batch.exists() and self._first_batch.read_text(encoding="utf-8") == _digest(columns)
+        if is_same:
+            say("the data begins as it did in this run, so it is read again up to where the run was")
+        else:
+            say("the data begins with another batch than it did in this run, so its earlier epochs are not read again")
+        return is_same
+
+    # Writing
+
+    def _write_all(self, writer: Writer) -> Iterator[bool]:
+        """Yield True after each batch that was read, and False while the next one has to wait."""
+        try:
+            yield from self._catch_up()
+            start = self.position
+            for epoch, validates, reader in self._phases():
+                if (epoch, validates) < (start.epoch, start.is_validating):
+                    continue
+                while epoch > self.open_epoch:
+                    yield False
+                yield from self._write_phase(writer, epoch, validates, reader)
+                if self.is_exhausted:
+                    return
+        except _SourceError as failure:
+            self.error = failure.error
+
+    def _write_phase(self, writer: Writer, epoch: int, validates: bool, reader: Reader) -> Iterator[bool]:
+        """Write the training or the validation batches of an epoch, apart from those that the feed has already."""
+        kind = Flags.VALIDATES if validates else Flags.HAS_RATE
+        if validates and not self._validates(epoch):
+            writer.append(self.empty, kind | Flags.IS_LAST)
+            return
+        skipped = writer.position.in_epoch
+        rate = writer.position.rate if skipped else _optimizers.current_rate(self.t.model.optimizer)
+        if self.t.callbacks.plateau:  # the job lowers the first rate itself
+            rate = writer.position.rate or rate
+
+        def write(columns: Columns, flags: int = 0) -> None:
+            if writer.position.batches == 0 or validates and not self.training and not self._first_batch.exists():
+                replace_file(self._first_batch, _digest(columns))
+            own_rate = 0 if validates else self._rate(writer.position.steps, rate)
+            writer.append(columns.arrays, kind | flags, own_rate, columns.program)
+
+        held = None  # only the next batch shows whether this one is the last
+        try:
+            for index, columns in enumerate(self._read(reader, validates)):
+                if held and index > skipped:
+                    while not validates and self.last_step is not None and writer.position.steps >= self.last_step:
+                        yield False
+                    if not validates and writer.position.steps + 1 >= (self.stop_step or math.inf):
+                        break
+                    write(held)
+                held = columns
+                yield True
+        except _SourceError:
+            if held and index >= skipped:
+                write(held)
+            raise
+        if held:
+            write(held, Flags.IS_LAST)
+        elif validates:
+            raise _SourceError(ValueError(f"validation_data has no batches left in epoch {epoch}"))
+        else:
+            self.is_exhausted = True
+
+    def _validates(self, epoch: int) -> bool:
+        return self.t.epochs.validates(self.t.epochs.numbers[epoch - 1])
+
+    def _rate(self, step: int, constant: float | None) -> float:
+        rate = self._scheduled_rate(step) if _optimizers.has_schedule(self.t.model.optimizer) else float(constant or 0)
+        if not 0 <= rate < math.inf:
+            raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
+        return rate
+
+    def _scheduled_rate(self, step: int) -> float:
+        optimizer = self.t.model.optimizer
+        chunk, index = divmod(step, _SCHEDULED_STEPS)
+        if chunk != self._scheduled[0]:
+            steps = self.run.optimizer_step + chunk * _SCHEDULED_STEPS + np.arange(_SCHEDULED_STEPS)
+            self._scheduled = chunk, _optimizers.scheduled_rates(optimizer, steps)
+        return float(self._scheduled[1][index])
+
+    # Reading
+
+    def _read(self, reader: Reader, validates: bool) -> Iterator[Columns]:
+        """Yield the batches of a source's next epoch. If that has none, yield those of the epoch after it."""
+        name = "validation_data" if validates else "x"
+        try:
+            for is_second in False, True:
+                has_batches = False
+                for element in reader.epoch():
+                    if is_second and not has_batches:
+                        warn(EMPTY_EPOCHS)
+                    has_batches = True
+                    if columns := self._convert(element, validates):
+                        yield columns
+                if has_batches:
+                    return
+        except TranslationError as error:
+            raise _SourceError(ValueError(f"a later batch of {name}: {error.parts[0]}")) from None
+        except Exception as error:
+            raise _SourceError(error) from None
+
+    def _convert(self, element: Any, validates: bool) -> Columns | None:
+        """Return a batch as the feed stores it, or None if it has no samples."""
+        batch = to_batch(element)
+        if batch.size == 0:
+            return None
+        if batch.size > self.largest:
+            remedy = "make the first batches as large as any, or pass microbatch= with the size of the largest"
+            raise TranslationError(f"it has {batch.size} samples, but the run has room for {self.largest}; {remedy}")
+        arrays, program = self.t.for_feed(batch, is_training=not validates)
+        columns = self._columns(arrays)
+        if any(len(column) != batch.size for column in columns):
+            raise TranslationError("its arrays have different numbers of samples")
+        self.samples += 0 if validates else batch.size
+        self.bytes += sum(column.nbytes for column in columns)
+        return Columns(columns, program)
+
+    def _columns(self, arrays: Json) -> list[Any]:
+        parts = ([_column(arrays[name], self.t.ALLOWS_NONFINITE) for name in names] for names in self.names)
+        return [some[0] if len(some) == 1 else np.concatenate(some, axis=1, dtype="float32") for some in parts]
+
+
+class _SourceError(Exception):
+    """Separates an error of the user's data from one of the feed, such as a full disk."""
+
+    def __init__(self, error: Exception) -> None:
+        super().__init__(error)
+        self.error = error
+
+
+def _column(array: Any, allows_nonfinite: bool) -> Any:
+    """Return an array as a matrix with one of the two types of a feed. It is a copy: a source may reuse its arrays."""
+    column = np.array(array.reshape(len(array), -1), "uint8" if array.dtype == np.uint8 else "<f4", order="C")
+    if not allows_nonfinite and column.dtype != np.uint8 and not np.isfinite(column).all():
+        sample = np.flatnonzero(~np.isfinite(column).all(axis=1))[0]
+        raise TranslationError(f"its sample {sample} has a value that is not finite")
+    return column
+
+
+def _digest(columns: Columns) -> str:
+    digest = hashlib.sha256()
+    for column in columns.arrays:
+        digest.update(column.data)
+    return digest.hexdigest()

@@ -1,0 +1,58 @@
+"""What the rest of the package knows of the training or the validation data."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from dlnode._run._process import Json
+from dlnode.keras._data._batches import Batch
+from dlnode.keras._data._reader import Reader
+
+SEVERAL_SHAPES = "its batches have several shapes"  # a reason for a feed
+
+
+@dataclass
+class Reading:
+    """How a program reads its training or validation data."""
+
+    batch_size: int | None
+    steps: int | None  # in each epoch
+    epochs: int
+    shuffle: bool = False
+    is_validation: bool = False
+    may_change: bool = False  # whether a callback could change the data
+    prefers_storing: bool = False  # whether data whose passes are equal is stored even then
+    is_building: bool = False  # whether Keras would read a batch to build the model
+
+
+@dataclass
+class Fed:
+    """Data that Python reads while the nodes train."""
+
+    reader: Reader
+    reason: str  # why it is not stored
+    example: Batch  # the largest of its first batches
+    is_uneven: bool  # whether those have different sizes
+    has_several_shapes: bool  # whether the samples of some batches are known to have other shapes
+
+
+@dataclass
+class Source:
+    read: Callable[[int], Iterable[Batch]]  # makes a pass for storing; arrays come in batches of the given size
+    first: Batch
+    batch_size: int
+    shuffle: bool
+    fed: Fed | None = None  # None if the data is stored
+    is_stream: bool = False  # whether each pass may give other samples, or another order
+    augment: Json = field(default_factory=dict)
+    scale: float = 1  # `read` gives the inputs times this number, so that pixels take one byte
+    keeps_batches: bool = False  # whether a stream that shuffles whole batches must not be shuffled by sample
+    has_length: bool = True  # whether Keras knows the number of batches before it has read them
+    is_sized_by_steps: bool = False  # whether the batch size is derived from a number of steps
+    is_readable: bool = True  # False for a stand-in, which has only a first batch
+    differences: list[str] = field(default_factory=list)  # from Keras, as warnings
+
+    # Returns what the stored samples depend on, so that the changes of a callback can be found.
+    parts: Callable[[], list[Any]] = list

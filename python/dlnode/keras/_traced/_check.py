@@ -1,0 +1,89 @@
+"""Compares one traced step on a real batch with that of Keras, before anything is trained."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+
+from dlnode._refusals import TranslationError, warn
+from dlnode._run._process import INVALID_JOB, Json, ProgramError, query
+from dlnode.keras._table._differences import warn_of_unknown_length
+from dlnode.keras._traced import STATED_BOUND, Probe, load_arrays, probe, save_arrays
+from dlnode.keras._traced._job import Tracing, as_text
+from dlnode.keras._traced._stored import StoredVariable, stored_name
+
+# Of the relative errors. Rounding moves a value across the kink of a ReLU or a maximum now and then, and a deep network
+# with normalizations amplifies that.
+_TOLERANCES = {"logs": 2e-3, "gradients": 0.05, "state": 0.05}
+
+# One such value disturbs the gradients of all earlier layers, and a sum whose terms cancel, as for a bias, far more
+# than the others. So if the median error is small, a single gradient may have a multiple of it, up to a limit.
+_SMALL_MEDIAN = 0.02
+_TIMES_MEDIAN = 20
+_LARGEST_TOLERANCE = 0.15
+
+
+def check_traced(t: Tracing, directory: Path, machines: int) -> Json:
+    """Raise TranslationError unless both agree. Return the plan of the batch, as `dlnode job plan` does."""
+    expected = probe(t.captured, t.example)
+    losses = [value for name, value in expected.logs.items() if name == "loss"]
+    if not all(np.isfinite(loss).all() for loss in losses):
+        raise ValueError("the loss of the first batch is not finite")
+    directory.mkdir()
+    plan = _run(t, expected, directory, machines)
+    if not expected.is_repeatable:
+        warn("the step has a random operation whose numbers dlnode cannot repeat, so it is not compared with Keras")
+        return plan
+
+    results = load_arrays(directory / "results.safetensors")
+    variables = [tensor.variable for tensor in t.tensors.values()]
+    state = expected.state | {v.entry.name: v.decoded(results[stored_name(v.entry)]) for v in variables}
+    errors = expected.errors(state, {name: results[f"log/{name}"] for name in expected.logs})
+    for group, tolerance in (_TOLERANCES | {"gradients": gradient_tolerance(errors["gradients"].values())}).items():
+        for label, error in errors[group].items():
+            is_compared = group != "logs" or "loss" in label  # rounding may move a sample across a metric's threshold
+            if is_compared and not error <= tolerance:
+                versions = f"This is Keras {keras.__version__} with {keras.backend.backend()}"
+                what = f"{label} differs from that of Keras by {error:.2g} of its size"
+                raise TranslationError(f"the check on the first batch: {what}. {versions}")
+    return plan
+
+
+def gradient_tolerance(errors: Collection[float]) -> float:
+    """Return the relative error that each gradient may have, given those of all."""
+    median = statistics.median_low(errors) if errors else 0
+    widened = min(_TIMES_MEDIAN * median, _LARGEST_TOLERANCE) if median < _SMALL_MEDIAN else 0
+    return max(_TOLERANCES["gradients"], widened)
+
+
+def _run(t: Tracing, expected: Probe, directory: Path, machines: int) -> Json:
+    entries = [entry for entry in t.captured.state.entries if expected.state[entry.name].size]
+    inputs: dict[str, Any] = {stored_name(e): StoredVariable.encoded(e, expected.state[e.name]) for e in entries}
+    columns = [tensor.reshape(len(tensor), -1) for tensor in expected.tensors]
+    save_arrays(directory / "inputs.safetensors", inputs | {"samples": np.concatenate(columns, 1, dtype="float32")})
+    (directory / "program").write_bytes(as_text(expected.file))
+    try:
+        files = "program", "inputs.safetensors", "results.safetensors"
+        return query(directory, "job", "probe", *files, f"--machines={machines}")
+    except ProgramError as error:
+        if error.returncode != INVALID_JOB:
+            raise
+        raise TranslationError(*str(error).splitlines()) from None
+
+
+def warn_of_tracing(t: Tracing) -> None:
+    captured = t.captured
+    if captured.is_mixed_precision:
+        warn("dlnode ignores the policy of mixed precision, and trains in float32")
+    if captured.is_eager and t.callbacks.has_custom_code:
+        warn("dlnode traces the step once, so it does not see the Python attributes that a callback changes later")
+    for origin in captured.stated_bounds:
+        warn(f"dlnode cannot tell how long a loop in {origin} runs, and fails after {STATED_BOUND} iterations")
+    warn_of_unknown_length(t)
+    for text in t.training.differences + (t.validation.differences if t.validation else []):
+        warn(text)

@@ -1,0 +1,313 @@
+"""Assembles the job of a model that the table cannot translate. Its steps are traced into a program."""
+
+from __future__ import annotations
+
+import base64
+import gzip
+import hashlib
+import json
+import math
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+
+from dlnode._refusals import NeedsFeed, Refusals, require
+from dlnode._run._process import Json
+from dlnode.keras import _private, _variables
+from dlnode.keras._arguments import Program
+from dlnode.keras._converted import CHUNK_VALUES, Translated
+from dlnode.keras._data._batches import Batch, rows
+from dlnode.keras._data._source import SEVERAL_SHAPES, Source
+from dlnode.keras._table import _obstacles, _optimizers
+from dlnode.keras._table._network import Tensor
+from dlnode.keras._traced import capture
+from dlnode.keras._traced._batches import Form, Samples, for_step, form_of
+from dlnode.keras._traced._front import Front, find_front
+from dlnode.keras._traced._stored import WEIGHT_ROLES, initial_tensors, stored_tensors
+from dlnode.keras._versions import Rules
+
+MOST_FURTHER_SIZES = 256  # of the batches of a feed or their samples; a step is traced for each while the nodes train
+
+_IDENTIFYING_SIZE = 4  # of the step that stands for those of uneven batches
+
+
+def can_trace() -> bool:
+    return keras.backend.backend() in ("jax", "tensorflow")
+
+
+def why_no_tracing() -> list[str]:
+    """Return what an error adds to the obstacles of the table, if the step cannot be traced."""
+    cause = f"dlnode could trace such a step, but not with the backend {keras.backend.backend()}"
+    return [f"{cause}. If the model's own code uses only keras.ops, set KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"]
+
+
+def as_text(file: bytes) -> bytes:
+    """Return a program in the form that a job or a batch has."""
+    return base64.b64encode(gzip.compress(file, compresslevel=4, mtime=0))
+
+
+class Tracing(Translated):
+    """Raises TranslationError with each part that cannot be traced. `cause` is an obstacle of the table."""
+
+    FROZEN = "values in the variables that it does not train"
+    ALLOWS_NONFINITE = True
+
+    def __init__(self, program: Program, training: Source, cause: str) -> None:
+        super().__init__(program, training, Rules())
+        self.cause = cause
+        self._require_storable()
+        refusals = Refusals()
+        _obstacles.refuse_for_tracing(program, refusals)
+        self.front: Front | None = None
+        with refusals.about(""):
+            self.front = find_front(self.model, training.first.x)
+        refusals.check()
+        with refusals.about("the data"):
+            self.example = self._for_step(_whole_batch(training), is_training=True)
+            test = self._for_step(_whole_batch(self.validation), is_training=False) if self.validation else None
+        refusals.check()
+        self.examples = {"train": self.example} | ({"test": test} if test else {})
+        self.samples = Samples(list(self.examples.values()), self._has_several_shapes())
+        self._require_feeds()
+
+        sizes = [self.example.size], [test.size] if test else []
+        self.captured = capture(self.model, self.example, *sizes, test, self._seed(), self.front)
+        self.file = json.loads(self.captured.file)
+        self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
+        self.further: dict[tuple[str, int, Form], bytes] = {}  # the programs that batches of the feed bring
+        self.log_shapes = {step["kind"]: _log_shapes(step) for step in self.file["steps"]}
+        self.scalars = {
+            prefix + key: prefix + key
+            for kind, prefix in (("train", ""), ("test", "val_"))
+            for key, shape in self.log_shapes.get(kind, {}).items()
+            if not shape
+        }
+
+        entries = self.captured.state.entries
+        self.tensors = stored_tensors(self.captured.state, [entry for entry in entries if entry.role in WEIGHT_ROLES])
+        program.other_variables = self._other_variables()
+        with refusals.about("the learning rate"):
+            is_written = any(entry.is_learning_rate and entry.name in self._changed() for entry in entries)
+            require(not (is_written and self.callbacks.sets_rate), "both the step and a callback set it")
+        self.add_callback_fields(refusals)
+        self.fields["optimizer"] = {"sgd": {}}  # which only gives the program its learning rate
+        refusals.check()
+
+    def _require_storable(self) -> None:
+        if self.training.augment:
+            raise NeedsFeed("a traced step cannot augment on the nodes", is_validation=False)
+        self.training.keeps_batches = True
+        if not self.validation or self.validation.fed:
+            return
+        self.validation.keeps_batches = True
+        if self.validation.scale != self.training.scale:
+            raise NeedsFeed("it is scaled otherwise than the training data", is_validation=True)
+        if self.epochs.validation_freq != 1:
+            raise NeedsFeed("some epochs lack a validation, which may change the state", is_validation=True)
+
+    def _has_several_shapes(self) -> bool:
+        feeds = [source.fed for source in (self.training, self.validation) if source and source.fed]
+        return any(fed.has_several_shapes for fed in feeds) or bool(self.front and self.front.has_open_shapes)
+
+    def _require_feeds(self) -> None:
+        """Raise NeedsFeed for stored data whose samples Python must prepare anew, or that need steps of their own."""
+        custom = self.front.custom_call if self.front else None
+        for source, is_validation in (self.training, False), (self.validation, True):
+            if not source or source.fed:
+                continue
+            if self.samples.is_padded:
+                raise NeedsFeed(SEVERAL_SHAPES, is_validation)
+            if custom or self.front and source.scale != 1:
+                raise NeedsFeed(f"Keras computes {custom or 'the first layers'} on each batch", is_validation)
+
+    def _seed(self) -> int:
+        """Return the seed of the random operations that have none. A second fit must draw other numbers."""
+        text = f"{_private.seed()} {_optimizers.iterations(self.model.optimizer)} {self.epochs.numbers.start}"
+        return int.from_bytes(hashlib.sha256(text.encode()).digest()[:6], "big")
+
+    def _other_variables(self) -> list[Any]:
+        """Return the variables that a step reads, and that neither the model nor its optimizer lists."""
+        identity = self.captured.tracer.backend.identity
+        listed = {id(identity(variable)) for variable in [*self.model.weights, *self.model.optimizer.variables]}
+        entries = [entry for entry in self.captured.state.entries if entry.role not in ("seed", "metric")]
+        held = set(map(id, self.captured.constants.values()))
+        return [entry.variable for entry in entries if id(entry.variable) not in listed | held]
+
+    # The steps
+
+    def _changed(self) -> set[str]:
+        """Return the names of the variables that a step may change."""
+        outputs = [step["function"]["outputs"] for step in self.file["steps"]]
+        entries = enumerate(self.captured.state.entries)
+        return {entry.name for i, entry in entries if any(values[i] != i for values in outputs)}
+
+    @property
+    def steps_optimizer(self) -> bool:
+        """Whether a step applies the optimizer of `compile`. A step of the user's own may have others."""
+        identity, changed = self.captured.tracer.backend.identity, self._changed()
+        counter = identity(_private.step_counter(self.model.optimizer))
+        return any(entry.variable is counter and entry.name in changed for entry in self.captured.state.entries)
+
+    def trace_for(self, training: set[int], validation: set[int]) -> None:
+        """Give the job the steps for some batch sizes, and no others."""
+        refusals, steps = Refusals(), {}
+        for kind, sizes in ("train", training), ("test", validation):
+            for size in sorted(sizes, reverse=True):
+                with refusals.about(f"a batch of {size} samples"):
+                    steps[kind, size] = self.steps.get((kind, size)) or json.loads(self._trace(kind, size))["steps"][0]
+        refusals.check()
+        self.steps = steps
+
+    def _trace(self, kind: str, size: int) -> bytes:
+        """Return a program with one step."""
+        blank = self.examples[kind].map(lambda array: np.broadcast_to(array[:1], (size, *array.shape[1:])))
+        return self.captured.further(kind, blank)
+
+    def resume(self, job: Path) -> None:
+        """Take the steps of the stored job, since the first batches of fed data may have other sizes now."""
+        file = json.loads(gzip.decompress(base64.b64decode(_variables.field(job, "program")["steps"])))
+        self.steps = {(step["kind"], step["batch_size"]): step for step in file["steps"]}
+
+    def _further_program(self, kind: str, batch: Batch) -> bytes:
+        """Return the program that a batch of the feed must bring, or nothing if the job has its step."""
+        form = form_of(batch)
+        if (kind, batch.size) in self.steps and form == form_of(self.examples[kind]):
+            return b""
+        key = kind, batch.size, form
+        if key not in self.further:
+            reason = f"each size and shape of a batch needs a traced step, and at most {MOST_FURTHER_SIZES} are added"
+            require(len(self.further) < MOST_FURTHER_SIZES, f"{reason}. Give the batches fewer sizes and lengths")
+            self.further[key] = as_text(self.captured.further(kind, batch))
+        return self.further[key]
+
+    # The data
+
+    def _for_step(self, batch: Batch, is_training: bool) -> Batch:
+        return for_step(batch, self.front, self.program.class_weight, is_training)
+
+    def arrays(self, batch: Batch, scale: float = 1, is_training: bool = False) -> dict[str, Any]:
+        return self._arrays(self._for_step(batch, is_training), scale)
+
+    def _arrays(self, batch: Batch, scale: float) -> dict[str, Any]:
+        if scale != self.training.scale:
+            factor = np.float32(self.training.scale / scale)
+            batch = batch._replace(x=keras.tree.map_structure(lambda array: array * factor, batch.x))
+        return self.samples.arrays(batch)
+
+    def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
+        batch = self._for_step(batch, is_training)
+        return self._arrays(batch, 1), self._further_program("train" if is_training else "test", batch)
+
+    def read(self, source: Source) -> Iterator[dict[str, Any]]:
+        batches = source.read(math.ceil(CHUNK_VALUES / self.samples.size))
+        return (self.arrays(batch, source.scale, source is self.training) for batch in batches)
+
+    def column_names(self) -> list[list[str]]:
+        return [[name] for name in [*self.samples.names, Samples.TARGET]]
+
+    # The state
+
+    @property
+    def frozen(self) -> dict[str, Tensor]:
+        """These include the settings that are variables, such as the rate of a second optimizer."""
+        state, changed = self.captured.state, self._changed()
+        kept = (entry for entry in state.entries if entry.name not in changed and not entry.is_learning_rate)
+        return stored_tensors(state, [entry for entry in kept if entry.role in ("weight", "optimizer")])
+
+    def other_tensors(self, step: int) -> dict[str, Tensor]:
+        """A learning rate that the step only reads is left out, since callbacks have set the next one."""
+        state, changed = self.captured.state, self._changed()
+        entries = (entry for entry in state.entries if not entry.is_learning_rate or entry.name in changed)
+        return stored_tensors(state, [entry for entry in entries if entry.role not in WEIGHT_ROLES])
+
+    def start(self) -> dict[str, Tensor]:
+        return initial_tensors(self.captured.state)
+
+    # The logs
+
+    @property
+    def job_scalars(self) -> list[str]:
+        """The names of the values in the job's history, in their order."""
+        shapes = (self.log_shapes.get(kind, {}) for kind in ("train", "test"))
+        names = dict.fromkeys(name for logs in shapes for key, shape in logs.items() for name in _names(key, shape))
+        return sorted(names, key=lambda name: name != "loss")
+
+    def logs(self, values: dict[str, float], is_validation: bool = False) -> dict[str, Any]:
+        logs = {}
+        for key, shape in sorted(self.log_shapes.get("test" if is_validation else "train", {}).items()):
+            names = _names(key, shape)
+            if all(name in values for name in names):
+                elements = [values[name] for name in names]
+                logs[key] = np.array(elements, "float32").reshape(shape) if shape else elements[0]
+        return logs
+
+    def show_in_metrics(self, logs: dict[str, Any]) -> None:
+        """Do nothing, since the variables of the metrics are loaded with the weights."""
+
+    # The job
+
+    def model_job(self, **paths: str) -> Json:
+        scaling = {"scale": self.training.scale} if self.training.scale != 1 else {}
+        inputs = len(keras.tree.flatten(self.example.x))
+        arrays = {
+            **paths,
+            "inputs": [{"name": name, **(scaling if i < inputs else {})} for i, name in enumerate(self.samples.names)],
+            "targets": [{"name": Samples.TARGET}],
+            "allow_nonfinite": self.ALLOWS_NONFINITE,
+        }
+        program: Json = {"steps": as_text(self._file()).decode()}
+        if "validation" in paths:
+            program["validation_batch"] = max(size for kind, size in self.steps if kind == "test")
+        return {
+            "name": "keras",
+            "definitions": "keras",
+            "data": {"arrays": arrays},
+            "weights": {"from": _variables.WEIGHTS},
+            "program": program,
+        }
+
+    def _file(self) -> bytes:
+        return json.dumps(self.file | {"steps": list(self.steps.values())}, separators=(",", ":")).encode()
+
+    def identity(self, job: Json) -> Json:
+        """The compressed bytes depend on the version of zlib, and the sizes of fed batches may be random."""
+        kinds = {"train": self.training, "test": self.validation}
+        uneven = [kind for kind, source in kinds.items() if source and source.fed and source.fed.is_uneven]
+        steps = [step for (kind, _), step in self.steps.items() if kind not in uneven]
+        digest = hashlib.sha256(json.dumps([self.file["state"], steps]).encode())
+        for kind in uneven:
+            digest.update(self._trace(kind, _IDENTIFYING_SIZE))
+        return job | {"program": job["program"] | {"steps": digest.hexdigest()}}
+
+    def learning_rate(self, start: int) -> float | Json:
+        if _optimizers.has_rate_variable(self.model.optimizer):
+            return super().learning_rate(start)
+        return 0.001  # the program computes its rate, and ignores this one
+
+
+def _whole_batch(source: Source) -> Batch:
+    """Return the first batch of a source, as the model gets it."""
+    if source.fed:
+        return source.fed.example
+    if source.first.size >= source.batch_size:
+        return rows(source.first, 0, source.batch_size)
+    batch = next(iter(source.read(source.batch_size)))
+    if source.scale == 1:
+        return batch
+    return batch._replace(x=keras.tree.map_structure(lambda array: np.float32(array / source.scale), batch.x))
+
+
+def _log_shapes(step: Json) -> dict[str, tuple[int, ...]]:
+    """Return the shape of each log, given a step in the JSON form."""
+    function = step["function"]
+    shapes = function["inputs"] + [shape for op in function["ops"] for shape in op["results"]]
+    outputs = function["outputs"][len(function["outputs"]) - len(step["logs"]) :]
+    return {key: tuple(json.loads(shapes[i][shapes[i].index("[") :])) for key, i in zip(step["logs"], outputs)}
+
+
+def _names(key: str, shape: tuple[int, ...]) -> list[str]:
+    """Return the job's names for the elements of a log."""
+    return [f"{key}[{index}]" for index in range(math.prod(shape))] if shape else [key]

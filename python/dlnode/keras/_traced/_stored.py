@@ -1,0 +1,67 @@
+"""Gives the variables of a traced model the form that they have in checkpoints, where all tensors are float32."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from typing import Any
+
+import numpy as np
+
+from dlnode.keras._table._network import Tensor
+from dlnode.keras._traced import Entry, State
+
+WEIGHT_ROLES = "trainable", "weight"
+
+
+def stored_name(entry: Entry) -> str:
+    return ("model/" if entry.role in WEIGHT_ROLES else "optimizer/state/") + entry.name.replace("/", "_")
+
+
+def stored_tensors(state: State, entries: Iterable[Entry]) -> dict[str, Tensor]:
+    """Return some variables by their names in a checkpoint. That lacks the empty ones."""
+    variables = (StoredVariable(state, entry) for entry in entries if math.prod(entry.shape))
+    return {stored_name(variable.entry): Tensor(variable, variable.shape) for variable in variables}
+
+
+def initial_tensors(state: State) -> dict[str, Tensor]:
+    """Return the state with which a run begins: the present values, but with the metrics reset."""
+    tensors = stored_tensors(state, state.entries)
+    for name, tensor in tensors.items():
+        if (entry := tensor.variable.entry).name in state.resets:
+            tensors[name] = Tensor(StoredVariable.encoded(entry, state.resets[entry.name]), tensor.shape)
+    return tensors
+
+
+def initial_arrays(state: State) -> dict[str, Any]:
+    """Return the initial tensors of a run as its program reads them, by the names of the variables."""
+    tensors = initial_tensors(state)
+    variables = (StoredVariable(state, entry) for entry in state.entries)
+    stored = ((v, tensors.get(stored_name(v.entry), Tensor(np.zeros(0, "float32"), (0,)))) for v in variables)
+    return {variable.entry.name: variable.decoded(np.asarray(tensor.variable)) for variable, tensor in stored}
+
+
+class StoredVariable:
+    """A float32 view of a variable. A variable of another type has an element for each of its bytes."""
+
+    def __init__(self, state: State, entry: Entry) -> None:
+        self.state, self.entry = state, entry
+        self.trainable = entry.role == "trainable"
+        size = math.prod(entry.shape) * np.dtype(entry.dtype).itemsize
+        self.shape = (entry.shape or (1,)) if entry.dtype == "float32" else (size,)
+
+    @staticmethod
+    def encoded(entry: Entry, value: Any) -> Any:
+        """Return the stored form of a value of a variable."""
+        array = np.atleast_1d(np.ascontiguousarray(value, entry.dtype))
+        return array if entry.dtype == "float32" else array.ravel().view("uint8").astype("float32")
+
+    def decoded(self, stored: Any) -> Any:
+        array = stored if self.entry.dtype == "float32" else stored.astype("uint8").view(self.entry.dtype)
+        return array.reshape(self.entry.shape)
+
+    def __array__(self, dtype: Any = None, copy: bool | None = None) -> Any:
+        return self.encoded(self.entry, self.entry.variable.numpy())
+
+    def assign(self, stored: Any) -> None:
+        self.state.assign_entry(self.entry, self.decoded(stored))
